@@ -6,6 +6,8 @@ resource "repository" "docker" {
   suites     = ["bookworm"]
   components = ["stable"]
   key        = "files/docker.asc"
+
+  fingerprints = ["9DC858229FC7DD38854AE2D88D81803C0EBFCD88"]
 }
 
 resource "repository" "plain" {

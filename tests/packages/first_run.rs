@@ -135,3 +135,41 @@ fn apk_installs_from_declared_repository() {
     on.converges(&(local.to_owned() + &present("demo")));
     assert!(on.machine.has("/usr/share/demo/version"));
 }
+
+/// Signs the packages, removes the known repository, and prints the fingerprint of the key.
+const SIGN_FOR_PACMAN: &str = "\
+    cd /srv/repository/pacman; \
+    gpg --batch --quiet --passphrase '' --quick-generate-key tests; \
+    gpg --armor --export tests > /root/site/tests.asc; \
+    for file in *.zst; do gpg --batch --quiet --detach-sign $file; done; \
+    sed -i '/tests/,$d' /etc/pacman.conf; rm /var/lib/pacman/sync/*; \
+    gpg --with-colons --list-keys tests | grep -m 1 ^fpr | cut -d : -f 10";
+
+#[test]
+fn pacman_installs_from_declared_repository() {
+    let on = On::new(Manager::Pacman);
+    let site = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n".to_owned() + &present("demo");
+    let manifest = |fingerprint: &str| {
+        let repository = SIGNED.replace("rpm\"", &format!("pacman\"\n  fingerprints = [\"{}\"]", fingerprint.trim()));
+        format!("{site}{repository}")
+    };
+    let fingerprint = on.machine.shell(SIGN_FOR_PACMAN);
+    let before = on.machine.read("/etc/pacman.conf");
+    on.compile(&manifest(&"0".repeat(40)), &[]);
+    let refused = on.site("apply", &[]).exits_with(1);
+    assert!(refused.stdout.contains(&format!("must list the keys in `key`: {fingerprint}")), "{refused}");
+    assert_eq!(on.machine.read("/etc/pacman.conf"), before);
+
+    on.converges(&manifest(&fingerprint));
+    assert!(on.machine.shell("pacman -Qi demo | grep ^Validated").contains("Signature"));
+    on.machine.shell("sed -i s/Required/Never/ /etc/pacman.conf");
+    on.converges(&manifest(&fingerprint));
+    on.converges(&site);
+    assert_eq!(on.machine.read("/etc/pacman.conf"), before);
+    assert!(!on.machine.has("/etc/pacman.d/tests.asc"));
+
+    on.machine.write("/etc/pacman.conf", &format!("{before}[tests]\nServer = file:///srv/repository/pacman\n"));
+    on.compile(&manifest(&fingerprint), &[]);
+    let refused = on.site("apply", &[]).exits_with(1);
+    assert!(refused.stdout.contains("has a section `[tests]` that no run has written"), "{refused}");
+}

@@ -4,7 +4,6 @@ mod desired;
 
 use runtime_sdk::files::{Content, Object};
 use runtime_sdk::path::AbsolutePath;
-use runtime_sdk::processes::{self, Command, Status};
 use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Footprint,
@@ -220,15 +219,15 @@ impl StateType for Mount {
         let (path, mut progress) = (&desired.path, Progress::new());
         let step = Step::needed(desired, state);
         if matches!(step, Some(Step::Unmount | Step::Replace)) {
-            run("unmount the file system", &desired::unmount(path), &mut progress)?;
+            progress.run("unmount the file system", &desired::unmount(path))?;
         }
         if let Some(entry) = desired.mounted() {
             match step {
                 Some(Step::Mount | Step::Replace) => {
                     owned_files::make_directory(path, UNCHANGED, &mut progress)?;
-                    run("mount the file system", &entry.mount(path), &mut progress)?;
+                    progress.run("mount the file system", &entry.mount(path))?;
                 }
-                Some(Step::Remount(_)) => run("change the options of the file system", &entry.remount(path), &mut progress)?,
+                Some(Step::Remount(_)) => progress.run("change the options of the file system", &entry.remount(path))?,
                 Some(Step::Unmount) | None => {}
             }
         }
@@ -240,15 +239,6 @@ impl StateType for Mount {
     fn recover(_desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
         owned_files::recover([&TABLE.to_owned()], operation)
     }
-}
-
-fn run(doing: &str, command: &Command, progress: &mut Progress) -> NodeResult<()> {
-    let finished = progress.stepwise(doing, processes::run(command))?;
-    if finished.status == Status::Exited(0) {
-        return Ok(());
-    }
-    let words = finished.last_words(1_000).unwrap_or_else(|| finished.status.words());
-    Err(progress.failed(Diagnostic::new(format!("cannot {doing}: {words}"))))
 }
 
 #[cfg(test)]

@@ -1,22 +1,30 @@
-//! Resource type `repository`: a source of packages for apt, dnf, zypper or apk.
+//! Resource type `repository`: a source of packages for apt, dnf, zypper, apk or pacman.
+
+mod openpgp;
+mod pacman;
 
 use std::time::Duration;
 
 use runtime_sdk::files::Content;
-use runtime_sdk::node::not_supported;
+use runtime_sdk::node::{not_supported, unchanged};
 use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::{
     Action, Asset, AssetRef, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionError, DefinitionResult,
-    Diagnostic, Effect, FileName, Footprint, FoundFile, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters,
-    Presence, Progress, Semantics, StateType, TestedState, Type, Value, facts, owned_files,
+    Diagnostic, Effect, FileName, Footprint, FoundFile, HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile,
+    Parameters, Presence, Program, Progress, Semantics, StateType, TestedState, Type, Value, assets, facts, json, owned_files,
 };
 use serde::{Deserialize, Serialize};
+
+use openpgp::Fingerprint;
 
 /// Time limit of a change.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Slot of the key.
 const KEY: &str = "key";
+
+/// Maximum size of a key whose fingerprints are checked, in bytes.
+const MAX_KEY: u32 = 1 << 20;
 
 pub struct Repository;
 
@@ -30,7 +38,8 @@ pub struct Attributes {
     pub name: FileName,
     /// Address of the repository.
     pub url: Option<Field>,
-    /// `absent` removes the repository and its key. Installed packages stay.
+    /// `absent` removes the repository and its key. Installed packages stay, and so does a key that rpm or
+    /// pacman has imported.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
     /// Suites of a repository for apt, such as `bookworm`. The default is a repository without suites.
@@ -45,7 +54,12 @@ pub struct Attributes {
     /// Expected digest of `key`: `sha256:` and 64 lower-case hex digits. Required for a URL.
     #[attribute(checksum_of = "key")]
     pub checksum: Option<String>,
-    /// Priority, in the meaning of the package manager. Has no effect with apk.
+    /// Fingerprints of all OpenPGP keys in `key`, as `gpg --show-keys` prints them. A file with other keys is
+    /// an error. pacman needs them to trust `key`. Not for apk, whose keys have another format.
+    #[attribute(identity)]
+    pub fingerprints: Option<Vec<Fingerprint>>,
+    /// Priority, in the meaning of the package manager. Has no effect with apk. pacman has no priorities
+    /// either: the repository comes after those that `/etc/pacman.conf` already has.
     pub priority: Option<u16>,
 }
 
@@ -90,19 +104,43 @@ pub struct Desired {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<Asset>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub fingerprints: Option<Vec<Fingerprint>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub priority: Option<u16>,
 }
 
 impl Desired {
     fn check(&self) -> Result<(), Diagnostic> {
-        let Self { name, ensure, url, suites, components, .. } = self;
+        let Self { name, ensure, url, suites, components, key, fingerprints, .. } = self;
         name.check("name")?;
         if *ensure == Presence::Present && url.is_none() {
             return Err(Diagnostic::at("url", "the repository needs `url`, or `ensure = \"absent\"`"));
         }
+        if fingerprints.is_some() && key.is_none() {
+            return Err(Diagnostic::at("fingerprints", "`fingerprints` has no effect without `key`"));
+        }
+        fingerprints.iter().flatten().try_for_each(Fingerprint::check)?;
         url.iter().try_for_each(|url| url.check("url"))?;
         suites.iter().flatten().try_for_each(|suite| suite.check("suites"))?;
         components.iter().flatten().try_for_each(|component| component.check("components"))
+    }
+
+    /// Fails unless the key file has exactly the declared fingerprints. Only pacman requires any.
+    fn check_key(&self, manager: Manager) -> NodeResult<()> {
+        let is_checked = self.ensure == Presence::Present && (self.fingerprints.is_some() || manager == Manager::Pacman);
+        let Some(asset) = self.key.as_ref().and_then(Asset::name).filter(|_| is_checked) else { return Ok(()) };
+        let file = assets::read(asset, 0, MAX_KEY).before_change("read the key")?;
+        let Some(found) = openpgp::fingerprints(&file).filter(|_| file.len() < MAX_KEY as usize) else {
+            let error = Diagnostic::at(KEY, "`key` is no public OpenPGP key of version 4 in ASCII format");
+            return Err(unchanged(error.hint("export it with `gpg --armor --export`")));
+        };
+        let declared = self.fingerprints.as_deref().unwrap_or_default();
+        if found.iter().all(|key| declared.contains(key)) && declared.iter().all(|key| found.contains(key)) {
+            return Ok(());
+        }
+        let found: Vec<&str> = found.iter().map(|key| key.0.as_str()).collect();
+        let error = Diagnostic::at("fingerprints", format!("`fingerprints` must list the keys in `key`: {}", found.join(", ")));
+        Err(unchanged(error.hint("compare them with those that the publisher states, before you declare them")))
     }
 }
 
@@ -113,17 +151,18 @@ enum Manager {
     Dnf,
     Zypper,
     Apk,
+    Pacman,
 }
 
 /// Directories that may be missing.
-const DIRECTORIES: [&str; 4] = [APT_KEYS, APK_SOURCES, "/etc/pki", "/etc/pki/rpm-gpg"];
+const DIRECTORIES: [&str; 5] = [APT_KEYS, APK_SOURCES, pacman::KEYS, "/etc/pki", "/etc/pki/rpm-gpg"];
 
 const APT_KEYS: &str = "/etc/apt/keyrings";
 
 const APK_SOURCES: &str = "/etc/apk/repositories.d";
 
 impl Manager {
-    const ALL: [Self; 4] = [Self::Apt, Self::Dnf, Self::Zypper, Self::Apk];
+    const ALL: [Self; 5] = [Self::Apt, Self::Dnf, Self::Zypper, Self::Apk, Self::Pacman];
 
     fn of_node() -> NodeResult<Self> {
         match facts::get("os.family").as_deref() {
@@ -131,10 +170,8 @@ impl Manager {
             Some("\"redhat\"") => Ok(Self::Dnf),
             Some("\"suse\"") => Ok(Self::Zypper),
             Some("\"alpine\"") => Ok(Self::Apk),
-            Some("\"arch\"") => {
-                Err(not_supported("`repository` does not support pacman: declare a `setting` of `/etc/pacman.conf`".to_owned()))
-            }
-            _ => Err(not_supported("`repository` supports only systems with apt, dnf, zypper or apk".to_owned())),
+            Some("\"arch\"") => Ok(Self::Pacman),
+            _ => Err(not_supported("`repository` supports only systems with apt, dnf, zypper, apk or pacman".to_owned())),
         }
     }
 
@@ -149,6 +186,7 @@ impl Manager {
             Self::Dnf => vec![format!("/etc/pki/rpm-gpg/RPM-GPG-KEY-{name}"), format!("/etc/yum.repos.d/{name}.repo")],
             Self::Zypper => vec![format!("/etc/pki/rpm-gpg/RPM-GPG-KEY-{name}"), format!("/etc/zypp/repos.d/{name}.repo")],
             Self::Apk => vec![format!("/etc/apk/keys/{name}.rsa.pub"), format!("{APK_SOURCES}/{name}.list")],
+            Self::Pacman => vec![pacman::key_path(name)],
         }
     }
 
@@ -194,21 +232,23 @@ impl Manager {
                 vec![text(lines)]
             }
             Self::Apk => vec![text(vec![url.to_owned()])],
+            Self::Pacman => Vec::new(),
         }
     }
 }
 
-fn footprint(name: &FileName) -> Footprint {
+fn footprint(name: &FileName, has_fingerprints: bool) -> Footprint {
     let mut paths: Vec<String> = Manager::ALL.iter().flat_map(|manager| manager.paths(name)).collect();
     paths.sort();
     paths.dedup();
-    DIRECTORIES.into_iter().map(Effect::make_directory).fold(OwnedFile::footprint(&paths), Footprint::effect)
+    let footprint = pacman::with_effects(OwnedFile::footprint(&paths), name, has_fingerprints);
+    DIRECTORIES.into_iter().map(Effect::make_directory).fold(footprint, Footprint::effect)
 }
 
 impl Definition for Repository {
     const TYPE: &'static str = "repository";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str = "A source of packages for apt, dnf, zypper or apk, or its absence.";
+    const SUMMARY: &'static str = "A source of packages for apt, dnf, zypper, apk or pacman, or its absence.";
 
     type Attributes = Attributes;
     type Desired = Desired;
@@ -219,6 +259,9 @@ impl Definition for Repository {
         let scopes = [
             "/etc/apk/**",
             "/etc/apt/**",
+            "/etc/pacman.conf",
+            "/etc/pacman.d",
+            "/etc/pacman.d/*",
             "/etc/pki",
             "/etc/pki/rpm-gpg",
             "/etc/pki/rpm-gpg/*",
@@ -226,11 +269,12 @@ impl Definition for Repository {
             "/etc/zypp/repos.d/*",
         ];
         let facts = Capability::new("facts", "read", "*", "to find the package manager");
-        scopes.into_iter().flat_map(|scope| [read(scope), write(scope)]).chain([facts]).collect()
+        let import = Capability::new("processes", "run", pacman::PACMAN_KEY, "to make pacman trust declared keys");
+        scopes.into_iter().flat_map(|scope| [read(scope), write(scope)]).chain([facts, import]).collect()
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(footprint(&Attributes::name(parameters)?))
+        Ok(footprint(&Attributes::name(parameters)?, Attributes::fingerprints(parameters)?.is_some()))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
@@ -242,6 +286,7 @@ impl Definition for Repository {
             suites: Attributes::suites(parameters)?,
             components: Attributes::components(parameters)?,
             key: key.as_ref().map(|_| Asset::pending()),
+            fingerprints: Attributes::fingerprints(parameters)?,
             priority: Attributes::priority(parameters)?,
         };
         desired.check()?;
@@ -264,8 +309,11 @@ impl Definition for Repository {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
-        let semantics = Semantics::new(footprint(&desired.name), TIMEOUT);
-        let semantics = ["facts.read", "files.read", "files.write"].into_iter().fold(semantics, Semantics::capability);
+        let semantics = Semantics::new(footprint(&desired.name, desired.fingerprints.is_some()), TIMEOUT);
+        let semantics =
+            ["facts.read", "files.read", "files.write", "processes.run"].into_iter().fold(semantics, Semantics::capability);
+        let semantics =
+            pacman::commands(desired).iter().map(|command| Program::new(true, command)).fold(semantics, Semantics::program);
         match &desired.key {
             None => Ok(semantics),
             Some(key) => match key.name() {
@@ -276,9 +324,10 @@ impl Definition for Repository {
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { name, ensure, url, suites, components, key, priority } = desired;
+        let Desired { name, ensure, url, suites, components, key, fingerprints, priority } = desired;
         let view = TestedState::new(&serde_json::json!({
             "name": name, "ensure": ensure, "url": url, "suites": suites, "components": components, "priority": priority,
+            "fingerprints": fingerprints,
         }))?;
         Ok(view.content(key.as_ref().and_then(Asset::name)))
     }
@@ -290,22 +339,33 @@ pub struct State {
     #[serde(skip)]
     manager: Manager,
     files: Vec<FoundFile>,
+    #[serde(skip)]
+    pacman: Option<pacman::Configuration>,
 }
 
 impl StateType for Repository {
     type State = State;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
+    fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         let manager = Manager::of_node()?;
-        Ok(State { manager, files: owned_files::read(&manager.files(desired))? })
+        // An earlier run has checked the recorded key, and the bundle of a deletion no longer has it.
+        if context.prior.as_ref().and_then(|prior| json::parse(&prior.inputs).ok()).as_ref() != Some(desired) {
+            desired.check_key(manager)?;
+        }
+        let pacman = (manager == Manager::Pacman).then(|| pacman::Configuration::read(desired)).transpose()?;
+        Ok(State { manager, files: owned_files::read(&manager.files(desired))?, pacman })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        owned_files::changes(&state.manager.files(desired), &state.files)
+        let mut changes = owned_files::changes(&state.manager.files(desired), &state.files)?;
+        if let Some(pacman) = &state.pacman {
+            changes.extend(pacman.change()?);
+        }
+        Ok(changes)
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
-        owned_files::action(desired.ensure, &state.files)
+        state.pacman.as_ref().map_or_else(|| owned_files::action(desired.ensure, &state.files), |pacman| pacman.action(desired))
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
@@ -315,11 +375,15 @@ impl StateType for Repository {
             owned_files::make_directory(directory, UNCHANGED, &mut progress)?;
         }
         owned_files::apply(&files, &state.files, &mut progress)?;
+        if let Some(pacman) = &state.pacman {
+            pacman.apply(desired, &mut progress)?;
+        }
         Ok(Outcome::changed())
     }
 
     fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
-        owned_files::recover(&Manager::of_node()?.paths(&desired.name), operation)
+        let paths = Manager::of_node()?.paths(&desired.name);
+        owned_files::recover(paths.iter().chain([&pacman::CONFIGURATION.path.to_owned()]), operation)
     }
 }
 

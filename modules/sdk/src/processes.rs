@@ -1,8 +1,8 @@
 //! Runs programs of the node: `Command::new("/usr/sbin/nginx").argument("-t")`.
 
-use crate::Sensitive;
 use crate::bindings::exports::runtime::module::definition::Program;
 pub use crate::bindings::runtime::host::processes::{Command, Finished, Status, Text, pause, query, run};
+use crate::{Diagnostic, NodeResult, Progress, Sensitive};
 
 /// Default limit for the output that the host keeps, in bytes per stream.
 pub const OUTPUT_LIMIT: u32 = 64 * 1024;
@@ -65,6 +65,21 @@ impl Program {
             group: None,
             stdin: command.stdin.is_some(),
         }
+    }
+}
+
+impl Progress {
+    /// Runs a program that changes the node. `doing` completes the message "cannot …".
+    ///
+    /// # Errors
+    /// If the program does not exit with 0. The message ends with its last output.
+    pub fn run(&mut self, doing: &str, command: &Command) -> NodeResult<()> {
+        let finished = self.stepwise(doing, run(command))?;
+        if finished.status == Status::Exited(0) {
+            return Ok(());
+        }
+        let words = finished.last_words(1_000).unwrap_or_else(|| finished.status.words());
+        Err(self.failed(Diagnostic::new(format!("cannot {doing}: {words}"))))
     }
 }
 
