@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use wasmtime::component::ResourceTable;
 
 use crate::access::{
-    AccessRequest, AuthorizationContext, ClosedGate, Denial, IntentGate, Operation, Permissions, Phase, Record, Rule, Verdict,
+    AccessRequest, AuthorizationContext, ClosedGate, Denial, Effect, IntentGate, Operation, Permissions, Phase, Rule, Verdict,
     authorize,
 };
 use crate::assets::AssetSource;
 use crate::error::{CallError, MAX_HANDLES};
 use crate::files::DeniedObjects;
+use crate::files::resolved_path::CheckedDirectory;
 use crate::log::LogBook;
 use crate::node::Node;
 use crate::processes::native::ControlGroup;
@@ -53,6 +54,10 @@ pub struct HostContext {
     provider: Option<Box<dyn SelectedProvider>>,
     denied_objects: OnceLock<DeniedObjects>,
     pub(crate) tracer: Option<Tracer>,
+    /// True if the context repeats the traces of several resources.
+    pub(crate) is_reused: bool,
+    /// Parent directory of the last path. Only a reused context keeps it.
+    pub(crate) last_directory: Option<CheckedDirectory>,
 }
 
 impl HostContext {
@@ -80,7 +85,19 @@ impl HostContext {
             provider: None,
             denied_objects: OnceLock::new(),
             tracer: None,
+            is_reused: false,
+            last_directory: None,
         }
+    }
+
+    /// Moves the context to another resource of the same module, to repeat its traces.
+    ///
+    /// From now on, consecutive paths in one directory share the open directory. Use it only while
+    /// the run changes nothing.
+    pub fn reuse_for(&mut self, resource: &str, effects: Vec<Effect>, provider: Option<String>) {
+        resource.clone_into(&mut self.permissions.resource);
+        (self.permissions.effects, self.permissions.provider) = (effects, provider);
+        (self.provider, self.is_reused) = (None, true);
     }
 
     /// Sets the phase. The engine calls this before each call into the guest.
@@ -296,11 +313,7 @@ impl HostContext {
             return Err(self.deny(request, Rule::AfterDenial));
         }
         let late = self.check_deadline();
-        self.record(
-            request.function.to_owned(),
-            request.subject.clone(),
-            if late.is_ok() { Verdict::Allowed } else { Verdict::TooLate },
-        );
+        self.record(request.function, &request.subject, if late.is_ok() { Verdict::Allowed } else { Verdict::TooLate });
         self.trace_call();
         late
     }
@@ -317,7 +330,7 @@ impl HostContext {
     }
 
     fn refuse(&mut self, denial: Box<Denial>) -> CallError {
-        self.record(denial.call.clone(), denial.subject.clone(), Verdict::Denied(denial.rule.to_string()));
+        self.record(&denial.call, &denial.subject, Verdict::Denied(denial.rule.to_string()));
         self.keep(Denial::clone(&denial));
         CallError::Denied(denial)
     }
@@ -331,9 +344,8 @@ impl HostContext {
         }
     }
 
-    fn record(&self, call: String, subject: String, verdict: Verdict) {
-        let (resource, module) = (self.permissions.resource.clone(), self.permissions.module.name.clone());
-        self.node.audit().add(Record { resource, module, phase: self.phase, call, subject, verdict });
+    fn record(&self, call: &str, subject: &str, verdict: Verdict) {
+        self.node.audit().add(&self.permissions, self.phase, call, subject, verdict);
     }
 }
 

@@ -1,9 +1,10 @@
 //! The managed node during one run: its file tree, and a service for each interface.
 
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use rustix::fs::OFlags;
+use rustix::fs::{OFlags, Stat};
 
 use crate::Interrupt;
 use crate::access::{AuditTrail, Permissions};
@@ -16,6 +17,7 @@ use crate::packages::cache::PackageCache;
 use crate::places::Places;
 use crate::processes::native::Runner;
 use crate::systemd::Systemd;
+use crate::tree::identity::Identity;
 use crate::tree::protected::Protected;
 use crate::tree::registry::{PathClaims, Registry};
 use crate::tree::resolve::{self, Target, open_directory};
@@ -38,6 +40,7 @@ pub struct Node {
     packages: PackageCache,
     places: Places,
     audit: AuditTrail,
+    files_read: Mutex<HashSet<Identity>>,
     runner: Runner,
 }
 
@@ -102,6 +105,7 @@ impl Node {
             packages: PackageCache::default(),
             places: Places::default(),
             audit: AuditTrail::default(),
+            files_read: Mutex::default(),
             runner,
         };
         protected.iter().try_for_each(|path| node.protect(path))?;
@@ -208,6 +212,15 @@ impl Node {
     /// Returns the audit trail of the run's host calls.
     pub fn audit(&self) -> &AuditTrail {
         &self.audit
+    }
+
+    /// Returns the number of files whose content a function of `files` has read or hashed.
+    pub fn files_read(&self) -> usize {
+        self.files_read.lock().unwrap_or_else(PoisonError::into_inner).len()
+    }
+
+    pub(crate) fn note_read(&self, file: &Stat) {
+        self.files_read.lock().unwrap_or_else(PoisonError::into_inner).insert(Identity::of(file));
     }
 
     /// Returns the user ID and group ID of the run. New objects belong to them.

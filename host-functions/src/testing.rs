@@ -275,6 +275,7 @@ pub(crate) fn attempt_on(
     assets: Arc<dyn AssetSource>,
     gate: Arc<TestGate>,
 ) -> HostContext {
+    node.audit().keep();
     let mut context = HostContext::new(node, permissions, assets, Instant::now() + Duration::from_secs(60));
     context.set_intent(gate, STAGING.parse().unwrap());
     context.set_phase(Phase::Apply);

@@ -12,6 +12,9 @@ pub fn needs_escape(c: char) -> bool {
 
 /// Escapes every character for which [`needs_escape`] is true, as `\u{…}`.
 pub fn escape(text: &str) -> String {
+    if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+        return text.to_owned();
+    }
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         if needs_escape(c) {

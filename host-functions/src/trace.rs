@@ -10,25 +10,30 @@ use sha2::{Digest as _, Sha256};
 
 use crate::access::{NodePath, Phase};
 use crate::accounts::Kind;
+use crate::bindings::runtime::host::{facts, kernel, systemd};
 use crate::context::HostContext;
-use crate::error::CallError;
 use crate::files::{Detail, KnownContent, Object};
 use crate::packages::{Manager, Subject};
 
 /// Maximum number of calls in a trace. Longer ones take too much memory.
 const MAX_CALLS: usize = 64;
 
-/// Maximum size of an answer, in bytes. A longer one is replaced by its SHA-256 digest.
-const MAX_ANSWER: usize = 96;
-
 /// Host calls of a check, with their answers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trace(Vec<Step>);
 
+impl Trace {
+    /// Returns true if the trace has no calls.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Step {
     call: Call,
-    answer: Vec<u8>,
+    /// SHA-256 digest of the answer, which may hold content of the node. `None` for an empty one.
+    answer: Option<[u8; 32]>,
     /// Content of the observed file.
     content: Option<KnownContent>,
 }
@@ -75,6 +80,15 @@ pub(crate) enum Call {
         calls: Trace,
     },
     Selected,
+    Fact {
+        name: String,
+    },
+    KernelParameter {
+        name: String,
+    },
+    UnitNames {
+        name: String,
+    },
     Packages {
         manager: Manager,
         subjects: Vec<Subject>,
@@ -111,22 +125,22 @@ impl HostContext {
         self.tracer = Some(Tracer::default());
     }
 
-    /// Returns the calls since [`start_trace`](Self::start_trace). `None` if one of them failed, cannot be
+    /// Returns the calls since [`start_trace`](Self::start_trace). `None` if one of them failed or was denied, cannot be
     /// repeated, or may depend on sensitive content.
     pub fn take_trace(&mut self) -> Option<Trace> {
         let Tracer { steps, is_open, is_spoiled, .. } = self.tracer.take()?;
-        let is_complete = !is_open && !is_spoiled && !steps.is_empty();
+        let is_complete = !is_open && !is_spoiled && self.denials().0.is_empty();
         (is_complete && !self.permissions().conceals_content()).then_some(Trace(steps))
     }
 
-    /// Makes the calls of a check again, with all their permission checks. Returns the new trace if all
+    /// Makes the calls again in `phase`, with all their permission checks. Returns the new trace if all
     /// answers are the same. Files that have not changed since the trace are not read, unless `full` is true.
-    pub fn repeat(&mut self, trace: &Trace, full: bool) -> Option<Trace> {
-        self.set_phase(Phase::Check);
+    pub fn repeat(&mut self, trace: &Trace, phase: Phase, full: bool) -> Option<Trace> {
+        self.set_phase(phase);
         self.start_trace();
         for step in &trace.0 {
             self.tracer.as_mut()?.content = step.content.filter(|_| !full);
-            self.call_again(&step.call, full).ok()?;
+            self.call_again(&step.call, full)?;
             if self.tracer.as_ref()?.steps.last()?.answer != step.answer {
                 return None;
             }
@@ -134,9 +148,10 @@ impl HostContext {
         self.take_trace()
     }
 
-    fn call_again(&mut self, call: &Call, full: bool) -> Result<(), CallError> {
-        let object = |path: &Vec<u8>| NodePath::parse(path.clone()).map(Object::new);
-        match call {
+    /// Makes one call again. Returns `None` if it fails.
+    fn call_again(&mut self, call: &Call, full: bool) -> Option<()> {
+        let object = |path: &Vec<u8>| NodePath::parse(path.clone()).ok().map(Object::new);
+        let result = match call {
             Call::Open { path } => self.open_traced(path.clone()).map(drop),
             Call::Observe { path, digest, removal } => {
                 self.observe_traced(&object(path)?, Detail { digest: *digest, removal: *removal }).map(drop)
@@ -149,20 +164,31 @@ impl HostContext {
             Call::ReadUser { name } => self.user_traced(name).map(drop),
             Call::ReadGroup { name } => self.group_traced(name).map(drop),
             Call::ReadLogin { name } => self.login_traced(name).map(drop),
-            Call::Provider { calls } => self.repeat_provider(calls, full),
+            Call::Provider { calls } => return self.repeat_provider(calls, full),
+            Call::Fact { name } => return facts::Host::get(self, name.clone()).ok().map(drop),
+            Call::KernelParameter { name } => kernel::Host::read_parameter(self, name.clone()).map(drop),
+            Call::UnitNames { name } => systemd::Host::identity(self, name.clone()).map(drop),
             Call::Selected => self.selected_traced().map(drop),
             Call::Packages { manager, subjects, offers, similar } => {
                 self.query_traced(*manager, subjects, *offers, *similar).map(drop)
             }
             Call::CompareVersions { manager, left, right } => self.compare_versions_traced(*manager, left, right).map(drop),
             Call::Settled { name, patience_ms, steady_ms } => self.settled_traced(name, *patience_ms, *steady_ms).map(drop),
-        }
+        };
+        result.ok()
     }
 
     /// Notes an authorized call. If its answer is not recorded before the next call, the trace is spoiled.
     pub(crate) fn trace_call(&mut self) {
         if let Some(tracer) = &mut self.tracer {
             tracer.is_spoiled |= std::mem::replace(&mut tracer.is_open, true);
+        }
+    }
+
+    /// Ends a call that need not be repeated, because its answer follows from the desired state.
+    pub(crate) fn trace_constant(&mut self) {
+        if let Some(tracer) = &mut self.tracer {
+            tracer.is_open = false;
         }
     }
 
@@ -179,14 +205,14 @@ impl HostContext {
         tracer.is_open = false;
         tracer.is_spoiled |= tracer.steps.len() == MAX_CALLS;
         if !tracer.is_spoiled {
-            tracer.steps.push(Step { call: call(), answer: encoded(answer), content: tracer.content.take() });
+            tracer.steps.push(Step { call: call(), answer: digest(answer), content: tracer.content.take() });
         }
     }
 }
 
-fn encoded(answer: &impl Serialize) -> Vec<u8> {
-    let bytes = postcard::to_allocvec(answer).expect("an answer is plain data");
-    if bytes.len() > MAX_ANSWER { Sha256::digest(&bytes).to_vec() } else { bytes }
+fn digest(answer: &impl Serialize) -> Option<[u8; 32]> {
+    let bytes = postcard::to_extend(answer, Vec::with_capacity(64)).expect("an answer is plain data");
+    (!bytes.is_empty()).then(|| Sha256::digest(&bytes).into())
 }
 
 #[cfg(test)]
@@ -195,7 +221,7 @@ mod tests {
 
     use super::*;
     use crate::bindings::runtime::host::accounts::Host as _;
-    use crate::bindings::runtime::host::{facts, log};
+    use crate::bindings::runtime::host::log;
     use crate::digest::Digest;
     use crate::testing::{Attempt, Handle, no_rights};
 
@@ -219,18 +245,26 @@ mod tests {
             attempt.observe(handle).unwrap();
         });
         let trace = trace.unwrap();
-        assert_eq!(attempt.context.repeat(&trace, false), Some(trace.clone()));
+        assert_eq!(attempt.context.repeat(&trace, Phase::Check, false), Some(trace.clone()));
         let changes: [(&str, &[u8]); 3] =
             [("/srv/a", b"two"), ("/etc/passwd", b"web:x:34:33::/srv:/bin/false\n"), ("/etc/passwd", b"")];
         for (path, content) in changes {
             let before = std::fs::read(attempt.host(path)).unwrap();
             attempt.write(path, content);
-            assert_eq!(attempt.context.repeat(&trace, false), None, "{path}");
+            assert_eq!(attempt.context.repeat(&trace, Phase::Check, false), None, "{path}");
             attempt.write(path, &before);
-            assert!(attempt.context.repeat(&trace, false).is_some(), "{path}");
+            assert!(attempt.context.repeat(&trace, Phase::Check, false).is_some(), "{path}");
         }
         std::fs::remove_file(attempt.host("/srv/a")).unwrap();
-        assert_eq!(attempt.context.repeat(&trace, false), None);
+        assert_eq!(attempt.context.repeat(&trace, Phase::Check, false), None);
+    }
+
+    #[test]
+    fn trace_omits_content() {
+        let mut attempt = Attempt::new();
+        attempt.write("/srv/a", b"hunter2");
+        let trace = trace(&mut attempt, |attempt, _| drop(attempt.context.read_traced(&Object::at("/srv/a"), 0, 9).unwrap()));
+        assert_eq!(memchr::memmem::find(&postcard::to_allocvec(&trace.unwrap()).unwrap(), b"hunter2"), None);
     }
 
     #[test]
@@ -238,9 +272,9 @@ mod tests {
         let mut attempt = Attempt::new();
         attempt.write("/srv/a", b"one");
         let trace = trace(&mut attempt, |_, _| ()).unwrap();
-        assert!(attempt.context.repeat(&trace, false).is_some());
+        assert!(attempt.context.repeat(&trace, Phase::Check, false).is_some());
         attempt.context.replace_permissions(no_rights());
-        assert_eq!(attempt.context.repeat(&trace, false), None);
+        assert_eq!(attempt.context.repeat(&trace, Phase::Check, false), None);
         assert!(!attempt.context.denials().0.is_empty());
     }
 
@@ -254,8 +288,8 @@ mod tests {
         // A wrong digest shows whether the file is read.
         trace.0[1].content = KnownContent::new(&file, &rustix::fs::fstat(&file).unwrap(), Digest([0; 32]), later);
         assert!(trace.0[1].content.is_some());
-        assert_eq!(attempt.context.repeat(&trace, false), None);
-        assert!(attempt.context.repeat(&trace, true).is_some());
+        assert_eq!(attempt.context.repeat(&trace, Phase::Check, false), None);
+        assert!(attempt.context.repeat(&trace, Phase::Check, true).is_some());
     }
 
     #[test]
@@ -267,7 +301,7 @@ mod tests {
             trace(&mut attempt, |attempt, _| log::Host::write(&mut attempt.context, log::Level::Info, "a".into()).unwrap()),
             None
         );
-        assert_eq!(trace(&mut attempt, |attempt, _| drop(facts::Host::get(&mut attempt.context, "os.id".into()).unwrap())), None);
+        assert_eq!(trace(&mut attempt, |attempt, _| drop(kernel::Host::local_time(&mut attempt.context).unwrap())), None);
         assert_eq!(trace(&mut attempt, |attempt, _| drop(attempt.context.find_user("a:b".into()).unwrap_err())), None);
     }
 }

@@ -118,7 +118,7 @@ fn second_apply_finds_nothing_to_do() {
     apply: no changes, 1 skipped, 2 unchanged
     ");
     assert_snapshot!(node.run(&["plan", "site.wasm.tar", "-v"]).stdout, @"
-    plan of site (serial 0, bundle [short])
+    plan of site (serial 0, bundle [short], files read: [count])
 
       = file.directory is unchanged
           module: file [short]
@@ -187,7 +187,7 @@ fn json_records_end_with_result() {
     {"record":"resource","version":1,"seq":1,"resource":{"action":"create","changes":[{"after":"directory","attribute":"ensure","before":"absent","diff":null,"reason":"does not exist"},{"after":"0755","attribute":"mode","before":null,"diff":null,"reason":"set on creation"}],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.directory","incomplete_preview":null,"limits":{"deadline_ms":300000,"memory_bytes":67108864,"memory_used_bytes":"[size]"},"log":[],"outcome":"would-change","prerequisites":[],"reason":null,"refresh":null,"source":"site.hcl:2"}}
     {"record":"resource","version":1,"seq":2,"resource":{"action":"create","changes":[{"after":"sha256:[digest]","attribute":"content","before":null,"diff":"@@ -0,0 +1,2 @@\n+one\n+two\n","reason":"set on creation"},{"after":"file","attribute":"ensure","before":"absent","diff":null,"reason":"does not exist"},{"after":"0640","attribute":"mode","before":null,"diff":null,"reason":"set on creation"}],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.note","incomplete_preview":null,"limits":{"deadline_ms":300000,"memory_bytes":67108864,"memory_used_bytes":"[size]"},"log":[],"outcome":"would-change","prerequisites":[],"reason":null,"refresh":null,"source":"site.hcl:8"}}
     {"record":"resource","version":1,"seq":3,"resource":{"action":"skip","changes":[],"drift":false,"duration_us":"[duration]","failure":null,"id":"file.gated","incomplete_preview":null,"limits":null,"log":[],"outcome":"skipped","prerequisites":[],"reason":"`control { if }` is false on this node","refresh":null}}
-    {"record":"result","version":1,"seq":4,"command":"plan","exit":0,"outcome":"done","data":{"bundle":"sha256:[digest]","ended":"[time]","mode":"noop","modules":{"file":"sha256:[digest]"},"notes":[],"owner":"site","report_version":2,"run":null,"serial":0,"started":"[time]","summary":{"cannot_plan":0,"changed":0,"drifted":0,"failed":0,"no_provider":0,"not_reached":0,"refused":0,"skipped":1,"total":3,"unchanged":0,"unmet":0,"unresolved":0,"would_change":2}}}
+    {"record":"result","version":1,"seq":4,"command":"plan","exit":0,"outcome":"done","data":{"bundle":"sha256:[digest]","ended":"[time]","files_read":0,"mode":"noop","modules":{"file":"sha256:[digest]"},"notes":[],"owner":"site","report_version":2,"run":null,"serial":0,"started":"[time]","summary":{"cannot_plan":0,"changed":0,"drifted":0,"failed":0,"no_provider":0,"not_reached":0,"refused":0,"skipped":1,"total":3,"unchanged":0,"unmet":0,"unresolved":0,"would_change":2}}}
     "#);
 }
 
@@ -291,7 +291,7 @@ fn unusable_policy_is_reported() {
     --- stderr
     error: the policy `policy.hcl` has 1 error
       1:1: unknown row `modul`
-        hint: known here: `module`, `secret`, `provider`, `health`, `manifest`, `builtins`, `deny`
+        hint: known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`
     ");
 }
 

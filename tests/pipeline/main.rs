@@ -18,6 +18,7 @@ mod objects;
 mod order;
 mod outputs;
 mod parents;
+mod parts;
 mod prerequisites;
 mod provenance;
 mod providers;

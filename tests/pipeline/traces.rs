@@ -1,11 +1,15 @@
 //! Checks that found nothing to do are not repeated if their host calls give the same answers.
 
 use std::fs::{self, File, FileTimes};
+use std::os::unix::fs::symlink;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use runtime::model::report::{Outcome, Report, RunMode};
+use runtime::model::ids::ResourceId;
+use runtime::model::report::{Outcome, Report, ResourceReport, RunMode};
+use runtime::pipeline::{self, Observer, ReleaseRequest, StateRequest};
 use testkit::InProcessNode;
-use testkit::in_process_node::{Recorder, apply, assert_all, of, outcomes};
+use testkit::in_process_node::{Recorder, apply, assert_all, of, outcomes, tell};
 
 const SITE: &str = r#"
 resource "file" "a" {
@@ -22,12 +26,11 @@ resource "file" "b" {
 }
 "#;
 
-/// Returns a node where the second apply has found nothing to do.
+/// Returns a node after its first apply.
 fn converged() -> InProcessNode {
     let node = InProcessNode::new();
     node.compile("site", SITE);
     assert_all(&node.apply("site"), Outcome::Changed);
-    assert_all(&node.apply("site"), Outcome::Unchanged);
     node
 }
 
@@ -74,9 +77,8 @@ fn damaged_traces_are_ignored() {
 #[test]
 fn restored_size_and_time_hide_no_change() {
     let node = converged();
-    // From now on, the content is known.
-    std::thread::sleep(Duration::from_millis(2_100));
-    let _ = node.apply("site");
+    settle(&node);
+    assert_eq!(node.noop("site").files_read, 0);
     let path = node.rooted("/srv/a");
     let modified = fs::metadata(&path).unwrap().modified().unwrap();
     fs::write(&path, "two\n").unwrap();
@@ -86,4 +88,144 @@ fn restored_size_and_time_hide_no_change() {
     request.full = true;
     let full = apply(&request, &Recorder::default()).unwrap();
     assert_eq!(of(&full, "file.a").outcome, Outcome::WouldChange);
+}
+
+#[test]
+fn change_within_same_second_is_found() {
+    let node = converged();
+    let path = node.rooted("/srv/a");
+    let modified = fs::metadata(&path).unwrap().modified().unwrap();
+    fs::write(&path, "two\n").unwrap();
+    File::options().write(true).open(&path).unwrap().set_modified(modified).unwrap();
+    assert_eq!(of(&node.noop("site"), "file.a").outcome, Outcome::WouldChange);
+}
+
+#[test]
+fn option_and_policy_read_known_files() {
+    let mut node = converged();
+    settle(&node);
+    let mut request = node.request("site", RunMode::Noop);
+    request.full = true;
+    assert_eq!((node.noop("site").files_read, apply(&request, &Recorder::default()).unwrap().files_read), (0, 1));
+    node.set_policy("checks {\n  full = true\n}\n");
+    assert_eq!(node.apply("site").files_read, 1);
+    assert!(!loads_catalog(&node));
+    assert_eq!(node.noop("site").files_read, 1);
+}
+
+/// Applies the manifest once the content of all files can be known.
+fn settle(node: &InProcessNode) {
+    std::thread::sleep(Duration::from_millis(2_100));
+    let _ = node.apply("site");
+}
+
+/// Returns true if a plan is a complete run. Only such a run starts resources.
+fn loads_catalog(node: &InProcessNode) -> bool {
+    struct Started(AtomicBool);
+    impl Observer for Started {
+        fn begun(&self, _: usize) {}
+        fn resource(&self, _: &ResourceReport) {}
+        fn started(&self, _: &ResourceId) {
+            self.0.store(true, Ordering::SeqCst);
+        }
+    }
+    let started = Started(false.into());
+    let _ = apply(&node.request("site", RunMode::Noop), &started).unwrap();
+    started.0.into_inner()
+}
+
+fn state(node: &InProcessNode) -> StateRequest {
+    StateRequest { root: node.path("root"), state_dir: node.path("state"), scratch: node.path("scratch") }
+}
+
+#[test]
+fn unchanged_node_needs_no_catalog() {
+    let node = InProcessNode::new();
+    let many = r#"
+        resource "file" "directory" {
+          path   = "/srv/many"
+          ensure = "directory"
+        }
+
+        resource "file" "many" {
+          for_each = [for number in range(250) : tostring(number)]
+          path     = "/srv/many/${each.key}"
+          content  = each.key
+        }
+    "#;
+    node.compile("site", many);
+    let _ = node.apply("site");
+    node.compile("other", SITE);
+    let _ = node.apply("other");
+    assert!(!loads_catalog(&node));
+    let applied = node.apply("site");
+    assert_all(&applied, Outcome::Unchanged);
+    assert!(!loads_catalog(&node));
+    let shown = pipeline::show(&state(&node), Some(applied.run.as_ref().unwrap().as_str())).unwrap().unwrap();
+    assert_eq!((shown.record.bundle, shown.report), (Some(applied.bundle), Some(applied)));
+    node.write("root/srv/many/249", "other");
+    assert_eq!(node.noop("site").summary().would_change, 1);
+}
+
+#[test]
+fn changed_input_loads_catalog() {
+    type Change = fn(&mut InProcessNode);
+    let changes: [(&str, Change); 6] = [
+        ("bundle", |node| drop(node.compile("site", &format!("\n{SITE}")))),
+        ("policy", |node| node.set_policy("")),
+        ("fact", |node| node.write("root/etc/hostname", "other\n")),
+        ("machine", |node| node.write("root/etc/machine-id", "1".repeat(32))),
+        ("link", |node| {
+            fs::rename(node.rooted("/srv"), node.rooted("/data")).unwrap();
+            symlink("data", node.rooted("/srv")).unwrap();
+        }),
+        ("claims", |node| {
+            let request = ReleaseRequest { state: state(node), owner: "site".parse().unwrap(), object: None, noop: false };
+            let _ = pipeline::release(&request).unwrap();
+        }),
+    ];
+    let mut node = converged();
+    for (input, change) in changes {
+        change(&mut node);
+        assert!(loads_catalog(&node), "{input}");
+        assert_all(&node.apply("site"), Outcome::Unchanged);
+        assert!(!loads_catalog(&node), "{input}");
+    }
+}
+
+#[test]
+fn gates_follow_node() {
+    let gated = |condition: &str| {
+        SITE.replace("target = \"a\"", &format!("target = \"a\"\n  meta {{\n    control {{ if = {condition} }}\n  }}"))
+    };
+    for (condition, is_traced) in [("facts.hostname == \"open\"", true), ("path_exists(\"/open\")", false)] {
+        let node = InProcessNode::new();
+        node.write("root/etc/hostname", "closed\n");
+        node.compile("site", &gated(condition));
+        let _ = node.apply("site");
+        assert_eq!((of(&node.noop("site"), "file.b").outcome, loads_catalog(&node)), (Outcome::Skipped, !is_traced));
+        node.write(if is_traced { "root/etc/hostname" } else { "root/open" }, "open\n");
+        assert_eq!(of(&node.noop("site"), "file.b").outcome, Outcome::WouldChange);
+    }
+}
+
+#[test]
+fn damage_of_known_bundle_is_found() {
+    let node = converged();
+    settle(&node);
+    let mut bytes = fs::read(node.bundle("site")).unwrap();
+    bytes[512] ^= 1;
+    fs::write(node.bundle("site"), bytes).unwrap();
+    let error = tell(&node.try_noop("site").unwrap_err());
+    assert!(error.contains("digest"), "{error}");
+}
+
+#[test]
+fn repeated_run_checks_denied_directories() {
+    let mut node = converged();
+    node.set_policy("deny {\n  files = [\"/private/**\"]\n}\n");
+    let _ = node.apply("site");
+    assert!(!loads_catalog(&node));
+    symlink("srv", node.rooted("/private")).unwrap();
+    assert_eq!(of(&node.noop("site"), "file.a").outcome, Outcome::Refused);
 }

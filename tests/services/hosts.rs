@@ -3,12 +3,11 @@
 
 #![allow(clippy::disallowed_methods, reason = "tests write files and run programs")]
 
-use std::ffi::OsStr;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use testkit::machine::{Machine, Setup, System, repositories};
+use testkit::machine::{Machine, Setup, ssh};
 use testkit::markdown::blocks;
 
 const SITE: &str = r#"
@@ -26,11 +25,6 @@ resource "group" "site" {
 
 const GUIDE: &str = include_str!("../../docs/guide.md");
 
-/// Quotes an argument for a shell.
-fn quoted(word: &OsStr) -> String {
-    format!("'{}'", word.to_str().unwrap().replace('\'', r"'\''"))
-}
-
 struct Hosts {
     machines: Vec<(&'static str, Machine)>,
     directory: tempfile::TempDir,
@@ -41,39 +35,13 @@ impl Hosts {
         Self::with(names, Setup::enter)
     }
 
-    /// Starts machines with `start`. They also have the addresses 10.0.0.5, 10.0.0.6 and so on.
+    /// Starts machines with `start`.
     fn with(names: &[&'static str], start: impl Fn(Setup) -> Machine) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let at = |name: &str| directory.path().join(name);
         let run = |command: &mut Command| assert!(command.status().unwrap().success(), "{command:?}");
-        run(Command::new("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(at("key")));
         run(Command::new("strip").arg("-o").arg(at("program")).arg(env!("CARGO_BIN_EXE_runtime")));
-        let key = std::fs::read_to_string(at("key.pub")).unwrap();
-        let mut config = String::new();
-        let machines = names.iter().zip(5..).map(|(name, number)| {
-            let machine = start(Setup::new(System::Debian));
-            repositories::offer_servers(&machine);
-            machine.write("/root/key", &key);
-            machine.shell(&format!(
-                "apt-get install -qq -y openssh-server sudo > /dev/null
-                echo {name} > /etc/hostname; hostname {name}; mkdir -p /run/sshd
-                useradd --create-home --shell /bin/bash admin
-                echo 'admin ALL=(root) NOPASSWD: ALL' > /etc/sudoers.d/admin
-                echo 'PermitRootLogin no' > /etc/ssh/sshd_config.d/root.conf
-                install -D -o admin -m 600 /root/key /home/admin/.ssh/authorized_keys; chown admin /home/admin/.ssh"
-            ));
-            let server = machine.command(&["/usr/sbin/sshd", "-i"]);
-            let words: Vec<String> = std::iter::once(server.get_program()).chain(server.get_args()).map(quoted).collect();
-            std::fs::write(at(name), format!("exec {}\n", words.join(" "))).unwrap();
-            config += &format!("Host {name} 10.0.0.{number}\n  ProxyCommand sh {}\n", at(name).display());
-            (*name, machine)
-        });
-        let machines = machines.collect();
-        config += &format!(
-            "Host *\n  User admin\n  IdentityFile {}\n  StrictHostKeyChecking no\n  UserKnownHostsFile /dev/null\n  LogLevel ERROR\n",
-            at("key").display()
-        );
-        std::fs::write(at("config"), config).unwrap();
+        let machines = names.iter().copied().zip(ssh::hosts(directory.path(), names, start)).collect();
         std::fs::write(at("site.hcl"), SITE).unwrap();
         let web = "host \"web1\" { labels = [\"web\"] }\nhost \"web2\" {\n  labels    = [\"web\"]\n  variables = { greeting = \"You are at\" }\n}\n";
         std::fs::write(at("hosts.hcl"), web).unwrap();
@@ -173,7 +141,7 @@ fn sudo_can_need_password() {
     assert!(code == Some(1) && refused.contains("--ask-sudo-password"), "{refused}");
     let mut apply = hosts.command("apply", &["web1"]);
     apply.arg("--ask-sudo-password");
-    let words: Vec<String> = std::iter::once(apply.get_program()).chain(apply.get_args()).map(quoted).collect();
+    let words: Vec<String> = std::iter::once(apply.get_program()).chain(apply.get_args()).map(ssh::quoted).collect();
     // `script` is the terminal that asks.
     let mut script = Command::new("script");
     script.args(["--quiet", "--return", "--command", &words.join(" "), "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());

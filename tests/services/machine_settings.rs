@@ -3,73 +3,9 @@
 
 use testkit::machine::repositories;
 
+use crate::life::{SITE, is_managed, is_managed_with_programs, live, survives};
 use crate::lost;
 use crate::on::{On, says};
-
-const SITE: &str = "manifest {\n  name    = \"site\"\n  removed = \"delete\"\n}\n";
-
-/// Returns the digest or target of each settings file that is not empty.
-fn settings(on: &On) -> String {
-    on.machine.shell(
-        "find /etc /root/.ssh -xdev -path /etc/runtime -prune -o -type f -size +0 -exec sha256sum {} + -o -type l -printf '%p %l\\n' \
-         2> /dev/null | sort -k 2",
-    )
-}
-
-/// Checks the whole life of a resource: a plan writes nothing, and an interrupted run converges in the next
-/// one. An apply repairs the damage that a command does, and the plan names it. Without its declaration, the
-/// object is removed.
-#[track_caller]
-fn is_managed(resource: &str, damage: &str, named: &str) {
-    let on = On::with_program(lost::program());
-    let interrupt = |moment: usize| lost::apply_until(&on.machine, moment);
-    live(&on, resource, damage, named, interrupt);
-}
-
-/// Does the same as [`is_managed`] for a type that runs programs, which [`lost`] cannot do.
-#[track_caller]
-fn is_managed_with_programs(resource: &str, damage: &str, named: &str) {
-    let on = On::systemd();
-    let interrupt = |moment: usize| {
-        // 0 is the whole run.
-        let limit = if moment == 0 { 60_000 } else { moment * 40 };
-        let command = format!("timeout -s KILL {}.{:03} runtime apply {} || true", limit / 1_000, limit % 1_000, lost::BUNDLE);
-        on.machine.shell(&command);
-        (1..=8).map(|moment| format!("{} ms", moment * 40)).collect()
-    };
-    live(&on, resource, damage, named, interrupt);
-}
-
-#[track_caller]
-fn live(on: &On, resource: &str, damage: &str, named: &str, interrupt: impl Fn(usize) -> Vec<String>) {
-    let (before, declared) = (settings(on), format!("{SITE}{resource}"));
-    let remove = || {
-        on.compile(SITE);
-        let _ = on.run(&["apply", lost::BUNDLE, "--allow-removals"]).success();
-        assert_eq!(settings(on), before, "removal restores all files");
-        on.compile(&declared);
-    };
-
-    on.compile(&declared);
-    let everything = on.everything();
-    let _ = on.site("plan").exits_with(2);
-    assert_eq!(on.everything(), everything, "a plan writes nothing");
-
-    let moments = interrupt(0);
-    let _ = on.site("apply").success();
-    for moment in 1..=moments.len() {
-        remove();
-        let _ = interrupt(moment);
-        let _ = on.run(&["apply", lost::BUNDLE]).success();
-        assert_eq!(on.site("plan").code, Some(0), "{}", moments[moment - 1]);
-    }
-
-    on.machine.shell(damage);
-    says(&on.site("plan").exits_with(2), named);
-    let _ = on.site("apply").exits_with(2);
-    let _ = on.site("plan").success();
-    remove();
-}
 
 #[test]
 fn cron_job_is_managed() {
@@ -172,6 +108,29 @@ fn dropped_ssh_key_is_removed() {
     assert_eq!((left.lines().count(), left.contains(" two"), left.contains(ONE)), (2, false, true), "{left}");
 }
 
+#[test]
+fn keys_dropped_from_list_are_removed() {
+    let on = On::with_program(lost::program());
+    // As long as an RSA key, which does not fit into an address.
+    let long = format!("ssh-rsa AAAAB3NzaC1yc2EAAAEs{} long", "A".repeat(400));
+    let resource =
+        |name: &str, keys: &[&str]| format!("resource \"ssh_key\" \"{name}\" {{\n  user = \"root\"\n  keys = {keys:?}\n}}\n");
+    let team = |keys: &[&str]| SITE.to_owned() + &resource("team", keys);
+    let names = || on.machine.shell("cut -d ' ' -f 3 /root/.ssh/authorized_keys | sort | xargs");
+    on.machine.shell("mkdir -p /root/.ssh && echo 'ssh-rsa AAAAadmin admin' > /root/.ssh/authorized_keys");
+    let _ = on.converges(&team(&[ONE]));
+    let _ = on.converges(&team(&[ONE, TWO, &long]));
+    on.compile(&team(&[ONE, TWO]));
+    says(&on.site("plan").exits_with(2), "1 to delete");
+    for moment in 1..=lost::apply_until(&on.machine, 0).len() {
+        let _ = on.converges(&team(&[ONE, TWO, &long]));
+        on.compile(&team(&[ONE, TWO]));
+        let _ = lost::apply_until(&on.machine, moment);
+        let _ = on.run(&["apply", lost::BUNDLE]).success();
+        assert_eq!(names(), "admin one two\n", "killed at {moment}");
+    }
+}
+
 const CACHE: &str = "resource \"mount\" \"cache\" {\n  path = \"/srv/cache\"\n  device = \"tmpfs\"\n  fstype = \"tmpfs\"\n  options = [\"noexec\"]\n}\n";
 
 #[test]
@@ -216,6 +175,25 @@ fn host_settings_are_managed() {
     says(&repaired, "+10.0.0.5 db1");
     on.compile(&host.replace("Berlin", "Nowhere"));
     says(&on.site("apply").exits_with(1), "the node does not have this time zone");
+}
+
+#[test]
+fn host_and_permissions_survive_kills() {
+    let on = On::with_program(lost::program());
+    let reset =
+        || drop(on.machine.shell(": > /etc/hosts; mkdir -p /srv/app; touch /srv/app/a /srv/app/b; chmod -R o+w /srv/app"));
+    reset();
+    on.compile(
+        "resource \"host\" \"this\" {\n  entries = { \"10.0.0.5\" = [\"db1\"] }\n}\n\
+         resource \"permissions\" \"app\" {\n  path = \"/srv/app\"\n  mode = \"o-w\"\n}\n",
+    );
+    survives(&on, "chmod o+w /srv/app/b", "`b`", |moment| lost::apply_until(&on.machine, moment), reset);
+}
+
+#[test]
+fn repository_is_managed() {
+    let repository = "resource \"repository\" \"own\" {\n  name = \"own\"\n  url = \"file:/srv/own\"\n  priority = 5\n}\n";
+    is_managed(repository, "sed -i s/5/6/ /etc/apt/preferences.d/own", "+Pin-Priority: 5");
 }
 
 const FILTER: &str = "resource \"firewall\" \"filter\" {\n  name = \"filter\"\n  rules = <<-EOT\n    chain input {\n      \

@@ -27,6 +27,8 @@ mod interrupted;
 
 mod journey;
 
+mod life;
+
 mod lost;
 
 mod machine_settings;
@@ -48,5 +50,7 @@ mod signals;
 mod systemd;
 
 mod text_files;
+
+mod traces;
 
 mod trees;

@@ -2,6 +2,7 @@
 
 use testkit::machine::repositories;
 
+use crate::life::is_managed;
 use crate::on::{On, says};
 
 const SITE: &str = r##"
@@ -107,4 +108,32 @@ fn kernel_parameters_are_managed() {
 
     on.compile(&manifest(1).replace("ip_forward", "no_such"));
     says(&on.site("apply").exits_with(3), "the kernel has no parameter `net.ipv4.no_such`");
+}
+
+#[test]
+fn text_types_survive_kills() {
+    let resources = r#"
+        resource "line" "shell" {
+          path = "/etc/shells"
+          line = "/usr/bin/fish"
+        }
+
+        resource "block" "shells" {
+          path    = "/etc/shells"
+          name    = "more"
+          content = "/usr/bin/nu"
+        }
+
+        resource "setting" "login" {
+          path   = "/etc/login.defs"
+          format = "space"
+          values = { OWN_SETTING = 1 }
+        }
+
+        resource "sysctl" "router" {
+          name   = "60-router"
+          values = { "net.ipv4.ip_forward" = 1 }
+        }
+    "#;
+    is_managed(resources, "sed -i '/fish/d; s,bin/nu,bin/xonsh,' /etc/shells", "-/usr/bin/xonsh");
 }

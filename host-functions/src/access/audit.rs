@@ -1,15 +1,11 @@
 //! Audit trail: every host call of a run, and whether it was allowed.
 //!
-//! The trail is kept in memory, has a bounded size, and is also written to `tracing`. It holds
-//! names and paths, never content.
+//! The trail is written to `tracing`. It holds names and paths, never content.
 
-use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
+use super::permissions::Permissions;
 use super::phase::Phase;
-
-/// Maximum number of records kept. Older records are dropped and counted.
-pub const MAX_RECORDS: usize = 10_000;
 
 /// Record of one host call.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,61 +35,34 @@ pub enum Verdict {
     TooLate,
 }
 
-/// Records of all host calls of a run.
+/// Log of all host calls of a run.
 #[derive(Debug, Default)]
 pub struct AuditTrail {
-    inner: Mutex<Inner>,
-}
-
-#[derive(Debug, Default)]
-struct Inner {
-    records: VecDeque<Record>,
-    dropped: u64,
+    kept: OnceLock<Mutex<Vec<Record>>>,
 }
 
 impl AuditTrail {
-    /// Adds a record and logs it. A full trail drops its oldest record.
-    pub fn add(&self, record: Record) {
-        let Record { resource, module, phase, call, subject, verdict } = &record;
-        match verdict {
+    /// Logs a call of the attempt that has these permissions.
+    pub(crate) fn add(&self, permissions: &Permissions, phase: Phase, call: &str, subject: &str, verdict: Verdict) {
+        let (resource, module) = (&permissions.resource, &permissions.module.name);
+        match &verdict {
             Verdict::Allowed => tracing::trace!(%resource, %module, %phase, %call, %subject, "host call"),
             Verdict::Denied(rule) => tracing::warn!(%resource, %module, %phase, %call, %subject, %rule, "host call denied"),
             Verdict::TooLate => tracing::warn!(%resource, %module, %phase, %call, %subject, "host call after the deadline"),
         }
-        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
-        if inner.records.len() == MAX_RECORDS {
-            inner.records.pop_front();
-            inner.dropped += 1;
+        if let Some(kept) = self.kept.get() {
+            let [resource, module, call, subject] = [resource, module, call, subject].map(str::to_owned);
+            kept.lock().unwrap_or_else(PoisonError::into_inner).push(Record { resource, module, phase, call, subject, verdict });
         }
-        inner.records.push_back(record);
     }
 
-    /// Returns the newest records, oldest first, and the number of dropped ones.
-    pub fn snapshot(&self) -> (Vec<Record>, u64) {
-        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
-        (inner.records.iter().cloned().collect(), inner.dropped)
+    /// Keeps all further records in memory, without a limit. For tests.
+    pub fn keep(&self) {
+        self.kept.get_or_init(Mutex::default);
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn audit_trail_drops_oldest_records() {
-        let trail = AuditTrail::default();
-        for index in 0..MAX_RECORDS + 3 {
-            trail.add(Record {
-                resource: "t.a".into(),
-                module: "t".into(),
-                phase: Phase::Check,
-                call: "facts.get".into(),
-                subject: index.to_string(),
-                verdict: Verdict::Allowed,
-            });
-        }
-        let (records, dropped) = trail.snapshot();
-        assert_eq!((records.len(), dropped), (MAX_RECORDS, 3));
-        assert_eq!(records[0].subject, "3");
+    /// Returns the records since [`keep`](Self::keep), oldest first.
+    pub fn records(&self) -> Vec<Record> {
+        self.kept.get().map(|kept| kept.lock().unwrap_or_else(PoisonError::into_inner).clone()).unwrap_or_default()
     }
 }

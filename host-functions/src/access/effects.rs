@@ -16,7 +16,7 @@ pub const MAKE_DIRECTORY: &str = "make-directory";
 pub const PATH_ACTIONS: [&str; 3] = ["read", "write", MAKE_DIRECTORY];
 
 /// One object, or tree of files, that a resource may touch.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Effect {
     /// `path`, or the name of another domain of objects.
     pub domain: String,

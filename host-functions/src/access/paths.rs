@@ -1,7 +1,5 @@
 //! Permission checks for paths: reading, changing, and the attributes that a change may set.
 
-use std::collections::BTreeSet;
-
 use super::code_places::is_code;
 use super::denial::Rule;
 use super::effects::Effect;
@@ -66,9 +64,8 @@ pub(super) fn check(
     let (access, beneath) = (operation.access(), operation.covers_beneath());
     by_effects(context, path, operation)?;
     by_asks(context, access, path, beneath)?;
-    let mut paths = BTreeSet::from([path]);
-    paths.extend(resolved);
-    paths.into_iter().try_for_each(|path| by_grant(context, access, path, beneath))
+    let other = resolved.filter(|resolved| *resolved != path);
+    std::iter::once(path).chain(other).try_for_each(|path| by_grant(context, access, path, beneath))
 }
 
 /// Checks write access to each backup name of `path`.

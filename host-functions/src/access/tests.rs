@@ -258,7 +258,7 @@ fn refusals(permissions: Permissions, phase: Phase) -> BTreeSet<String> {
     refused.insert("files#[method]staged.commit-keeping", keeping);
     let tried: BTreeSet<String> = refused.keys().map(|name| (*name).to_owned()).collect();
     assert_eq!(tried, functions_of_the_wit(), "each function is tried");
-    let (records, _) = attempt.context.node().audit().snapshot();
+    let records = attempt.context.node().audit().records();
     for (name, refused) in &refused {
         let call = name.replace('#', ".").replace("[static]", "").replace("[method]", "");
         let record = records.iter().rfind(|record| record.call == call).unwrap_or_else(|| panic!("{call} left no record"));

@@ -31,6 +31,7 @@ impl assets::Host for HostContext {
         self.skip(&mut content, offset).map_err(|error| error.unwrap_or_else(failed))?;
         let mut bytes = Vec::new();
         content.take(u64::from(length.min(MAX_READ))).read_to_end(&mut bytes).map_err(failed)?;
+        self.trace_constant();
         Ok(bytes)
     }
 }

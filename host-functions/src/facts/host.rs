@@ -6,6 +6,7 @@ use serde_json::Value as Json;
 use super::requests;
 use crate::bindings::runtime::host::facts;
 use crate::context::HostContext;
+use crate::trace::Call;
 
 /// Maximum size of a fact name in the audit trail, in bytes.
 const MAX_FACT_NAME: usize = 255;
@@ -15,6 +16,10 @@ impl facts::Host for HostContext {
         let shown: String = truncate(&name, MAX_FACT_NAME);
         // The WIT function has no error type, so a refusal traps.
         self.authorize(&requests::get(&shown)).map_err(crate::error::CallError::into_trap)?;
-        Ok(self.node().facts().get(name.split('.')).as_ref().map(Json::to_string))
+        let found = self.node().facts().get(name.split('.')).as_ref().map(Json::to_string);
+        if name.len() <= MAX_FACT_NAME {
+            self.trace_answer(&found, || Call::Fact { name });
+        }
+        Ok(found)
     }
 }

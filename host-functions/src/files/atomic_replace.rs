@@ -272,7 +272,7 @@ mod tests {
 
     fn resolved(directory: &Path) -> ResolvedPath {
         let parent = rustix::fs::open(directory, OFlags::PATH | OFlags::DIRECTORY, Mode::empty()).unwrap();
-        ResolvedPath { parent, name: b"f".to_vec(), shown: "/f".into() }
+        ResolvedPath { parent: parent.into(), name: b"f".to_vec(), shown: "/f".into() }
     }
 
     fn seen(directory: &Path, name: &str) -> Fingerprint {

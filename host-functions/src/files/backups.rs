@@ -65,7 +65,7 @@ impl HostContext {
         }
         let count = self.allow_kept(path, resolved)?;
         settle(resolved, count)?;
-        let parent = resolved.parent.try_clone().map_err(|_| resolved.failed("creating a backup of", Errno::MFILE))?;
+        let parent = resolved.parent.clone();
         let second = ResolvedPath { parent, name: backup_name(&resolved.name, 0), shown: resolved.shown.clone() };
         let (copy, mut staging) = self.create_staged(second)?;
         copy_file(resolved, stat, copy.as_fd(), self.deadline())?;

@@ -21,7 +21,7 @@ const RELIABLE: [i64; 6] = [0xEF53, 0x5846_5342, 0x9123_683E, 0xF2F5_2010, 0x010
 /// Every write sets the change time, and no program can set it back. The exception is a write through an
 /// existing memory map, which may leave all times as they are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct KnownContent {
+pub struct KnownContent {
     device: u64,
     inode: u64,
     size: i64,
@@ -33,7 +33,7 @@ pub(crate) struct KnownContent {
 impl KnownContent {
     /// Returns the content of the file that `stat` describes, and whose reading started at `begun`. `None` if a
     /// later change might not be seen.
-    pub(crate) fn new(file: impl AsFd, stat: &Stat, digest: Digest, begun: SystemTime) -> Option<Self> {
+    pub fn new(file: impl AsFd, stat: &Stat, digest: Digest, begun: SystemTime) -> Option<Self> {
         let known = Self::described(stat, digest);
         let changed = Duration::from_secs(u64::try_from(known.changed.0).ok()?);
         let is_settled = begun.duration_since(UNIX_EPOCH + changed).ok()? > SETTLED;
@@ -53,7 +53,7 @@ impl KnownContent {
     }
 
     /// Returns the digest if `stat` describes the same state of the same file.
-    pub(super) fn digest_of(&self, stat: &Stat) -> Option<Digest> {
+    pub fn digest_of(&self, stat: &Stat) -> Option<Digest> {
         (*self == Self::described(stat, self.digest)).then_some(self.digest)
     }
 }

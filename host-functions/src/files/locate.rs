@@ -1,10 +1,12 @@
 //! Resolves the path of a call, and runs all checks that need the node.
 
-use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
+use std::sync::Arc;
+
+use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::Stat;
 use rustix::io::Errno;
 
-use super::resolved_path::ResolvedPath;
+use super::resolved_path::{CheckedDirectory, ResolvedPath};
 use crate::access::{AccessRequest, NodePath, Rule, join, paths};
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -48,18 +50,32 @@ impl HostContext {
     /// Resolves `path` for an authorized `request`, and authorizes the request again for the
     /// resolved path.
     pub(crate) fn locate(&mut self, request: &AccessRequest, path: &NodePath) -> Result<Located, CallError> {
-        let node = self.node().clone();
-        let Some((directory, name)) = path.split() else {
-            let failed = |errno| CallError::system(errno, "accessing `/`");
-            let parent = node.root().fd().try_clone_to_owned().map_err(|_| failed(Errno::MFILE))?;
-            return self.judge(request, ResolvedPath { parent, name: b".".to_vec(), shown: path.to_string() }, b"/".to_vec());
+        let at = |parent, name: &[u8]| ResolvedPath { parent, name: name.to_vec(), shown: path.to_string() };
+        let Some((named, name)) = path.split() else {
+            let root = self.node().root().fd().try_clone_to_owned();
+            let resolved = at(Arc::new(root.map_err(|_| CallError::system(Errno::MFILE, "accessing `/`"))?), b".");
+            self.check_path(request, b"/")?;
+            self.check_parents(request, &resolved)?;
+            return self.check_object(request, resolved, b"/");
         };
-        match resolve::open_directory(node.root(), directory)? {
-            Target::Opened { fd, path: directory } => {
-                let real_path = join(&directory, name);
+        if let Some(last) = self.last_directory.as_ref().filter(|last| last.named == named) {
+            let (resolved, real_path) = (at(Arc::clone(&last.fd), name), join(&last.real, name));
+            self.authorize_resolved(request, &real_path)?;
+            self.check_path(request, &real_path)?;
+            return self.check_object(request, resolved, &real_path);
+        }
+        match resolve::open_directory(self.node().root(), named)? {
+            Target::Opened { fd, path: real } => {
+                let real_path = join(&real, name);
                 self.authorize_resolved(request, &real_path)?;
-                let parent = self.confine(request, &real_path, &directory)?.unwrap_or(fd);
-                self.judge(request, ResolvedPath { parent, name: name.to_vec(), shown: path.to_string() }, real_path)
+                let resolved = at(Arc::new(self.confine(request, &real_path, &real)?.unwrap_or(fd)), name);
+                self.check_path(request, &real_path)?;
+                self.check_parents(request, &resolved)?;
+                if self.is_reused {
+                    self.last_directory =
+                        Some(CheckedDirectory { fd: Arc::clone(&resolved.parent), named: named.to_vec(), real });
+                }
+                self.check_object(request, resolved, &real_path)
             }
             Target::Missing { path: directory } => {
                 self.authorize_resolved(request, &join(&directory, name))?;
@@ -80,20 +96,34 @@ impl HostContext {
         resolve::open_confined(self.node().root(), &within, directory).map(Some)
     }
 
-    /// Runs the checks that need the open parent directory. The object must not be protected, and
-    /// no other resource may hold it.
-    fn judge(&mut self, request: &AccessRequest, resolved: ResolvedPath, real_path: Vec<u8>) -> Result<Located, CallError> {
-        let node = self.node().clone();
-        let touch = touch(request);
-        let object = resolved.stat()?.map(|stat| Identity::of(&stat));
-        let protected = node.protected().find(resolved.parent.as_fd(), &real_path, object, touch);
-        if let Some(what) = protected.map_err(|errno| resolved.failed("accessing the parent directories of", errno))? {
+    /// Fails if the path is protected, also if nothing exists there.
+    fn check_path(&mut self, request: &AccessRequest, real_path: &[u8]) -> Result<(), CallError> {
+        let protected = self.node().protected().find_path(real_path, touch(request));
+        protected.map_or(Ok(()), |what| Err(self.deny(request, Rule::Protected { what })))
+    }
+
+    /// Fails if a parent directory is protected or denied under any path. A bind mount gives a
+    /// directory another one.
+    fn check_parents(&mut self, request: &AccessRequest, resolved: &ResolvedPath) -> Result<(), CallError> {
+        let (protected, parent) = (self.node().protected(), resolved.parent.as_fd());
+        let failed = |errno| resolved.failed("accessing the parent directories of", errno);
+        if let Some(what) = protected.find_parent(parent).map_err(failed)? {
             return Err(self.deny(request, Rule::Protected { what }));
         }
-        if let Some(pattern) = self.denied_object(resolved.parent.as_fd(), object)? {
-            return Err(self.deny(request, Rule::PolicyDenies { pattern }));
+        let denied = &self.denied_objects().directories;
+        if denied.is_empty() {
+            return Ok(());
         }
-        self.hold(request, &resolved, &real_path)?;
+        let pattern = protected.find_above(parent, |directory| denied.get(&directory).cloned()).map_err(failed)?;
+        pattern.map_or(Ok(()), |pattern| Err(self.deny(request, Rule::PolicyDenies { pattern })))
+    }
+
+    /// Fails if the existing object is protected or denied, or if another resource holds it.
+    fn check_object(&mut self, request: &AccessRequest, resolved: ResolvedPath, real_path: &[u8]) -> Result<Located, CallError> {
+        if let Some(stat) = resolved.stat()? {
+            self.guard(request, &stat)?;
+        }
+        self.hold(request, &resolved, real_path)?;
         if request.operation.changes() {
             self.mark_change();
         }
@@ -133,20 +163,6 @@ impl HostContext {
             Some(pattern) => Err(self.deny(request, Rule::PolicyDenies { pattern })),
             None => Ok(()),
         }
-    }
-
-    /// Returns the `deny` pattern of policy that names `object` or a directory above it, under any
-    /// path: a hard link or a bind mount gives an object another one.
-    fn denied_object(&self, parent: BorrowedFd<'_>, object: Option<Identity>) -> Result<Option<String>, CallError> {
-        let denied = self.denied_objects();
-        if let Some(pattern) = object.and_then(|object| denied.named.get(&object)) {
-            return Ok(Some(pattern.clone()));
-        }
-        if denied.directories.is_empty() {
-            return Ok(None);
-        }
-        let above = self.node().protected().find_above(parent, |directory| denied.directories.get(&directory).cloned());
-        above.map_err(|errno| CallError::system(errno, "accessing the parent directories of the path"))
     }
 }
 

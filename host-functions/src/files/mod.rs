@@ -37,7 +37,7 @@ mod tree;
 mod tests;
 
 pub(crate) use denied_objects::DeniedObjects;
-pub(crate) use known_content::KnownContent;
+pub use known_content::KnownContent;
 pub use object::{Content, ContentName, Detail, Kind, Object, Observation, Obstacles};
 pub use staged::Staged;
 

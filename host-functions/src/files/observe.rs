@@ -78,6 +78,7 @@ impl HostContext {
         if known.is_some() {
             return Ok(known);
         }
+        self.node().note_read(stat);
         let begun = SystemTime::now();
         let digest = digest_of(resolved, stat, self.deadline())?;
         if let Some(tracer) = &mut self.tracer {
@@ -130,19 +131,22 @@ impl HostContext {
         }
         let file = open_file(&resolved, &stat)?
             .ok_or_else(|| CallError::Busy(format!("another process replaced `{}`", resolved.shown)))?;
+        self.node().note_read(&stat);
         read_at(&resolved, &file, offset, length.min(MAX_READ) as usize)
     }
 }
 
 #[allow(clippy::useless_conversion, reason = "the number of links is narrower on some machines")]
 fn observation(kind: Kind, stat: &Stat) -> Observation {
+    // Both change with the entries of a directory, and each such change would invalidate its trace.
+    let (size, links) = if kind == Kind::Directory { (0, 1) } else { (stat.st_size, stat.st_nlink) };
     Observation {
         kind,
         owner: stat.st_uid,
         group: stat.st_gid,
         mode: stat.st_mode & 0o7777,
-        size: u64::try_from(stat.st_size).unwrap_or(0),
-        links: stat.st_nlink.into(),
+        size: u64::try_from(size).unwrap_or(0),
+        links: links.into(),
         target: None,
         digest: None,
         obstacles: Obstacles::default(),

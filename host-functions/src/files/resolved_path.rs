@@ -1,16 +1,28 @@
 //! Path with an open parent directory. All access to the object goes through that directory.
 
+use std::sync::Arc;
+
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, Stat, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 
 use crate::error::CallError;
 
+/// Open directory that lies in nothing that is protected or denied.
+#[derive(Debug)]
+pub(crate) struct CheckedDirectory {
+    pub fd: Arc<OwnedFd>,
+    /// Path as the guest named it.
+    pub named: Vec<u8>,
+    /// Path without symbolic links.
+    pub real: Vec<u8>,
+}
+
 /// Open parent directory, and a name in it.
 #[derive(Debug)]
 pub(crate) struct ResolvedPath {
     /// Opened with `O_PATH`, so it only serves to access entries by name.
-    pub parent: OwnedFd,
+    pub parent: Arc<OwnedFd>,
     /// Name in the parent directory. `.` is the root itself.
     pub name: Vec<u8>,
     /// Path as the guest named it, escaped.

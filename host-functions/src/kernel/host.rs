@@ -5,13 +5,16 @@ use crate::access::NodePath;
 use crate::bindings::runtime::host::kernel;
 use crate::context::HostContext;
 use crate::error::CallError;
+use crate::trace::Call;
 
 impl kernel::Host for HostContext {
     fn read_parameter(&mut self, name: String) -> Result<Option<String>, CallError> {
-        let name = ParameterName::parse(&name)?;
-        self.authorize(&requests::read(&name))?;
+        let parameter = ParameterName::parse(&name)?;
+        self.authorize(&requests::read(&parameter))?;
         self.require_running_kernel()?;
-        super::read(&name)
+        let found = super::read(&parameter)?;
+        self.trace_answer(&found, || Call::KernelParameter { name });
+        Ok(found)
     }
 
     fn set_parameter(&mut self, name: String, value: String) -> Result<(), CallError> {

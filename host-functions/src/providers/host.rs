@@ -1,7 +1,7 @@
 //! Host functions of `providers`: each authorises the call and forwards it to the provider.
 
 use super::{AttemptState, MAX_STATE_BYTES, ProviderCall, Reply, requests};
-use crate::access::AccessRequest;
+use crate::access::{AccessRequest, Phase};
 use crate::bindings::runtime::host::provider_types::{
     self, Complaint, EffectClass, Failure, Interrupted, Outcome, ProviderError,
 };
@@ -58,19 +58,20 @@ impl HostContext {
         Ok(selected)
     }
 
-    /// Repeats the host calls of the provider, instead of a call to it.
-    pub(crate) fn repeat_provider(&mut self, calls: &Trace, full: bool) -> Result<(), CallError> {
-        self.authorize(&requests::read())?;
-        let attempt_state = self.attempt_state();
-        let Some(mut provider) = self.take_provider() else { return Err(CallError::NotFound) };
+    /// Repeats the host calls of the provider, instead of a call to it. Returns `None` if an answer
+    /// differs.
+    pub(crate) fn repeat_provider(&mut self, calls: &Trace, full: bool) -> Option<()> {
+        let (phase, attempt_state) = (self.phase(), self.attempt_state());
+        self.authorize(&if phase == Phase::Inspect { requests::inspect() } else { requests::read() }).ok()?;
+        let mut provider = self.take_provider()?;
         let again = provider.context().and_then(|own| {
             own.set_attempt_state(attempt_state);
-            own.repeat(calls, full)
+            own.repeat(calls, phase, full)
         });
         self.set_provider(provider);
-        let calls = again.ok_or(CallError::NotFound)?;
+        let calls = again?;
         self.trace_answer(&(), || Call::Provider { calls });
-        Ok(())
+        Some(())
     }
 
     fn attempt_state(&self) -> AttemptState {
@@ -102,7 +103,7 @@ impl HostContext {
             return refused(error).map(Err);
         }
         let attempt_state = self.attempt_state();
-        let is_traced = self.tracer.is_some() && matches!(forwarded, ProviderCall::Read { .. });
+        let is_traced = self.tracer.is_some() && matches!(forwarded, ProviderCall::Inspect { .. } | ProviderCall::Read { .. });
         let Some(mut provider) = self.take_provider() else {
             return refused(CallError::Other("another call to the provider is still running".to_owned())).map(Err);
         };
@@ -157,7 +158,7 @@ mod tests {
 
     use super::super::{ProviderAnswer, Selected, SelectedProvider};
     use super::*;
-    use crate::access::{Module, Permissions, Phase};
+    use crate::access::{Module, Permissions};
     use crate::testing::{Attempt, STAGING, TestAssets, all_permissions, attempt_on, effect};
     use providers::Host as _;
 
@@ -229,7 +230,7 @@ mod tests {
         assert_eq!(output.as_deref(), Some("written"));
         assert!(attempt.context.may_have_changed(), "the provider's change is the attempt's");
         assert!(attempt.host("/srv").exists());
-        let (records, _) = attempt.context.node().audit().snapshot();
+        let records = attempt.context.node().audit().records();
         let commit = records.iter().find(|record| record.call == "files.staged.commit").unwrap();
         assert_eq!((commit.resource.as_str(), commit.module.as_str()), ("thing.a", "thing_writer"));
     }

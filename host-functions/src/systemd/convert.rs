@@ -6,7 +6,7 @@ use crate::error::{CallError, MAX_ERROR_TEXT};
 use crate::text::truncate;
 
 /// Maximum reported time since a unit became active, in milliseconds. Equal states of a unit then look equal.
-const MAX_ACTIVE_MS: u64 = 60_000;
+const MAX_ACTIVE_MS: u64 = 5_000;
 
 pub(super) fn unit(unit: Unit) -> wit::Unit {
     wit::Unit {

@@ -20,6 +20,7 @@ impl wit::Host for HostContext {
         let name = self.unit_name(&name)?;
         self.authorize(&requests::identity(&name))?;
         let found = self.node().systemd().identity(&name, self.deadline()).map_err(|error| failed(&name, error))?;
+        self.trace_answer(&found, || Call::UnitNames { name: name.as_str().to_owned() });
         Ok(found.map(|(canonical, names)| {
             let others = names.into_iter().filter(|other| *other != canonical).collect::<Vec<_>>();
             [vec![canonical], others].concat()

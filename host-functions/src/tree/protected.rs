@@ -116,31 +116,20 @@ impl Protected {
         Ok(())
     }
 
-    /// Returns a description of the protected object that a call would touch, if any.
-    ///
-    /// `parent` is the open parent directory, `path` the path after symbolic links, and `object`
-    /// the existing object.
-    pub(crate) fn find(
-        &self,
-        parent: BorrowedFd<'_>,
-        path: &[u8],
-        object: Option<Identity>,
-        touch: Touch,
-    ) -> Result<Option<String>, Errno> {
+    /// Returns a description of the protected path that a call would touch, if any. `path` has no
+    /// symbolic links.
+    pub(crate) fn find_path(&self, path: &[u8], touch: Touch) -> Option<String> {
         let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = inner.paths.iter().find(|protected| *protected == path || is_beneath(path, protected)) {
-            return Ok(Some(format!("`{}`", escape_bytes(found))));
+            return Some(format!("`{}`", escape_bytes(found)));
         }
-        if touch == Touch::Displace
-            && let Some(found) = inner.paths.iter().find(|protected| is_beneath(protected, path))
-        {
-            return Ok(Some(format!("the directory that contains `{}`", escape_bytes(found))));
-        }
-        if let Some(object) = object
-            && let Some(found) = inner.of_object(object, touch)
-        {
-            return Ok(Some(found));
-        }
+        let found = inner.paths.iter().find(|protected| touch == Touch::Displace && is_beneath(protected, path))?;
+        Some(format!("the directory that contains `{}`", escape_bytes(found)))
+    }
+
+    /// Returns a description of the protected object that is `parent` or contains it, if any.
+    pub(crate) fn find_parent(&self, parent: BorrowedFd<'_>) -> Result<Option<String>, Errno> {
+        let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
         if is_of_kernel(parent)? {
             return Ok(Some("a kernel file system".to_owned()));
         }

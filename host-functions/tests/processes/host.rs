@@ -66,6 +66,7 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
         widest_mode: None,
     };
     let node = Node::open_with(Path::new("/"), &[], runner()).unwrap();
+    node.audit().keep();
     let mut context = HostContext::new(Arc::new(node), permissions, Arc::new(Secrets), Instant::now() + Duration::from_secs(30));
     context.set_intent(Arc::new(Open), ".runtime-0a".parse().unwrap());
     context.set_phase(phase);
@@ -129,7 +130,7 @@ fn sensitive_value_reaches_only_the_program() {
     let finished = context.run(given).unwrap();
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "hunter2 hunter2 hunter2");
     assert!(matches!(finished.status, Status::Exited(0)) && finished.withheld && finished.stdout.is_empty());
-    let (records, _) = context.node().audit().snapshot();
+    let records = context.node().audit().records();
     let audited = format!("{records:?}");
     assert!(!audited.contains("hunter2") && audited.contains("(sensitive)"), "{audited}");
 }

@@ -26,8 +26,8 @@ pub struct Attributes {
     #[attribute(identity, exported)]
     pub user: AccountName,
     /// Public keys, each as in its `.pub` file. Options may precede a key. A key that you drop from the
-    /// list still logs in. To avoid this, set `exclusive`, or declare one resource for each key with `for_each`, and
-    /// `removed = "delete"` in the block `manifest`.
+    /// list is removed with `exclusive`. It is also removed with `removed = "delete"`, if this resource has
+    /// added it. Otherwise it still logs in, and the plan says so.
     #[attribute(identity)]
     pub keys: Vec<Key>,
     /// If true, all other keys of the user are removed.

@@ -1,5 +1,5 @@
-//! Compares the bytes of a catalog with its canonical form, piece by piece. The canonical form of
-//! a whole large catalog would need several times its size in memory.
+//! Writes the canonical form of a catalog, or compares bytes with it, piece by piece. Sorting
+//! a whole large catalog at once would need several times its size in memory.
 
 use serde::Serialize;
 
@@ -20,6 +20,29 @@ pub(super) enum Difference {
 /// # Errors
 /// Returns the first difference.
 pub(super) fn check(bytes: &[u8], catalog: &Catalog) -> Result<(), Difference> {
+    let mut rest = bytes;
+    pieces(catalog, &mut |wanted| {
+        let same = || rest.iter().zip(wanted).take_while(|(found, wanted)| found == wanted).count();
+        rest = rest.strip_prefix(wanted).ok_or_else(|| Difference::At(bytes.len() - rest.len() + same()))?;
+        Ok(())
+    })?;
+    if rest.is_empty() { Ok(()) } else { Err(Difference::At(bytes.len() - rest.len())) }
+}
+
+/// Returns the canonical form of `catalog`.
+pub(super) fn write(catalog: &Catalog) -> Result<Vec<u8>, Difference> {
+    let mut bytes = Vec::new();
+    pieces(catalog, &mut |piece| {
+        bytes.extend_from_slice(piece);
+        Ok(())
+    })?;
+    Ok(bytes)
+}
+
+/// Receiver of the pieces of the canonical form.
+type Sink<'s> = &'s mut dyn FnMut(&[u8]) -> Result<(), Difference>;
+
+fn pieces(catalog: &Catalog, sink: Sink<'_>) -> Result<(), Difference> {
     // All fields are listed in alphabetical order, so that the compiler reports a forgotten new
     // field.
     let Catalog {
@@ -37,63 +60,52 @@ pub(super) fn check(bytes: &[u8], catalog: &Catalog) -> Result<(), Difference> {
         serial,
         target_facts,
     } = catalog;
-    let mut held = Held { bytes, at: 0 };
-    held.text(r#"{"assets":{"#)?;
-    held.each(assets.iter(), |held, (digest, asset)| {
-        held.piece(digest)?;
-        held.text(":")?;
-        held.piece(asset)
+    let mut writer = Writer(sink);
+    writer.text(r#"{"assets":{"#)?;
+    writer.each(assets.iter(), |writer, (digest, asset)| {
+        writer.piece(digest)?;
+        writer.text(":")?;
+        writer.piece(asset)
     })?;
-    held.text("}")?;
-    held.member("audience", audience)?;
-    held.member("catalog_version", catalog_version)?;
-    held.list("edges", edges)?;
-    held.member("language_version", language_version)?;
-    held.member("modules", modules)?;
-    held.member("node_secrets", node_secrets)?;
-    held.member("owner", owner)?;
+    writer.text("}")?;
+    writer.member("audience", audience)?;
+    writer.member("catalog_version", catalog_version)?;
+    writer.list("edges", edges)?;
+    writer.member("language_version", language_version)?;
+    writer.member("modules", modules)?;
+    writer.member("node_secrets", node_secrets)?;
+    writer.member("owner", owner)?;
     if !providers.is_empty() {
-        held.member("providers", providers)?;
+        writer.member("providers", providers)?;
     }
-    held.list("resources", resources)?;
-    held.list("secrets", secrets)?;
-    held.member("serial", serial)?;
-    held.member("target_facts", target_facts)?;
-    held.text("}")?;
-    if held.at == bytes.len() { Ok(()) } else { Err(Difference::At(held.at)) }
+    writer.list("resources", resources)?;
+    writer.list("secrets", secrets)?;
+    writer.member("serial", serial)?;
+    writer.member("target_facts", target_facts)?;
+    writer.text("}")
 }
 
-/// Bytes that are compared, and the offset up to which they are correct.
-struct Held<'b> {
-    bytes: &'b [u8],
-    at: usize,
-}
+struct Writer<'s>(Sink<'s>);
 
-impl Held<'_> {
-    fn text(&mut self, wanted: &str) -> Result<(), Difference> {
-        let rest = &self.bytes[self.at..];
-        if rest.starts_with(wanted.as_bytes()) {
-            self.at += wanted.len();
-            return Ok(());
-        }
-        let same = rest.iter().zip(wanted.as_bytes()).take_while(|(found, wanted)| found == wanted).count();
-        Err(Difference::At(self.at + same))
+impl Writer<'_> {
+    fn text(&mut self, text: &str) -> Result<(), Difference> {
+        self.0(text.as_bytes())
     }
 
     fn piece<T: Serialize>(&mut self, value: &T) -> Result<(), Difference> {
         self.text(&canonical::text_of_read(value).map_err(Difference::Json)?)
     }
 
-    /// Checks an object member other than the first.
+    /// Writes an object member other than the first.
     fn member<T: Serialize>(&mut self, name: &str, value: &T) -> Result<(), Difference> {
         self.text(&format!(",\"{name}\":"))?;
         self.piece(value)
     }
 
-    /// Checks an object member whose value is a list, item by item.
+    /// Writes an object member whose value is a list, item by item.
     fn list<T: Serialize>(&mut self, name: &str, items: &[T]) -> Result<(), Difference> {
         self.text(&format!(",\"{name}\":["))?;
-        self.each(items.iter(), |held, item| held.piece(item))?;
+        self.each(items.iter(), |writer, item| writer.piece(item))?;
         self.text("]")
     }
 
@@ -122,6 +134,7 @@ mod tests {
         let catalog = samples::catalog_of(&samples::component(b"x"), &samples::assets(&[b"one", b"two"]));
         assert!(catalog.resources.len() + catalog.assets.len() > 2, "lists have more than one item");
         let bytes = serde_jcs::to_vec(&catalog).unwrap();
+        assert_eq!(write(&catalog).unwrap(), bytes);
         check(&bytes, &catalog).unwrap();
         for at in 0..bytes.len() {
             let mut other = bytes.clone();

@@ -95,6 +95,20 @@ struct Versions {
 /// See [`CatalogError`]. Versions are checked first, because another version may have other
 /// fields.
 pub fn parse(bytes: &[u8]) -> Result<Catalog, CatalogError> {
+    let catalog = parse_within_limits(bytes)?;
+    canonical::check(bytes, &catalog).map_err(not_canonical)?;
+    invariants::check(&catalog)?;
+    Ok(catalog)
+}
+
+fn not_canonical(difference: Difference) -> CatalogError {
+    match difference {
+        Difference::At(offset) => CatalogError::NotCanonical { offset },
+        Difference::Json(error) => syntax(error),
+    }
+}
+
+fn parse_within_limits(bytes: &[u8]) -> Result<Catalog, CatalogError> {
     if bytes.len() as u64 > MAX_CATALOG {
         return Err(CatalogError::TooLarge { size: bytes.len() as u64, cap: MAX_CATALOG });
     }
@@ -102,13 +116,7 @@ pub fn parse(bytes: &[u8]) -> Result<Catalog, CatalogError> {
     let versions: Versions = serde_json::from_slice(bytes).map_err(syntax)?;
     check_version("catalog", versions.catalog_version, CATALOG_VERSION)?;
     check_version("language", versions.language_version, LANGUAGE_VERSION)?;
-    let catalog = parse_checked(bytes)?;
-    canonical::check(bytes, &catalog).map_err(|difference| match difference {
-        Difference::At(offset) => CatalogError::NotCanonical { offset },
-        Difference::Json(error) => syntax(error),
-    })?;
-    invariants::check(&catalog)?;
-    Ok(catalog)
+    parse_checked(bytes)
 }
 
 /// Parses a catalog that [`parse`] accepted before.
@@ -124,10 +132,11 @@ pub(super) fn parse_checked(bytes: &[u8]) -> Result<Catalog, CatalogError> {
 /// # Errors
 /// If the catalog is inconsistent, too large, or has a number that canonical JSON cannot hold.
 pub fn encode(catalog: &Catalog) -> Result<Vec<u8>, CatalogError> {
-    let bytes = serde_jcs::to_vec(catalog).map_err(syntax)?;
-    if parse(&bytes)? != *catalog {
+    let bytes = canonical::write(catalog).map_err(not_canonical)?;
+    if parse_within_limits(&bytes)? != *catalog {
         return Err(CatalogError::rule("a number", "it has no exact JSON form; integers must not exceed 2^53"));
     }
+    invariants::check(catalog)?;
     Ok(bytes)
 }
 

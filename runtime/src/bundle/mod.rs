@@ -41,4 +41,5 @@ pub use error::{ArchiveError, BundleError, DocumentError, ReferenceError};
 pub use oci::{ARTIFACT_TYPE, CATALOG_TYPE, SECRETS_TYPE};
 pub use read::{AssetReader, Bundle};
 pub use secrets::{SALT_BYTES, SecretLayer};
+pub use source::FileSource;
 pub use write::{AssetContent, AssetFile, AssetSource, WriteError, measure, write, write_temporary};

@@ -63,43 +63,43 @@ enum LayerType {
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct IndexDocument {
-    schema_version: u32,
-    media_type: String,
     manifests: [ManifestDescriptor; 1],
+    media_type: String,
+    schema_version: u32,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ManifestDescriptor {
-    media_type: String,
     artifact_type: String,
     digest: BlobDigest,
+    media_type: String,
     size: u64,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ManifestDocument {
-    schema_version: u32,
-    media_type: String,
     artifact_type: String,
     config: ConfigDescriptor,
     layers: Vec<LayerDescriptor>,
+    media_type: String,
+    schema_version: u32,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ConfigDescriptor {
-    media_type: String,
     digest: CatalogDigest,
+    media_type: String,
     size: u64,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct LayerDescriptor {
-    media_type: LayerType,
     digest: BlobDigest,
+    media_type: LayerType,
     size: u64,
 }
 
@@ -208,8 +208,8 @@ fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DocumentError> {
     serde_json::from_slice(bytes).map_err(|error| DocumentError::Syntax { reason: shown(error.to_string().as_bytes()) })
 }
 
-/// Writes a document as canonical JSON. Documents contain only text, digests and small numbers,
-/// which always serialize.
+/// Writes a document as canonical JSON. Plain JSON is enough, because the fields of each type are in
+/// alphabetical order, and hold only ASCII text and small integers.
 fn canonical(document: &impl Serialize) -> Vec<u8> {
-    serde_jcs::to_vec(document).expect("an OCI document is always JSON")
+    serde_json::to_vec(document).expect("an OCI document is always JSON")
 }

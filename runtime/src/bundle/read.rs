@@ -8,13 +8,13 @@ use std::sync::Arc;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-use super::archive::{BlobDigest, Member, MemberName, Span, read_at, scan};
+use super::archive::{BLOCK, BlobDigest, Member, MemberName, Span, read_at, scan};
 use super::catalog;
 use super::error::{BundleError, DocumentError, ReferenceError};
 use super::limits::{MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_MANIFEST, MAX_SECRETS};
 use super::oci::{self, LAYOUT, Manifest, Reference};
 use super::secrets;
-use super::source::{FileSource, ReadAt};
+use super::source::{FileSource, ReadAhead, ReadAt};
 use crate::model::catalog::Catalog;
 use crate::model::digest::{AssetDigest, BundleDigest, CatalogDigest, ComponentDigest, Digest};
 use crate::model::ids::SecretSlot;
@@ -78,16 +78,17 @@ impl Bundle {
         if source.len() > MAX_BUNDLE {
             return Err(BundleError::TooLarge { size: source.len(), cap: MAX_BUNDLE });
         }
-        let members = scan(&*source)?;
+        let ahead = ReadAhead::new(&*source);
+        let members = scan(&ahead)?;
         let (digest, manifest) = read_documents(&*source, &members)?;
         let blobs = Blobs::new(&members, digest, &manifest)?;
         let catalog = blobs.catalog;
-        read_blob(&*source, "catalog", manifest.catalog.digest, catalog)?;
+        check_blob(&*source, "catalog", manifest.catalog.digest, catalog)?;
         for (digest, span) in &blobs.components {
             read_component(&*source, *digest, *span)?;
         }
         for (digest, span) in &blobs.assets {
-            hash_asset(&*source, *digest, *span)?;
+            check_blob(&ahead, "asset", *digest, *span)?;
         }
         let secrets = match (manifest.secrets, blobs.secrets) {
             (Some(named), Some(span)) => read_secrets(&*source, named.digest, span)?,
@@ -101,6 +102,20 @@ impl Bundle {
     /// Returns the digest of the OCI manifest, which names everything else.
     pub fn digest(&self) -> BundleDigest {
         self.inner.digest
+    }
+
+    /// Returns the digest in `index.json`, and verifies nothing. `None` if the file does not end like a
+    /// bundle.
+    pub fn stated_digest(source: &FileSource) -> Option<BundleDigest> {
+        // The index has one block. Two of `oci-layout` and two empty ones follow.
+        let block = read_span(source, Span { offset: source.len().checked_sub(5 * BLOCK)?, size: BLOCK }).ok()?;
+        let index = oci::parse_index(block.split(|byte| *byte == 0).next()?).ok()?;
+        Some(BundleDigest::from_bytes(*index.digest.bytes()))
+    }
+
+    /// Returns the open file, unless the bundle is in memory.
+    pub fn file(&self) -> Option<&std::fs::File> {
+        self.inner.source.file()
     }
 
     pub fn catalog_digest(&self) -> CatalogDigest {
@@ -412,7 +427,8 @@ fn read_secrets(source: &dyn ReadAt, digest: BlobDigest, span: Span) -> Result<S
     secrets::parse(&bytes).map_err(|source| BundleError::Document { document: "secrets layer", source })
 }
 
-fn hash_asset(source: &dyn ReadAt, digest: AssetDigest, span: Span) -> Result<(), BundleError> {
+/// Checks the digest of a blob without holding it in memory.
+fn check_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: Digest<K>, span: Span) -> Result<(), BundleError> {
     let mut hasher = Sha256::new();
     let chunk = |left: u64| usize::try_from(left).unwrap_or(CHUNK).min(CHUNK);
     let mut buffer = vec![0; chunk(span.size)];
@@ -424,8 +440,8 @@ fn hash_asset(source: &dyn ReadAt, digest: AssetDigest, span: Span) -> Result<()
         offset += count as u64;
         left -= count as u64;
     }
-    if AssetDigest::from_bytes(hasher.finalize().into()) != digest {
-        return Err(BundleError::Reference(ReferenceError::Digest { kind: "asset", digest: digest.to_string() }));
+    if Digest::from_bytes(hasher.finalize().into()) != digest {
+        return Err(BundleError::Reference(ReferenceError::Digest { kind, digest: digest.to_string() }));
     }
     Ok(())
 }

@@ -5,6 +5,9 @@
 use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
+
+use zeroize::Zeroizing;
 
 use super::error::BundleError;
 
@@ -14,10 +17,50 @@ pub(super) trait ReadAt: Send + Sync {
 
     /// Fills `buffer` from `offset`. Fails with `UnexpectedEof` beyond the end.
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
+
+    /// Returns the file, unless the bytes are in memory.
+    fn file(&self) -> Option<&File> {
+        None
+    }
+}
+
+/// Number of bytes that [`ReadAhead`] reads at once.
+const AHEAD: usize = 32 << 10;
+
+/// Serves small reads at ascending offsets with few system calls.
+pub(super) struct ReadAhead<'s> {
+    source: &'s dyn ReadAt,
+    /// Offset and bytes of the last read. They may include secrets.
+    last: Mutex<(u64, Zeroizing<Vec<u8>>)>,
+}
+
+impl<'s> ReadAhead<'s> {
+    pub(super) fn new(source: &'s dyn ReadAt) -> Self {
+        Self { source, last: Mutex::new((0, Vec::with_capacity(AHEAD).into())) }
+    }
+}
+
+impl ReadAt for ReadAhead<'_> {
+    fn len(&self) -> u64 {
+        self.source.len()
+    }
+
+    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        if buffer.len() >= AHEAD {
+            return self.source.read_exact_at(buffer, offset);
+        }
+        let (start, bytes) = &mut *self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        if offset < *start || offset + buffer.len() as u64 > *start + bytes.len() as u64 {
+            bytes.resize(self.len().saturating_sub(offset).min(AHEAD as u64) as usize, 0);
+            *start = offset;
+            self.source.read_exact_at(bytes, offset).inspect_err(|_| bytes.clear())?;
+        }
+        bytes.read_exact_at(buffer, offset - *start)
+    }
 }
 
 /// Regular file, with its length at the time it was opened.
-pub(super) struct FileSource {
+pub struct FileSource {
     file: File,
     len: u64,
 }
@@ -25,7 +68,7 @@ pub(super) struct FileSource {
 impl FileSource {
     /// Opens `path`. Symbolic links are followed, as for any path that a user names.
     #[expect(clippy::disallowed_methods, reason = "the one place where a bundle is opened")]
-    pub(super) fn open(path: &Path) -> Result<Self, BundleError> {
+    pub(crate) fn open(path: &Path) -> Result<Self, BundleError> {
         let failed = |source| BundleError::Io { action: "open the bundle", source };
         // Opening a pipe would wait for its writer, so check the type first. The path may change
         // in between, so check the open file again.
@@ -36,7 +79,7 @@ impl FileSource {
     }
 
     /// Reads an open file.
-    pub(super) fn of(file: File) -> Result<Self, BundleError> {
+    pub(crate) fn of(file: File) -> Result<Self, BundleError> {
         let metadata = file.metadata().map_err(|source| BundleError::Io { action: "open the bundle", source })?;
         if !metadata.is_file() {
             return Err(BundleError::NotAFile);
@@ -48,6 +91,10 @@ impl FileSource {
 impl ReadAt for FileSource {
     fn len(&self) -> u64 {
         self.len
+    }
+
+    fn file(&self) -> Option<&File> {
+        Some(&self.file)
     }
 
     #[cfg(unix)]

@@ -476,6 +476,11 @@ impl Claim {
         self.qualifier == "*" || (self.domain == PATH && matches!(self.qualifier.as_str(), "" | REST))
     }
 
+    /// Returns true for a claim on a line, a setting or another part of a file.
+    pub fn is_on_part_of_file(&self) -> bool {
+        self.domain == PATH && !self.is_on_whole()
+    }
+
     /// Returns true if resources of one manifest can hold both claims, although they overlap: one is on the
     /// [`REST`] of a directory tree, and the other on a single object in it.
     pub fn leaves_room(&self, other: &Claim) -> bool {

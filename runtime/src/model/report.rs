@@ -44,6 +44,9 @@ pub struct Report {
     pub started: String,
     /// End time, RFC 3339 in UTC.
     pub ended: String,
+    /// Number of files whose content the run has read.
+    #[serde(default)]
+    pub files_read: usize,
     /// Notes that do not concern a single resource.
     pub notes: Vec<Note>,
     /// All resources in catalog order, then removed resources with an unsettled interrupted

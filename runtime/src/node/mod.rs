@@ -8,3 +8,4 @@ pub mod policy_needs;
 pub mod resolve;
 pub mod secrets;
 pub mod state;
+pub mod traces;

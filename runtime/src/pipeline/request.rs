@@ -100,6 +100,16 @@ impl BundleFile {
         }
     }
 
+    /// Returns the digest that the file states, without verifying it.
+    #[cfg(target_os = "linux")]
+    pub(super) fn stated_digest(&self) -> Option<BundleDigest> {
+        let source = match self {
+            Self::Path(path) => crate::bundle::FileSource::open(path),
+            Self::Temporary(file) => crate::bundle::FileSource::of(file.try_clone().ok()?),
+        };
+        Bundle::stated_digest(&source.ok()?)
+    }
+
     /// Returns the path of a file that has one.
     pub(super) fn path(&self) -> Option<&Path> {
         match self {

@@ -22,6 +22,7 @@ pub fn conclusion(report: &Report) -> Json {
         modules: report.modules.clone(),
         started: report.started.clone(),
         ended: report.ended.clone(),
+        files_read: report.files_read,
         notes: report.notes.clone(),
         resources: Vec::new(),
     };

@@ -20,6 +20,7 @@ pub(crate) fn report(resources: Vec<ResourceReport>) -> Report {
         modules: BTreeMap::from([("file".to_owned(), ComponentDigest::from_bytes([0x1c; 32]))]),
         started: "2025-01-01T00:00:00Z".to_owned(),
         ended: "2025-01-01T00:00:01Z".to_owned(),
+        files_read: 3,
         notes: Vec::new(),
         resources,
     }

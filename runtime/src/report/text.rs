@@ -50,7 +50,7 @@ fn heading(report: &Report, view: &View) -> String {
         return heading;
     }
     let run = report.run.as_ref().map(|run| format!("run {run}, ")).unwrap_or_default();
-    format!("{heading} ({run}serial {}, bundle {})", report.serial, report.bundle.short())
+    format!("{heading} ({run}serial {}, bundle {}, files read: {})", report.serial, report.bundle.short(), report.files_read)
 }
 
 fn command(mode: RunMode) -> &'static str {

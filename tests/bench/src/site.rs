@@ -41,6 +41,8 @@ impl Site {
             "systemctl daemon-reload; systemctl enable -q --now {}; mkdir {DIRECTORY}",
             services(COUNT).join(" ")
         ));
+        // A unit reports its age for five seconds, and no trace holds until then.
+        std::thread::sleep(std::time::Duration::from_secs(5));
         Ok(Self { machine, program })
     }
 

@@ -25,6 +25,7 @@ mod machine;
 mod output;
 mod program;
 pub mod repositories;
+pub mod ssh;
 pub mod swapper;
 mod system;
 

@@ -25,6 +25,7 @@ const REPLACEMENTS: &[(&str, &str)] = &[
     (r"\b[0-9a-f]{12}\b", "[short]"),
     (r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", "[time]"),
     (r"\.bundle-[A-Za-z0-9]+\.tmp", ".bundle-[random].tmp"),
+    (r"files read: \d+", "files read: [count]"),
     (r#""duration_us":\d+"#, r#""duration_us":"[duration]""#),
     (r#""memory_used_bytes":\d+"#, r#""memory_used_bytes":"[size]""#),
     (r#""took_ms":\d+"#, r#""took_ms":"[duration]""#),

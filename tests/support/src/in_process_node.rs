@@ -353,13 +353,13 @@ pub fn of<'r>(report: &'r Report, id: &str) -> &'r ResourceReport {
 }
 
 /// Returns the reports of all resources without durations and used memory.
-fn unmeasured(report: &Report) -> Vec<ResourceReport> {
-    let mut resources = report.resources.clone();
-    for resource in &mut resources {
+fn unmeasured(report: &Report) -> Report {
+    let mut report = Report { started: String::new(), ended: String::new(), files_read: 0, ..report.clone() };
+    for resource in &mut report.resources {
         resource.duration_us = 0;
-        resource.limits = None;
+        resource.limits.iter_mut().for_each(|limits| limits.memory_used_bytes = 0);
     }
-    resources
+    report
 }
 
 /// Returns the outcome of each resource in catalog order, such as `file.a changed`.

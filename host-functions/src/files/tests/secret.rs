@@ -71,6 +71,6 @@ fn foreign_secret_is_denied() {
         let staged = attempt.stage_with(handle, Content::Asset(other.into()), attributes(None, None, None));
         assert_error!(staged, CallError::Denied(_));
     }
-    let (records, _) = attempt.context.node().audit().snapshot();
+    let records = attempt.context.node().audit().records();
     assert!(!format!("{records:?}").contains("FILE.A/CONTENT"));
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use host_functions::access::{CapabilityRequest, Grant};
+use host_functions::access::{self, CapabilityRequest, Grant, Permissions};
 
 use super::{AdmissionError, AdmittedModule, AdmittedProviders, required_access};
 use crate::builtins;
@@ -90,6 +90,30 @@ pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<Builtins, Adm
         }
     }
     Ok(builtins)
+}
+
+/// Returns the permissions of a module that is not loaded, without effects and assets. `None` if policy
+/// refuses the module.
+pub fn module_permissions(
+    policy: &Policy,
+    name: &TypeName,
+    digest: ComponentDigest,
+    capabilities: &[Capability],
+) -> Option<Permissions> {
+    let identity = ModuleIdentity { name, digest, builtin: builtin(name, digest), required: &BTreeSet::new() };
+    let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
+    Some(Permissions {
+        resource: String::new(),
+        slots: String::new(),
+        module: access::Module { name: name.to_string(), digest: digest.to_string() },
+        requested: requested(name, capabilities).ok()?,
+        grant: grant.into(),
+        effects: Vec::new(),
+        assets: BTreeMap::new(),
+        had_secrets: false,
+        widest_mode: None,
+        provider: None,
+    })
 }
 
 fn admitted(module: Module, grant: Grant) -> Result<AdmittedModule, AdmissionError> {

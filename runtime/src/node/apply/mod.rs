@@ -16,7 +16,6 @@ mod schedule;
 mod secret_fingerprints;
 mod shared_actions;
 mod subscriptions;
-mod traces;
 mod verdict;
 mod walk;
 
@@ -29,7 +28,6 @@ pub use preview::Preview;
 pub use recover::{Modules, Recovery, Unresolved, recover};
 pub use run::Run;
 pub use subscriptions::Subscriptions;
-pub use traces::Traces;
 pub use walk::{Pace, walk};
 
 /// Receives the progress of a run, in the order of events.

@@ -10,6 +10,7 @@ use host_functions::files::Content;
 use host_functions::processes::native::PlannedObject;
 use tokio::runtime::Handle;
 
+use super::resource::repeated_check;
 use super::run::Run;
 use crate::engine::{Attempt, CheckResult, Reason};
 use crate::model::catalog::{Catalog, Effect};
@@ -82,6 +83,9 @@ pub(super) fn load(host: &HostContext, planned: Vec<PlannedObject<Content>>, roo
 }
 
 async fn objects(run: &Run, ready: &ResolvedResource, room: &mut usize) -> Known {
+    if repeated_check(run, ready, Instant::now()).is_some() {
+        return Some(Vec::new());
+    }
     let host = run.host(ready, Instant::now());
     let mut attempt = Attempt::start(ready.module(), host, ready.limits()).await.ok()?;
     match attempt.check(&ready.desired, &Reason::default()).await.ok()? {

@@ -14,7 +14,6 @@ use super::resource::Ended;
 use super::secret_fingerprints::SecretFingerprints;
 use super::shared_actions::SharedActions;
 use super::subscriptions::Subscriptions;
-use super::traces::Traces;
 use crate::engine::{Attempt, AttemptError, Reason};
 use crate::model::catalog::Claim;
 use crate::model::ids::{OwnerName, ResourceId};
@@ -23,6 +22,7 @@ use crate::model::saved_plan::SavedPlan;
 use crate::node::journal::{JournalError, JournalHandle, Recorded};
 use crate::node::policy::Refusal;
 use crate::node::resolve::{Available, Groups, Outputs, ResolvedResource};
+use crate::node::traces::Traces;
 
 pub struct Run {
     pub mode: RunMode,

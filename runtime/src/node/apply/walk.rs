@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use host_functions::access::PATH;
 use tokio::runtime::Handle;
 
 use super::resource::Ended;
@@ -183,7 +182,7 @@ enum Task {
 /// the same time.
 fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
     let claims = catalog.resources[index].claims.iter();
-    claims.filter(|claim| claim.domain == PATH && !claim.is_on_whole()).map(|claim| &claim.key)
+    claims.filter(|claim| claim.is_on_part_of_file()).map(|claim| &claim.key)
 }
 
 struct Walk<'a> {

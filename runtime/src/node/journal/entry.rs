@@ -9,6 +9,7 @@ use serde_json::Value as Json;
 use super::obligation::{Closing, ObligationStatus};
 use super::status::{Ending, IntentEvent, words};
 use crate::model::canonical::CanonicalJson;
+use crate::model::catalog::Claim;
 use crate::model::digest::ComponentDigest;
 use crate::model::ids::{OwnerName, ResourceId, RunId};
 
@@ -169,6 +170,9 @@ pub struct Removal {
     /// True if a run of this node created the object.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_created: bool,
+    /// Claims on the parts that runs of this node added, if the resource lists parts of a file.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub created_parts: BTreeSet<Claim>,
     /// True if the manifest wants the object deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deletes: bool,

@@ -24,6 +24,7 @@ impl Policy {
         parts.extend(self.explain_other_versions());
         parts.extend(self.explain_health());
         parts.extend(self.explain_queries());
+        parts.extend(self.reads_all_files().then(|| "Every run reads all managed files, as with `--full`.\n".to_owned()));
         parts.extend(self.explain_denials());
         parts.join("\n")
     }

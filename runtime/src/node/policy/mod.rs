@@ -50,7 +50,16 @@ pub struct Policy {
     health: Option<Vec<ArgumentsPattern>>,
     /// Paths that manifests may ask about. `None` without a policy file: all.
     queries: Option<Vec<PathPattern>>,
+    /// `checks { full }`.
+    full: Option<bool>,
     deny: Deny,
+}
+
+impl Policy {
+    /// Returns true if every run reads all files, as with `--full`.
+    pub fn reads_all_files(&self) -> bool {
+        self.full == Some(true)
+    }
 }
 
 /// All `provider "TYPE" { … }` rows of one type.

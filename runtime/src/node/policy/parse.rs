@@ -40,7 +40,7 @@ const DENIED: [(&str, Domain); 7] = [
 const SECRET_HINT: &str = "list the manifests in `owners`, and the resource types in `modules`";
 
 /// Rows of a policy.
-const ROWS: [&str; 7] = ["module", "secret", "provider", "health", "manifest", "builtins", "deny"];
+const ROWS: [&str; 8] = ["module", "secret", "provider", "health", "manifest", "checks", "builtins", "deny"];
 
 /// Parses a policy. `reserved` are the names of the built-in modules. Rows for all other modules
 /// must name a digest.
@@ -105,6 +105,12 @@ impl Parser<'_> {
                 for attribute in self.attributes(block, "`manifest` attribute", &["read"]) {
                     let patterns = self.paths(attribute).into_iter().map(|(pattern, _)| pattern);
                     policy.queries.get_or_insert_default().extend(patterns);
+                }
+            }
+            "checks" => {
+                self.no_labels(block);
+                for attribute in self.attributes(block, "`checks` attribute", &["full"]) {
+                    self.word(attribute, &mut policy.full);
                 }
             }
             "builtins" => self.builtins(block, &mut policy.builtins),

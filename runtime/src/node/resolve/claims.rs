@@ -4,11 +4,12 @@
 //! the same file, which only the node knows. The plan considers the links that exist. Each
 //! resource is checked again when it runs, for the links that the run has created.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use host_functions::Node;
 use host_functions::tree::{Holder, PathClaims};
+use serde::{Deserialize, Serialize};
 
 use super::NodeResource;
 use crate::model::catalog::{Catalog, Claim};
@@ -19,24 +20,32 @@ use crate::node::admission::Admitted;
 /// Suffix of a claim on a tree.
 const TREE: &[u8] = b"/**";
 
-/// Returns a function that adds claims to a resource's claims, for the real paths behind symbolic
-/// links.
-pub fn real_claims(node: &Node) -> impl FnMut(&mut Vec<Claim>) {
-    let mut directories = HashMap::<Vec<u8>, Option<Vec<u8>>>::new();
-    move |claims| {
+/// Directories of claims, each with its real path if symbolic links lead elsewhere.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct RealDirectories(BTreeMap<Vec<u8>, Option<Vec<u8>>>);
+
+impl RealDirectories {
+    /// Adds claims on the real paths to the claims of a resource.
+    pub fn add_claims(&mut self, node: &Node, claims: &mut Vec<Claim>) {
         let mut real_claim = |claim: &Claim| {
             let (directory, rest) = split(claim, claims)?;
-            let real = directories.entry(directory.to_vec()).or_insert_with(|| {
-                let real = node.real_directory(if directory.is_empty() { b"/" } else { directory })?;
-                (real != directory).then_some(real)
-            });
-            let real = real.as_deref()?;
+            let real = self.0.entry(directory.to_vec()).or_insert_with(|| linked(node, directory)).as_deref()?;
             let key = Key([real.strip_suffix(b"/").unwrap_or(real), rest].concat());
             Some(Claim { key, ..claim.clone() }).filter(|real| real.key != claim.key)
         };
         let real: Vec<Claim> = claims.iter().filter_map(&mut real_claim).filter(|real| !claims.contains(real)).collect();
         claims.extend(real);
     }
+
+    /// Returns true if each directory still has the same real path.
+    pub fn are_current(&self, node: &Node) -> bool {
+        self.0.iter().all(|(directory, real)| linked(node, directory) == *real)
+    }
+}
+
+/// Returns the real path of a directory, if it is another one.
+fn linked(node: &Node, directory: &[u8]) -> Option<Vec<u8>> {
+    node.real_directory(if directory.is_empty() { b"/" } else { directory }).filter(|real| real != directory)
 }
 
 /// Splits the path of a claim into the directory whose links are resolved, and the rest: a name,
@@ -110,8 +119,8 @@ mod tests {
         std::os::unix::fs::symlink("/srv/nginx", root.path().join("etc/nginx")).unwrap();
         std::os::unix::fs::symlink("/", root.path().join("top")).unwrap();
         let node = Node::open(root.path(), &[]).unwrap();
-        let mut add = real_claims(&node);
-        let mut added = |key: &str| {
+        let add = |claims: &mut Vec<Claim>| RealDirectories::default().add_claims(&node, claims);
+        let added = |key: &str| {
             let mut claims = vec![on_path(key)];
             add(&mut claims);
             claims.split_off(1).into_iter().map(|claim| claim.key.display()).collect::<Vec<_>>()
@@ -121,7 +130,7 @@ mod tests {
         assert_eq!(added("/etc/nginx/**"), ["/srv/nginx/**"]);
         assert_eq!(added("/top/a"), ["/a"]);
         let mut with_link = vec![on_path("/etc/nginx"), on_path("/etc/nginx/**")];
-        real_claims(&node)(&mut with_link);
+        RealDirectories::default().add_claims(&node, &mut with_link);
         assert_eq!(with_link.len(), 2, "the link is removed, not its target");
         for plain in ["/etc/nginx", "/srv/nginx/a", "/a", "/"] {
             assert_eq!(added(plain), [""; 0], "{plain}");

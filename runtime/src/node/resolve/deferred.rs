@@ -52,7 +52,7 @@ impl DeferredResource {
             }
         })?;
         assets.add(made);
-        Inspection { node, assets, groups }.late(&mut resolved).await?;
+        Inspection::new(node, assets, groups).late(&mut resolved).await?;
         Ok(resolved)
     }
 }

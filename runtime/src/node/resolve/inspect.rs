@@ -1,41 +1,72 @@
 //! Inspects the node with the help of the modules, before the first check: dynamic claims of each
 //! resource, and conflicts within each type.
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
 use std::time::Instant;
 
 use host_functions::Node;
 use host_functions::text::escape;
+use host_functions::trace::Trace;
+use tokio::runtime::Handle;
 
 use super::{Groups, NodeResource, ResolvedResource, RunAssets};
 use crate::engine::{Attempt, AttemptError, CallError, Conflict, Diagnostic, LifecycleError, Reason, Safety};
 use crate::model::catalog::Claim;
-use crate::model::ids::TypeName;
+use crate::model::ids::{ResourceId, TypeName};
 use crate::model::report::{EffectClass, Failure, Outcome, Phase, ResourceReport};
 use crate::node::policy::Refusal;
 
+/// Host calls of the inspections, by resource. `None` if one of them cannot be repeated.
+pub type InspectionTraces = Option<BTreeMap<ResourceId, Vec<Trace>>>;
+
 /// Data for an inspection.
 pub(super) struct Inspection<'a> {
-    pub(super) node: &'a Arc<Node>,
-    pub(super) assets: &'a Arc<RunAssets>,
-    pub(super) groups: &'a Groups,
+    node: &'a Arc<Node>,
+    assets: &'a Arc<RunAssets>,
+    groups: &'a Groups,
+    traces: Mutex<InspectionTraces>,
 }
 
-impl Inspection<'_> {
+impl<'a> Inspection<'a> {
+    pub(super) fn new(node: &'a Arc<Node>, assets: &'a Arc<RunAssets>, groups: &'a Groups) -> Self {
+        Self { node, assets, groups, traces: Mutex::new(Some(BTreeMap::new())) }
+    }
+
     /// Adds the result of the safety inspection to each resource, and returns the conflicts. A
     /// resource whose inspection fails ends here.
-    pub(super) async fn run(&self, resources: &mut [NodeResource]) -> Vec<Conflict> {
-        for planned in resources.iter_mut() {
-            let NodeResource::Resolved(ready) = planned else { continue };
-            match self.safety(ready).await {
+    pub(super) fn run(
+        self,
+        resources: &mut [NodeResource],
+        parallelism: usize,
+        runtime: &Handle,
+    ) -> (Vec<Conflict>, InspectionTraces) {
+        let inspect = |planned: &mut NodeResource| {
+            let NodeResource::Resolved(ready) = planned else { return };
+            match runtime.block_on(self.safety(ready)) {
                 Ok(safety) => ready.set_safety(safety),
                 Err(failure) => *planned = NodeResource::Ended(failure.of(ready)),
             }
+        };
+        // The first resource of a type shows if the others have to ask the node. Those do it in parallel.
+        let (mut types, mut others) = (BTreeSet::new(), Vec::new());
+        for planned in resources.iter_mut() {
+            let NodeResource::Resolved(ready) = planned else { continue };
+            let type_name = &ready.id().type_name;
+            if self.groups.has_no_safety(type_name) || types.insert(type_name.clone()) {
+                inspect(planned);
+            } else {
+                others.push(planned);
+            }
         }
-        let mut conflicts = Vec::new();
-        for type_name in self.groups.types() {
-            conflicts.extend(self.conflicts(&type_name, resources).await);
-        }
-        conflicts
+        let share = others.len().div_ceil(parallelism.max(1)).max(1);
+        thread::scope(|scope| {
+            for share in others.chunks_mut(share) {
+                scope.spawn(|| share.iter_mut().for_each(|planned| inspect(planned)));
+            }
+        });
+        let conflicts = self.groups.types().iter().flat_map(|name| runtime.block_on(self.conflicts(name, resources))).collect();
+        (conflicts, self.traces.into_inner().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Inspects a resource that was resolved during the run. It can no longer take claims, so its
@@ -69,7 +100,7 @@ impl Inspection<'_> {
         }
         let mut attempt = self.attempt(ready).await?;
         let safety = self.groups.safety(&mut attempt, ready, &Reason::default()).await;
-        let safety = believed(safety, &mut attempt)?.unwrap_or_default();
+        let safety = self.finish(ready, safety, &mut attempt)?.unwrap_or_default();
         ready.refused_claims(&safety.claims).map_or(Ok(safety), |refusal| Err(refusal.into()))
     }
 
@@ -82,7 +113,7 @@ impl Inspection<'_> {
             None => {
                 let mut attempt = self.attempt(ready).await?;
                 let offered = attempt.capabilities().await;
-                self.groups.note_offered(type_name, believed(offered, &mut attempt)?)
+                self.groups.note_offered(type_name, self.finish(ready, offered, &mut attempt)?)
             }
         };
         match ready.capabilities().iter().find(|needed| !offered.is_empty() && !offered.contains(needed)) {
@@ -117,13 +148,25 @@ impl Inspection<'_> {
     async fn conflicts_of_type(&self, ready: &ResolvedResource) -> Result<Vec<Conflict>, Failed> {
         let mut attempt = self.attempt(ready).await?;
         let conflicts = self.groups.conflicts(&mut attempt, &ready.id().type_name, &Reason::default()).await;
-        believed(conflicts, &mut attempt)
+        self.finish(ready, conflicts, &mut attempt)
     }
 
     async fn attempt(&self, ready: &ResolvedResource) -> Result<Attempt, Failed> {
         let assets = Arc::clone(self.assets) as Arc<dyn host_functions::assets::AssetSource>;
-        let host = ready.host(self.node, &assets, Instant::now(), false);
+        let mut host = ready.host(self.node, &assets, Instant::now(), false);
+        host.start_trace();
         Ok(Attempt::start(ready.module(), host, ready.limits()).await?)
+    }
+
+    /// Keeps the host calls of an attempt, and checks its answer.
+    fn finish<T>(&self, ready: &ResolvedResource, answer: Result<T, AttemptError>, attempt: &mut Attempt) -> Result<T, Failed> {
+        let mut traces = self.traces.lock().unwrap_or_else(PoisonError::into_inner);
+        match (attempt.host().take_trace(), traces.as_mut()) {
+            (Some(trace), _) if trace.is_empty() => {}
+            (Some(trace), Some(traces)) => traces.entry(ready.id().clone()).or_default().push(trace),
+            _ => *traces = None,
+        }
+        believed(answer, attempt)
     }
 }
 

@@ -40,12 +40,13 @@ use resource::Unresolved;
 use sources::Sources;
 
 pub use assets::RunAssets;
-pub use claims::real_claims;
+pub use claims::RealDirectories;
 pub use deferred::DeferredResource;
 pub use groups::Groups;
+pub use inspect::InspectionTraces;
 pub use outputs::{Available, Outputs};
 pub use provider::SelectedProvider;
-pub use removal::{TypeModules, denial, removal};
+pub use removal::{TypeModules, denial, listed_parts, removal};
 pub use resolved::ResolvedResource;
 pub use secrets::RunSecrets;
 
@@ -61,6 +62,7 @@ pub struct ResolvedCatalog {
     pub outputs: Outputs,
     /// Resources that cannot be managed together on this node. Any conflict refuses the run.
     pub conflicts: Vec<Conflict>,
+    pub inspections: InspectionTraces,
 }
 
 /// A resource before its check.
@@ -88,7 +90,13 @@ impl ResolvedCatalog {
 ///
 /// Blocks, because it runs definitions and inspections. Call it outside asynchronous code, and
 /// pass the runtime that attempts use.
-pub fn resolve(admitted: &Admitted, secrets: RunSecrets, node: &Arc<Node>, runtime: &tokio::runtime::Handle) -> ResolvedCatalog {
+pub fn resolve(
+    admitted: &Admitted,
+    secrets: RunSecrets,
+    node: &Arc<Node>,
+    parallelism: usize,
+    runtime: &tokio::runtime::Handle,
+) -> ResolvedCatalog {
     let (outputs, secrets) = (Outputs::default(), Arc::new(secrets));
     let identity = NodeIdentity::new(|path| node.facts().get(path));
     let sources = Arc::new(Sources::new(admitted, node, identity, outputs.clone(), Arc::clone(&secrets)));
@@ -112,7 +120,7 @@ pub fn resolve(admitted: &Admitted, secrets: RunSecrets, node: &Arc<Node>, runti
         NodeResource::Ended(_) | NodeResource::Deferred(_) => None,
     }));
     node.set_path_claims(Arc::new(claims::CatalogClaims::new(admitted, &resources)));
-    let inspection = inspect::Inspection { node, assets: &assets, groups: &groups };
-    let conflicts = runtime.block_on(inspection.run(&mut resources));
-    ResolvedCatalog { resources, groups, assets, outputs, conflicts }
+    let inspection = inspect::Inspection::new(node, &assets, &groups);
+    let (conflicts, inspections) = inspection.run(&mut resources, parallelism, runtime);
+    ResolvedCatalog { resources, groups, assets, outputs, conflicts, inspections }
 }

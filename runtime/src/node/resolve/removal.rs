@@ -7,8 +7,11 @@ use serde_json::Value as Json;
 
 use super::resolved::ResolvedResource;
 use crate::declaration::providers::NoOptions;
-use crate::engine::{Child, DefinitionError, ParameterError, Parameters, Provider, Validated, canonical_json, on_large_stack};
-use crate::model::catalog::{Effect, Footprint, ProviderOptions, Providers, Removed, Resource, Source, State};
+use crate::engine::{
+    Child, DefinitionError, Module, ParameterError, Parameters, Provider, Validated, canonical_json, on_large_stack,
+};
+use crate::model::canonical::CanonicalJson;
+use crate::model::catalog::{Claim, Effect, Footprint, ProviderOptions, Providers, Removed, Resource, Source, State};
 use crate::model::description::{ABSENT, Attribute, CONFIGURATION, Description};
 use crate::model::desired_state::DesiredState;
 use crate::model::ids::{ProviderName, ResourceId};
@@ -85,6 +88,19 @@ pub fn removal(
         removed: Removed::Delete,
         is_removal: true,
     })
+}
+
+/// Splits a state whose objects a list names. Returns a state with its claims for each item.
+pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<(CanonicalJson, Vec<Claim>)> {
+    let desired = desired.json();
+    let list = module.description().naming_attributes().find_map(|it| Some((&it.name, desired.get(&it.name)?.as_array()?)));
+    let Some((name, items)) = list else { return Vec::new() };
+    let single = |item: &Json| {
+        let mut state = desired.clone();
+        state[name] = Json::Array(vec![item.clone()]);
+        Some((canonical_json(&state).ok()?, module.validate(&state).ok()?.footprint.claims))
+    };
+    on_large_stack(|| items.iter().filter_map(single).collect())
 }
 
 /// Returns the effects that are not in `known`, reduced to reading. The run needs them to compare the object

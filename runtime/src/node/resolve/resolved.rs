@@ -22,7 +22,7 @@ use crate::model::catalog::{Catalog, Claim, Effect, Footprint, OptionsSemantics,
 use crate::model::desired_state::DesiredState;
 use crate::model::health::Health;
 use crate::model::ids::{ResourceId, SecretSlot};
-use crate::model::report::ResourceReport;
+use crate::model::report::{Limits, ResourceReport};
 use crate::model::secret;
 use crate::node::admission::{AdmittedModule, AdmittedProvider};
 use crate::node::policy;
@@ -134,7 +134,7 @@ impl ResolvedResource {
     }
 
     /// Returns the file and line of the declaration. `None` if there is none.
-    fn source(&self) -> Option<String> {
+    pub fn source(&self) -> Option<String> {
         let source = &self.resource().source;
         (!self.is_removal()).then(|| format!("{}:{}", source.file, source.line))
     }
@@ -151,6 +151,13 @@ impl ResolvedResource {
     /// Returns the deadline and the memory limit.
     pub fn limits(&self) -> AttemptLimits {
         permissions::limits(&self.admitted, self.resource(), self.semantics())
+    }
+
+    /// Returns the limits for the report, with no memory used yet.
+    pub fn reported_limits(&self) -> Limits {
+        let AttemptLimits { deadline, memory_bytes } = self.limits();
+        let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
+        Limits { deadline_ms, memory_bytes: memory_bytes as u64, memory_used_bytes: 0 }
     }
 
     /// Returns the permissions that its host calls are checked against.

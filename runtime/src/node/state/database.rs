@@ -20,7 +20,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
 use super::error::{StoreError, database, failed};
-use super::schema::{Content, RootIdentity, create, identify, verify};
+use super::schema::{Content, RootIdentity, check_pages, create, identify, verify};
 use crate::private_directory::{own_file, sync};
 
 pub(super) const FILE_NAME: &str = "state.db";
@@ -51,6 +51,7 @@ pub(super) fn open_exclusive(directory: &Path, path: &Path, root: &RootIdentity)
     if let Content::New = content {
         create(&mut connection, root).map_err(database(path.into(), "create the tables"))?;
     }
+    check_pages(&connection, path)?;
     verify(&connection, directory, path, root)?;
     // Makes the name of the log durable. SQLite does this too, but ignores errors.
     sync(directory)?;

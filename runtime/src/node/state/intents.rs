@@ -70,7 +70,8 @@ impl View {
         let mut statement = self
             .connection
             .prepare(&format!(
-                "SELECT *, (owner, resource) IN ({MAY_HOLD_SECRETS}) AS may_hold_secrets FROM intents \
+                "SELECT *, (owner, resource) IN ({MAY_HOLD_SECRETS}) AS may_hold_secrets \
+                     FROM intents INDEXED BY one_open_intent \
                      WHERE status IN ('intended', 'partial', 'unknown', 'partial_unknown') \
                      AND (?1 IS NULL OR owner = ?1) ORDER BY intent"
             ))

@@ -57,6 +57,7 @@ pub use claims::{Conflict, Conflicts, MAX_CONFLICTS};
 pub use error::StoreError;
 pub use intents::{OpenIntent, OpenWork};
 pub use origin::{Origin, machine};
+pub use recorded::DroppedPart;
 pub use release::{HeldClaim, Holding, Release, Released};
 pub use runs::{RUNS_KEPT, Receipt, RunEnding, RunKind, RunRecord, RunStart};
 pub use schema::FORMAT_VERSION;

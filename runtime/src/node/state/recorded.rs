@@ -7,10 +7,23 @@ use rusqlite::{OptionalExtension as _, Row, params};
 use super::error::StoreError;
 use super::rows::{digest, json_or_null, kept, kept_or_null, parsed, read_or_null};
 use super::store::{Store, View};
+use crate::model::catalog::Claim;
 use crate::model::ids::{OwnerName, ResourceId, RunId};
 use crate::node::journal::entry::Recorded;
 
 const COLUMNS: &str = "resource, component, schema_version, inputs, outputs, observed, secrets, removal, converged";
+
+/// Part of a file that its resource no longer lists.
+#[derive(Debug)]
+pub struct DroppedPart {
+    /// Resource that listed the part.
+    pub of: ResourceId,
+    /// Address under which the part is deleted.
+    pub id: ResourceId,
+    /// Record of the resource, reduced to this part.
+    pub recorded: Recorded,
+    pub claims: Vec<Claim>,
+}
 
 impl View {
     /// Returns the recorded state of one resource.
@@ -77,6 +90,27 @@ impl Store {
             for table in ["claims", "declared"] {
                 let sql = format!("DELETE FROM {table} WHERE owner = ?1 AND resource = ?2");
                 batch.connection().execute(&sql, params![owner.as_str(), resource.to_string()]).map_err(&failed)?;
+            }
+        }
+        batch.commit()
+    }
+
+    /// Records each part under its own address, and moves its claims there.
+    ///
+    /// # Errors
+    /// If the database cannot be written. Nothing is then changed.
+    pub fn separate_parts(&mut self, run: &RunId, owner: &OwnerName, parts: &[DroppedPart]) -> Result<(), StoreError> {
+        if parts.is_empty() {
+            return Ok(());
+        }
+        let mut batch = self.batch()?;
+        let sql =
+            "UPDATE OR REPLACE claims SET resource = ?1 WHERE (domain, key, qualifier, owner, resource) = (?2, ?3, ?4, ?5, ?6)";
+        for DroppedPart { of, id, recorded, claims } in parts {
+            batch.record(run, owner, id, recorded)?;
+            for Claim { domain, key, qualifier } in claims {
+                let values = params![id.to_string(), domain, key.0, qualifier, owner.as_str(), of.to_string()];
+                batch.connection().execute(sql, values).map_err(batch.failed("move claims"))?;
             }
         }
         batch.commit()

@@ -146,7 +146,7 @@ impl View {
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
 
-    /// Returns the report of `run` as JSON, if it has one.
+    /// Returns the stored text of the report of `run`, if it has one.
     ///
     /// # Errors
     /// If the database cannot be read.
@@ -184,28 +184,30 @@ impl Store {
         batch.commit()
     }
 
-    /// Stores the report of a run as JSON, with its summary. Replaces an earlier report of the
+    /// Stores the text of a report, with its summary. Replaces an earlier report of the
     /// same run.
     ///
     /// # Errors
     /// If the run is not recorded, or the database cannot be written.
     pub fn put_report(&mut self, run: &RunId, report: &str, summary: &Summary) -> Result<(), StoreError> {
         let mut batch = self.batch()?;
-        let failed = batch.failed("store a report");
-        let summary =
-            serde_json::to_string(summary).map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
-        let written = batch
-            .connection()
-            .execute(
-                "INSERT INTO reports (run, report, summary) SELECT run, ?2, ?3 FROM runs WHERE run = ?1 \
-                 ON CONFLICT (run) DO UPDATE SET report = excluded.report, summary = excluded.summary",
-                params![run.as_str(), report, summary],
-            )
-            .map_err(failed)?;
-        if written != 1 {
-            return Err(StoreError::NotOnRecord { what: format!("run `{run}`") });
-        }
-        batch.log(run, None, Event::Reported, None)?;
+        put_report(&mut batch, run, report, summary)?;
+        batch.commit()
+    }
+
+    /// Records a converged apply that has the receipt and the claims of its owner's last one, in one
+    /// transaction. `ended_at` is the Unix time in milliseconds.
+    ///
+    /// # Errors
+    /// If the database cannot be written.
+    pub fn repeat_run(&mut self, start: &RunStart, report: &str, summary: &Summary, ended_at: i64) -> Result<(), StoreError> {
+        let mut batch = self.batch()?;
+        begin(&mut batch, start)?;
+        let sql = "UPDATE runs SET receipt = (SELECT max(receipt) FROM receipts WHERE owner = runs.owner) WHERE run = ?1";
+        batch.connection().execute(sql, [start.run.as_str()]).map_err(batch.failed("record a receipt"))?;
+        batch.log(&start.run, None, Event::Admitted, None)?;
+        put_report(&mut batch, &start.run, report, summary)?;
+        end(&mut batch, &start.run, RunEnding::Converged, ended_at, None)?;
         batch.commit()
     }
 
@@ -236,6 +238,16 @@ pub(super) fn begin(batch: &mut Batch<'_>, start: &RunStart) -> Result<(), Store
         )
         .map_err(batch.failed("begin a run"))?;
     batch.log(run, None, Event::RunBegan, None)
+}
+
+fn put_report(batch: &mut Batch<'_>, run: &RunId, report: &str, summary: &Summary) -> Result<(), StoreError> {
+    let summary = serde_json::to_string(summary).expect("a summary is plain data");
+    let sql = "INSERT INTO reports (run, report, summary) SELECT run, ?2, ?3 FROM runs WHERE run = ?1 \
+               ON CONFLICT (run) DO UPDATE SET report = excluded.report, summary = excluded.summary";
+    if batch.connection().execute(sql, params![run.as_str(), report, summary]).map_err(batch.failed("store a report"))? != 1 {
+        return Err(StoreError::NotOnRecord { what: format!("run `{run}`") });
+    }
+    batch.log(run, None, Event::Reported, None)
 }
 
 /// Records the end of a run, within a transaction.

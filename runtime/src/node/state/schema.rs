@@ -142,14 +142,19 @@ pub(super) fn in_memory() -> rusqlite::Result<Connection> {
     Ok(connection)
 }
 
-/// Checks that a database of the supported format is intact and describes `root`.
+/// Reads the whole database, and fails if a page is damaged.
+pub(super) fn check_pages(connection: &Connection, path: &Path) -> Result<(), StoreError> {
+    let found = connection.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0));
+    match found.map_err(database(path.into(), "check the tables"))?.as_str() {
+        "ok" => Ok(()),
+        detail => Err(StoreError::Damaged { path: path.into(), detail: host_functions::text::escape(detail) }),
+    }
+}
+
+/// Checks that a database of the supported format has the right tables and describes `root`.
 pub(super) fn verify(connection: &Connection, directory: &Path, path: &Path, root: &RootIdentity) -> Result<(), StoreError> {
     let failed = database(path.into(), "check the tables");
     let damaged = |detail: &str| StoreError::Damaged { path: path.into(), detail: host_functions::text::escape(detail) };
-    let found: String = connection.query_row("PRAGMA quick_check(1)", [], |row| row.get(0)).map_err(&failed)?;
-    if found != "ok" {
-        return Err(damaged(&found));
-    }
     let expected = in_memory().and_then(|expected| tables(&expected)).map_err(&failed)?;
     if tables(connection).map_err(&failed)? != expected {
         return Err(damaged("unexpected tables"));

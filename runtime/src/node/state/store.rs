@@ -131,6 +131,19 @@ impl Snapshot {
     /// # Errors
     /// Same as [`Store::open`].
     pub fn open(location: &Location, scratch: &Path) -> Result<Self, StoreError> {
+        let snapshot = Self::read(location, scratch)?;
+        schema::check_pages(&snapshot.view.connection, &snapshot.view.path)?;
+        Ok(snapshot)
+    }
+
+    /// Opens the state for a caller that needs few rows. Damage is found only in the pages that it
+    /// reads. Returns `None` after a lost run, and for any error.
+    pub fn open_unchecked(location: &Location, scratch: &Path) -> Option<Self> {
+        let log = database::log_of(&location.directory.join(database::FILE_NAME));
+        rustix::fs::lstat(log).is_err().then(|| Self::read(location, scratch).ok())?
+    }
+
+    fn read(location: &Location, scratch: &Path) -> Result<Self, StoreError> {
         let root = schema::RootIdentity::of(&location.root)?;
         let Some(directory) = private_directory::existing(&location.directory)? else {
             return Self::empty(&location.directory);

@@ -31,7 +31,7 @@ pub struct Observed {
 /// # Errors
 /// If the run is refused, or a file cannot be read.
 pub fn observe(request: &NodeRequest, id: &ResourceId) -> Result<Option<Observed>, RunError> {
-    let report = super::run::plan(request, &Silent)?;
+    let report = super::run::plan(request, super::context::Opened::default(), &Silent)?;
     let Some(resource) = report.resources.into_iter().find(|resource| resource.id == *id) else { return Ok(None) };
     if resource.action != Action::Update {
         return Ok(Some(Observed { outcome: resource.outcome, action: resource.action, values: Vec::new() }));

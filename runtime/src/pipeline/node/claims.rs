@@ -9,19 +9,19 @@ use crate::model::ids::{ResourceId, SecretSlot};
 use crate::model::report::Outcome;
 use crate::node::admission::Admitted;
 use crate::node::apply::SecretFingerprints;
-use crate::node::resolve;
-use crate::node::resolve::{NodeResource, ResolvedCatalog, ResolvedResource};
+use crate::node::resolve::{NodeResource, RealDirectories, ResolvedCatalog, ResolvedResource};
 use crate::node::state::Claimed;
 
 /// Claims that a run takes, and resources whose recorded claims it keeps.
 pub(super) struct Claims {
     pub(super) taken: Vec<Claimed>,
     pub(super) kept: Vec<ResourceId>,
+    pub(super) directories: RealDirectories,
 }
 
 impl Claims {
     pub(super) fn of(admitted: &Admitted, plan: &ResolvedCatalog, fingerprints: &SecretFingerprints, node: &Node) -> Self {
-        let mut claims = Self { taken: Vec::new(), kept: Vec::new() };
+        let mut claims = Self { taken: Vec::new(), kept: Vec::new(), directories: RealDirectories::default() };
         for (planned, resource) in plan.resources.iter().zip(&admitted.catalog.resources) {
             match planned {
                 NodeResource::Resolved(ready) => claims.taken.push(Claimed {
@@ -41,8 +41,7 @@ impl Claims {
                 }),
             }
         }
-        let mut add_real_claims = resolve::real_claims(node);
-        claims.taken.iter_mut().for_each(|taken| add_real_claims(&mut taken.claims));
+        claims.taken.iter_mut().for_each(|taken| claims.directories.add_claims(node, &mut taken.claims));
         claims
     }
 }

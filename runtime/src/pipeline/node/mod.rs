@@ -2,16 +2,20 @@
 
 mod accept;
 mod claims;
+mod context;
 pub(super) mod error;
 mod export;
 mod last_run;
 mod migration;
+mod old_objects;
 mod on_record;
 mod recovery;
 mod removals;
+mod repeat;
 mod request;
 mod run;
 mod saved_plans;
+mod stored_report;
 mod suggest_policy;
 mod time;
 mod undeclared;
@@ -48,11 +52,15 @@ pub use why::{Managed, why};
 pub fn apply(
     request: &NodeRequest,
     observer: &dyn Observer,
-    journal_observer: Option<crate::node::journal::Observer>,
+    mut journal_observer: Option<crate::node::journal::Observer>,
 ) -> Result<Report, RunError> {
+    let mut opened = context::Opened::default();
+    if let Some(report) = repeat::last_run(request, &mut opened, observer, &mut journal_observer)? {
+        return Ok(report);
+    }
     match request.mode {
-        RunMode::Noop => run::plan(request, observer),
-        RunMode::Apply => run::apply(request, observer, journal_observer),
+        RunMode::Noop => run::plan(request, opened, observer),
+        RunMode::Apply => run::apply(request, opened, observer, journal_observer),
     }
 }
 

@@ -6,10 +6,11 @@
 use std::path::PathBuf;
 
 use super::error::NodeError;
+use super::stored_report;
 use super::time::milliseconds;
 use crate::model::catalog::Object;
 use crate::model::ids::{OwnerName, ResourceId, RunId};
-use crate::model::report::{REPORT_VERSION, Report};
+use crate::model::report::Report;
 use crate::node::journal::{Entry, random_run_id};
 use crate::node::state::{Holding, Location, OpenIntent, Release, Released, RunRecord, Snapshot, Store, View};
 use crate::pipeline::error::RunError;
@@ -100,7 +101,7 @@ pub fn show(request: &StateRequest, wanted: Option<&str>) -> Result<Option<RunOn
     let snapshot = request.look()?;
     let view = snapshot.view();
     let Some(record) = find(view, wanted)? else { return Ok(None) };
-    let report = view.report(&record.run)?.map(|text| read_report(&record.run, &text)).transpose()?;
+    let report = view.report(&record.run)?.map(|text| stored_report::decode(&record.run, &text)).transpose()?;
     let entries = view.entries(&record.run)?;
     let of_run = |open: OpenIntent| (open.run == record.run && open.status.is_lost()).then_some(open.resource);
     let open = view.open_intents(None)?.into_iter().filter_map(of_run).collect();
@@ -119,21 +120,6 @@ fn find(view: &View, wanted: Option<&str>) -> Result<Option<RunRecord>, RunError
         Some(record) => Ok(Some(record)),
         None => Err(NodeError::NoRun { wanted: wanted.to_owned() }.into()),
     }
-}
-
-/// Reads a report of the current version. Recognises another version regardless of the remaining
-/// content.
-pub(super) fn read_report(run: &RunId, text: &str) -> Result<Report, RunError> {
-    #[derive(serde::Deserialize)]
-    struct Version {
-        report_version: u32,
-    }
-    let unreadable = |source| NodeError::UnreadableReport { run: run.clone(), source };
-    let version = serde_json::from_str::<Version>(text).map_err(unreadable)?.report_version;
-    if version != REPORT_VERSION {
-        return Err(NodeError::OtherReport { run: run.clone(), version }.into());
-    }
-    Ok(serde_json::from_str(text).map_err(unreadable)?)
 }
 
 /// Releases claims of an owner. In noop mode, only returns what would be released.
@@ -179,26 +165,4 @@ fn summary(view: &View, request: &ReleaseRequest, run: Option<RunId>, released: 
         return Err(NodeError::UnknownObject { owner, object, holds, held_by }.into());
     }
     Ok(ReleaseSummary { run, released, held_by })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::report::samples;
-
-    fn run() -> RunId {
-        "00112233445566778899aabbccddeeff".parse().unwrap()
-    }
-
-    #[test]
-    fn report_of_other_version_is_refused() {
-        let report = samples::applied(vec![samples::failed()]);
-        let text = serde_json::to_string(&report).unwrap();
-        assert_eq!(read_report(&run(), &text).unwrap(), report);
-        let error = read_report(&run(), r#"{"report_version":1,"what":{"ever":true}}"#).unwrap_err();
-        insta::assert_snapshot!(error, @"the report of run `00112233445566778899aabbccddeeff` has version 1, but this program reads only version 2");
-        assert!(error.hint().is_some());
-        let unreadable = read_report(&run(), r#"{"report_version":2}"#).unwrap_err();
-        assert!(matches!(unreadable, RunError::Node(NodeError::UnreadableReport { .. })), "{unreadable}");
-    }
 }

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use super::context::RunContext;
 use super::error::NodeError;
 use super::request::NodeRequest;
-use super::run::{RunContext, location, require_policy};
+use super::run::{location, require_policy};
 use super::time::milliseconds;
 use crate::model::ids::{OwnerName, ResourceId, RunId};
 use crate::node::admission::{Admitted, Builtins};

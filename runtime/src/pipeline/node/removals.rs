@@ -11,9 +11,10 @@ use std::sync::Arc;
 use host_functions::access::PATH;
 use serde_json::Value as Json;
 
+use super::context::RunContext;
 use super::error::NodeError;
 use super::migration::records;
-use super::run::RunContext;
+use super::old_objects::{ClaimsOf, dropped_parts, moved};
 use super::undeclared::own_claim;
 use crate::model::catalog::{Claim, Edge, EdgeReason, Module, REST, Resource};
 use crate::model::description::CONFIGURATION;
@@ -23,11 +24,8 @@ use crate::node::admission::{Admitted, AdmittedModule, AdmittedProvider, Builtin
 use crate::node::apply::Unresolved;
 use crate::node::journal::Recorded;
 use crate::node::resolve::{TypeModules, denial, removal};
-use crate::node::state::{Holding, Store, View};
+use crate::node::state::{DroppedPart, Holding, Store, View};
 use crate::pipeline::error::RunError;
-
-/// Claims by resource.
-type ClaimsOf = BTreeMap<ResourceId, Vec<Claim>>;
 
 /// Objects that stay although their manifest wants them deleted.
 #[derive(Default)]
@@ -41,6 +39,7 @@ pub(super) struct Kept {
     /// Resources that name another object now, each with the address of the resource that deletes the
     /// old one.
     pub(super) moved: Vec<(ResourceId, ResourceId)>,
+    pub(super) parts: Vec<DroppedPart>,
 }
 
 /// A resource that deletes an object, with the modules of its type.
@@ -64,31 +63,15 @@ pub(super) fn add(
     limit: bool,
 ) -> Result<Kept, RunError> {
     let owner = admitted.catalog.owner.clone();
-    let mut kept = Kept::default();
     if !view.deletes_removed(&owner)? {
-        return Ok(kept);
+        return Ok(Kept::default());
     }
     let mut recorded = records(view, admitted)?.recorded;
     let (mut own, others) = holders(view, &owner)?;
-    let is_deletable = |id: &ResourceId| {
-        let is_ours = |recorded: &Recorded| recorded.removal.deletes && recorded.removal.is_created;
-        recorded.get(id).is_some_and(is_ours) && !unresolved.contains_key(id)
-    };
-    kept.moved = moved(admitted, &own, is_deletable);
-    rename(&mut recorded, &kept.moved);
-    rename(&mut own, &kept.moved);
-    let old_addresses: BTreeMap<_, _> = kept.moved.iter().map(|(id, old)| (id, old)).collect();
-    for resource in &admitted.catalog.resources {
-        if let Some(claims) = old_addresses.get(&resource.id).and_then(|old| own.get_mut(*old)) {
-            claims.retain(|claim| !resource.all_claims().any(|other| other.overlaps(claim)));
-        }
-    }
-    for (id, old) in &kept.moved {
-        if let Some(recorded) = recorded.get_mut(old) {
-            recorded.removal.successor = Some(id.clone());
-        }
-    }
-    kept.noted.extend(kept.moved.iter().map(|(id, _)| id.clone()));
+    let builtins = OnceCell::new();
+    let module = |id: &ResourceId| Some(modules(admitted, context, &builtins, id).ok()?.module.module.clone());
+    let parts = dropped_parts(admitted, &mut recorded, &mut own, |id| module(id).filter(|_| !unresolved.contains_key(id)));
+    let mut kept = separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts);
     let declared: BTreeSet<&ResourceId> = admitted.catalog.resources.iter().map(|resource| &resource.id).collect();
     let is_gone = |(id, recorded): &(&ResourceId, &Recorded)| {
         recorded.removal.deletes && recorded.removal.is_created && !declared.contains(id) && !unresolved.contains_key(id)
@@ -98,7 +81,6 @@ pub(super) fn add(
         return Ok(kept);
     }
     let in_use: Vec<&Claim> = admitted.catalog.resources.iter().flat_map(Resource::all_claims).collect();
-    let builtins = OnceCell::new();
     let (mut removals, mut notes) = (Vec::new(), Vec::new());
     for (&id, recorded) in &gone {
         // Without a claim, the object may belong to somebody else.
@@ -156,6 +138,40 @@ pub(super) fn add(
     Ok(kept)
 }
 
+/// Gives the old objects of declared resources their own records and claims.
+fn separate_old_objects(
+    admitted: &Admitted,
+    recorded: &mut BTreeMap<ResourceId, Recorded>,
+    own: &mut ClaimsOf,
+    unresolved: &BTreeMap<ResourceId, Unresolved>,
+    parts: Vec<DroppedPart>,
+) -> Kept {
+    let is_deletable = |id: &ResourceId, recorded: &Recorded| {
+        recorded.removal.deletes && recorded.removal.is_created && !unresolved.contains_key(id)
+    };
+    let moved = moved(admitted, own, |id| recorded.get(id).is_some_and(|recorded| is_deletable(id, recorded)));
+    let mut kept = Kept { moved, parts, ..Kept::default() };
+    rename(recorded, &kept.moved);
+    rename(own, &kept.moved);
+    let old_addresses: BTreeMap<_, _> = kept.moved.iter().map(|(id, old)| (id, old)).collect();
+    for resource in &admitted.catalog.resources {
+        if let Some(claims) = old_addresses.get(&resource.id).and_then(|old| own.get_mut(*old)) {
+            claims.retain(|claim| !resource.all_claims().any(|other| other.overlaps(claim)));
+        }
+    }
+    for (id, old) in &kept.moved {
+        if let Some(recorded) = recorded.get_mut(old) {
+            recorded.removal.successor = Some(id.clone());
+        }
+    }
+    kept.noted.extend(kept.moved.iter().map(|(id, _)| id.clone()));
+    for part in &kept.parts {
+        own.insert(part.id.clone(), part.claims.clone());
+        recorded.insert(part.id.clone(), part.recorded.clone());
+    }
+    kept
+}
+
 fn keeps(id: &ResourceId, why: &str) -> Note {
     Note { severity: Severity::Warning, message: format!("no longer declared: {id}, kept because {why}"), hint: None }
 }
@@ -165,32 +181,6 @@ fn lies_in(inner: &Claim, outer: &Claim) -> bool {
     let is_directory = outer.domain == PATH && matches!(outer.qualifier.as_str(), "" | REST);
     let path = inner.key.0.strip_prefix(outer.key.0.as_slice());
     is_directory && inner.domain == PATH && path.is_some_and(|path| path.starts_with(b"/"))
-}
-
-/// Returns the resources that name another object than in the last run. Each has a new address for the
-/// old object: `file.site["/srv/old"]`.
-fn moved(admitted: &Admitted, own: &ClaimsOf, is_deletable: impl Fn(&ResourceId) -> bool) -> Vec<(ResourceId, ResourceId)> {
-    let old_address = |resource: &Resource| {
-        let id = &resource.id;
-        // A resource that may be skipped must not lose its object.
-        if resource.control.is_some() {
-            return None;
-        }
-        let held = own_claim(id, own.get(id)?)?;
-        let claim = own_claim(id, resource.all_claims())?;
-        // Values of kernel parameters, for example, are not part of the object.
-        let is_part = |held: &&Claim| held.domain == PATH || held.domain == claim.domain;
-        let is_shared = |held: &Claim| resource.all_claims().any(|claim| claim.overlaps(held));
-        let is_other = held.domain == claim.domain
-            && (&held.key, &held.qualifier) != (&claim.key, &claim.qualifier)
-            && !own[id].iter().filter(is_part).any(is_shared);
-        let can_delete = admitted.modules.get(&id.type_name)?.module.description().can_delete();
-        let (group, key) = id.split_key().unwrap_or_else(|| (id.clone(), String::new()));
-        let key = format!("{key} {} {}", held.key, held.qualifier);
-        (is_other && can_delete && is_deletable(id)).then(|| group.instance(key.trim()).ok())?
-    };
-    let resources = admitted.catalog.resources.iter();
-    resources.filter_map(|resource| Some((resource.id.clone(), old_address(resource)?))).collect()
 }
 
 /// Gives entries a new address.

@@ -1,91 +1,35 @@
 //! A run on a node, from the bundle to the report.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use host_functions::Node;
 use host_functions::assets::AssetSource;
-use host_functions::packages::MAX_WAITING;
-use host_functions::processes::native::Runner;
+use host_functions::files::KnownContent;
 
 use super::claims::Claims;
+use super::context::{Opened, RunContext, VerifiedBundle};
 use super::error::NodeError;
 use super::migration::Records;
 use super::removals::Kept;
 use super::request::NodeRequest;
 use super::time::{milliseconds, now};
-use super::{last_run, migration, recovery, removals, saved_plans, undeclared};
-use crate::bundle::Bundle;
-use crate::engine::{Engine, EngineOptions};
+use super::{last_run, migration, recovery, removals, saved_plans, stored_report, undeclared};
 use crate::model::catalog::{Catalog, Removed};
 use crate::model::ids::{OwnerName, ResourceId, RunId};
 use crate::model::report::{Note, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
-use crate::node::admission::{self, Admitted};
+use crate::node::admission::Admitted;
 use crate::node::apply::Observer;
-use crate::node::apply::{
-    Pace, Preview, Recovery, Run, SecretFingerprints, SharedActions, Subscriptions, Traces, Unresolved, walk,
-};
+use crate::node::apply::{Pace, Preview, Recovery, Run, SecretFingerprints, SharedActions, Subscriptions, Unresolved, walk};
 use crate::node::journal::{self, Journal, JournalHandle, OpenObligation, random_run_id};
-use crate::node::policy::Policy;
 use crate::node::resolve::{ResolvedCatalog, RunSecrets, resolve};
 use crate::node::secrets;
 use crate::node::state::{
     Admission, FingerprintKey, Location, Origin, Receipt, RunEnding, RunKind, RunStart, Snapshot, Store, View,
 };
+use crate::node::traces::{RunTrace, TraceFile, Traces};
 use crate::pipeline::error::RunError;
-use crate::pipeline::request::BundleFile;
-
-/// Default places of policy, secrets, facts, state and compiled code, below a root.
-const USUAL_PLACES: [&str; 5] =
-    ["etc/runtime/policy.hcl", "etc/runtime/secrets", "etc/runtime/facts.d", "var/lib/runtime", "var/cache/runtime"];
-
-/// Node, engine, policy and async runtime of a run.
-pub(super) struct RunContext {
-    pub(super) node: Arc<Node>,
-    pub(super) engine: Engine,
-    pub(super) policy: Policy,
-    pub(super) runtime: tokio::runtime::Runtime,
-}
-
-impl RunContext {
-    pub(super) fn open(request: &NodeRequest) -> Result<Self, RunError> {
-        let policy = match &request.policy {
-            Some(path) => Policy::load(path)?,
-            None => Policy::default(),
-        };
-        Self::with_policy(request, policy)
-    }
-
-    pub(super) fn with_policy(request: &NodeRequest, policy: Policy) -> Result<Self, RunError> {
-        // No resource can access these paths. The bundle is among them because it can contain
-        // secrets.
-        let bundle = request.bundle.as_ref().and_then(BundleFile::path);
-        let own = [request.program.as_deref(), request.policy.as_deref(), request.cache.as_deref(), bundle];
-        let own = own.into_iter().chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
-        // A later run on the root itself uses these, whatever this run was told to use.
-        let usual: Vec<PathBuf> = USUAL_PLACES.iter().map(|place| request.root.join(place)).collect();
-        let protected: Vec<&Path> = own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
-        let options = EngineOptions {
-            cache: request.cache.clone(),
-            attempts: request.parallelism + MAX_WAITING,
-            writes_validation_cache: request.mode == RunMode::Apply,
-            ..EngineOptions::default()
-        };
-        let runner = Runner::this_program().with_interrupt(Arc::clone(&request.interrupt));
-        let node = Node::open_with(&request.root, &protected, runner)?;
-        // Programs of manifests may run this program, but read none of its files.
-        let readable = request.program.as_deref();
-        let hidden = protected.iter().filter(|path| Some(**path) != readable);
-        node.hide(hidden.filter_map(|path| Some(Path::new("/").join(path.strip_prefix(&request.root).ok()?))).collect());
-        Ok(Self { node: Arc::new(node), engine: Engine::new(options)?, policy, runtime: tokio_runtime()? })
-    }
-
-    pub(super) fn admit(&self, bundle: Bundle) -> Result<Admitted, RunError> {
-        Ok(admission::admit(bundle, &self.policy, &self.engine, self.node.facts())?)
-    }
-}
 
 /// An admitted bundle and its node.
 struct NodeRun<'r> {
@@ -94,6 +38,8 @@ struct NodeRun<'r> {
     context: RunContext,
     admitted: Admitted,
     started: String,
+    traces: Arc<Traces>,
+    bundle_content: Option<KnownContent>,
 }
 
 /// Records of earlier runs.
@@ -108,11 +54,12 @@ struct EarlierRuns {
 }
 
 /// Checks every resource, and writes nothing.
-pub(super) fn plan(request: &NodeRequest, observer: &dyn Observer) -> Result<Report, RunError> {
-    let bundle = request.open_bundle()?;
+pub(super) fn plan(request: &NodeRequest, opened: Opened, observer: &dyn Observer) -> Result<Report, RunError> {
+    let bundle = opened.bundle.unwrap_or_else(|| VerifiedBundle::open(request))?;
     let snapshot = Snapshot::open(&location(request), &request.scratch)?;
     let view = snapshot.view();
-    let mut run = NodeRun::admit(request, observer, bundle)?;
+    let context = opened.context.unwrap_or_else(|| RunContext::open(request))?;
+    let mut run = NodeRun::admit(request, observer, bundle, context)?;
     run.check_release(view)?;
     run.check_origin(view)?;
     let secrets = run.secrets()?;
@@ -121,6 +68,7 @@ pub(super) fn plan(request: &NodeRequest, observer: &dyn Observer) -> Result<Rep
     run.note_undeclared(view, &unresolved, &kept.noted)?;
     let mut records = migration::records(view, &run.admitted)?;
     removals::rename(&mut records.recorded, &kept.moved);
+    records.recorded.extend(kept.parts.into_iter().map(|part| (part.id, part.recorded)));
     let resolved = run.resolve(secrets)?;
     let fingerprints =
         SecretFingerprints { key: FingerprintKey::find(&request.state_dir)?, secrets: Arc::clone(resolved.assets.secrets()) };
@@ -129,6 +77,7 @@ pub(super) fn plan(request: &NodeRequest, observer: &dyn Observer) -> Result<Rep
     if !conflicts.is_empty() {
         return Err(NodeError::Claims(conflicts).into());
     }
+    drop(claims);
     let obligations = view.open_obligations(run.owner())?;
     let may_hold_secrets = view.may_hold_secrets(run.owner())?;
     let earlier = EarlierRuns {
@@ -149,15 +98,18 @@ pub(super) fn plan(request: &NodeRequest, observer: &dyn Observer) -> Result<Rep
 /// Brings every resource to its desired state.
 pub(super) fn apply(
     request: &NodeRequest,
+    opened: Opened,
     observer: &dyn Observer,
     journal_observer: Option<journal::Observer>,
 ) -> Result<Report, RunError> {
-    let bundle = request.open_bundle()?;
+    let bundle = opened.bundle.unwrap_or_else(|| VerifiedBundle::open(request))?;
     let mut store = Store::open(&location(request))?;
     if let Some(journal_observer) = journal_observer {
         store.observe(journal_observer);
     }
-    let mut run = NodeRun::admit(request, observer, bundle)?;
+    let context = opened.context.unwrap_or_else(|| RunContext::open(request))?;
+    let mut run = NodeRun::admit(request, observer, bundle, context)?;
+    let admission_notes = run.admitted.notes.clone();
     run.context.node.protect(&request.state_dir)?;
     run.check_release(store.view())?;
     run.check_origin(store.view())?;
@@ -169,29 +121,37 @@ pub(super) fn apply(
     last_run::mark(store.view(), request, &id)?;
     let (mut store, recovery) = recovery::settle_open(store, &id, Some(run.owner()), Some(&run.admitted), &run.context)?;
     let limit = !request.allow_removals && request.approved.is_none();
+    let notes_before = run.admitted.notes.len();
     let begun = removals::add(&mut run.admitted, store.view(), &run.context, &recovery.unresolved, limit).and_then(|kept| {
         run.note_undeclared(store.view(), &recovery.unresolved, &kept.noted)?;
         run.take_claims(&mut store, &id, secrets, recovery, kept)
     });
-    let (resolved, earlier) = begun.map_err(|error| recovery::end_early(&mut store, &id, error))?;
+    let (resolved, earlier, trace) = begun.map_err(|error| recovery::end_early(&mut store, &id, error))?;
     let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
     let walked = run.walk(resolved, earlier, Some(journal.handle()));
     let finished = journal.finish();
     let (resources, mut store) = (walked?, finished?);
     removals::forget(&mut store, &run.admitted, &resources)?;
+    // The next run has to decide again about objects that are no longer declared.
+    let trace = trace.filter(|_| run.admitted.notes.len() == notes_before);
+    run.traces.write(&resources, trace.map(|trace| trace.with_admission(admission_notes, run.bundle_content)));
     let report = run.report(Some(id.clone()), resources);
-    let text = serde_json::to_string(&report).expect("a report is plain data");
-    store.put_report(&id, &text, &report.summary())?;
+    store.put_report(&id, &stored_report::encode(&report), &report.summary())?;
     store.end_run(&id, ending(&report), milliseconds(), None)?;
     Ok(report)
 }
 
 impl<'r> NodeRun<'r> {
-    fn admit(request: &'r NodeRequest, observer: &'r dyn Observer, bundle: Bundle) -> Result<Self, RunError> {
-        let context = RunContext::open(request)?;
+    fn admit(
+        request: &'r NodeRequest,
+        observer: &'r dyn Observer,
+        verified: VerifiedBundle,
+        context: RunContext,
+    ) -> Result<Self, RunError> {
         let started = now();
-        let admitted = context.admit(bundle)?;
-        Ok(Self { request, observer, context, admitted, started })
+        let admitted = context.admit(verified.bundle)?;
+        let traces = Arc::new(Traces::new(TraceFile::read(&location(request), &admitted.catalog.owner)));
+        Ok(Self { request, observer, context, admitted, started, traces, bundle_content: verified.content })
     }
 
     fn owner(&self) -> &OwnerName {
@@ -259,7 +219,8 @@ impl<'r> NodeRun<'r> {
     }
 
     fn resolve(&self, secrets: RunSecrets) -> Result<ResolvedCatalog, RunError> {
-        let resolved = resolve(&self.admitted, secrets, &self.context.node, self.context.runtime.handle());
+        let resolved =
+            resolve(&self.admitted, secrets, &self.context.node, self.request.parallelism, self.context.runtime.handle());
         if resolved.conflicts.is_empty() { Ok(resolved) } else { Err(NodeError::Conflicts(resolved.conflicts).into()) }
     }
 
@@ -271,7 +232,7 @@ impl<'r> NodeRun<'r> {
         secrets: RunSecrets,
         recovery: Recovery,
         kept: Kept,
-    ) -> Result<(ResolvedCatalog, EarlierRuns), RunError> {
+    ) -> Result<(ResolvedCatalog, EarlierRuns, Option<RunTrace>), RunError> {
         let resolved = self.resolve(secrets)?;
         let state_dir = &self.request.state_dir;
         let key = if resolved.may_name_secrets() { Some(FingerprintKey::find_or_make(state_dir)?) } else { None };
@@ -286,9 +247,12 @@ impl<'r> NodeRun<'r> {
             policy: self.admitted.policy.clone(),
             at: milliseconds(),
         };
+        let RunContext { policy, node, .. } = &self.context;
+        let trace = RunTrace::new(&self.admitted, &resolved, claims.directories, &receipt, policy, node);
         let renamed = removals::renamed(store.view(), &self.admitted)?;
         // The claims of an old object must have its address before the admission replaces them.
         store.move_resources(self.owner(), &kept.moved)?;
+        store.separate_parts(id, self.owner(), &kept.parts)?;
         let keeps_claims = claims.kept.into_iter().chain(kept.denied.iter().cloned()).collect();
         store.admit(&Admission { run: id.clone(), receipt, resources: claims.taken, kept: keeps_claims })?;
         store.move_records(self.owner(), &renamed)?;
@@ -301,7 +265,7 @@ impl<'r> NodeRun<'r> {
         let interrupted_creations = store.view().interrupted_creations(self.owner())?;
         let earlier =
             EarlierRuns { records, interrupted_creations, may_hold_secrets, unresolved, obligations, spent, fingerprints };
-        Ok((resolved, earlier))
+        Ok((resolved, earlier, trace))
     }
 
     /// Processes every resource. Without a journal, nothing is changed.
@@ -314,7 +278,6 @@ impl<'r> NodeRun<'r> {
         let EarlierRuns { records, interrupted_creations, may_hold_secrets, unresolved, obligations, spent, fingerprints } =
             earlier;
         let (request, catalog, runtime) = (self.request, &self.admitted.catalog, self.context.runtime.handle());
-        let traces = Arc::new(Traces::read(&request.state_dir, &catalog.owner));
         let mut run = Run {
             mode: request.mode,
             health_only: request.health_only,
@@ -335,8 +298,8 @@ impl<'r> NodeRun<'r> {
             requirements: requirements(catalog),
             approved: request.approved.clone(),
             shared_actions: SharedActions::default(),
-            traces: Arc::clone(&traces),
-            full: request.full,
+            traces: Arc::clone(&self.traces),
+            full: request.full || self.context.policy.reads_all_files(),
             spent,
         };
         run.preview = Preview::new(&run, catalog, &resolved, runtime);
@@ -344,9 +307,6 @@ impl<'r> NodeRun<'r> {
         self.observer.begun(resolved.resources.len() + left_over.len());
         let pace = Pace { parallelism: request.parallelism, fail_fast: request.fail_fast };
         let mut resources = walk(&Arc::new(run), catalog, resolved, pace, self.observer, runtime)?;
-        if request.mode == RunMode::Apply {
-            traces.write(resources.iter().map(|report| &report.id));
-        }
         left_over.iter().for_each(|report| self.observer.resource(report));
         resources.extend(left_over);
         Ok(resources)
@@ -364,6 +324,7 @@ impl<'r> NodeRun<'r> {
             modules: catalog.components().into_iter().map(|(name, module)| (name.to_string(), module.component)).collect(),
             started: self.started,
             ended: now(),
+            files_read: self.context.node.files_read(),
             notes,
             resources,
         }
@@ -409,11 +370,4 @@ fn ending(report: &Report) -> RunEnding {
 
 pub(super) fn location(request: &NodeRequest) -> Location {
     Location { directory: request.state_dir.clone(), root: request.root.clone() }
-}
-
-/// Creates the async runtime in which attempts wait. They run on the threads of `walk`.
-fn tokio_runtime() -> Result<tokio::runtime::Runtime, RunError> {
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.worker_threads(1).enable_time();
-    Ok(builder.build().map_err(NodeError::Thread)?)
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde_json::json;
 
+use super::context::RunContext;
 use super::request::NodeRequest;
-use super::run::RunContext;
 use crate::model::catalog::State;
 use crate::model::secret::SecretValue;
 use crate::node::policy::Policy;
@@ -32,7 +32,7 @@ pub(super) fn suggest(request: &NodeRequest) -> Result<String, RunError> {
     let unread = SecretValue::of(&json!("unread"));
     let secrets = catalog.node_secrets.iter().map(|name| (name.clone(), unread.clone())).collect();
     let secrets = RunSecrets::new(&admitted, secrets, Arc::clone(context.node.known_secrets()));
-    let resolved = resolve(&admitted, secrets, &context.node, context.runtime.handle());
+    let resolved = resolve(&admitted, secrets, &context.node, request.parallelism, context.runtime.handle());
     for resource in &resolved.resources {
         match resource {
             NodeResource::Resolved(resolved) => needs.add_programs(resolved.id(), resolved.programs()),

@@ -71,7 +71,7 @@ pub(super) fn notes(
     let (mut objects, mut same): (BTreeMap<ResourceId, Claim>, BTreeSet<ResourceId>) = Default::default();
     let mut parts: BTreeMap<(ResourceId, String), Claim> = BTreeMap::new();
     let is_dropped_part = |claim: &Claim| {
-        let is_part = claim.domain == PATH && !claim.is_on_whole() && !claims.contains(claim);
+        let is_part = claim.is_on_part_of_file() && !claims.contains(claim);
         is_part && !claims.iter().any(|other| other.covers(claim))
     };
     for Holding { held: HeldClaim { resource, claim }, .. } in view.holdings(Some(&admitted.catalog.owner), None)? {

@@ -1,6 +1,7 @@
 //! Explains who manages an object, and which run changed it last.
 
-use super::on_record::{StateRequest, read_report};
+use super::on_record::StateRequest;
+use super::stored_report;
 use crate::model::catalog::Claim;
 use crate::model::ids::{OwnerName, ResourceId};
 use crate::model::key::Key;
@@ -50,7 +51,7 @@ fn managed(view: &View, Holding { owner, held }: Holding) -> Result<Managed, Run
     for run in view.runs(Some(&managed.owner), RUNS_KEPT)? {
         let Some(text) = view.report(&run.run)? else { continue };
         // Reports of other versions are left out.
-        let Ok(mut report) = read_report(&run.run, &text) else { continue };
+        let Ok(mut report) = stored_report::decode(&run.run, &text) else { continue };
         report.resources.retain(|found| found.id == managed.resource);
         report.notes.clear();
         let Some(found) = report.resources.first() else { continue };

@@ -130,7 +130,7 @@ fn notes_are_shown_without_changes() {
 fn details_list_unchanged_resources() {
     let view = View { details: true, ..View::default() };
     assert_snapshot!(render(&samples::report(vec![samples::unchanged()]), &view), @"
-    plan of site (serial 3, bundle abababababab)
+    plan of site (serial 3, bundle abababababab, files read: 3)
 
       = file.same is unchanged
           module: file 1c1c1c1c1c1c
@@ -145,7 +145,7 @@ fn details_show_time_and_memory() {
     let view = View { details: true, ..View::default() };
     let resources = vec![samples::failed(), samples::unchanged(), ResourceReport { duration_us: 0, ..samples::skipped() }];
     assert_snapshot!(render(&samples::applied(resources), &view), @"
-    apply of site (run 00112233445566778899aabbccddeeff, serial 3, bundle abababababab)
+    apply of site (run 00112233445566778899aabbccddeeff, serial 3, bundle abababababab, files read: 3)
 
       ! file.slow failed
           error: content: exceeded the deadline of 30000 ms

@@ -40,7 +40,8 @@ pub(super) fn run(bench: Bench, declared: Declared, setting: &Setting) -> Result
     let place = Place::new(bench, declared, setting);
     place.make()?;
     let mut found = Found::default();
-    for (timed, runs) in [(place.compile(), 1), (place.apply_anew(), 1), (place.converged(), 3)] {
+    let one_change = (bench == Bench::Files).then(|| (place.one_change(), 1));
+    for (timed, runs) in [(place.compile(), 1), (place.apply_anew(), 1), (place.converged(), 3)].into_iter().chain(one_change) {
         let job = Job { rounds: declared.rounds(setting.rounds), timed };
         found.figures.extend(Figure::all(bench.name(), &job.timed, runs, &job.measure()?));
     }
@@ -53,8 +54,8 @@ impl Declared {
     /// Returns the number of rounds, reduced for benches that take minutes.
     fn rounds(self, asked: usize) -> usize {
         match self {
-            Declared::Small(0..=1_000) => asked,
-            Declared::Small(1_001..=10_000) | Declared::Large(_) => asked.min(3),
+            Declared::Small(0..=10_000) => asked,
+            Declared::Large(_) => asked.min(3),
             Declared::Small(_) => 1,
         }
     }
@@ -145,6 +146,14 @@ impl Place {
             Timed::new("apply", self.on_node("apply", 0)),
             Timed::new("stat, read, hash each", native),
         ]
+    }
+
+    /// Measures an apply after somebody has changed one file.
+    fn one_change(&self) -> Vec<Timed> {
+        let paths = self.paths(&self.target());
+        let change = Task::Write { files: vec![(paths[paths.len() / 2].clone(), "changed".to_owned())] };
+        let apply = Timed::new("apply, one changed", self.on_node("apply", 2)).after(change.clone());
+        vec![apply, Timed::new("stat, read, hash each; write one", Task::All(vec![Task::Read { paths }, change]))]
     }
 
     fn on_node(&self, command: &str, exits: i32) -> Task {

@@ -2,6 +2,7 @@
 
 mod declare;
 mod files;
+mod hosts;
 mod mixed;
 mod packages;
 mod server;
@@ -34,10 +35,11 @@ pub(crate) enum Bench {
     Services,
     Mixed,
     Server,
+    Hosts,
 }
 
 impl Bench {
-    pub(crate) const ALL: [Bench; 9] = [
+    pub(crate) const ALL: [Bench; 10] = [
         Bench::Start,
         Bench::Files,
         Bench::Files10k,
@@ -47,6 +49,7 @@ impl Bench {
         Bench::Services,
         Bench::Mixed,
         Bench::Server,
+        Bench::Hosts,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -60,6 +63,7 @@ impl Bench {
             Bench::Services => "services",
             Bench::Mixed => "mixed",
             Bench::Server => "server",
+            Bench::Hosts => "hosts",
         }
     }
 
@@ -75,6 +79,7 @@ impl Bench {
             Bench::Services => "200 services that run: planned and applied",
             Bench::Mixed => "1,000 resources of all types that are as declared: planned and applied",
             Bench::Server => "a new server with 60 packages, 80 files and 10 services: applied",
+            Bench::Hosts => "20 hosts with 80 files that are as declared: applied over ssh",
         }
     }
 
@@ -85,7 +90,7 @@ impl Bench {
     /// Returns the reason why this program cannot run the bench, or `None` if it can.
     pub(crate) fn missing(self, setting: &Setting) -> Option<String> {
         let needed = match self {
-            Bench::Start | Bench::Files | Bench::Files10k | Bench::Files100k | Bench::Large => "file",
+            Bench::Start | Bench::Files | Bench::Files10k | Bench::Files100k | Bench::Large | Bench::Hosts => "file",
             Bench::Packages => "package",
             Bench::Services | Bench::Server => "service",
             // This bench leaves out missing types and reports them itself.
@@ -105,6 +110,7 @@ impl Bench {
             Bench::Services => services::run(setting),
             Bench::Mixed => mixed::run(setting),
             Bench::Server => server::run(setting),
+            Bench::Hosts => hosts::run(setting),
         }
     }
 }

@@ -33,6 +33,7 @@ impl Turn<'_> {
         if !self.may_change(attempt, &reason).await? {
             return Ok(());
         }
+        self.note_missing_parts().await;
         let owed = self.owed().await?;
         let operation = Operation::Converge(journal_action(self.report.action));
         let token = self.run.journal().intend(self.intention(operation)).await?;
@@ -99,6 +100,7 @@ impl Turn<'_> {
                 self.outputs.clone_from(&outputs);
                 // The earlier record of a deleted object stays until the run forgets it.
                 let record = (!self.ready.is_removal()).then(|| self.record(outputs, observed));
+                self.new_record.clone_from(&record);
                 Settlement { ending, record, detail: None, closes }
             }
             Applied::NotConverged(changes) => {

@@ -5,6 +5,7 @@
 //! the last settlement, including the extra instances that a shared action requires.
 
 mod change;
+mod parts;
 mod prerequisite;
 mod record;
 mod refresh;
@@ -23,12 +24,14 @@ use super::run::Run;
 use super::verdict::Verdict;
 use super::{denials, group, health, verdict};
 use crate::engine::{Attempt, AttemptError, CallError, CheckResult, GuestChange, Needed, Reading, Reason};
+use crate::model::catalog::Claim;
 use crate::model::health::{HealthReport, HealthStatus};
-use crate::model::report::{Action, Change, Limits, Outcome, Phase, ResourceReport, RunMode};
+use crate::model::report::{Action, Change, Outcome, Phase, ResourceReport, RunMode};
 use crate::node::journal::{JournalError, Recorded};
 use crate::node::policy::Refusal;
 use crate::node::resolve::{DeferredResource, ResolvedResource};
 use replace::RecordedObject;
+pub(super) use trace::repeated_check;
 
 /// Processes `ready` and returns the result.
 ///
@@ -38,6 +41,7 @@ pub(super) async fn take(run: &Arc<Run>, ready: &ResolvedResource) -> Result<End
     let started = Instant::now();
     let mut turn = Turn::new(run, ready, run.started(ready.id()));
     turn.go().await?;
+    turn.trace_next_check().await;
     turn.note_replacement();
     turn.check_health();
     if turn.report.outcome == Outcome::WouldChange {
@@ -75,16 +79,6 @@ pub(super) struct Ended {
     pub(super) has_obstacle: bool,
 }
 
-/// Returns the limits of an attempt at `ready`, with no memory used yet.
-fn limits(ready: &ResolvedResource) -> Limits {
-    let deadline = ready.limits().deadline.as_millis();
-    Limits {
-        deadline_ms: u64::try_from(deadline).unwrap_or(u64::MAX),
-        memory_bytes: ready.limits().memory_bytes as u64,
-        memory_used_bytes: 0,
-    }
-}
-
 fn microseconds(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
@@ -109,6 +103,12 @@ struct Turn<'a> {
     is_adopted: bool,
     /// Changes for which the old object was deleted.
     replaced: Option<Vec<Change>>,
+    /// True if the calls of the last check could be repeated, but its arguments or answers are outdated.
+    needs_trace: bool,
+    /// State that this turn has recorded.
+    new_record: Option<Recorded>,
+    /// Claims on the listed parts of a file that were missing before the change.
+    missing_parts: Vec<Claim>,
 }
 
 /// Next step after a check.
@@ -134,6 +134,9 @@ impl<'a> Turn<'a> {
             is_replacement: false,
             is_adopted: false,
             replaced: None,
+            needs_trace: false,
+            new_record: None,
+            missing_parts: Vec::new(),
         }
     }
 
@@ -146,7 +149,7 @@ impl<'a> Turn<'a> {
             self.report.outcome = Outcome::Unchanged;
             return Ok(());
         }
-        self.report.limits = Some(limits(self.ready));
+        self.report.limits = Some(self.ready.reported_limits());
         if let Some(why) = self.run.incompatible.get(self.ready.id()) {
             self.fail(verdict::refused(self.module(), Phase::Check, why.clone(), None, &verdict::Seen::default()));
             return Ok(());
@@ -223,13 +226,12 @@ impl<'a> Turn<'a> {
             }
         };
         let reason = Reason { prior: self.prior(), ..Reason::default() };
-        if self.run.mode == RunMode::Apply && self.is_traceable() {
+        if self.run.mode == RunMode::Apply && trace::is_traceable(self.ready) {
             attempt.host().start_trace();
         }
         let result = attempt.check(&self.ready.desired, &reason).await;
-        if let (Some(calls), Ok(CheckResult::InSync(reading))) = (attempt.host().take_trace(), &result) {
-            self.keep_trace(calls, reading, attempt.last_remaining_ms());
-        }
+        let (calls, remaining_ms) = (attempt.host().take_trace(), attempt.last_remaining_ms());
+        self.needs_trace = calls.is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms));
         if let Some(verdict) = denials::wrote_in_check(self.module(), attempt) {
             self.fail(verdict);
             return Ok(Next::Over);

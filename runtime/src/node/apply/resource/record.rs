@@ -36,7 +36,7 @@ impl Turn<'_> {
                 None => self.run.interrupted_creations.contains(self.ready.id()),
             },
         };
-        let mut removal = Removal { is_created, ..Removal::default() };
+        let mut removal = Removal { is_created, created_parts: self.created_parts(is_created), ..Removal::default() };
         if self.ready.removed() == Removed::Delete {
             removal.deletes = true;
             removal.requires = self.run.requirements.get(self.ready.id()).cloned().unwrap_or_default();
@@ -54,7 +54,7 @@ impl Turn<'_> {
     }
 
     /// Records a resource that needed no change, so that the next run can detect drift.
-    pub(super) fn keep_unchanged(&self, reading: Reading) -> Result<(), JournalError> {
+    pub(super) fn keep_unchanged(&mut self, reading: Reading) -> Result<(), JournalError> {
         if self.run.mode == RunMode::Noop || self.ready.is_removal() {
             return Ok(());
         }
@@ -63,6 +63,7 @@ impl Turn<'_> {
         if self.recorded() == Some(&record) {
             return Ok(());
         }
+        self.new_record = Some(record.clone());
         self.run.journal().keep(&self.run.owner, self.ready.id(), record)
     }
 
@@ -83,11 +84,11 @@ impl Turn<'_> {
 
     pub(super) fn prior(&self) -> Option<Prior> {
         let version = self.ready.module().description().schema_version;
-        self.recorded().filter(|recorded| recorded.schema_version == version).map(|recorded| Prior {
-            inputs: self.desired_of(recorded),
-            outputs: recorded.outputs.clone(),
-            observed: recorded.observed.clone(),
-        })
+        self.recorded().filter(|recorded| recorded.schema_version == version).map(|recorded| self.prior_of(recorded))
+    }
+
+    pub(super) fn prior_of(&self, recorded: &Recorded) -> Prior {
+        Prior { inputs: self.desired_of(recorded), outputs: recorded.outputs.clone(), observed: recorded.observed.clone() }
     }
 }
 

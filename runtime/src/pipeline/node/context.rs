@@ -1,0 +1,102 @@
+//! Parts that a run opens before it reads the catalog: node, engine, policy and bundle.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use host_functions::Node;
+use host_functions::digest::Digest;
+use host_functions::files::KnownContent;
+use host_functions::packages::MAX_WAITING;
+use host_functions::processes::native::Runner;
+
+use super::error::NodeError;
+use super::request::NodeRequest;
+use crate::bundle::Bundle;
+use crate::engine::{Engine, EngineOptions};
+use crate::model::report::RunMode;
+use crate::node::admission::{self, Admitted};
+use crate::node::policy::Policy;
+use crate::pipeline::error::RunError;
+use crate::pipeline::request::BundleFile;
+
+/// Default places of policy, secrets, facts, state and compiled code, below a root.
+const USUAL_PLACES: [&str; 5] =
+    ["etc/runtime/policy.hcl", "etc/runtime/secrets", "etc/runtime/facts.d", "var/lib/runtime", "var/cache/runtime"];
+
+/// Node, engine, policy and async runtime of a run.
+pub(super) struct RunContext {
+    pub(super) node: Arc<Node>,
+    pub(super) engine: Engine,
+    pub(super) policy: Policy,
+    pub(super) runtime: tokio::runtime::Runtime,
+}
+
+impl RunContext {
+    pub(super) fn open(request: &NodeRequest) -> Result<Self, RunError> {
+        let policy = match &request.policy {
+            Some(path) => Policy::load(path)?,
+            None => Policy::default(),
+        };
+        Self::with_policy(request, policy)
+    }
+
+    pub(super) fn with_policy(request: &NodeRequest, policy: Policy) -> Result<Self, RunError> {
+        // No resource can access these paths. The bundle is among them because it can contain
+        // secrets.
+        let bundle = request.bundle.as_ref().and_then(BundleFile::path);
+        let own = [request.program.as_deref(), request.policy.as_deref(), request.cache.as_deref(), bundle];
+        let own = own.into_iter().chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
+        // A later run on the root itself uses these, whatever this run was told to use.
+        let usual: Vec<PathBuf> = USUAL_PLACES.iter().map(|place| request.root.join(place)).collect();
+        let protected: Vec<&Path> = own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
+        let options = EngineOptions {
+            cache: request.cache.clone(),
+            attempts: request.parallelism + MAX_WAITING,
+            writes_validation_cache: request.mode == RunMode::Apply,
+            ..EngineOptions::default()
+        };
+        let runner = Runner::this_program().with_interrupt(Arc::clone(&request.interrupt));
+        let node = Node::open_with(&request.root, &protected, runner)?;
+        // Programs of manifests may run this program, but read none of its files.
+        let readable = request.program.as_deref();
+        let hidden = protected.iter().filter(|path| Some(**path) != readable);
+        node.hide(hidden.filter_map(|path| Some(Path::new("/").join(path.strip_prefix(&request.root).ok()?))).collect());
+        Ok(Self { node: Arc::new(node), engine: Engine::new(options)?, policy, runtime: tokio_runtime()? })
+    }
+
+    pub(super) fn admit(&self, bundle: Bundle) -> Result<Admitted, RunError> {
+        Ok(admission::admit(bundle, &self.policy, &self.engine, self.node.facts())?)
+    }
+}
+
+/// A bundle with valid structure and digests.
+pub(super) struct VerifiedBundle {
+    pub(super) bundle: Bundle,
+    /// `None` if a later change of its file might not be seen.
+    pub(super) content: Option<KnownContent>,
+}
+
+impl VerifiedBundle {
+    pub(super) fn open(request: &NodeRequest) -> Result<Self, RunError> {
+        let begun = SystemTime::now();
+        let bundle = request.open_bundle()?;
+        let digest = Digest(*bundle.digest().bytes());
+        let content = bundle.file().and_then(|file| KnownContent::new(file, &rustix::fs::fstat(file).ok()?, digest, begun));
+        Ok(Self { bundle, content })
+    }
+}
+
+/// Parts that were opened to repeat the last run. If that fails, the complete run takes them over.
+#[derive(Default)]
+pub(super) struct Opened {
+    pub(super) bundle: Option<Result<VerifiedBundle, RunError>>,
+    pub(super) context: Option<Result<RunContext, RunError>>,
+}
+
+/// Creates the async runtime in which attempts wait. They run on the threads of `walk`.
+fn tokio_runtime() -> Result<tokio::runtime::Runtime, RunError> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(1).enable_time();
+    Ok(builder.build().map_err(NodeError::Thread)?)
+}

@@ -1,0 +1,129 @@
+//! Finds that there is nothing to do from the trace of the last apply, without catalog and modules
+//! (decision 0092).
+//!
+//! Any difference or error leads to a complete run, which reports it.
+
+use host_functions::files::KnownContent;
+
+use super::context::{Opened, RunContext, VerifiedBundle};
+use super::request::NodeRequest;
+use super::run::location;
+use super::time::{milliseconds, now};
+use super::{last_run, stored_report};
+use crate::model::report::{REPORT_VERSION, Report, RunMode};
+use crate::node::apply::Observer;
+use crate::node::journal::{self, random_run_id};
+use crate::node::state::{Receipt, RunEnding, RunKind, RunRecord, RunStart, Snapshot, Store, View};
+use crate::node::traces::{Repeated, Repetition, TraceFile};
+use crate::pipeline::error::RunError;
+
+/// A run that has found nothing to do.
+struct Unchanged {
+    receipt: Receipt,
+    traces: TraceFile,
+    repeated: Repeated,
+    bundle: Option<KnownContent>,
+    files_read: usize,
+    /// Newest run of any manifest while the node was read.
+    newest: Vec<RunRecord>,
+}
+
+/// Returns the report if bundle, policy and node are as the last apply left them. An apply records it.
+///
+/// # Errors
+/// If an apply cannot write the state.
+pub(super) fn last_run(
+    request: &NodeRequest,
+    opened: &mut Opened,
+    observer: &dyn Observer,
+    journal_observer: &mut Option<journal::Observer>,
+) -> Result<Option<Report>, RunError> {
+    let (started, at) = (now(), milliseconds());
+    let Some(Unchanged { receipt, traces, mut repeated, bundle, files_read, newest }) = unchanged(request, opened) else {
+        return Ok(None);
+    };
+    let notes = traces.run.iter().flat_map(|run| run.notes.clone()).collect();
+    let store = (request.mode == RunMode::Apply).then(|| Store::open(&location(request))).transpose()?;
+    if let Some(store) = &store {
+        // Another run may have had the lock in between.
+        if store.view().runs(None, 1)? != newest {
+            opened.context = None;
+            return Ok(None);
+        }
+        repeated.update(traces, bundle);
+    }
+    let report = Report {
+        report_version: REPORT_VERSION,
+        run: store.as_ref().map(|_| random_run_id()),
+        mode: request.mode,
+        owner: receipt.owner,
+        serial: receipt.serial,
+        bundle: receipt.bundle,
+        modules: receipt.components.into_iter().map(|(name, digest)| (name.to_string(), digest)).collect(),
+        started,
+        ended: now(),
+        files_read,
+        notes,
+        resources: repeated.resources,
+    };
+    tracing::debug!("all traces of the last apply hold: the catalog is not loaded");
+    observer.begun(report.resources.len());
+    report.resources.iter().for_each(|resource| observer.resource(resource));
+    if let Some((mut store, run)) = store.zip(report.run.clone()) {
+        if let Some(journal_observer) = journal_observer.take() {
+            store.observe(journal_observer);
+        }
+        let start = RunStart { run, kind: RunKind::Apply, owner: Some(report.owner.clone()), at };
+        store.repeat_run(&start, &stored_report::encode(&report), &report.summary(), milliseconds())?;
+        last_run::mark(store.view(), request, &start.run)?;
+    }
+    Ok(Some(report))
+}
+
+/// Repeats the host calls of the last apply of this bundle, under the lock of a plan.
+fn unchanged(request: &NodeRequest, opened: &mut Opened) -> Option<Unchanged> {
+    if request.health_only || request.approved.is_some() || request.save_plan.is_some() {
+        return None;
+    }
+    let snapshot = Snapshot::open_unchecked(&location(request), &request.scratch)?;
+    let view = snapshot.view();
+    if view.origin(&request.root).ok()?.is_copied || last_run::check(view, request).ok()?.is_some() {
+        return None;
+    }
+    let receipt = receipt(request, view).filter(|receipt| is_converged(view, receipt))?;
+    let traces = TraceFile::read(&location(request), &receipt.owner);
+    let known = traces.run.as_ref()?.bundle;
+    let RunContext { node, policy, .. } = opened.context.insert(RunContext::open(request)).as_ref().ok()?;
+    let full = request.full || policy.reads_all_files();
+    let bundle = match known.filter(|known| !full && is_same_file(request, known)) {
+        Some(known) => Some(known),
+        None => {
+            let verified = opened.bundle.insert(VerifiedBundle::open(request)).as_ref().ok();
+            verified.filter(|verified| verified.bundle.digest() == receipt.bundle)?.content
+        }
+    };
+    let repetition = Repetition { receipt: &receipt, policy, node, mode: request.mode, parallelism: request.parallelism, full };
+    let repeated = repetition.run(&traces)?;
+    Some(Unchanged { receipt, traces, repeated, bundle, files_read: node.files_read(), newest: view.runs(None, 1).ok()? })
+}
+
+/// Returns the receipt for the digest that the bundle states, which is not verified yet.
+fn receipt(request: &NodeRequest, view: &View) -> Option<Receipt> {
+    let digest = request.bundle.as_ref()?.stated_digest()?;
+    let mut receipts = view.owners().ok()?.into_iter().filter_map(|owner| view.newest_receipt(&owner).ok()?);
+    receipts.find(|receipt| receipt.bundle == digest)
+}
+
+/// Returns true if the bundle is still the file that an earlier run has verified.
+fn is_same_file(request: &NodeRequest, known: &KnownContent) -> bool {
+    let stat = request.bundle.as_ref().and_then(|bundle| rustix::fs::stat(bundle.path()?).ok());
+    stat.is_some_and(|stat| known.digest_of(&stat).is_some())
+}
+
+/// Returns true if the last run of the manifest was an apply that left no work.
+fn is_converged(view: &View, Receipt { owner, .. }: &Receipt) -> bool {
+    let has_converged = |run: &RunRecord| run.kind == RunKind::Apply && run.ending == Some(RunEnding::Converged);
+    view.runs(Some(owner), 1).is_ok_and(|runs| runs.first().is_some_and(has_converged))
+        && view.open_intents(Some(owner)).is_ok_and(|open| open.is_empty())
+        && view.open_obligations(owner).is_ok_and(|open| open.is_empty())
+}

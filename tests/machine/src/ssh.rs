@@ -1,0 +1,49 @@
+//! Machines that the real `ssh` and `sshd` reach, without a network.
+
+use std::ffi::OsStr;
+use std::path::Path;
+
+use crate::program::run;
+use crate::{Machine, Setup, System, repositories};
+
+/// Starts a machine for each name, and writes the file `config` for `ssh -F` into `directory`. The machines
+/// also have the addresses 10.0.0.5, 10.0.0.6 and so on. Only `admin` can log in, and may use `sudo`.
+///
+/// # Panics
+/// If a machine cannot be set up.
+pub fn hosts(directory: &Path, names: &[&str], start: impl Fn(Setup) -> Machine) -> Vec<Machine> {
+    let at = |name: &str| directory.join(name);
+    run("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", "key"], directory, "hosts need the client of OpenSSH");
+    let key = std::fs::read_to_string(at("key.pub")).unwrap();
+    let mut config = String::new();
+    let machines = names.iter().zip(5..).map(|(name, number)| {
+        let machine = start(Setup::new(System::Debian));
+        repositories::offer_servers(&machine);
+        machine.write("/root/key", &key);
+        machine.shell(&format!(
+            "apt-get install -qq -y openssh-server sudo > /dev/null
+            echo {name} > /etc/hostname; hostname {name}; mkdir -p /run/sshd
+            useradd --create-home --shell /bin/bash admin
+            echo 'admin ALL=(root) NOPASSWD: ALL' > /etc/sudoers.d/admin
+            echo 'PermitRootLogin no' > /etc/ssh/sshd_config.d/root.conf
+            install -D -o admin -m 600 /root/key /home/admin/.ssh/authorized_keys; chown admin /home/admin/.ssh"
+        ));
+        let server = machine.command(&["/usr/sbin/sshd", "-i"]);
+        let words: Vec<String> = std::iter::once(server.get_program()).chain(server.get_args()).map(quoted).collect();
+        std::fs::write(at(name), format!("exec {}\n", words.join(" "))).unwrap();
+        config += &format!("Host {name} 10.0.0.{number}\n  ProxyCommand sh {}\n", at(name).display());
+        machine
+    });
+    let machines = machines.collect();
+    config += &format!(
+        "Host *\n  User admin\n  IdentityFile {}\n  StrictHostKeyChecking no\n  UserKnownHostsFile /dev/null\n  LogLevel ERROR\n",
+        at("key").display()
+    );
+    std::fs::write(at("config"), config).unwrap();
+    machines
+}
+
+/// Quotes an argument for a shell.
+pub fn quoted(word: &OsStr) -> String {
+    format!("'{}'", word.to_str().unwrap().replace('\'', r"'\''"))
+}
