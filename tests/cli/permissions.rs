@@ -290,7 +290,7 @@ fn unprivileged_run_changes_only_own_files() {
             +not mine
 
       ! file.hidden failed
-          error: cannot inspect the path: the operating system refused: accessing `/srv/hidden/file`: Permission denied
+          error: cannot inspect the path: the operating system refused: accessing the parent directories of `/srv/hidden/file`: Permission denied
 
       + file.given will be created
           ensure = "file"
@@ -325,7 +325,7 @@ fn unprivileged_run_changes_only_own_files() {
           state: nothing was changed
 
       ! file.hidden failed
-          error: cannot inspect the path: the operating system refused: accessing `/srv/hidden/file`: Permission denied
+          error: cannot inspect the path: the operating system refused: accessing the parent directories of `/srv/hidden/file`: Permission denied
           state: nothing was changed
 
       ! file.given failed

@@ -168,7 +168,7 @@ fn pacman_installs_from_declared_repository() {
     assert_eq!(on.machine.read("/etc/pacman.conf"), before);
     assert!(!on.machine.has("/etc/pacman.d/tests.asc"));
 
-    on.machine.write("/etc/pacman.conf", &format!("{before}[tests]\nServer = file:///srv/repository/pacman\n"));
+    on.machine.write("/etc/pacman.conf", format!("{before}[tests]\nServer = file:///srv/repository/pacman\n"));
     on.compile(&manifest(&fingerprint), &[]);
     let refused = on.site("apply", &[]).exits_with(1);
     assert!(refused.stdout.contains("has a section `[tests]` that no run has written"), "{refused}");
