@@ -50,11 +50,9 @@ pub fn swap_if_told() {
     let at = |name: &str| Path::new(&directory).join(name);
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW;
     let real = rustix::fs::open(at("a"), flags, Mode::empty()).expect("`a` is a directory");
-    let swap_inner = || rustix::fs::renameat_with(&real, "deep", &real, "out", RenameFlags::EXCHANGE);
-    swap_inner().expect("`a/deep` and `a/out` are there");
     loop {
         rustix::fs::renameat_with(CWD, at("a"), CWD, at("swap"), RenameFlags::EXCHANGE).expect("`a` and `swap` are there");
         // `deep` or `out` may be missing for a moment, because the code under test may remove it.
-        let _ = swap_inner();
+        let _ = rustix::fs::renameat_with(&real, "deep", &real, "out", RenameFlags::EXCHANGE);
     }
 }

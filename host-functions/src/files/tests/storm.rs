@@ -225,20 +225,23 @@ impl Real {
         for name in ["deep", "out"].into_iter().filter(|name| kind(name) == Some(FileType::RegularFile)) {
             let _ = rustix::fs::unlinkat(&self.0, name, AtFlags::empty());
         }
-        // The other process only swaps the two names while both exist.
-        match (kind("deep"), kind("out")) {
-            (None, Some(FileType::Symlink)) => rustix::fs::mkdirat(&self.0, "deep", Mode::from_raw_mode(0o755)).unwrap(),
-            (None, _) => link(&self.0, "deep", "/m/secret/deep", self.1),
-            _ => {}
+        // The other process swaps the two names only while both exist, so a missing one stays missing.
+        for (name, other) in [("deep", "out"), ("out", "deep")] {
+            match (kind(name), kind(other)) {
+                (None, Some(FileType::Directory)) => link(&self.0, name, "/m/secret/deep", self.1),
+                (None, _) => rustix::fs::mkdirat(&self.0, name, Mode::from_raw_mode(0o755)).unwrap(),
+                (Some(_), _) => {}
+            }
         }
     }
 }
 
-/// Creates a symbolic link that belongs to `owner`.
+/// Creates a symbolic link that belongs to `owner` before it can be swapped.
 fn link(directory: &OwnedFd, name: &str, target: &str, owner: u32) {
-    rustix::fs::symlinkat(target, directory, name).unwrap();
+    rustix::fs::symlinkat(target, directory, "link").unwrap();
     let ids = (Uid::from_raw(owner), Gid::from_raw(owner));
-    rustix::fs::chownat(directory, name, Some(ids.0), Some(ids.1), AtFlags::SYMLINK_NOFOLLOW).unwrap();
+    rustix::fs::chownat(directory, "link", Some(ids.0), Some(ids.1), AtFlags::SYMLINK_NOFOLLOW).unwrap();
+    rustix::fs::renameat(directory, "link", directory, name).unwrap();
 }
 
 fn is_of_the_race(error: &CallError) -> bool {
