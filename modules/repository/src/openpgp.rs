@@ -73,11 +73,13 @@ pub fn fingerprints(file: &[u8]) -> Option<Vec<Fingerprint>> {
 /// Returns the bytes of a block, which has headers, an empty line, Base64 and an optional checksum.
 fn decode(block: &[&str]) -> Option<Vec<u8>> {
     let headers = block.iter().take_while(|line| line.contains(": ") && !line.contains("-----")).count();
-    match &block[headers..] {
-        ["", data @ .., checksum] if checksum.len() == 5 && checksum.starts_with('=') => STANDARD.decode(data.concat()).ok(),
-        ["", data @ ..] => STANDARD.decode(data.concat()).ok(),
-        _ => None,
-    }
+    let data = match &block[headers..] {
+        ["", data @ .., checksum] if checksum.len() == 5 && checksum.starts_with('=') => data,
+        ["", data @ ..] => data,
+        _ => return None,
+    };
+    // If the first empty line has spaces, apt starts to read at the second one.
+    STANDARD.decode(data.concat()).ok().filter(|_| !data.contains(&""))
 }
 
 /// Removes the first packet from `bytes`, and returns its type and body.
@@ -128,7 +130,9 @@ mod tests {
         let (compressed, truncated) = (block(&[0xC8, 1, 0]), block(&[0xC6, 9, 4]));
         let other_label = KEYS.to_owned() + &KEYS.replace("PUBLIC KEY BLOCK", "ARMORED FILE");
         let early_end = KEYS.to_owned() + &KEYS.replace(BEGIN, &format!("{BEGIN}\nComment: {END}"));
-        for file in [compressed, truncated, other_label, early_end, "<html>".to_owned()] {
+        let late_start = format!("{KEYS}{BEGIN}\n \nzQR4\n\neHh4\n{END}\n");
+        assert!(fingerprints(late_start.replace("zQR4\n", "zQR4").as_bytes()).is_some());
+        for file in [compressed, truncated, other_label, early_end, late_start, "<html>".to_owned()] {
             assert_eq!(fingerprints(file.as_bytes()), None, "{file}");
         }
     }
