@@ -12,6 +12,7 @@ mod kept;
 mod kinds;
 mod linked_paths;
 mod links;
+mod many_hosts;
 mod mounted;
 mod noop;
 mod objects;

@@ -1,15 +1,18 @@
 //! Checks that found nothing to do are not repeated if their host calls give the same answers.
 
 use std::fs::{self, File, FileTimes};
+use std::io::Read as _;
 use std::os::unix::fs::symlink;
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use runtime::model::ids::ResourceId;
 use runtime::model::report::{Outcome, Report, ResourceReport, RunMode};
-use runtime::pipeline::{self, Observer, ReleaseRequest, StateRequest};
+use runtime::pipeline::{self, NodeRequest, Observer, ReleaseRequest, StateRequest};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, apply, assert_all, of, outcomes, tell};
+use testkit::mount::Mount;
 
 const SITE: &str = r#"
 resource "file" "a" {
@@ -84,10 +87,55 @@ fn restored_size_and_time_hide_no_change() {
     fs::write(&path, "two\n").unwrap();
     File::options().write(true).open(&path).unwrap().set_times(FileTimes::new().set_modified(modified)).unwrap();
     assert_eq!(of(&node.noop("site"), "file.a").outcome, Outcome::WouldChange);
-    let mut request = node.request("site", RunMode::Noop);
-    request.full = true;
-    let full = apply(&request, &Recorder::default()).unwrap();
-    assert_eq!(of(&full, "file.a").outcome, Outcome::WouldChange);
+}
+
+fn full_plan(node: &InProcessNode) -> Report {
+    apply(&NodeRequest { full: true, ..node.request("site", RunMode::Noop) }, &Recorder::default()).unwrap()
+}
+
+#[test]
+fn full_finds_write_through_memory_map() {
+    // Only the first write to a mapped page sets the times.
+    const WRITER: &str = "import mmap, sys
+with open(sys.argv[1], 'r+b') as file, mmap.mmap(file.fileno(), 0) as page:
+    page[:3] = b'one'
+    print(flush=True)
+    sys.stdin.read()
+    page[:3] = b'two'";
+    let node = converged();
+    let mut command = Command::new("python3");
+    command.args(["-c", WRITER]).arg(node.rooted("/srv/a")).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut writer = command.spawn().unwrap();
+    writer.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    settle(&node);
+    assert_eq!(node.noop("site").files_read, 0);
+    assert!(writer.wait().unwrap().success());
+    assert_eq!(of(&full_plan(&node), "file.a").outcome, Outcome::WouldChange);
+
+    let save_plan = Some(node.path("plan"));
+    let _ = apply(&NodeRequest { full: true, save_plan, ..node.request("site", RunMode::Noop) }, &Recorder::default()).unwrap();
+    let approved = Some(pipeline::read_plan(&node.path("plan")).unwrap());
+    let _ = apply(&NodeRequest { approved, ..node.request("site", RunMode::Apply) }, &Recorder::default()).unwrap();
+    assert_eq!(node.read("/srv/a"), "one\n");
+}
+
+#[test]
+fn files_on_fuse_are_always_read() {
+    let node = converged();
+    let _mount = Mount::fuse(&node.rooted("/srv"));
+    settle(&node);
+    assert!(!loads_catalog(&node));
+    assert_eq!(node.noop("site").files_read, 1);
+}
+
+#[test]
+fn failed_resource_loses_trace() {
+    let node = converged();
+    let accounts = node.read("/etc/passwd");
+    node.write("root/etc/passwd", "");
+    assert_ne!(of(&node.apply("site"), "file.a").outcome, Outcome::Unchanged);
+    node.write("root/etc/passwd", accounts);
+    assert!(checked(&node.noop("site")).contains(&"file.a".to_owned()));
 }
 
 #[test]
@@ -104,9 +152,7 @@ fn change_within_same_second_is_found() {
 fn option_and_policy_read_known_files() {
     let mut node = converged();
     settle(&node);
-    let mut request = node.request("site", RunMode::Noop);
-    request.full = true;
-    assert_eq!((node.noop("site").files_read, apply(&request, &Recorder::default()).unwrap().files_read), (0, 1));
+    assert_eq!((node.noop("site").files_read, full_plan(&node).files_read), (0, 1));
     node.set_policy("checks {\n  full = true\n}\n");
     assert_eq!(node.apply("site").files_read, 1);
     assert!(!loads_catalog(&node));

@@ -34,8 +34,10 @@ fn repeated_run_finds_each_change() {
     for (resource, change, undo) in changes {
         let plan = on.run(&["plan", BUNDLE, "-vv"]).success();
         assert!(plan.stderr.contains("the catalog is not loaded"), "{plan}");
+        // Without `-v`, a plan omits unchanged resources.
+        assert!(!on.run(&["plan", BUNDLE]).stdout.contains(resource));
         on.machine.shell(change);
-        says(&on.site("plan"), resource);
+        says(&on.run(&["plan", BUNDLE]), resource);
         on.machine.shell(undo);
     }
 }

@@ -73,6 +73,12 @@ pub(crate) const FOR_TESTS: &[Tool] = &[
         install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "age"]],
     },
     Tool {
+        name: "bindfs",
+        needed_for: "tests on a FUSE file system",
+        is_present: || output(&["bindfs", "--version"]).is_some(),
+        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "bindfs"]],
+    },
+    Tool {
         name: "qemu-img",
         needed_for: "tests on a real Alpine",
         is_present: || output(&["qemu-img", "--version"]).is_some(),

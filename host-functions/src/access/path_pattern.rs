@@ -138,24 +138,24 @@ impl PathPattern {
         self.skip_any(&mut reached);
         if !rest.is_empty() {
             for name in rest.split(|byte| *byte == b'/') {
-                reached = self.step(&reached, name);
+                self.step(&mut reached, name);
             }
         }
         Some(reached)
     }
 
     /// Advances the match by one name of the path.
-    fn step(&self, reached: &[bool], name: &[u8]) -> Vec<bool> {
-        let mut next = vec![false; reached.len()];
-        for (index, part) in self.parts.iter().enumerate() {
+    fn step(&self, reached: &mut [bool], name: &[u8]) {
+        reached[self.parts.len()] &= self.parts.last() == Some(&Part::Beneath);
+        // Backwards, so that each state is read before it is replaced.
+        for (index, part) in self.parts.iter().enumerate().rev() {
             match part {
-                Part::Any => next[index] |= reached[index],
-                Part::Beneath => next[index + 1] |= reached[index] || reached[index + 1],
-                Part::One(glob) => next[index + 1] |= reached[index] && glob_matches(glob, name),
+                Part::Any => {}
+                Part::Beneath => reached[index + 1] |= std::mem::take(&mut reached[index]),
+                Part::One(glob) => reached[index + 1] |= std::mem::take(&mut reached[index]) && glob_matches(glob, name),
             }
         }
-        self.skip_any(&mut next);
-        next
+        self.skip_any(reached);
     }
 
     /// Lets `**` in the middle match zero parts.

@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::observe::open_file;
 use super::resolved_path::ResolvedPath;
-use super::{CHUNK, Content};
+use super::{CHUNK, Content, MIN_CHUNK};
 use crate::access::AssetName;
 use crate::assets::AssetSource;
 use crate::context::check_deadline;
@@ -57,13 +57,16 @@ fn each_chunk_of_asset(
     let failed = |error: std::io::Error| CallError::Other(format!("reading asset {digest}: {}", error.kind()));
     let mut source = assets.open(digest).map_err(failed)?;
     let mut hash = Sha256::new();
-    let mut buffer = vec![0; CHUNK];
+    let mut buffer = vec![0; MIN_CHUNK];
     loop {
         match source.read(&mut buffer) {
             Ok(0) => break,
             Ok(count) => {
                 hash.update(&buffer[..count]);
                 take(&buffer[..count])?;
+                if count == MIN_CHUNK {
+                    buffer.resize(CHUNK, 0);
+                }
             }
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(failed(error)),

@@ -19,8 +19,8 @@ use crate::tree::resolve::{self, Target};
 /// Result of resolving a path.
 #[derive(Debug)]
 pub(crate) enum Located {
-    /// The parent directory exists, and the call may use the path.
-    At(ResolvedPath),
+    /// The parent directory exists, and the call may use the path. Holds the metadata of the checked object.
+    At(ResolvedPath, Option<Stat>),
     /// The parent directory does not exist.
     Nowhere,
     /// Something above the path is not a directory. Holds its path.
@@ -31,7 +31,7 @@ impl Located {
     /// Returns the resolved path. Fails if its parent directory does not exist.
     pub(crate) fn needed(self) -> Result<ResolvedPath, CallError> {
         match self {
-            Located::At(resolved) => Ok(resolved),
+            Located::At(resolved, _) => Ok(resolved),
             Located::Nowhere => Err(CallError::NotFound),
             Located::Blocked(at) => Err(CallError::WrongKind(format!("`{at}` is not a directory"))),
         }
@@ -40,7 +40,7 @@ impl Located {
     /// Returns the resolved path, or `None` if no object can exist there.
     pub(crate) fn existing(self) -> Option<ResolvedPath> {
         match self {
-            Located::At(resolved) => Some(resolved),
+            Located::At(resolved, _) => Some(resolved),
             Located::Nowhere | Located::Blocked(_) => None,
         }
     }
@@ -120,14 +120,12 @@ impl HostContext {
 
     /// Fails if the existing object is protected or denied, or if another resource holds it.
     fn check_object(&mut self, request: &AccessRequest, resolved: ResolvedPath, real_path: &[u8]) -> Result<Located, CallError> {
-        if let Some(stat) = resolved.stat()? {
-            self.guard(request, &stat)?;
-        }
+        let stat = self.guarded_stat(request, &resolved)?;
         self.hold(request, &resolved, real_path)?;
         if request.operation.changes() {
             self.mark_change();
         }
-        Ok(Located::At(resolved))
+        Ok(Located::At(resolved, stat))
     }
 
     /// Registers the resource as the holder of the object. This is needed before a change, and
@@ -150,6 +148,11 @@ impl HostContext {
             }
         };
         first.map_err(|first| self.deny(request, Rule::Held { by: first.resource, path: escape_bytes(&first.path) }))
+    }
+
+    /// Returns the metadata of the existing object. Fails if it is protected or denied.
+    pub(super) fn guarded_stat(&mut self, request: &AccessRequest, resolved: &ResolvedPath) -> Result<Option<Stat>, CallError> {
+        resolved.stat()?.map(|stat| self.guard(request, &stat).map(|()| stat)).transpose()
     }
 
     /// Fails if the opened object is protected or denied. It may have appeared after its path was

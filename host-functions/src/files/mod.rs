@@ -44,6 +44,10 @@ pub use staged::Staged;
 /// Number of bytes read or written between two checks of the deadline.
 pub(crate) const CHUNK: usize = 256 * 1024;
 
+/// Minimum size of a buffer, in bytes. Most files are small, and clearing a large buffer takes longer than
+/// reading them.
+const MIN_CHUNK: usize = 4096;
+
 /// Maximum number of bytes that one `read` returns.
 pub const MAX_READ: u32 = 1024 * 1024;
 

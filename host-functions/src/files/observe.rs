@@ -2,24 +2,22 @@
 
 use std::time::{Instant, SystemTime};
 
-use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
-use rustix::fs::{AtFlags, Mode, OFlags, Stat, StatxAttributes, StatxFlags};
+use rustix::fd::{AsFd as _, OwnedFd};
+use rustix::fs::{FileType, Mode, OFlags, Stat, StatxAttributes};
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 
 use super::extended::Extended;
 use super::known_content::KnownContent;
+use super::locate::Located;
 use super::object::{ContentName, Kind, Object, Observation, Obstacles, Seen};
 use super::resolved_path::ResolvedPath;
-use super::{CHUNK, Detail, MAX_READ};
+use super::{CHUNK, Detail, MAX_READ, MIN_CHUNK};
 use crate::access::{AccessRequest, AssetName};
 use crate::context::{HostContext, check_deadline};
 use crate::digest::Digest;
 use crate::error::CallError;
 use crate::tree::identity::{Fingerprint, Identity};
-
-/// Minimum size of the read buffer, in bytes.
-const LEAST: usize = 4096;
 
 /// Maximum number of attempts to read a file that keeps changing.
 const MAX_TRIES: u32 = 3;
@@ -32,69 +30,70 @@ impl HostContext {
         object: &Object,
         detail: Detail,
     ) -> Result<Option<Observation>, CallError> {
-        let Some(resolved) = self.locate(request, &object.path)?.existing() else {
+        let Located::At(resolved, mut found) = self.locate(request, &object.path)? else {
             object.seen.set(Seen::Nothing);
             return Ok(None);
         };
         for _ in 0..MAX_TRIES {
-            let Some((handle, stat)) = resolved.handle()? else {
+            let Some(stat) = found else {
                 object.seen.set(Seen::Nothing);
                 return Ok(None);
             };
-            self.guard(request, &stat)?;
-            let kind = Kind::of(&stat)?;
-            let digest = match kind {
-                Kind::File if detail.digest => match self.digest(&resolved, handle.as_fd(), &stat)? {
-                    Some(digest) => Some(digest),
-                    None => continue,
-                },
-                _ => None,
-            };
-            let target = match kind {
-                Kind::Symlink => {
-                    let target = rustix::fs::readlinkat(&handle, "", Vec::new())
-                        .map_err(|errno| resolved.failed("reading the symbolic link", errno))?;
-                    Some(target.into_bytes())
+            if let Some(observation) = self.describe(&resolved, &stat, detail)? {
+                object.seen.set(Seen::from(Some(&stat)));
+                if detail.removal {
+                    let _ = self.find_removable(request, object, true)?;
                 }
-                _ => None,
-            };
-            object.seen.set(Seen::from(Some(&stat)));
-            let digest = digest.map(|digest| self.content_name(digest));
-            let obstacles = self.obstacles(&resolved, kind, handle.as_fd())?;
-            if detail.removal {
-                let _ = self.find_removable(request, object, true)?;
+                return Ok(Some(observation));
             }
-            let observation = Observation { target, digest, obstacles, ..observation(kind, &stat) };
-            let conceals = kind == Kind::File && self.permissions().conceals_content();
-            return Ok(Some(if conceals { Observation { size: 0, ..observation } } else { observation }));
+            found = self.guarded_stat(request, &resolved)?;
         }
         Err(CallError::Busy(format!("`{}` keeps changing while it is read", resolved.shown)))
     }
 
-    /// Returns the digest of the regular file that `stat` describes, or `None` if it changed during the
-    /// read. A repeated check does not read a file that has not changed.
-    fn digest(&mut self, resolved: &ResolvedPath, file: BorrowedFd<'_>, stat: &Stat) -> Result<Option<Digest>, CallError> {
+    /// Returns the observation of the object that `stat` describes, or `None` if it has changed since.
+    fn describe(&mut self, resolved: &ResolvedPath, stat: &Stat, detail: Detail) -> Result<Option<Observation>, CallError> {
+        let kind = Kind::of(stat)?;
+        let mut found = observation(kind, stat);
+        found.obstacles.mounted = resolved.has(&resolved.name, StatxAttributes::MOUNT_ROOT);
+        let handle = || resolved.handle().map(|opened| opened.filter(|(_, now)| is_same_object(now, stat)));
+        if kind == Kind::Symlink {
+            let Some((link, _)) = handle()? else { return Ok(None) };
+            let target = rustix::fs::readlinkat(&link, "", Vec::new());
+            found.target = Some(target.map_err(|errno| resolved.failed("reading the symbolic link", errno))?.into_bytes());
+        }
+        if kind != Kind::File {
+            return Ok(Some(found));
+        }
+        if detail.digest {
+            let Some(digest) = self.digest(resolved, stat)? else { return Ok(None) };
+            found.digest = Some(self.content_name(digest));
+        }
+        if !self.node().root().may_set_capabilities() {
+            let Some((file, _)) = handle()? else { return Ok(None) };
+            found.obstacles.loses_capabilities = Extended::of(resolved, file.as_fd())?.raises_rights();
+        }
+        if self.permissions().conceals_content() {
+            found.size = 0;
+        }
+        Ok(Some(found))
+    }
+
+    /// Returns the digest of the regular file that `stat` describes, or `None` if it has changed since. A
+    /// repeated check does not read a file that has not changed.
+    fn digest(&mut self, resolved: &ResolvedPath, stat: &Stat) -> Result<Option<Digest>, CallError> {
         let known = self.tracer.as_ref().and_then(|tracer| tracer.content?.digest_of(stat));
         if known.is_some() {
             return Ok(known);
         }
         self.node().note_read(stat);
         let begun = SystemTime::now();
-        let digest = digest_of(resolved, stat, self.deadline())?;
+        let Some(file) = open_file(resolved, stat)? else { return Ok(None) };
+        let digest = digest_of(resolved, &file, stat, self.deadline())?;
         if let Some(tracer) = &mut self.tracer {
-            tracer.content = digest.and_then(|digest| KnownContent::new(file, stat, digest, begun));
+            tracer.content = digest.and_then(|digest| KnownContent::new(&file, stat, digest, begun));
         }
         Ok(digest)
-    }
-
-    fn obstacles(&self, resolved: &ResolvedPath, kind: Kind, handle: BorrowedFd<'_>) -> Result<Obstacles, CallError> {
-        let found = rustix::fs::statx(handle, "", AtFlags::EMPTY_PATH, StatxFlags::empty());
-        let found = found.map_err(|errno| resolved.failed("accessing", errno))?;
-        let may_lose = kind == Kind::File && !self.node().root().may_set_capabilities();
-        Ok(Obstacles {
-            mounted: found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT),
-            loses_capabilities: may_lose && Extended::of(resolved, handle)?.raises_rights(),
-        })
     }
 
     /// Returns the name that the guest gets for content with this digest. If the content may be
@@ -153,24 +152,21 @@ fn observation(kind: Kind, stat: &Stat) -> Observation {
     }
 }
 
-/// Returns the digest of the regular file that `stat` describes, or `None` if it was replaced or
-/// changed during the read.
-fn digest_of(resolved: &ResolvedPath, stat: &Stat, deadline: Instant) -> Result<Option<Digest>, CallError> {
-    let Some(file) = open_file(resolved, stat)? else { return Ok(None) };
+/// Returns the digest of the regular file that `stat` describes, or `None` if it has changed since.
+fn digest_of(resolved: &ResolvedPath, file: &OwnedFd, stat: &Stat, deadline: Instant) -> Result<Option<Digest>, CallError> {
     let mut hash = Sha256::new();
-    // Most files are small, and clearing a large buffer would take longer than hashing them. The
-    // file may have grown, or not report its size.
-    let mut buffer = vec![0; usize::try_from(stat.st_size).unwrap_or(CHUNK).clamp(LEAST, CHUNK)];
+    // The file may have grown, or not report its size.
+    let mut buffer = vec![0; usize::try_from(stat.st_size).unwrap_or(CHUNK).clamp(MIN_CHUNK, CHUNK)];
     loop {
         check_deadline(deadline)?;
-        match rustix::io::read(&file, &mut buffer) {
+        match rustix::io::read(file, &mut buffer) {
             Ok(0) => break,
             Ok(count) => hash.update(&buffer[..count]),
             Err(Errno::INTR) => {}
             Err(errno) => return Err(resolved.failed("reading", errno)),
         }
     }
-    let after = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("reading", errno))?;
+    let after = rustix::fs::fstat(file).map_err(|errno| resolved.failed("reading", errno))?;
     let same = Fingerprint::of(&after) == Fingerprint::of(stat);
     Ok(same.then(|| Digest(hash.finalize().into())))
 }
@@ -189,12 +185,17 @@ pub(super) fn open_file(resolved: &ResolvedPath, stat: &Stat) -> Result<Option<O
     };
     match opened {
         Ok(file) => {
-            let now = Identity::of_fd(&file).map_err(|errno| resolved.failed("reading", errno))?;
-            Ok((now == Identity::of(stat)).then_some(file))
+            let now = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("reading", errno))?;
+            Ok(is_same_object(&now, stat).then_some(file))
         }
         Err(Errno::NOENT | Errno::LOOP | Errno::NXIO) => Ok(None),
         Err(errno) => Err(resolved.failed("opening", errno)),
     }
+}
+
+/// Also compares the kind, because a new object can get the inode number of a deleted one.
+fn is_same_object(one: &Stat, other: &Stat) -> bool {
+    Identity::of(one) == Identity::of(other) && FileType::from_raw_mode(one.st_mode) == FileType::from_raw_mode(other.st_mode)
 }
 
 fn read_at(resolved: &ResolvedPath, file: &OwnedFd, offset: u64, length: usize) -> Result<Vec<u8>, CallError> {

@@ -88,7 +88,7 @@ impl ResolvedPath {
 
     /// Returns true if the entry `name` has the attribute.
     pub(crate) fn has(&self, name: &[u8], attribute: StatxAttributes) -> bool {
-        let statx = rustix::fs::statx(&self.parent, name, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty());
+        let statx = rustix::fs::statx(&self.parent, name, AtFlags::SYMLINK_NOFOLLOW | AtFlags::NO_AUTOMOUNT, StatxFlags::empty());
         statx.is_ok_and(|statx| statx.stx_attributes.contains(attribute))
     }
 

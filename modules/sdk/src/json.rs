@@ -47,7 +47,20 @@ pub fn value<T: Serialize + ?Sized>(value: &T) -> Result<Value, JsonError> {
 
 /// Returns the canonical text of a value.
 pub fn canonical<T: Serialize + ?Sized>(object: &T) -> Result<String, JsonError> {
-    serde_jcs::to_string(&value(object)?).map_err(JsonError::Write)
+    let value = value(object)?;
+    // `serde_jcs` takes several times as long.
+    let text = if is_plain(&value) { serde_json::to_string(&value) } else { serde_jcs::to_string(&value) };
+    text.map_err(JsonError::Write)
+}
+
+/// Returns true if `serde_json` writes the canonical form: numbers are integers, and keys are sorted ASCII.
+fn is_plain(value: &Value) -> bool {
+    match value {
+        Value::Number(number) => !number.is_f64(),
+        Value::Array(items) => items.iter().all(is_plain),
+        Value::Object(fields) => fields.keys().is_sorted() && fields.iter().all(|(key, value)| key.is_ascii() && is_plain(value)),
+        Value::Null | Value::Bool(_) | Value::String(_) => true,
+    }
 }
 
 /// Parses a text. `T` decides how to handle unknown fields. Rejects integers beyond 2^53.
@@ -132,6 +145,13 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn plain_values_have_same_text(
+            fields in proptest::collection::btree_map("[\\x00-\\x7f]{0,3}", ("(?s).*", -(1_i64 << 53)..=(1_i64 << 53)), 0..6),
+        ) {
+            prop_assert_eq!(canonical(&fields).unwrap(), serde_jcs::to_string(&fields).unwrap());
+        }
+
         #[test]
         fn canonical_json_round_trips(b in -(1_i64 << 53)..=(1_i64 << 53), a in proptest::option::of(".*")) {
             let pair = Pair { a, b };

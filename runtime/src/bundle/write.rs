@@ -242,7 +242,7 @@ impl<'a> Parts<'a> {
         assets: &'a [AssetSource],
         secrets: Option<&'a SecretLayer>,
     ) -> Result<Self, WriteError> {
-        check_size("the catalog".to_owned(), catalog.len() as u64, MAX_CATALOG)?;
+        check_size("the catalog", catalog.len() as u64, MAX_CATALOG)?;
         let catalog_digest = CatalogDigest::of(catalog);
         let mut blobs = BTreeMap::from([(BlobDigest::from_bytes(*catalog_digest.bytes()), Blob::Bytes(catalog))]);
         let components = add_components(&mut blobs, components)?;
@@ -254,7 +254,7 @@ impl<'a> Parts<'a> {
         let index = oci::render_index(Reference { digest, size: manifest.len() as u64 });
         blobs.insert(digest, Blob::Manifest(manifest));
         let parts = Self { blobs, index, digest: BundleDigest::from_bytes(*digest.bytes()) };
-        check_size("the bundle".to_owned(), parts.size(), MAX_BUNDLE)?;
+        check_size("the bundle", parts.size(), MAX_BUNDLE)?;
         Ok(parts)
     }
 
@@ -317,7 +317,7 @@ fn add_assets<'a>(
 ) -> Result<Vec<Reference<AssetDigest>>, WriteError> {
     let mut references = BTreeMap::new();
     for asset in assets {
-        check_size(format!("the asset `{}`", asset.digest), asset.size, MAX_ASSET)?;
+        check_size(format_args!("the asset `{}`", asset.digest), asset.size, MAX_ASSET)?;
         // The same asset may occur twice, or have the bytes of a component.
         let blob = blobs.entry(BlobDigest::from_bytes(*asset.digest.bytes())).or_insert(Blob::Asset(asset));
         if blob.size() != asset.size {
@@ -334,7 +334,7 @@ fn add_secrets<'a>(
     layer: &'a SecretLayer,
 ) -> Result<Reference<BlobDigest>, WriteError> {
     let bytes = layer.bytes();
-    check_size("the secrets layer".to_owned(), bytes.len() as u64, MAX_SECRETS)?;
+    check_size("the secrets layer", bytes.len() as u64, MAX_SECRETS)?;
     let digest = BlobDigest::of(bytes);
     blobs.insert(digest, Blob::Bytes(bytes));
     Ok(Reference { digest, size: bytes.len() as u64 })
@@ -361,7 +361,7 @@ fn copy_asset(
 ) -> Result<(), WriteError> {
     let changed = || WriteError::AssetChanged { digest: asset.digest, from: from.map(Path::to_owned) };
     let mut hasher = Sha256::new();
-    let mut buffer = vec![0; CHUNK];
+    let mut buffer = vec![0; usize::try_from(asset.size).unwrap_or(CHUNK).clamp(1, CHUNK)];
     let mut written = 0;
     loop {
         let count = match content.read(&mut buffer) {
@@ -384,8 +384,8 @@ fn copy_asset(
     if same { Ok(()) } else { Err(changed()) }
 }
 
-fn check_size(what: String, size: u64, cap: u64) -> Result<(), WriteError> {
-    if size > cap { Err(WriteError::TooLarge { what, size, cap }) } else { Ok(()) }
+fn check_size(what: impl fmt::Display, size: u64, cap: u64) -> Result<(), WriteError> {
+    if size > cap { Err(WriteError::TooLarge { what: what.to_string(), size, cap }) } else { Ok(()) }
 }
 
 fn check_count(kind: &'static str, count: usize, cap: usize) -> Result<(), WriteError> {

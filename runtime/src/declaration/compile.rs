@@ -3,14 +3,13 @@
 //!
 //! Controller and node take the same steps. A [`CompileContext`] holds the differences: the source
 //! of values and assets, and the handling of errors.
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use host_functions::text::escape;
 use serde_json::Value as Json;
 
-use crate::engine::{AssetRequest, Compiled, DefinitionError, Module, Parameters, Provider, TypeSession, Validated};
+use crate::engine::{AssetRequest, Compiled, DefinitionError, Module, OneInstance, Parameters, Provider, Validated};
 use crate::model::asset::AssetRef;
 use crate::model::catalog::{Footprint, OptionsSemantics, Semantics};
 use crate::model::ids::{ResourceId, SecretSlot};
@@ -41,38 +40,6 @@ impl Definition for Module {
 
     fn validate(&self, desired: &Json) -> Result<Validated, DefinitionError> {
         Module::validate(self, desired)
-    }
-}
-
-/// A resource type, with one instance for all calls that compile one declaration. A definition that keeps
-/// state between calls gives other results on the node, which then refuses the bundle.
-pub struct OneInstance<'m> {
-    module: &'m Module,
-    session: RefCell<Option<TypeSession>>,
-}
-
-impl<'m> OneInstance<'m> {
-    pub fn new(module: &'m Module) -> Self {
-        Self { module, session: RefCell::default() }
-    }
-
-    /// Returns the claims and effects of a declaration.
-    pub fn footprint(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<Footprint, DefinitionError> {
-        self.call("identity", |session| session.footprint(id, attributes))
-    }
-
-    fn call<T>(
-        &self,
-        function: &'static str,
-        run: impl FnOnce(&mut TypeSession) -> Result<T, DefinitionError>,
-    ) -> Result<T, DefinitionError> {
-        let idle = self.session.take();
-        let mut session = idle.map_or_else(|| self.module.session(function), Ok)?;
-        let answer = run(&mut session);
-        if !matches!(answer, Err(DefinitionError::Call(_))) {
-            self.session.replace(Some(session));
-        }
-        answer
     }
 }
 

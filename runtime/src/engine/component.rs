@@ -156,6 +156,11 @@ impl<K: Kind> Component<K> {
         self.0.digest
     }
 
+    /// Returns true if `other` is a clone of this component.
+    pub(super) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// Returns the description, which every loaded component has.
     pub fn description(&self) -> &K::Description {
         self.0.description.get().expect("a loaded component has a description")

@@ -5,6 +5,7 @@
 //! call. Run them on a thread made by [`on_large_stack`].
 
 mod catalog_view;
+mod one_instance;
 mod peers;
 mod stacks;
 mod state;
@@ -16,6 +17,7 @@ use serde_json::Value as Json;
 use wasmtime::Store;
 use wasmtime::component::Resource;
 
+pub use self::one_instance::OneInstance;
 pub use self::peers::Peers;
 pub use self::stacks::{of_each_on_large_stacks, on_large_stack};
 pub use self::state::{CatalogViewHandle, ParametersHandle};
@@ -35,9 +37,6 @@ const HOSTCALL_BYTES: usize = 16 << 20;
 
 /// An instance of a component for calls of definition functions. It is unusable after a call fails
 /// with [`DefinitionError::Call`].
-///
-/// A run uses a new instance for each call. Several calls of one instance reveal state that a
-/// definition keeps between them.
 pub struct Session<K: Kind> {
     pub(super) component: Component<K>,
     pub(super) store: Store<DefinitionState>,
@@ -53,6 +52,7 @@ impl<K: Kind> Component<K> {
     /// # Errors
     /// If the instance cannot be created.
     pub fn session(&self, function: &'static str) -> Result<Session<K>, CallError> {
+        one_instance::drop_idle();
         let started = Instant::now();
         let mut store = Store::new(self.wasmtime(), DefinitionState::new());
         store.limiter(|state| &mut state.limiter);

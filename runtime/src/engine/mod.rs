@@ -41,7 +41,7 @@ pub use contract::{
     Validated,
 };
 pub use convert::canonical_json;
-pub use definition::{DEFINITION_MEMORY_BYTES, Peers, of_each_on_large_stacks, on_large_stack};
+pub use definition::{DEFINITION_MEMORY_BYTES, OneInstance, Peers, of_each_on_large_stacks, on_large_stack};
 pub use error::{CallError, DefinitionError, Diagnostic, EngineError, Fault};
 #[cfg(target_os = "linux")]
 pub use lifecycle::{

@@ -1,6 +1,6 @@
 //! Preallocated slots for component instances.
 //!
-//! A run creates an instance for each definition call and for each attempt. Mapping and unmapping
+//! A run creates one or more instances for each resource. Mapping and unmapping
 //! their memories would cost more than most calls do, so slots are reused. wasmtime resets a slot
 //! before it is used again. The module `limits` decides how much a guest may use.
 

@@ -8,7 +8,7 @@ use serde_json::Value as Json;
 use super::bindings::exports::runtime::module::{definition, lifecycle};
 use super::component::{Component, Kind, interface};
 use super::contract::{Compiled, DerivedEdge, Parameters, RecordedState, TestedState, Validated};
-use super::definition::{Peers, Session, is_identity};
+use super::definition::{OneInstance, Peers, Session, is_identity};
 use super::error::{CallError, DefinitionError};
 use super::{convert, registration};
 use crate::model::asset::AssetRef;
@@ -50,22 +50,22 @@ impl Kind for ResourceTypeWorld {
 impl Module {
     /// Returns the claims and effects of a declaration, based on its identity attributes.
     pub fn footprint(&self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Footprint, DefinitionError> {
-        self.session("identity")?.footprint(id, parameters)
+        OneInstance::new(self).call("identity", |session| session.footprint(id, parameters))
     }
 
     /// Compiles a declaration to its desired state.
     pub fn compile(&self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError> {
-        self.session("compile")?.compile(id, parameters)
+        OneInstance::new(self).call("compile", |session| session.compile(id, parameters))
     }
 
     /// Puts the name of an asset into the desired state.
     pub fn assign_asset(&self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError> {
-        self.session("assign-asset")?.assign_asset(desired, slot, asset)
+        OneInstance::new(self).call("assign-asset", |session| session.assign_asset(desired, slot, asset))
     }
 
     /// Checks a desired state and returns its semantics.
     pub fn validate(&self, desired: &Json) -> Result<Validated, DefinitionError> {
-        self.session("validate")?.validate(desired)
+        OneInstance::new(self).call("validate", |session| session.validate(desired))
     }
 
     /// Returns the orders that the type derives between a resource and its peers.
@@ -75,7 +75,7 @@ impl Module {
         desired: Option<&Json>,
         peers: Arc<Peers>,
     ) -> Result<Vec<DerivedEdge>, DefinitionError> {
-        self.session("relationships")?.relationships(id, desired, peers)
+        OneInstance::new(self).call("relationships", |session| session.relationships(id, desired, peers))
     }
 
     /// Returns the value of an exported attribute.
@@ -85,12 +85,12 @@ impl Module {
         attribute: &str,
         parameters: Rc<dyn Parameters>,
     ) -> Result<Json, DefinitionError> {
-        self.session("resolve-export")?.resolve_export(id, attribute, parameters)
+        OneInstance::new(self).call("resolve-export", |session| session.resolve_export(id, attribute, parameters))
     }
 
     /// Returns a desired state as manifest tests see it.
     pub fn test_view(&self, desired: &Json) -> Result<TestedState, DefinitionError> {
-        self.session("test-view")?.test_view(desired)
+        OneInstance::new(self).call("test-view", |session| session.test_view(desired))
     }
 }
 

@@ -41,6 +41,14 @@ impl Default for EngineOptions {
     }
 }
 
+#[cfg(test)]
+impl EngineOptions {
+    /// Returns options with the code cache that all tests share.
+    pub(crate) fn cached() -> Self {
+        Self { cache: Some(testkit::in_process_node::cache()), ..Self::default() }
+    }
+}
+
 #[derive(Clone)]
 pub struct Engine {
     pub(super) wasmtime: wasmtime::Engine,

@@ -9,7 +9,7 @@ use crate::model::expression::SourceSpan;
 
 /// Distance in bytes between two positions with a known character count. Keeps spans in long lines
 /// cheap.
-const STRIDE: usize = 256;
+const STRIDE: usize = 32;
 
 /// A source text. It can hold sensitive values, so debug output shows only its name.
 pub struct Source {

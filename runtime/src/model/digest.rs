@@ -77,8 +77,7 @@ impl<K> Digest<K> {
     /// If `text` is anything else.
     pub fn from_hex(text: &str) -> Result<Self, DigestError> {
         let error = || DigestError { found: truncate(text, 80) };
-        let lower = text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-        if text.len() != 64 || !lower {
+        if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
             return Err(error());
         }
         let mut bytes = [0; 32];

@@ -165,7 +165,7 @@ mod tests {
     }
 
     fn engine() -> Engine {
-        Engine::new(EngineOptions { definition_deadline: DEADLINE, ..EngineOptions::default() }).unwrap()
+        Engine::new(EngineOptions { definition_deadline: DEADLINE, ..EngineOptions::cached() }).unwrap()
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub trait Elsewhere {
 /// Instances that the functions are called on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Instances {
-    /// A new instance for each call, as in a run.
+    /// A new instance for each call.
     Fresh,
     /// One instance for all calls.
     One,

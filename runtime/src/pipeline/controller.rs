@@ -20,7 +20,7 @@ use crate::controller::manifest::{Directory, FileError, Files, Host, Inputs, Man
 use crate::controller::manifest_tests::TestRun;
 use crate::controller::sources::{Acquire, Acquirer, Places, Progress, Silent};
 use crate::controller::{compile, manifest};
-use crate::engine::{Engine, EngineOptions, Module};
+use crate::engine::{Engine, EngineOptions, Module, on_large_stack};
 use crate::language::diagnostic::{Diagnostic, Diagnostics};
 use crate::language::source::without_byte_order_mark;
 use crate::model::catalog::{Catalog, State};
@@ -30,7 +30,6 @@ use crate::model::ids::TypeName;
 /// A compiled manifest with everything that its bundle contains.
 pub(super) struct Packed {
     compiled: Compiled,
-    catalog: Vec<u8>,
     components: BTreeMap<ComponentDigest, Arc<[u8]>>,
     secrets: Option<SecretLayer>,
     /// Files next to the manifest that its expressions read.
@@ -104,6 +103,8 @@ pub struct Preparation {
     inputs: Inputs,
     /// True if the manifest may read facts. Templates cannot read them.
     reads_facts: bool,
+    /// The engine has instance slots for one compilation at a time.
+    compiling: Mutex<()>,
 }
 
 impl Preparation {
@@ -126,7 +127,8 @@ impl Preparation {
             }
             .map_err(RunError::Manifest)?;
         }
-        Ok(Self { request: request.clone(), modules, manifest: Arc::new(manifest), directory, inputs, reads_facts })
+        let compiling = Mutex::default();
+        Ok(Self { request: request.clone(), modules, manifest: Arc::new(manifest), directory, inputs, reads_facts, compiling })
     }
 
     /// Compiles the bundle for a host with these facts. It is a temporary file without a name.
@@ -146,7 +148,9 @@ impl Preparation {
         let mut inputs = self.inputs.clone();
         inputs.values_of(&format!("the test `{}`", run.name), run.variables.clone());
         run.node.clone().into_iter().for_each(|state| inputs.node_state(state));
-        self.pack(inputs, run.facts.as_ref(), progress)
+        let packed = self.pack(inputs, run.facts.as_ref(), progress)?;
+        packed.encode_catalog()?;
+        Ok(packed)
     }
 
     pub(super) fn modules(&self) -> &BTreeMap<TypeName, Module> {
@@ -182,6 +186,7 @@ impl Preparation {
             modules: &self.modules.types,
             providers: &self.modules.providers,
         };
+        let _alone = self.compiling.lock();
         run(&sources).map_err(RunError::Manifest)
     }
 
@@ -194,25 +199,27 @@ impl Preparation {
             // The bundle stays on this machine. Facts such as free memory may change before the run.
             compiled.catalog.target_facts.clear();
         }
-        let catalog = bundle::catalog::encode(&compiled.catalog).map_err(|source| RunError::Catalog { source })?;
         let used: BTreeSet<ComponentDigest> = compiled.catalog.components().iter().map(|(_, module)| module.component).collect();
         let components = self.modules.bytes.iter().filter(|(digest, _)| used.contains(digest));
         let components = components.map(|(digest, bytes)| (*digest, Arc::clone(bytes))).collect();
         let secrets = SecretLayer::new(&compiled.secrets, random_salt());
-        Ok(Packed { compiled, catalog, components, secrets, read: files.noted(), _acquire: acquire })
+        Ok(Packed { compiled, components, secrets, read: files.noted(), _acquire: acquire })
     }
 }
 
 pub(super) fn compile(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<Packed, RunError> {
-    let prepared = Preparation::new(request)?;
-    let facts = match &request.facts {
-        TargetFacts::File(path) => Some(read_facts(path)?),
-        // Some facts take time to gather, and most manifests read none.
-        #[cfg(target_os = "linux")]
-        TargetFacts::Own(root) if prepared.reads_facts => Some(super::facts(root)?.all()),
-        TargetFacts::Own(_) | TargetFacts::Unknown => None,
-    };
-    prepared.pack(prepared.inputs.clone(), facts.as_ref(), progress)
+    // On one thread, each step reuses the memory that the step before has freed.
+    on_large_stack(|| {
+        let prepared = Preparation::new(request)?;
+        let facts = match &request.facts {
+            TargetFacts::File(path) => Some(read_facts(path)?),
+            // Some facts take time to gather, and most manifests read none.
+            #[cfg(target_os = "linux")]
+            TargetFacts::Own(root) if prepared.reads_facts => Some(super::facts(root)?.all()),
+            TargetFacts::Own(_) | TargetFacts::Unknown => None,
+        };
+        prepared.pack(prepared.inputs.clone(), facts.as_ref(), progress)
+    })
 }
 
 /// Returns the name of a directory, also for `.`. `None` for anything else.
@@ -363,30 +370,34 @@ impl Packed {
     #[expect(clippy::disallowed_methods, reason = "compares the real paths of files")]
     pub(super) fn check_output(&self, output: &Path) -> Result<(), RunError> {
         let Ok(output) = output.canonicalize() else { return Ok(()) };
+        let size = output.metadata().ok().map(|it| it.len());
         let stored = self.compiled.assets.values().filter_map(|asset| match &asset.content {
             Content::Stored(stored) => Some(&stored.path),
             Content::Bytes(_) => None,
         });
-        match stored.chain(&self.read).find(|path| path.canonicalize().is_ok_and(|path| path == output)) {
+        let may_be_output = |path: &&PathBuf| path.metadata().ok().map(|it| it.len()) == size;
+        match stored.chain(&self.read).filter(may_be_output).find(|path| path.canonicalize().is_ok_and(|path| path == output)) {
             Some(path) => Err(RunError::OutputIsSource { path: path.clone() }),
             None => Ok(()),
         }
     }
 
     pub(super) fn write(&self, output: &Path) -> Result<Measured, RunError> {
-        let measured = self.measure()?;
-        bundle::write(output, &self.catalog, &self.component_list(), &self.asset_list(), self.secrets.as_ref())?;
-        Ok(measured)
+        let (catalog, components, assets) = (self.encode_catalog()?, self.component_list(), self.asset_list());
+        let (digest, size) = bundle::measure(&catalog, &components, &assets, self.secrets.as_ref())?;
+        bundle::write(output, &catalog, &components, &assets, self.secrets.as_ref())?;
+        Ok(Measured { digest, size })
     }
 
     /// Writes the bundle to a temporary file without a name in `directory`.
     pub(super) fn write_temporary(&self, directory: &Path) -> Result<File, RunError> {
         let (components, assets) = (self.component_list(), self.asset_list());
-        Ok(bundle::write_temporary(directory, &self.catalog, &components, &assets, self.secrets.as_ref())?)
+        Ok(bundle::write_temporary(directory, &self.encode_catalog()?, &components, &assets, self.secrets.as_ref())?)
     }
 
     pub(super) fn measure(&self) -> Result<Measured, RunError> {
-        let (digest, size) = bundle::measure(&self.catalog, &self.component_list(), &self.asset_list(), self.secrets.as_ref())?;
+        let (digest, size) =
+            bundle::measure(&self.encode_catalog()?, &self.component_list(), &self.asset_list(), self.secrets.as_ref())?;
         Ok(Measured { digest, size })
     }
 
@@ -403,6 +414,10 @@ impl Packed {
             secrets: catalog.secrets.len(),
             modules: catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect(),
         }
+    }
+
+    fn encode_catalog(&self) -> Result<Vec<u8>, RunError> {
+        bundle::catalog::encode(self.catalog()).map_err(|source| RunError::Catalog { source })
     }
 
     fn component_list(&self) -> Vec<(ComponentDigest, &[u8])> {

@@ -16,6 +16,16 @@ impl Mount {
         assert!(status.success(), "this test mounts something: run it as root");
         Self(target.to_owned())
     }
+
+    /// Mounts a directory on itself, through FUSE.
+    ///
+    /// # Panics
+    /// If the mount fails. It needs root and `bindfs`.
+    pub fn fuse(directory: &Path) -> Self {
+        let status = Command::new("bindfs").args([directory, directory]).status().expect("`bindfs` is installed");
+        assert!(status.success(), "this test needs root and /dev/fuse");
+        Self(directory.to_owned())
+    }
 }
 
 impl Drop for Mount {

@@ -3,7 +3,7 @@
 
 mod blocks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use super::Providers;
@@ -19,9 +19,9 @@ use crate::model::ids::{ProviderName, ResourceId, TypeName};
 /// Attributes of one declaration, with the names that the manifest uses for them.
 #[derive(Debug, Default)]
 pub(super) struct Declared {
-    /// Names in the manifest by canonical name, for each part. Attributes that are set under two
-    /// names are missing.
-    spellings: BTreeMap<Part, BTreeMap<String, String>>,
+    /// Part, canonical name and name in the manifest, sorted. Attributes that are set under two names are
+    /// missing.
+    spellings: Vec<(Part, String, String)>,
     /// True if the declaration has no errors. Otherwise its module is not called.
     pub(super) sound: bool,
 }
@@ -29,12 +29,13 @@ pub(super) struct Declared {
 impl Declared {
     /// Returns the name that the manifest uses for an attribute. `None` if it is not set.
     pub(super) fn spelling(&self, part: Part, name: &str) -> Option<&str> {
-        self.spellings.get(&part)?.get(name).map(String::as_str)
+        let index = self.spellings.binary_search_by_key(&(part, name), |(part, name, _)| (*part, name)).ok()?;
+        Some(&self.spellings[index].2)
     }
 
     /// Returns the canonical names of all attributes that are set.
     pub(super) fn given(&self) -> impl Iterator<Item = (Part, &str)> {
-        self.spellings.iter().flat_map(|(part, names)| names.keys().map(|name| (*part, name.as_str())))
+        self.spellings.iter().map(|(part, name, _)| (*part, name.as_str()))
     }
 }
 
@@ -44,7 +45,7 @@ pub(super) fn all(
     evaluation: &Evaluation,
     described: &BTreeMap<TypeName, Description>,
     providers: &Providers,
-) -> BTreeMap<ResourceId, Rc<Declared>> {
+) -> HashMap<ResourceId, Rc<Declared>> {
     let declare = |declaration: &Declaration| {
         let type_name = &declaration.id.type_name;
         Rc::new(match described.get(type_name) {
@@ -91,6 +92,7 @@ fn against(
     check.attributes(&own);
     check.blocks();
     check.provider(providers);
+    check.declared.spellings.sort_unstable();
     check.declared
 }
 
@@ -166,8 +168,8 @@ impl Check<'_> {
             self.given_twice(space, spellings);
         }
         canonical.retain(|_, spellings| spellings.len() == 1);
-        let single = canonical.into_iter().map(|(name, spellings)| (name.to_owned(), spellings[0].to_owned()));
-        self.declared.spellings.insert(space.part, single.collect());
+        let single = canonical.into_iter().map(|(name, spellings)| (space.part, name.to_owned(), spellings[0].to_owned()));
+        self.declared.spellings.extend(single);
     }
 
     /// Reports an attribute that is set under several names. None of them is evaluated.

@@ -13,8 +13,8 @@ use super::Compiler;
 use super::assets::{Assets, Pending};
 use super::compilation::{Compilation, OptionsBlock};
 use super::resource::{CompiledResource, Draft};
-use crate::declaration::compile::{AssetNames, OneInstance, Options};
-use crate::engine::Validated;
+use crate::declaration::compile::{AssetNames, Options};
+use crate::engine::{OneInstance, Validated};
 use crate::model::canonical::CanonicalJson;
 use crate::model::catalog::{Footprint, ProviderOptions, State};
 use crate::model::digest::AssetDigest;
@@ -78,8 +78,8 @@ impl Compiler {
         is_changed: bool,
         assets: &mut Assets,
     ) -> Option<()> {
-        let desired = draft.resource.state.desired().map(CanonicalJson::json);
         let Some(providers) = &mut draft.resource.providers else { return Some(()) };
+        let desired = draft.resource.state.desired().map(CanonicalJson::json);
         let declaration = self.declaration(&draft.resource.id);
         for (name, candidate) in &mut providers.candidates {
             let own = &draft.options[name];

@@ -24,7 +24,7 @@ mod resource;
 mod secrets;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -32,6 +32,7 @@ use serde_json::Value as Json;
 
 use super::manifest::{Declaration, Evaluation, Files, Inputs, Manifest};
 use super::sources::Acquire;
+use crate::builtins;
 use crate::engine::{Module, Provider};
 use crate::language::diagnostic::Diagnostics;
 use crate::model::catalog;
@@ -118,7 +119,7 @@ struct Compiler {
     providers: Providers,
     /// Description of each type, including the options blocks of its providers.
     described: BTreeMap<TypeName, Description>,
-    declared: BTreeMap<ResourceId, Rc<declared::Declared>>,
+    declared: HashMap<ResourceId, Rc<declared::Declared>>,
     /// Sensitive values that compiled resources refer to, collected so far.
     secrets: RefCell<Secrets>,
 }
@@ -170,10 +171,12 @@ impl Compiler {
             return None;
         }
         let mut assets = assets::Assets::default();
-        let waiting = drafts.iter().any(CompiledResource::is_draft);
+        // Built-in modules derive no edge from an asset. The node checks the edges of all modules again.
+        let is_foreign = |name: &TypeName| builtins::with_digest(&self.modules[name].digest()).is_none();
+        let may_differ = drafts.iter().any(|draft| draft.is_draft() && is_foreign(&draft.resource.id.type_name));
         let settled: Vec<Option<CompiledResource>> = drafts.into_iter().map(|draft| self.finish(draft, &mut assets)).collect();
         let settled: Vec<CompiledResource> = settled.into_iter().collect::<Option<_>>()?;
-        if waiting {
+        if may_differ {
             self.check_final_edges(&settled, edges);
         }
         Some((settled, assets.into_map()))

@@ -11,8 +11,8 @@ use super::exports::Scope;
 use super::finish::canonical;
 use super::origins::Origins;
 use crate::controller::manifest::Declaration;
-use crate::declaration::compile::{CompileContext as _, OneInstance};
-use crate::engine::Module;
+use crate::declaration::compile::CompileContext as _;
+use crate::engine::{Module, OneInstance};
 use crate::language::diagnostic::Diagnostic;
 use crate::language::slots;
 use crate::language::value::{Data, Value};
@@ -69,7 +69,7 @@ impl Compiler {
     fn compiled(self: &Rc<Self>, declaration: &Declaration, module: &Module) -> Option<CompiledResource> {
         let mut compilation = Compilation::new(self, declaration, None);
         let instance = OneInstance::new(module);
-        let footprint = instance.footprint(&declaration.id, compilation.attributes());
+        let footprint = instance.call("identity", |session| session.footprint(&declaration.id, compilation.attributes()));
         let footprint = compilation.check_identity(footprint).ok()?;
         let (state, unassigned, only_refreshed) = match compilation.compile(&instance, &footprint) {
             Ok(compiled) => {

@@ -20,7 +20,7 @@ mod resource;
 mod roles;
 mod types;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::sync::Arc;
 
@@ -80,7 +80,7 @@ pub struct Manifest {
     /// Variables of roles, by the name of the local with their value.
     pub(super) parameters: BTreeMap<String, Variable>,
     /// Index of each resource in `resources`.
-    indices: BTreeMap<ResourceId, usize>,
+    indices: HashMap<ResourceId, usize>,
     /// Texts that source positions refer to.
     pub sources: Sources,
     /// Names that expressions can refer to.

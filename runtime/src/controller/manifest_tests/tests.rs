@@ -53,7 +53,7 @@ resource "file" "later" {
 "#;
 
 fn site() -> Site {
-    let engine = Engine::new(EngineOptions::default()).unwrap();
+    let engine = Engine::new(EngineOptions::cached()).unwrap();
     let modules: BTreeMap<TypeName, Module> = builtins::all()
         .iter()
         .filter_map(|builtin| match engine.load_any(builtin.bytes).unwrap() {

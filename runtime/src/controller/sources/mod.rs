@@ -34,7 +34,7 @@ pub const DEFAULT_MAX_SIZE: u64 = 1 << 30;
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Buffer size for reading sources, in bytes.
-const CHUNK: usize = 128 << 10;
+const CHUNK: usize = 32 << 10;
 
 /// Allowed sources and limits.
 #[derive(Debug, Clone)]

@@ -4,7 +4,10 @@
 //! Calls for many resources run on as many threads as there are processors. The results keep the
 //! order of the resources.
 
+use std::cell::Cell;
 use std::thread;
+
+use super::one_instance::drop_idle;
 
 /// Stack size of a thread that makes definition calls, in bytes. Holds 64 nested calls with their
 /// guest stacks.
@@ -13,12 +16,23 @@ const LARGE_STACK_BYTES: usize = 256 << 20;
 /// Minimum number of items for each thread. With fewer, another thread costs more than it saves.
 const WORTH_A_THREAD: usize = 16;
 
-/// Runs `work` on a thread with a large stack, and waits for it.
+/// Maximum number of threads for one list. Each takes a slot for an instance.
+const MAX_THREADS: usize = 16;
+
+thread_local! {
+    static IS_LARGE: Cell<bool> = const { Cell::new(false) };
+}
+
+pub(super) fn is_on_large_stack() -> bool {
+    IS_LARGE.get()
+}
+
+/// Runs `work` on a thread with a large stack, which can be this one.
 ///
 /// # Panics
 /// If `work` panics or the thread cannot be created.
 pub fn on_large_stack<R: Send>(work: impl FnOnce() -> R + Send) -> R {
-    thread::scope(|scope| ended(spawn(scope, work)))
+    if is_on_large_stack() { work() } else { thread::scope(|scope| ended(spawn(scope, work))) }
 }
 
 /// Calls `ask` for each of `items`, on several threads with large stacks. Returns all results in
@@ -34,9 +48,10 @@ pub fn of_each_on_large_stacks<T: Sync, R: Send, E: Send>(
     ask: impl Fn(&T) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E> {
     let processors = thread::available_parallelism().map_or(1, usize::from);
-    let threads = processors.min(items.len() / WORTH_A_THREAD).max(1);
+    let threads = processors.min(items.len() / WORTH_A_THREAD).clamp(1, MAX_THREADS);
     let share = items.len().div_ceil(threads).max(1);
     let ask = &ask;
+    drop_idle();
     let answers: Vec<Result<Vec<R>, E>> = thread::scope(|scope| {
         let asked = items.chunks(share).map(|share| spawn(scope, move || share.iter().map(ask).collect()));
         let asked: Vec<_> = asked.collect();
@@ -54,6 +69,12 @@ fn spawn<'scope, 'env, R: Send + 'scope>(
     work: impl FnOnce() -> R + Send + 'scope,
 ) -> thread::ScopedJoinHandle<'scope, R> {
     let builder = thread::Builder::new().name("definition".into()).stack_size(LARGE_STACK_BYTES);
+    let work = || {
+        IS_LARGE.set(true);
+        let result = work();
+        drop_idle();
+        result
+    };
     builder.spawn_scoped(scope, work).expect("the system should be able to start a thread")
 }
 

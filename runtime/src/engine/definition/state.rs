@@ -1,4 +1,4 @@
-//! State of the store of one definition call, and the handles of its guest.
+//! State of the store for definition calls, and the handles of its guest.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -35,7 +35,7 @@ pub struct CatalogViewHandle;
 /// for the declaration itself) and of the attribute. Unknown attributes are allowed.
 pub(in crate::engine) type Readable = Rc<dyn Fn(Option<&str>, &str) -> bool>;
 
-/// State of the store of one definition call.
+/// State of the store for definition calls.
 pub(in crate::engine) struct DefinitionState {
     pub(in crate::engine) limiter: Limiter,
     pub(super) table: ResourceTable,
@@ -63,6 +63,11 @@ impl DefinitionState {
             own_type: None,
             readable: None,
         }
+    }
+
+    /// Forgets the attributes and peers of earlier calls.
+    pub(super) fn close_handles(&mut self) {
+        self.limiter = std::mem::replace(self, Self::new()).limiter;
     }
 
     /// Restricts the next call to the attributes that `readable` accepts. `None` lifts the

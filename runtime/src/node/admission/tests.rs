@@ -21,7 +21,7 @@ use crate::model::digest::{AssetDigest, ComponentDigest};
 use crate::model::ids::ResourceId;
 use crate::node::policy;
 
-static ENGINE: LazyLock<Engine> = LazyLock::new(|| Engine::new(EngineOptions::default()).unwrap());
+static ENGINE: LazyLock<Engine> = LazyLock::new(|| Engine::new(EngineOptions::cached()).unwrap());
 
 /// Invalid component with a valid header.
 const JUNK: &[u8] = b"\0asm\x0d\0\x01\0junk";

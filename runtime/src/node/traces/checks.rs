@@ -45,18 +45,22 @@ impl Traces {
         self.current.lock().unwrap_or_else(PoisonError::into_inner).insert(resource.id().clone(), new);
     }
 
-    /// Writes the traces of the reported resources. Adds `run` if this run has traced all of them.
+    /// Writes the traces of the converged resources. Adds `run` if this run has traced all resources.
     pub fn write(&self, reports: &[ResourceReport], run: Option<RunTrace>) {
         let current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_traced = |report: &ResourceReport| {
-            let is_converged = matches!(report.outcome, Outcome::Changed | Outcome::Unchanged);
-            // A refresh can change the record after the check.
-            is_converged && report.refresh.is_none() && current.contains_key(&report.id)
-        };
+        let is_converged = |report: &ResourceReport| matches!(report.outcome, Outcome::Changed | Outcome::Unchanged);
+        // A refresh can change the record after the check.
+        let is_traced =
+            |report: &ResourceReport| is_converged(report) && report.refresh.is_none() && current.contains_key(&report.id);
         let run = run.filter(|run| reports.iter().all(|report| is_traced(report) || run.skipped.contains_key(&report.id)));
-        if run.is_some() || self.file.run.is_some() || current.values().any(Option::is_some) {
-            let newest = |id| current.get(id).and_then(Option::as_deref).or_else(|| self.earlier(id)).unwrap_or_default();
-            self.file.write(run.as_ref(), reports.iter().map(|report| (report.id.to_string(), newest(&report.id))));
+        // `--full` may have found a change that the earlier trace misses.
+        let newest = |report: &ResourceReport| {
+            let trace = current.get(&report.id).and_then(Option::as_deref).or_else(|| self.earlier(&report.id));
+            trace.filter(|_| is_converged(report)).unwrap_or_default()
+        };
+        let differs = |report: &ResourceReport| newest(report) != self.earlier(&report.id).unwrap_or_default();
+        if run.is_some() || self.file.run.is_some() || reports.iter().any(differs) {
+            self.file.write(run.as_ref(), reports.iter().map(|report| (report.id.to_string(), newest(report))));
         }
     }
 }

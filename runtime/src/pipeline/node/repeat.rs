@@ -3,6 +3,8 @@
 //!
 //! Any difference or error leads to a complete run, which reports it.
 
+use std::thread;
+
 use host_functions::files::KnownContent;
 
 use super::context::{Opened, RunContext, VerifiedBundle};
@@ -95,15 +97,19 @@ fn unchanged(request: &NodeRequest, opened: &mut Opened) -> Option<Unchanged> {
     let known = traces.run.as_ref()?.bundle;
     let RunContext { node, policy, .. } = opened.context.insert(RunContext::open(request)).as_ref().ok()?;
     let full = request.full || policy.reads_all_files();
-    let bundle = match known.filter(|known| !full && is_same_file(request, known)) {
-        Some(known) => Some(known),
-        None => {
-            let verified = opened.bundle.insert(VerifiedBundle::open(request)).as_ref().ok();
-            verified.filter(|verified| verified.bundle.digest() == receipt.bundle)?.content
-        }
-    };
+    let known = known.filter(|known| !full && is_same_file(request, known));
     let repetition = Repetition { receipt: &receipt, policy, node, mode: request.mode, parallelism: request.parallelism, full };
-    let repeated = repetition.run(&traces)?;
+    // The calls use nothing from the bundle, so it is verified meanwhile.
+    let repeated = thread::scope(|scope| {
+        if known.is_none() {
+            scope.spawn(|| opened.bundle = Some(VerifiedBundle::open(request)));
+        }
+        repetition.run(&traces)
+    })?;
+    let bundle = match &opened.bundle {
+        Some(verified) => verified.as_ref().ok().filter(|verified| verified.bundle.digest() == receipt.bundle)?.content,
+        None => known,
+    };
     Some(Unchanged { receipt, traces, repeated, bundle, files_read: node.files_read(), newest: view.runs(None, 1).ok()? })
 }
 

@@ -299,7 +299,8 @@ impl<'r> NodeRun<'r> {
             approved: request.approved.clone(),
             shared_actions: SharedActions::default(),
             traces: Arc::clone(&self.traces),
-            full: request.full || self.context.policy.reads_all_files(),
+            // A saved plan may come from `plan --full`.
+            full: request.full || request.approved.is_some() || self.context.policy.reads_all_files(),
             spent,
         };
         run.preview = Preview::new(&run, catalog, &resolved, runtime);
