@@ -44,6 +44,8 @@ pub struct Session<K: Kind> {
     /// Function that is being called.
     function: &'static str,
     started: Instant,
+    /// Number of calls so far.
+    calls: usize,
 }
 
 impl<K: Kind> Component<K> {
@@ -59,7 +61,7 @@ impl<K: Kind> Component<K> {
         store.set_hostcall_fuel(HOSTCALL_BYTES);
         clock::hold_to(&mut store, started + self.definition_deadline());
         match self.instantiate_definition(&mut store) {
-            Ok(guest) => Ok(Session { component: self.clone(), store, guest, function, started }),
+            Ok(guest) => Ok(Session { component: self.clone(), store, guest, function, started, calls: 0 }),
             Err(error) => Err(failure(self, function, &store, &error, started)),
         }
     }
@@ -80,6 +82,7 @@ fn failure<K: Kind>(
 impl<K: Kind> Session<K> {
     /// Starts a call with a new deadline.
     pub(super) fn begin(&mut self, function: &'static str) {
+        self.calls += 1;
         (self.function, self.started) = (function, Instant::now());
         clock::hold_to(&mut self.store, self.started + self.component.definition_deadline());
     }

@@ -11,6 +11,10 @@ use crate::engine::resource_type::{Module, TypeSession};
 /// counts against the limit of the next call.
 const MAX_IDLE_BYTES: usize = 2 << 20;
 
+/// Number of calls after which an instance serves no other resource. Each call can leave a handle in the
+/// store, and wasmtime limits their number.
+const MAX_CALLS: usize = 1_000;
+
 thread_local! {
     /// Instance of the built-in module that this thread called last.
     static IDLE: Cell<Option<TypeSession>> = const { Cell::new(None) };
@@ -53,7 +57,8 @@ impl Drop for OneInstance<'_> {
         let Some(mut session) = self.session.take() else { return };
         let state = session.store.data_mut();
         let is_builtin = builtins::with_digest(&self.module.digest()).is_some();
-        if is_builtin && is_on_large_stack() && state.limiter.memory_used() <= MAX_IDLE_BYTES {
+        let has_room = session.calls < MAX_CALLS && state.limiter.memory_used() <= MAX_IDLE_BYTES;
+        if is_builtin && has_room && is_on_large_stack() {
             state.close_handles();
             IDLE.set(Some(session));
         }
@@ -67,21 +72,24 @@ mod tests {
     use super::*;
     use crate::engine::{Engine, EngineOptions, on_large_stack};
 
-    /// Returns true if the instance serves the next resource after a call with an argument of `size` bytes.
-    fn is_kept(component: &[u8], size: usize) -> bool {
+    /// Returns true if the instance serves the next resource after `calls` calls with an argument of `size` bytes.
+    fn is_kept(component: &[u8], calls: usize, size: usize) -> bool {
         let module = Engine::new(EngineOptions::cached()).unwrap().load(component).unwrap();
         on_large_stack(|| {
-            let answer = module.validate(&json!("x".repeat(size)));
-            assert!(!matches!(answer, Err(DefinitionError::Call(_))), "{answer:?}");
+            for _ in 0..calls {
+                let answer = module.validate(&json!("x".repeat(size)));
+                assert!(!matches!(answer, Err(DefinitionError::Call(_))), "{answer:?}");
+            }
             OneInstance::new(&module).session.take().is_some()
         })
     }
 
     #[test]
-    fn only_small_builtin_instances_are_kept() {
+    fn only_builtin_instances_with_room_are_kept() {
         let builtin = builtins::all().iter().find(|builtin| builtin.name == "file").unwrap().bytes;
-        assert!(is_kept(builtin, 1));
-        assert!(!is_kept(builtin, MAX_IDLE_BYTES));
-        assert!(!is_kept(testkit::guests::REFRESHABLE, 1));
+        assert!(is_kept(builtin, MAX_CALLS - 1, 1));
+        assert!(!is_kept(builtin, MAX_CALLS, 1));
+        assert!(!is_kept(builtin, 1, MAX_IDLE_BYTES));
+        assert!(!is_kept(testkit::guests::REFRESHABLE, 1, 1));
     }
 }

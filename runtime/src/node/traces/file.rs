@@ -62,7 +62,8 @@ impl TraceFile {
         Some(())
     }
 
-    pub(super) fn count(&self) -> usize {
+    /// Returns the number of resources.
+    pub fn count(&self) -> usize {
         self.entries.len()
     }
 

@@ -19,6 +19,9 @@ use crate::node::state::{Receipt, RunEnding, RunKind, RunRecord, RunStart, Snaps
 use crate::node::traces::{Repeated, Repetition, TraceFile};
 use crate::pipeline::error::RunError;
 
+/// Maximum number of resources for which verification and host calls overlap. Their memory adds up.
+const MAX_OVERLAPPED: usize = 50_000;
+
 /// A run that has found nothing to do.
 struct Unchanged {
     receipt: Receipt,
@@ -102,7 +105,10 @@ fn unchanged(request: &NodeRequest, opened: &mut Opened) -> Option<Unchanged> {
     // The calls use nothing from the bundle, so it is verified meanwhile.
     let repeated = thread::scope(|scope| {
         if known.is_none() {
-            scope.spawn(|| opened.bundle = Some(VerifiedBundle::open(request)));
+            let verification = scope.spawn(|| opened.bundle = Some(VerifiedBundle::open(request)));
+            if traces.count() > MAX_OVERLAPPED {
+                verification.join().ok()?;
+            }
         }
         repetition.run(&traces)
     })?;
