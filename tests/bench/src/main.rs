@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     let given: Vec<String> = std::env::args().skip(1).collect();
     let given: Vec<&str> = given.iter().map(String::as_str).collect();
     let result = match given.as_slice() {
-        // Argument with which this executable starts itself inside a machine.
+        // Argument with which this executable starts itself for each job.
         ["measure"] => measure::from_standard_input(),
         ["-h" | "--help"] => {
             println!("{}", arguments::usage());

@@ -1,10 +1,11 @@
 //! Measures tasks in rounds. Each round runs every task once, so a disturbance affects all tasks
 //! alike.
 //!
-//! A job is measured where its tasks run: in this process, or in a copy of it inside a machine.
+//! A copy of this program measures a job where its tasks run: on this computer, or inside a machine.
 //! The time to enter the machine is not included.
 
 use std::io::Write as _;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use cpu_time::ProcessTime;
@@ -68,9 +69,25 @@ pub(crate) type Rounds = Vec<Vec<Cost>>;
 impl Job {
     /// Runs all rounds. An additional first round fills the caches and is discarded. Each round
     /// starts with a different task, so no task always runs first.
-    pub(crate) fn measure(&self) -> Result<Rounds, Failure> {
+    fn measure(&self) -> Result<Rounds, Failure> {
         self.round(0)?;
         (0..self.rounds).map(|round| self.round(round)).collect()
+    }
+
+    /// Runs all rounds in a new process. Linux reports at least the peak memory of a parent as that of its
+    /// child, and earlier benches have raised the peak of this process.
+    pub(crate) fn measure_in_new_process(&self) -> Result<Rounds, Failure> {
+        let measure = || -> std::io::Result<Rounds> {
+            let mut command = Command::new(std::env::current_exe()?);
+            let mut child = command.arg("measure").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+            child.stdin.take().expect("it is piped").write_all(&serde_json::to_vec(self)?)?;
+            let output = child.wait_with_output()?;
+            if !output.status.success() {
+                return Err(std::io::Error::other(output.status.to_string()));
+            }
+            Ok(serde_json::from_slice(&output.stdout)?)
+        };
+        measure().map_err(|error| format!("the measuring process failed: {error}"))
     }
 
     fn round(&self, number: usize) -> Result<Vec<Cost>, Failure> {

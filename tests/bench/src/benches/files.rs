@@ -43,7 +43,7 @@ pub(super) fn run(bench: Bench, declared: Declared, setting: &Setting) -> Result
     let one_change = (bench == Bench::Files).then(|| (place.one_change(), 1));
     for (timed, runs) in [(place.compile(), 1), (place.apply_anew(), 1), (place.converged(), 3)].into_iter().chain(one_change) {
         let job = Job { rounds: declared.rounds(setting.rounds), timed };
-        found.figures.extend(Figure::all(bench.name(), &job.timed, runs, &job.measure()?));
+        found.figures.extend(Figure::all(bench.name(), &job.timed, runs, &job.measure_in_new_process()?));
     }
     // Frees the space, because the larger benches fill a disk.
     Task::Empty { directory: place.directory }.perform()?;

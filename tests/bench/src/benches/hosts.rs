@@ -42,5 +42,5 @@ pub(super) fn run(setting: &Setting) -> Result<Found, Failure> {
         Timed::new("`ssh HOST sudo sha256sum`, all at once", Task::run_once(&["sh", "-c", NATIVE, &config], &names)),
     ];
     let job = Job { rounds: setting.rounds, timed };
-    Ok(Found { figures: Figure::all(Bench::Hosts.name(), &job.timed, 1, &job.measure()?), notes: Vec::new() })
+    Ok(Found { figures: Figure::all(Bench::Hosts.name(), &job.timed, 1, &job.measure_in_new_process()?), notes: Vec::new() })
 }

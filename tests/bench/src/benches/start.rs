@@ -31,5 +31,5 @@ pub(super) fn run(setting: &Setting) -> Result<Found, Failure> {
         Timed::new("a program that does nothing", Task::run(["true"])),
     ];
     let job = Job { rounds: setting.rounds, timed };
-    Ok(Found { figures: Figure::all(Bench::Start.name(), &job.timed, 2, &job.measure()?), notes: Vec::new() })
+    Ok(Found { figures: Figure::all(Bench::Start.name(), &job.timed, 2, &job.measure_in_new_process()?), notes: Vec::new() })
 }
