@@ -15,6 +15,7 @@ fn write_sample(path: &Path, serial: u64, assets: &[AssetSource]) -> Result<Bund
     let mut catalog = samples::catalog_of(&component, assets);
     catalog.serial = serial;
     write(path, &catalog::encode(&catalog).unwrap(), &[(ComponentDigest::of(&component), &component)], assets, None)
+        .map(|(digest, _)| digest)
 }
 
 fn names(directory: &Path) -> Vec<String> {
@@ -128,7 +129,7 @@ fn with_secret(path: &Path, layer: bool) -> Result<BundleDigest, WriteError> {
     let values = crate::model::secret::Secrets::from([(slot, crate::model::secret::SecretValue::of(&"Zq7#value".into()))]);
     let layer = if layer { super::SecretLayer::new(&values, [7; super::SALT_BYTES]) } else { None };
     let components = [(ComponentDigest::of(&component), component.as_slice())];
-    write(path, &catalog::encode(&catalog).unwrap(), &components, &[], layer.as_ref())
+    write(path, &catalog::encode(&catalog).unwrap(), &components, &[], layer.as_ref()).map(|(digest, _)| digest)
 }
 
 #[cfg(unix)]

@@ -113,7 +113,7 @@ impl WriteError {
     }
 }
 
-/// Writes a bundle to `path` and returns its digest. The same input gives the same bytes.
+/// Writes a bundle to `path` and returns its digest and its size in bytes. The same input gives the same bytes.
 ///
 /// The bundle is written to a temporary file in the same directory, synced, and renamed over
 /// `path`. Assets are streamed. Only the owner can read a bundle with secrets, from its first byte
@@ -127,7 +127,7 @@ pub fn write(
     components: &[(ComponentDigest, &[u8])],
     assets: &[AssetSource],
     secrets: Option<&SecretLayer>,
-) -> Result<BundleDigest, WriteError> {
+) -> Result<(BundleDigest, u64), WriteError> {
     let parts = Parts::new(catalog, components, assets, secrets)?;
     let failed = |action| move |source| WriteError::Io { action, path: path.to_owned(), source };
     let directory = match path.parent() {
@@ -142,7 +142,7 @@ pub fn write(
     staged.as_file().sync_all().map_err(failed("write"))?;
     staged.persist(path).map_err(|error| failed("replace")(error.error))?;
     sync_directory(directory).map_err(failed("sync the directory of"))?;
-    Ok(parts.digest())
+    Ok((parts.digest(), parts.size()))
 }
 
 /// Writes a bundle to a temporary file without a name in `directory`. Nobody else can open it.

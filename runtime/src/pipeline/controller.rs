@@ -384,8 +384,7 @@ impl Packed {
 
     pub(super) fn write(&self, output: &Path) -> Result<Measured, RunError> {
         let (catalog, components, assets) = (self.encode_catalog()?, self.component_list(), self.asset_list());
-        let (digest, size) = bundle::measure(&catalog, &components, &assets, self.secrets.as_ref())?;
-        bundle::write(output, &catalog, &components, &assets, self.secrets.as_ref())?;
+        let (digest, size) = bundle::write(output, &catalog, &components, &assets, self.secrets.as_ref())?;
         Ok(Measured { digest, size })
     }
 

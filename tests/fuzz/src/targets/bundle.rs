@@ -90,7 +90,7 @@ fn written(
     secrets: Option<&SecretLayer>,
 ) -> (String, Vec<u8>) {
     let path = scratch().join("a.wasm.tar");
-    let digest = write(&path, catalog, components, assets, secrets).expect("a bundle can be written");
+    let (digest, _) = write(&path, catalog, components, assets, secrets).expect("a bundle can be written");
     (digest.to_string(), std::fs::read(&path).expect("a bundle can be read"))
 }
 
