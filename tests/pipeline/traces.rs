@@ -11,7 +11,7 @@ use runtime::model::ids::ResourceId;
 use runtime::model::report::{Outcome, Report, ResourceReport, RunMode};
 use runtime::pipeline::{self, NodeRequest, Observer, ReleaseRequest, StateRequest};
 use testkit::InProcessNode;
-use testkit::in_process_node::{Recorder, apply, assert_all, of, outcomes, tell};
+use testkit::in_process_node::{Recorder, apply, assert_all, error_code, of, outcomes, tell};
 use testkit::mount::Mount;
 
 const SITE: &str = r#"
@@ -274,4 +274,35 @@ fn repeated_run_checks_denied_directories() {
     assert!(!loads_catalog(&node));
     symlink("srv", node.rooted("/private")).unwrap();
     assert_eq!(of(&node.noop("site"), "file.a").outcome, Outcome::Refused);
+}
+
+#[test]
+fn waiting_run_sees_changes_of_earlier_run() {
+    const RENAME: &str = r#"
+        resource "file" "name" {
+          path    = "/etc/hostname"
+          content = "new\n"
+        }
+
+        resource "file" "copy" {
+          path    = "/srv/name"
+          content = facts.hostname
+        }
+    "#;
+    let node = InProcessNode::new();
+    node.write("root/etc/hostname", "new\n");
+    node.compile("site", RENAME);
+    let _ = node.apply("site");
+    node.write("root/etc/hostname", "old\n");
+    // With this lock, both runs can read the old name, but neither can apply.
+    let reader = File::open(node.path("state/lock")).unwrap();
+    reader.lock_shared().unwrap();
+    std::thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| while node.try_apply("site").is_err_and(|error| error_code(&error) == 75) {});
+        }
+        std::thread::sleep(Duration::from_millis(500));
+        drop(reader);
+    });
+    assert_eq!((node.read("/etc/hostname"), node.read("/srv/name")), ("new\n".into(), "new".into()));
 }

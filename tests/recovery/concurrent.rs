@@ -1,4 +1,4 @@
-//! Two runs at the same time. The second one exits immediately and changes nothing.
+//! Two runs at the same time. The second one gives up and changes nothing.
 
 use std::process::Stdio;
 

@@ -4,16 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::Mutex;
-use std::time::Duration;
 
 use host_functions::text::error_chain;
 use runtime::cli::exit::Exit;
 use runtime::controller::sources::Silent;
 use runtime::model::digest::ComponentDigest;
 use runtime::model::report::{Outcome, Report, ResourceReport, RunMode};
-use runtime::node::state::StoreError;
 use runtime::pipeline;
-use runtime::pipeline::{CompileRequest, CompileSummary, NodeError, NodeRequest, Observer, RunError, TargetFacts};
+use runtime::pipeline::{CompileRequest, CompileSummary, NodeRequest, Observer, RunError, TargetFacts};
 
 use crate::{Ledger, Tree};
 
@@ -297,22 +295,11 @@ impl InProcessNode {
     }
 }
 
-/// Calls [`pipeline::apply`], and retries while this process itself seems to hold the lock.
-///
-/// Other tests in this process start programs. Between fork and exec, such a program keeps a copy
-/// of every lock that this process holds.
+/// Calls [`pipeline::apply`] without an observer of the journal.
 ///
 /// # Errors
 /// As [`pipeline::apply`].
 pub fn apply(request: &NodeRequest, observer: &dyn Observer) -> Result<Report, RunError> {
-    for _ in 0..1_000 {
-        match pipeline::apply(request, observer, None) {
-            Err(RunError::Node(NodeError::Store(StoreError::Locked { pid: Some(pid), .. }))) if pid == std::process::id() => {
-                std::thread::sleep(Duration::from_millis(10));
-            }
-            other => return other,
-        }
-    }
     pipeline::apply(request, observer, None)
 }
 

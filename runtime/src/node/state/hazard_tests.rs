@@ -85,8 +85,8 @@ fn lock_error_names_holding_process() {
         assert_eq!(pid, Some(holder.id()));
     }
     holder.kill().unwrap();
+    Store::open(&location).expect("the next run waits until the killed process ends");
     holder.wait().unwrap();
-    Store::open(&location).expect("the lock died with its process");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use rustix::fs::{FlockOperation, Mode, OFlags, Stat};
 use rustix::io::Errno;
@@ -11,7 +12,13 @@ use crate::private_directory::own_file;
 
 pub(super) const FILE_NAME: &str = "lock";
 
-/// A held lock. Child processes do not inherit it.
+/// Maximum wait for the lock. It outlasts a killed run by a moment: the kernel first frees the memory
+/// of the process, and each child has a copy of the lock between `fork` and `exec`.
+const MAX_WAIT: Duration = Duration::from_secs(2);
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A held lock. Programs that the run starts do not inherit it.
 #[derive(Debug)]
 pub(super) struct RunLock {
     file: OwnedFd,
@@ -36,6 +43,7 @@ impl RunLock {
 
     fn take(directory: &Path, flags: OFlags, operation: FlockOperation) -> Result<Option<Self>, StoreError> {
         let path = directory.join(FILE_NAME);
+        let deadline = Instant::now() + MAX_WAIT;
         loop {
             own_file(directory, &path)?;
             let flags = flags | OFlags::NOFOLLOW | OFlags::CLOEXEC;
@@ -50,6 +58,7 @@ impl RunLock {
                 // The file was removed between opening and locking, so other runs would lock a new
                 // one. Try again.
                 Ok(()) | Err(Errno::INTR) => {}
+                Err(Errno::WOULDBLOCK) if Instant::now() < deadline => std::thread::sleep(RETRY_INTERVAL),
                 Err(Errno::WOULDBLOCK) => return Err(StoreError::Locked { directory: directory.into(), pid: holder(&stat) }),
                 Err(error) => return Err(failed("lock", &path, error)),
             }
@@ -81,7 +90,20 @@ fn parse_holder(locks: &str, device: u64, inode: u64) -> Option<u32> {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use super::*;
+
+    #[test]
+    fn starting_programs_does_not_block_next_run() {
+        let directory = tempfile::tempdir().unwrap();
+        std::thread::scope(|scope| {
+            let programs = scope.spawn(|| (0..200).for_each(|_| assert!(Command::new("true").status().unwrap().success())));
+            while !programs.is_finished() {
+                RunLock::exclusive(directory.path()).unwrap();
+            }
+        });
+    }
 
     #[test]
     fn holder_is_parsed_from_proc_locks() {

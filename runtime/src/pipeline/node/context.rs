@@ -17,6 +17,7 @@ use crate::engine::{Engine, EngineOptions};
 use crate::model::report::RunMode;
 use crate::node::admission::{self, Admitted};
 use crate::node::policy::Policy;
+use crate::node::state::{RunRecord, StoreError, View};
 use crate::pipeline::error::RunError;
 use crate::pipeline::request::BundleFile;
 
@@ -92,6 +93,18 @@ impl VerifiedBundle {
 pub(super) struct Opened {
     pub(super) bundle: Option<Result<VerifiedBundle, RunError>>,
     pub(super) context: Option<Result<RunContext, RunError>>,
+    /// Newest run of any manifest when `context` was opened.
+    pub(super) newest: Vec<RunRecord>,
+}
+
+impl Opened {
+    /// Drops the context if another run has had the lock since. Its facts and caches are then outdated.
+    pub(super) fn drop_outdated_context(&mut self, view: &View) -> Result<(), StoreError> {
+        if self.context.is_some() && view.runs(None, 1)? != self.newest {
+            self.context = None;
+        }
+        Ok(())
+    }
 }
 
 /// Creates the async runtime in which attempts wait. They run on the threads of `walk`.

@@ -29,8 +29,6 @@ struct Unchanged {
     repeated: Repeated,
     bundle: Option<KnownContent>,
     files_read: usize,
-    /// Newest run of any manifest while the node was read.
-    newest: Vec<RunRecord>,
 }
 
 /// Returns the report if bundle, policy and node are as the last apply left them. An apply records it.
@@ -44,15 +42,14 @@ pub(super) fn last_run(
     journal_observer: &mut Option<journal::Observer>,
 ) -> Result<Option<Report>, RunError> {
     let (started, at) = (now(), milliseconds());
-    let Some(Unchanged { receipt, traces, mut repeated, bundle, files_read, newest }) = unchanged(request, opened) else {
+    let Some(Unchanged { receipt, traces, mut repeated, bundle, files_read }) = unchanged(request, opened) else {
         return Ok(None);
     };
     let notes = traces.run.iter().flat_map(|run| run.notes.clone()).collect();
     let store = (request.mode == RunMode::Apply).then(|| Store::open(&location(request))).transpose()?;
     if let Some(store) = &store {
-        // Another run may have had the lock in between.
-        if store.view().runs(None, 1)? != newest {
-            opened.context = None;
+        opened.drop_outdated_context(store.view())?;
+        if opened.context.is_none() {
             return Ok(None);
         }
         repeated.update(traces, bundle);
@@ -98,6 +95,7 @@ fn unchanged(request: &NodeRequest, opened: &mut Opened) -> Option<Unchanged> {
     let receipt = receipt(request, view).filter(|receipt| is_converged(view, receipt))?;
     let traces = TraceFile::read(&location(request), &receipt.owner);
     let known = traces.run.as_ref()?.bundle;
+    opened.newest = view.runs(None, 1).ok()?;
     let RunContext { node, policy, .. } = opened.context.insert(RunContext::open(request)).as_ref().ok()?;
     let full = request.full || policy.reads_all_files();
     let known = known.filter(|known| !full && is_same_file(request, known));
@@ -116,7 +114,7 @@ fn unchanged(request: &NodeRequest, opened: &mut Opened) -> Option<Unchanged> {
         Some(verified) => verified.as_ref().ok().filter(|verified| verified.bundle.digest() == receipt.bundle)?.content,
         None => known,
     };
-    Some(Unchanged { receipt, traces, repeated, bundle, files_read: node.files_read(), newest: view.runs(None, 1).ok()? })
+    Some(Unchanged { receipt, traces, repeated, bundle, files_read: node.files_read() })
 }
 
 /// Returns the receipt for the digest that the bundle states, which is not verified yet.

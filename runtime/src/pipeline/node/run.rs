@@ -54,10 +54,11 @@ struct EarlierRuns {
 }
 
 /// Checks every resource, and writes nothing.
-pub(super) fn plan(request: &NodeRequest, opened: Opened, observer: &dyn Observer) -> Result<Report, RunError> {
-    let bundle = opened.bundle.unwrap_or_else(|| VerifiedBundle::open(request))?;
+pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Observer) -> Result<Report, RunError> {
+    let bundle = opened.bundle.take().unwrap_or_else(|| VerifiedBundle::open(request))?;
     let snapshot = Snapshot::open(&location(request), &request.scratch)?;
     let view = snapshot.view();
+    opened.drop_outdated_context(view)?;
     let context = opened.context.unwrap_or_else(|| RunContext::open(request))?;
     let mut run = NodeRun::admit(request, observer, bundle, context)?;
     run.check_release(view)?;
@@ -98,15 +99,16 @@ pub(super) fn plan(request: &NodeRequest, opened: Opened, observer: &dyn Observe
 /// Brings every resource to its desired state.
 pub(super) fn apply(
     request: &NodeRequest,
-    opened: Opened,
+    mut opened: Opened,
     observer: &dyn Observer,
     journal_observer: Option<journal::Observer>,
 ) -> Result<Report, RunError> {
-    let bundle = opened.bundle.unwrap_or_else(|| VerifiedBundle::open(request))?;
+    let bundle = opened.bundle.take().unwrap_or_else(|| VerifiedBundle::open(request))?;
     let mut store = Store::open(&location(request))?;
     if let Some(journal_observer) = journal_observer {
         store.observe(journal_observer);
     }
+    opened.drop_outdated_context(store.view())?;
     let context = opened.context.unwrap_or_else(|| RunContext::open(request))?;
     let mut run = NodeRun::admit(request, observer, bundle, context)?;
     let admission_notes = run.admitted.notes.clone();
