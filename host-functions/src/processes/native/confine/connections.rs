@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use libc::{seccomp_data, seccomp_notif, seccomp_notif_resp, sock_filter};
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen};
@@ -135,8 +136,14 @@ impl OpenSockets {
     }
 }
 
-/// Answers the next connection.
+/// Answers the next connection. Fails with `PIPE` once the program and its children have ended.
 fn answer_one(listener: &OwnedFd, open: &OpenSockets, blocked: &Mutex<Vec<String>>) -> Result<(), Errno> {
+    // After the last process, the request below returns at once, so a loop over it would spin.
+    let mut polled = [PollFd::new(listener, PollFlags::IN)];
+    rustix::io::retry_on_intr(|| poll(&mut polled, None))?;
+    if polled[0].revents().contains(PollFlags::HUP) {
+        return Err(Errno::PIPE);
+    }
     let data = seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
     let mut asked = seccomp_notif { id: 0, pid: 0, flags: 0, data };
     match request(listener, libc::SECCOMP_IOCTL_NOTIF_RECV, &mut asked) {
@@ -239,6 +246,14 @@ mod tests {
     fn seen(family: i32, rest: &[u8]) -> Option<String> {
         let open = OpenSockets { named: vec!["/run/postgresql".into()], reaches_nobody: true };
         unreachable(&[&u16::try_from(family).unwrap().to_ne_bytes(), rest].concat(), &open)
+    }
+
+    #[test]
+    fn listener_ends_with_program() {
+        let program = std::thread::spawn(|| rustix::thread::set_no_new_privs(true).and_then(|()| install()));
+        let listener = program.join().unwrap().unwrap();
+        let open = OpenSockets { named: Vec::new(), reaches_nobody: true };
+        assert_eq!(answer_one(&listener, &open, &Mutex::default()), Err(Errno::PIPE));
     }
 
     #[test]
