@@ -1,5 +1,6 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
@@ -131,25 +132,25 @@ impl Snapshot {
     /// # Errors
     /// Same as [`Store::open`].
     pub fn open(location: &Location, scratch: &Path) -> Result<Self, StoreError> {
-        let snapshot = Self::read(location, scratch)?;
+        let snapshot = Self::read(location, scratch, lock::MAX_WAIT)?;
         schema::check_pages(&snapshot.view.connection, &snapshot.view.path)?;
         Ok(snapshot)
     }
 
     /// Opens the state for a caller that needs few rows. Damage is found only in the pages that it
-    /// reads. Returns `None` after a lost run, and for any error.
+    /// reads. Returns `None` after a lost run, and for any error. Does not wait for the lock.
     pub fn open_unchecked(location: &Location, scratch: &Path) -> Option<Self> {
         let log = database::log_of(&location.directory.join(database::FILE_NAME));
-        rustix::fs::lstat(log).is_err().then(|| Self::read(location, scratch).ok())?
+        rustix::fs::lstat(log).is_err().then(|| Self::read(location, scratch, Duration::ZERO).ok())?
     }
 
-    fn read(location: &Location, scratch: &Path) -> Result<Self, StoreError> {
+    fn read(location: &Location, scratch: &Path, wait: Duration) -> Result<Self, StoreError> {
         let root = schema::RootIdentity::of(&location.root)?;
         let Some(directory) = private_directory::existing(&location.directory)? else {
             return Self::empty(&location.directory);
         };
         let root = root.with_state(&directory);
-        let Some(lock) = lock::RunLock::shared(&directory)? else {
+        let Some(lock) = lock::RunLock::shared(&directory, wait)? else {
             return database::refuse_unlocked(&directory).and_then(|()| Self::empty(&directory));
         };
         marks::check(&directory, lock.file())?;
