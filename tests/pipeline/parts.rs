@@ -1,6 +1,7 @@
 //! SSH keys that leave a list are deleted if a run has added them.
 
 use testkit::InProcessNode;
+use testkit::in_process_node::{error_code, tell};
 
 /// Returns the key that a letter names. The upper-case letter is the same key with an option.
 fn key(name: char) -> String {
@@ -9,23 +10,31 @@ fn key(name: char) -> String {
     format!("{option}ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIG9uZS1vbmUtb25lLW9uZS1vbmUtb25lLW9uZS1vbmU{name} {name}")
 }
 
-/// Returns the names of the keys after these steps. `k=ab j=c` applies two resources, and `!ab` writes the
-/// file by hand.
+/// Returns a manifest. `k=ab j=c` declares two lists of keys, `k@link=ab` one in the directory `/link`, and `x`
+/// the file `/srv/x`.
+fn manifest(name: &str, resources: &str) -> String {
+    let resource = |word: &str| {
+        let Some((name, keys)) = word.split_once('=') else {
+            return format!("resource \"file\" \"{word}\" {{\n  path = \"/srv/{word}\"\n  content = \"{name}\"\n}}\n");
+        };
+        let (name, directory) = name.split_once('@').unwrap_or((name, "srv"));
+        let keys: Vec<String> = keys.chars().map(key).collect();
+        format!("resource \"ssh_key\" \"{name}\" {{\n  user = \"root\"\n  path = \"/{directory}/keys\"\n  keys = {keys:?}\n}}\n")
+    };
+    let resources: String = resources.split_whitespace().map(resource).collect();
+    format!("manifest {{\n  name = \"{name}\"\n  removed = \"delete\"\n}}\n{resources}")
+}
+
+/// Returns the names of the keys after these steps. Each applies a [`manifest`], but `!ab` writes the file by hand.
 fn keys_after(steps: &[&str]) -> String {
     let node = InProcessNode::new();
+    std::os::unix::fs::symlink("srv", node.rooted("/link")).unwrap();
     for step in steps {
         if let Some(names) = step.strip_prefix('!') {
             node.write("root/srv/keys", names.chars().map(|name| key(name) + "\n").collect::<String>());
             continue;
         }
-        let mut manifest = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n".to_owned();
-        for (name, keys) in step.split(' ').filter_map(|list| list.split_once('=')) {
-            let keys: Vec<String> = keys.chars().map(key).collect();
-            manifest += &format!(
-                "resource \"ssh_key\" \"{name}\" {{\n  user = \"root\"\n  path = \"/srv/keys\"\n  keys = {keys:?}\n}}\n"
-            );
-        }
-        node.compile("site", &manifest);
+        node.compile("site", &manifest("site", step));
         assert_eq!(node.noop("site").summary().would_change, node.apply("site").summary().changed, "{steps:?}");
         assert_eq!(node.noop("site").summary().would_change, 0, "{steps:?}");
     }
@@ -40,6 +49,7 @@ fn added_keys_are_deleted() {
     assert_eq!(keys_after(&["k=ab", "!b", "k=c"]), "c");
     assert_eq!(keys_after(&["k=a", "k=A", "k=c"]), "c");
     assert_eq!(keys_after(&["k=ab", "j=a"]), "a");
+    assert_eq!(keys_after(&["k@link=ab", "k@link=a"]), "a");
 }
 
 #[test]
@@ -47,4 +57,53 @@ fn other_keys_stay() {
     assert_eq!(keys_after(&["k=ab j=c", "k=q j=ca"]), "acq");
     assert_eq!(keys_after(&["k=a", "!ab", "k=abc", "k=a"]), "ab");
     assert_eq!(keys_after(&["!a", "k=ab", ""]), "a");
+}
+
+#[test]
+fn key_from_other_resource_is_deleted() {
+    assert_eq!(keys_after(&["k=ab j=c", "k=a j=cb", "k=a j=c"]), "ac");
+    assert_eq!(keys_after(&["k=ab", "j=bc", "j=c"]), "c");
+}
+
+#[test]
+fn other_path_to_same_file_keeps_keys() {
+    assert_eq!(keys_after(&["k=ab", "k@link=ab"]), "ab");
+    assert_eq!(keys_after(&["k@link=ab", "k=ab"]), "ab");
+    assert_eq!(keys_after(&["k=a", "k@link=a"]), "a");
+}
+
+#[test]
+fn refused_apply_keeps_claims() {
+    let node = InProcessNode::new();
+    for (name, resources) in [("other", "x"), ("site", "k=ab j=c")] {
+        node.compile(name, &manifest(name, resources));
+        let _ = node.apply(name);
+    }
+    let before = node.ledger().claims;
+    node.compile("site", &manifest("site", "k=a j=q x"));
+    assert_eq!(error_code(&node.try_apply("site").unwrap_err()), 4);
+    assert_eq!(node.ledger().claims, before);
+}
+
+#[test]
+fn dropped_keys_do_not_raise_removal_limit() {
+    let node = InProcessNode::new();
+    node.compile("site", &manifest("site", "k=abc x y z"));
+    let _ = node.apply("site");
+    node.compile("site", &manifest("site", "k=a"));
+    let error = tell(&node.try_apply("site").unwrap_err());
+    assert!(error.contains("3 of the 4 objects"), "{error}");
+}
+
+#[test]
+fn keys_below_moved_link_stay() {
+    let node = InProcessNode::new();
+    node.write("root/srv/keys", format!("{}\n{}\n", key('a'), key('b')));
+    for (target, resources) in [("etc", "k@link=ab"), ("srv", "k@link=a")] {
+        std::os::unix::fs::symlink(target, node.rooted("/link")).unwrap();
+        node.compile("site", &manifest("site", resources));
+        let _ = node.apply("site");
+        std::fs::remove_file(node.rooted("/link")).unwrap();
+    }
+    assert!(node.read("/srv/keys").contains(&key('b')));
 }

@@ -289,3 +289,17 @@ fn dropped_line_is_noted_beside_other_lines() {
     assert_eq!(notes(&plan), ["no longer declared: line.b (`line b` in /etc/hosts), kept"]);
     assert!(plan.notes.iter().any(|note| note.hint.as_ref().is_some_and(|hint| hint.contains("`ensure = \"absent\"`"))));
 }
+
+#[test]
+fn object_below_moving_link_stays() {
+    let node = InProcessNode::new();
+    ["/srv/old", "/srv/new"].iter().for_each(|path| std::fs::create_dir(node.rooted(path)).unwrap());
+    std::os::unix::fs::symlink("old", node.rooted("/srv/link")).unwrap();
+    node.write("root/srv/new/x", "");
+    let link = |target: &str| file("link", &format!("ensure = \"symlink\"\n  target = \"{target}\""));
+    node.compile("site", &manifest(&[link("old"), file("x", "").replace("/x", "/link/x")]));
+    let _ = node.apply("site");
+    node.compile("site", &manifest(&[link("new")]));
+    assert_eq!(notes(&node.apply("site")), ["no longer declared: file.x, kept because it also manages `/srv/old/x`"]);
+    assert!(node.rooted("/srv/old/x").exists() && node.rooted("/srv/new/x").exists());
+}

@@ -39,6 +39,8 @@ pub struct Run {
     pub journal: Option<JournalHandle>,
     /// State that earlier runs recorded.
     pub recorded: BTreeMap<ResourceId, Recorded>,
+    /// Parts of files that any resource of the owner has added, such as SSH keys. Empty in a dry run.
+    pub created_parts: BTreeSet<Claim>,
     /// Resources whose objects may contain a sensitive value of an earlier run.
     pub may_hold_secrets: BTreeSet<ResourceId>,
     /// Resources whose interrupted change is not recovered yet, and the reason.

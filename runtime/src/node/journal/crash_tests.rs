@@ -54,6 +54,7 @@ fn run(base: &Path, kill_at: usize) -> usize {
 
 fn admission(run: &crate::model::ids::RunId) -> Admission {
     Admission {
+        old: Default::default(),
         run: run.clone(),
         receipt: Receipt {
             owner: owner(),

@@ -4,6 +4,7 @@ use rusqlite::{Connection, OptionalExtension, Row, params};
 
 use super::claims::{ClaimIndex, Conflicts, Held};
 use super::error::StoreError;
+use super::recorded::DroppedPart;
 use super::rows::{kept_or_null, parsed};
 use super::runs::Receipt;
 use super::store::{Store, View};
@@ -24,6 +25,15 @@ pub struct Admission {
     pub resources: Vec<Claimed>,
     /// Skipped resources, which take no new claims and keep the ones they have.
     pub kept: Vec<ResourceId>,
+    pub old: OldObjects,
+}
+
+/// Objects that their resources no longer name. Each gets an address of its own, under which it is deleted.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct OldObjects {
+    /// Resources that name another object now, each with the address for the old one.
+    pub moved: Vec<(ResourceId, ResourceId)>,
+    pub parts: Vec<DroppedPart>,
 }
 
 /// Claims of one resource.
@@ -67,12 +77,15 @@ impl Store {
     /// interrupted change keep theirs.
     ///
     /// # Errors
-    /// - [`StoreError::Conflicts`] if claims conflict. No claim is then taken or released.
+    /// - [`StoreError::Conflicts`] if claims conflict. Nothing is then changed.
     /// - If the run is not recorded, or has ended.
     /// - If the database cannot be written.
     pub fn admit(&mut self, admission: &Admission) -> Result<(), StoreError> {
-        let Admission { run, receipt, resources, kept } = admission;
+        let Admission { run, receipt, resources, kept, old } = admission;
         let mut batch = self.batch()?;
+        // The claims of an old object must have its address before they are replaced.
+        batch.move_resources(&receipt.owner, &old.moved)?;
+        batch.separate_parts(run, &receipt.owner, &old.parts)?;
         let failed = batch.failed("record claims");
         let found = conflicts(batch.connection(), &receipt.owner, resources, kept).map_err(&failed)?;
         if !found.is_empty() {

@@ -52,7 +52,7 @@ pub(crate) mod hazard_tests;
 mod tests;
 
 pub use crate::node::state::fingerprint_key::FingerprintKey;
-pub use admission::{Admission, Claimed};
+pub use admission::{Admission, Claimed, OldObjects};
 pub use claims::{Conflict, Conflicts, MAX_CONFLICTS};
 pub use error::StoreError;
 pub use intents::{OpenIntent, OpenWork};

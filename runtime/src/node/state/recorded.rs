@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use rusqlite::{OptionalExtension as _, Row, params};
 
+use super::batch::Batch;
 use super::error::StoreError;
 use super::rows::{digest, json_or_null, kept, kept_or_null, parsed, read_or_null};
 use super::store::{Store, View};
@@ -14,7 +15,7 @@ use crate::node::journal::entry::Recorded;
 const COLUMNS: &str = "resource, component, schema_version, inputs, outputs, observed, secrets, removal, converged";
 
 /// Part of a file that its resource no longer lists.
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct DroppedPart {
     /// Resource that listed the part.
     pub of: ResourceId,
@@ -77,6 +78,43 @@ impl View {
     }
 }
 
+impl Batch<'_> {
+    /// Records each part under its own address, and moves its claims there.
+    pub(super) fn separate_parts(&mut self, run: &RunId, owner: &OwnerName, parts: &[DroppedPart]) -> Result<(), StoreError> {
+        let sql =
+            "UPDATE OR REPLACE claims SET resource = ?1 WHERE (domain, key, qualifier, owner, resource) = (?2, ?3, ?4, ?5, ?6)";
+        for DroppedPart { of, id, recorded, claims } in parts {
+            self.record(run, owner, id, recorded)?;
+            for Claim { domain, key, qualifier } in claims {
+                let values = params![id.to_string(), domain, key.0, qualifier, owner.as_str(), of.to_string()];
+                self.connection().execute(sql, values).map_err(self.failed("move claims"))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the recorded state and the claims of each resource in `moved` a new address. The resource
+    /// itself becomes the successor.
+    pub(super) fn move_resources(&self, owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
+        let sql = "UPDATE recorded SET removal = json_set(coalesce(removal, '{}'), '$.successor', resource) \
+                   WHERE owner = ?1 AND resource = ?2";
+        for (from, _) in moved {
+            let updated = self.connection().execute(sql, params![owner.as_str(), from.to_string()]);
+            updated.map_err(self.failed("move recorded state"))?;
+        }
+        self.move_rows(&["recorded", "claims", "declared"], owner, moved)
+    }
+
+    fn move_rows(&self, tables: &[&str], owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
+        let failed = self.failed("move recorded state");
+        for (table, (from, to)) in tables.iter().flat_map(|table| moved.iter().map(move |moved| (table, moved))) {
+            let sql = format!("UPDATE OR IGNORE {table} SET resource = ?3 WHERE owner = ?1 AND resource = ?2");
+            self.connection().execute(&sql, params![owner.as_str(), from.to_string(), to.to_string()]).map_err(&failed)?;
+        }
+        Ok(())
+    }
+}
+
 impl Store {
     /// Deletes the records and the claims of resources whose objects are deleted.
     ///
@@ -95,65 +133,16 @@ impl Store {
         batch.commit()
     }
 
-    /// Records each part under its own address, and moves its claims there.
-    ///
-    /// # Errors
-    /// If the database cannot be written. Nothing is then changed.
-    pub fn separate_parts(&mut self, run: &RunId, owner: &OwnerName, parts: &[DroppedPart]) -> Result<(), StoreError> {
-        if parts.is_empty() {
-            return Ok(());
-        }
-        let mut batch = self.batch()?;
-        let sql =
-            "UPDATE OR REPLACE claims SET resource = ?1 WHERE (domain, key, qualifier, owner, resource) = (?2, ?3, ?4, ?5, ?6)";
-        for DroppedPart { of, id, recorded, claims } in parts {
-            batch.record(run, owner, id, recorded)?;
-            for Claim { domain, key, qualifier } in claims {
-                let values = params![id.to_string(), domain, key.0, qualifier, owner.as_str(), of.to_string()];
-                batch.connection().execute(sql, values).map_err(batch.failed("move claims"))?;
-            }
-        }
-        batch.commit()
-    }
-
     /// Gives the recorded state of each resource in `moved` a new address.
     ///
     /// # Errors
     /// If the database cannot be written. Nothing is then moved.
     pub fn move_records(&mut self, owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
-        self.move_rows(&["recorded"], owner, moved)
-    }
-
-    /// Gives the recorded state and the claims of each resource in `moved` a new address. The resource
-    /// itself becomes the successor.
-    ///
-    /// # Errors
-    /// If the database cannot be written. Nothing is then moved.
-    pub fn move_resources(&mut self, owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
         if moved.is_empty() {
             return Ok(());
         }
         let batch = self.batch()?;
-        let sql = "UPDATE recorded SET removal = json_set(coalesce(removal, '{}'), '$.successor', resource) \
-                   WHERE owner = ?1 AND resource = ?2";
-        for (from, _) in moved {
-            let updated = batch.connection().execute(sql, params![owner.as_str(), from.to_string()]);
-            updated.map_err(batch.failed("move recorded state"))?;
-        }
-        batch.commit()?;
-        self.move_rows(&["recorded", "claims", "declared"], owner, moved)
-    }
-
-    fn move_rows(&mut self, tables: &[&str], owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
-        if moved.is_empty() {
-            return Ok(());
-        }
-        let batch = self.batch()?;
-        let failed = batch.failed("move recorded state");
-        for (table, (from, to)) in tables.iter().flat_map(|table| moved.iter().map(move |moved| (table, moved))) {
-            let sql = format!("UPDATE OR IGNORE {table} SET resource = ?3 WHERE owner = ?1 AND resource = ?2");
-            batch.connection().execute(&sql, params![owner.as_str(), from.to_string(), to.to_string()]).map_err(&failed)?;
-        }
+        batch.move_rows(&["recorded"], owner, moved)?;
         batch.commit()
     }
 

@@ -56,7 +56,7 @@ pub(super) fn claimed(resource: &str, paths: &[&str], content: &str) -> Claimed 
 pub(super) fn admit(store: &mut Store, owner: &str, resources: Vec<Claimed>, kept: &[&str]) -> Result<(), StoreError> {
     let run = begin(store, owner);
     let kept = kept.iter().map(|resource| id(resource)).collect();
-    store.admit(&Admission { run, receipt: receipt(owner), resources, kept })
+    store.admit(&Admission { run, receipt: receipt(owner), resources, kept, old: OldObjects::default() })
 }
 
 /// Returns the release of everything that `owner` holds, or of one path.
@@ -171,7 +171,15 @@ fn receipts_runs_and_reports_round_trip() {
     let mut store = Store::open(&location).unwrap();
     let run = begin(&mut store, "site");
     let accepted = receipt("site");
-    store.admit(&Admission { run: run.clone(), receipt: accepted.clone(), resources: Vec::new(), kept: Vec::new() }).unwrap();
+    store
+        .admit(&Admission {
+            run: run.clone(),
+            receipt: accepted.clone(),
+            resources: Vec::new(),
+            kept: Vec::new(),
+            old: OldObjects::default(),
+        })
+        .unwrap();
     let counts = Summary { total: 3, changed: 2, skipped: 1, ..Summary::default() };
     store.put_report(&run, r#"{"old":1}"#, &Summary::default()).unwrap();
     store.put_report(&run, r#"{"new":1}"#, &counts).unwrap();
@@ -205,6 +213,8 @@ fn admit_rejects_oversized_serial() {
     let mut store = Store::open(&location(base.path())).unwrap();
     let run = begin(&mut store, "site");
     let receipt = Receipt { serial: u64::MAX, ..receipt("site") };
-    let refused = store.admit(&Admission { run, receipt, resources: Vec::new(), kept: Vec::new() }).unwrap_err();
+    let refused = store
+        .admit(&Admission { run, receipt, resources: Vec::new(), kept: Vec::new(), old: OldObjects::default() })
+        .unwrap_err();
     assert_eq!(refused.to_string(), "serial 18446744073709551615 exceeds the limit of 9223372036854775807");
 }

@@ -1,8 +1,10 @@
 //! Objects that a resource no longer names, although it is still declared. Each gets an address of its
 //! own, and is then deleted like the object of an undeclared resource.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use host_functions::Node;
 use host_functions::access::PATH;
 
 use super::undeclared::own_claim;
@@ -12,7 +14,7 @@ use crate::model::digest::AssetDigest;
 use crate::model::ids::ResourceId;
 use crate::node::admission::Admitted;
 use crate::node::journal::{Recorded, Removal};
-use crate::node::resolve::listed_parts;
+use crate::node::resolve::{RealDirectories, listed_parts};
 use crate::node::state::DroppedPart;
 
 /// Claims by resource.
@@ -53,17 +55,31 @@ fn address(id: &ResourceId, held: &Claim) -> Option<ResourceId> {
     group.instance(key.trim()).or_else(|_| group.instance(&AssetDigest::of(key.as_bytes()).short())).ok()
 }
 
+/// Returns the claims of one resource, with their declared paths and with symbolic links resolved.
+fn with_real_paths<'c>(node: &Node, claims: impl IntoIterator<Item = &'c Claim>) -> Vec<Claim> {
+    let mut claims = claims.into_iter().cloned().collect();
+    RealDirectories::default().add_claims(node, &mut claims);
+    claims
+}
+
+/// Returns the claims of all resources, [`with_real_paths`].
+pub(super) fn declared_claims(admitted: &Admitted, node: &Node) -> BTreeSet<Claim> {
+    admitted.catalog.resources.iter().flat_map(|resource| with_real_paths(node, resource.all_claims())).collect()
+}
+
 /// Returns the parts of files that runs have added and that no resource lists now, such as SSH keys. Each
 /// has a record of its own, and takes its claims from its resource in `own`.
 pub(super) fn dropped_parts(
     admitted: &Admitted,
+    node: &Node,
     recorded: &mut BTreeMap<ResourceId, Recorded>,
     own: &mut ClaimsOf,
     module: impl Fn(&ResourceId) -> Option<Module>,
 ) -> Vec<DroppedPart> {
     let resources = &admitted.catalog.resources;
-    let listed: BTreeSet<&Claim> = resources.iter().flat_map(Resource::all_claims).collect();
-    let is_used = |claim: &Claim| listed.contains(claim) || listed.iter().any(|other| other.overlaps(claim));
+    let listed = LazyCell::new(|| declared_claims(admitted, node));
+    let is_listed = |claim: &Claim| listed.iter().any(|other| other.overlaps(claim));
+    let is_used = |claim: &Claim| listed.contains(claim) || with_real_paths(node, [claim]).iter().any(is_listed);
     let mut dropped = Vec::new();
     for (id, record) in recorded.iter_mut().filter(|(_, record)| record.removal.deletes) {
         // A resource that may be skipped must not lose its parts.
@@ -80,7 +96,9 @@ pub(super) fn dropped_parts(
         record.removal.is_created = false;
         let created = std::mem::take(&mut record.removal.created_parts);
         for (inputs, claims) in parts {
-            let is_dropped = claims.iter().all(|claim| created.contains(claim) && held.contains(claim) && !is_used(claim));
+            // False if a symbolic link on the path leads elsewhere than in the last run.
+            let is_held = with_real_paths(node, &claims).iter().all(|claim| held.contains(claim));
+            let is_dropped = is_held && claims.iter().all(|claim| created.contains(claim) && !is_used(claim));
             let Some(address) = own_claim(id, &claims).filter(|_| is_dropped).and_then(|claim| address(id, claim)) else {
                 continue;
             };

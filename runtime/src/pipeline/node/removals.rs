@@ -14,7 +14,7 @@ use serde_json::Value as Json;
 use super::context::RunContext;
 use super::error::NodeError;
 use super::migration::records;
-use super::old_objects::{ClaimsOf, dropped_parts, moved};
+use super::old_objects::{ClaimsOf, declared_claims, dropped_parts, moved};
 use super::undeclared::own_claim;
 use crate::model::catalog::{Claim, Edge, EdgeReason, Module, REST, Resource};
 use crate::model::description::CONFIGURATION;
@@ -24,7 +24,7 @@ use crate::node::admission::{Admitted, AdmittedModule, AdmittedProvider, Builtin
 use crate::node::apply::Unresolved;
 use crate::node::journal::Recorded;
 use crate::node::resolve::{TypeModules, denial, removal};
-use crate::node::state::{DroppedPart, Holding, Store, View};
+use crate::node::state::{DroppedPart, Holding, OldObjects, Store, View};
 use crate::pipeline::error::RunError;
 
 /// Objects that stay although their manifest wants them deleted.
@@ -36,10 +36,7 @@ pub(super) struct Kept {
     pub(super) denied: BTreeSet<ResourceId>,
     /// Resources of other manifests that declare such an object too.
     pub(super) shared: Vec<(OwnerName, ResourceId)>,
-    /// Resources that name another object now, each with the address of the resource that deletes the
-    /// old one.
-    pub(super) moved: Vec<(ResourceId, ResourceId)>,
-    pub(super) parts: Vec<DroppedPart>,
+    pub(super) old: OldObjects,
 }
 
 /// A resource that deletes an object, with the modules of its type.
@@ -70,7 +67,8 @@ pub(super) fn add(
     let (mut own, others) = holders(view, &owner)?;
     let builtins = OnceCell::new();
     let module = |id: &ResourceId| Some(modules(admitted, context, &builtins, id).ok()?.module.module.clone());
-    let parts = dropped_parts(admitted, &mut recorded, &mut own, |id| module(id).filter(|_| !unresolved.contains_key(id)));
+    let parts =
+        dropped_parts(admitted, &context.node, &mut recorded, &mut own, |id| module(id).filter(|_| !unresolved.contains_key(id)));
     let mut kept = separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts);
     let declared: BTreeSet<&ResourceId> = admitted.catalog.resources.iter().map(|resource| &resource.id).collect();
     let is_gone = |(id, recorded): &(&ResourceId, &Recorded)| {
@@ -80,7 +78,7 @@ pub(super) fn add(
     if gone.is_empty() {
         return Ok(kept);
     }
-    let in_use: Vec<&Claim> = admitted.catalog.resources.iter().flat_map(Resource::all_claims).collect();
+    let in_use = declared_claims(admitted, &context.node);
     let (mut removals, mut notes) = (Vec::new(), Vec::new());
     for (&id, recorded) in &gone {
         // Without a claim, the object may belong to somebody else.
@@ -130,8 +128,10 @@ pub(super) fn add(
         recorded[&deletion.resource.id].removal.successor.as_ref().is_some_and(|new| declared.contains(new))
     };
     let undeclared = removals.iter().filter(|deletion| !has_successor(deletion)).count();
-    if limit && undeclared * 2 > recorded.len() {
-        return Err(NodeError::ManyRemovals { owner, removals: undeclared, objects: recorded.len() }.into());
+    // The parts of a declared resource count as one object.
+    let objects = recorded.len() - kept.old.parts.iter().filter(|part| declared.contains(&part.of)).count();
+    if limit && undeclared * 2 > objects {
+        return Err(NodeError::ManyRemovals { owner, removals: undeclared, objects }.into());
     }
     admitted.notes.extend(notes);
     extend(admitted, removals, &recorded);
@@ -150,22 +150,22 @@ fn separate_old_objects(
         recorded.removal.deletes && recorded.removal.is_created && !unresolved.contains_key(id)
     };
     let moved = moved(admitted, own, |id| recorded.get(id).is_some_and(|recorded| is_deletable(id, recorded)));
-    let mut kept = Kept { moved, parts, ..Kept::default() };
-    rename(recorded, &kept.moved);
-    rename(own, &kept.moved);
-    let old_addresses: BTreeMap<_, _> = kept.moved.iter().map(|(id, old)| (id, old)).collect();
+    let mut kept = Kept { old: OldObjects { moved, parts }, ..Kept::default() };
+    rename(recorded, &kept.old.moved);
+    rename(own, &kept.old.moved);
+    let old_addresses: BTreeMap<_, _> = kept.old.moved.iter().map(|(id, old)| (id, old)).collect();
     for resource in &admitted.catalog.resources {
         if let Some(claims) = old_addresses.get(&resource.id).and_then(|old| own.get_mut(*old)) {
             claims.retain(|claim| !resource.all_claims().any(|other| other.overlaps(claim)));
         }
     }
-    for (id, old) in &kept.moved {
+    for (id, old) in &kept.old.moved {
         if let Some(recorded) = recorded.get_mut(old) {
             recorded.removal.successor = Some(id.clone());
         }
     }
-    kept.noted.extend(kept.moved.iter().map(|(id, _)| id.clone()));
-    for part in &kept.parts {
+    kept.noted.extend(kept.old.moved.iter().map(|(id, _)| id.clone()));
+    for part in &kept.old.parts {
         own.insert(part.id.clone(), part.claims.clone());
         recorded.insert(part.id.clone(), part.recorded.clone());
     }
@@ -276,6 +276,9 @@ fn deletion(
 
 /// Returns a claim of the kind that names the object, but on something that the deletion does not
 /// cover, such as the destination of a link. Backups (`PATH.~1~`) stay, so their claims do not count.
+///
+/// The real path of an object below a symbolic link counts on purpose: the link may lead elsewhere by the time
+/// of the deletion.
 fn other_object<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) -> Option<&'c Claim> {
     let own = own_claim(id, deleted)?;
     let backup = [own.key.0.as_slice(), b".~"].concat();

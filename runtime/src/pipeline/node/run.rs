@@ -16,7 +16,7 @@ use super::removals::Kept;
 use super::request::NodeRequest;
 use super::time::{milliseconds, now};
 use super::{last_run, migration, recovery, removals, saved_plans, stored_report, undeclared};
-use crate::model::catalog::{Catalog, Removed};
+use crate::model::catalog::{Catalog, Claim, Removed};
 use crate::model::ids::{OwnerName, ResourceId, RunId};
 use crate::model::report::{Note, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
 use crate::node::admission::Admitted;
@@ -45,6 +45,7 @@ struct NodeRun<'r> {
 /// Records of earlier runs.
 struct EarlierRuns {
     records: Records,
+    created_parts: BTreeSet<Claim>,
     interrupted_creations: BTreeSet<ResourceId>,
     may_hold_secrets: BTreeSet<ResourceId>,
     unresolved: BTreeMap<ResourceId, Unresolved>,
@@ -68,8 +69,8 @@ pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
     let kept = removals::add(&mut run.admitted, view, &run.context, &unresolved, false)?;
     run.note_undeclared(view, &unresolved, &kept.noted)?;
     let mut records = migration::records(view, &run.admitted)?;
-    removals::rename(&mut records.recorded, &kept.moved);
-    records.recorded.extend(kept.parts.into_iter().map(|part| (part.id, part.recorded)));
+    removals::rename(&mut records.recorded, &kept.old.moved);
+    records.recorded.extend(kept.old.parts.into_iter().map(|part| (part.id, part.recorded)));
     let resolved = run.resolve(secrets)?;
     let fingerprints =
         SecretFingerprints { key: FingerprintKey::find(&request.state_dir)?, secrets: Arc::clone(resolved.assets.secrets()) };
@@ -83,6 +84,7 @@ pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
     let may_hold_secrets = view.may_hold_secrets(run.owner())?;
     let earlier = EarlierRuns {
         records,
+        created_parts: BTreeSet::new(),
         interrupted_creations: view.interrupted_creations(run.owner())?,
         may_hold_secrets,
         unresolved,
@@ -252,21 +254,27 @@ impl<'r> NodeRun<'r> {
         let RunContext { policy, node, .. } = &self.context;
         let trace = RunTrace::new(&self.admitted, &resolved, claims.directories, &receipt, policy, node);
         let renamed = removals::renamed(store.view(), &self.admitted)?;
-        // The claims of an old object must have its address before the admission replaces them.
-        store.move_resources(self.owner(), &kept.moved)?;
-        store.separate_parts(id, self.owner(), &kept.parts)?;
         let keeps_claims = claims.kept.into_iter().chain(kept.denied.iter().cloned()).collect();
-        store.admit(&Admission { run: id.clone(), receipt, resources: claims.taken, kept: keeps_claims })?;
+        store.admit(&Admission { run: id.clone(), receipt, resources: claims.taken, kept: keeps_claims, old: kept.old })?;
         store.move_records(self.owner(), &renamed)?;
         store.hand_over(&kept.shared)?;
         let mut records = migration::records(store.view(), &self.admitted)?;
+        let created_parts = records.recorded.values().flat_map(|recorded| &recorded.removal.created_parts).cloned().collect();
         undeclared::forget(store, &self.admitted, &mut records.recorded, &kept.denied)?;
         let obligations = undeclared::open_obligations(store, &self.admitted)?;
         let Recovery { unresolved, spent, .. } = recovery;
         let may_hold_secrets = store.view().may_hold_secrets(self.owner())?;
         let interrupted_creations = store.view().interrupted_creations(self.owner())?;
-        let earlier =
-            EarlierRuns { records, interrupted_creations, may_hold_secrets, unresolved, obligations, spent, fingerprints };
+        let earlier = EarlierRuns {
+            records,
+            created_parts,
+            interrupted_creations,
+            may_hold_secrets,
+            unresolved,
+            obligations,
+            spent,
+            fingerprints,
+        };
         Ok((resolved, earlier, trace))
     }
 
@@ -277,8 +285,16 @@ impl<'r> NodeRun<'r> {
         earlier: EarlierRuns,
         journal: Option<JournalHandle>,
     ) -> Result<Vec<ResourceReport>, RunError> {
-        let EarlierRuns { records, interrupted_creations, may_hold_secrets, unresolved, obligations, spent, fingerprints } =
-            earlier;
+        let EarlierRuns {
+            records,
+            created_parts,
+            interrupted_creations,
+            may_hold_secrets,
+            unresolved,
+            obligations,
+            spent,
+            fingerprints,
+        } = earlier;
         let (request, catalog, runtime) = (self.request, &self.admitted.catalog, self.context.runtime.handle());
         let mut run = Run {
             mode: request.mode,
@@ -289,6 +305,7 @@ impl<'r> NodeRun<'r> {
             fingerprints,
             journal,
             recorded: records.recorded,
+            created_parts,
             may_hold_secrets,
             unresolved,
             incompatible: records.incompatible,

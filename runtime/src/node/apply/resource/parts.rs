@@ -42,10 +42,9 @@ impl Turn<'_> {
         if !self.lists_parts() {
             return BTreeSet::new();
         }
-        let was_added = |claim| self.recorded().is_some_and(|recorded| recorded.removal.created_parts.contains(claim));
         self.ready
             .claims()
-            .filter(|claim| is_created || self.missing_parts.contains(claim) || was_added(*claim))
+            .filter(|claim| is_created || self.missing_parts.contains(claim) || self.run.created_parts.contains(claim))
             .cloned()
             .collect()
     }
