@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use super::Providers;
-use crate::controller::manifest::{Attribute, Declaration, Evaluation, Part};
+use crate::controller::manifest::{AttributeMap, Declaration, Evaluation, Part};
 use crate::engine::Provider;
 use crate::language::diagnostic::Diagnostic;
 use crate::language::{address_hint, suggest};
@@ -109,7 +109,7 @@ struct Space<'c> {
     part: Part,
     /// Position of the header.
     span: &'c SourceSpan,
-    given: &'c BTreeMap<String, Attribute>,
+    given: &'c AttributeMap,
     known: &'c [Descriptor],
     /// Description of this part for messages: "`file.motd`".
     whole: String,

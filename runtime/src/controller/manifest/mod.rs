@@ -137,7 +137,7 @@ pub struct Declaration {
     pub type_span: SourceSpan,
     pub repetition: Repetition,
     /// Attributes by the name in the text, which may be an alias.
-    pub attributes: Arc<BTreeMap<String, Attribute>>,
+    pub attributes: Arc<AttributeMap>,
     /// Child blocks, in the order of the text.
     pub blocks: Arc<Vec<ChildBlock>>,
     pub meta: Meta,
@@ -172,7 +172,7 @@ pub struct ChildBlock {
     /// these, each with its key as label.
     pub for_each: Option<Expression>,
     /// Attributes by the name in the text, which may be an alias.
-    pub attributes: BTreeMap<String, Attribute>,
+    pub attributes: AttributeMap,
 }
 
 /// Part of a declaration that holds attributes.
@@ -186,7 +186,7 @@ pub enum Part {
 
 impl Declaration {
     /// Returns the attributes of a part, by the name in the text.
-    pub fn attributes_of(&self, part: Part) -> Option<&BTreeMap<String, Attribute>> {
+    pub fn attributes_of(&self, part: Part) -> Option<&AttributeMap> {
         match part {
             Part::Own => Some(&self.attributes),
             Part::Block(index) => self.blocks.get(index).map(|block| &block.attributes),
@@ -235,6 +235,9 @@ impl Declaration {
         }
     }
 }
+
+/// Attributes by name. They are boxed because even the smallest map reserves space for eleven.
+pub type AttributeMap = BTreeMap<String, Box<Attribute>>;
 
 /// An attribute of a resource.
 #[derive(Debug, Clone, PartialEq)]

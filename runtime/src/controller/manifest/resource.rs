@@ -122,7 +122,7 @@ impl Reader<'_> {
 
     /// Parses an attribute of the resource type. Its value may contain resource addresses. `repeated` is
     /// true in a block with `for_each`.
-    fn attribute(&mut self, attribute: &HclAttribute, id: &ResourceId, names: &Names, repeated: bool) -> Attribute {
+    fn attribute(&mut self, attribute: &HclAttribute, id: &ResourceId, names: &Names, repeated: bool) -> Box<Attribute> {
         let mut lowering = Lowering::new(self.source, names);
         lowering.within(id);
         if repeated {
@@ -130,7 +130,7 @@ impl Reader<'_> {
         }
         let value = lowering.attribute(&attribute.value);
         self.errors.extend(lowering.into_errors());
-        Attribute { name_span: self.span(attribute.key.span()), value }
+        Box::new(Attribute { name_span: self.span(attribute.key.span()), value })
     }
 
     fn expression(&mut self, expression: &Hcl, id: &ResourceId, names: &Names) -> Expression {

@@ -13,7 +13,7 @@ use super::evaluation_stack::EvaluationStack;
 use super::instances::{Later, members};
 use super::scope::Reader;
 use crate::controller::manifest::roles::{SOURCE, directory_of};
-use crate::controller::manifest::{Attribute, ChildBlock, Declaration, Gate, Manifest, Meta, Repetition};
+use crate::controller::manifest::{Attribute, AttributeMap, ChildBlock, Declaration, Gate, Manifest, Meta, Repetition};
 use crate::language::diagnostic::Diagnostic;
 use crate::language::evaluate::{Failure, evaluate};
 use crate::language::names::{local_of, output, parameter};
@@ -175,8 +175,8 @@ pub(super) fn relate_to_roles(resources: &mut [Declaration]) {
 
 /// Returns a resource of a role as a part of the manifest. `None` if its address would be too long.
 fn in_role(one: &Declaration, id: &ResourceId, role: &Declaration, member: Option<&Member>) -> Option<Declaration> {
-    let attributes = |attributes: &BTreeMap<String, Attribute>| {
-        let attribute = |it: &Attribute| Attribute { name_span: it.name_span.clone(), value: renamed(&it.value, id) };
+    let attributes = |attributes: &AttributeMap| {
+        let attribute = |it: &Attribute| Box::new(Attribute { name_span: it.name_span.clone(), value: renamed(&it.value, id) });
         attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect()
     };
     let block = |block: &ChildBlock| ChildBlock {
