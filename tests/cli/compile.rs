@@ -422,3 +422,64 @@ fn environment_does_not_change_bundle() {
     let bundle = |node: &testkit::TestNode| std::fs::read(node.path("site.wasm.tar")).unwrap();
     assert!(bundle(&here) == bundle(&there));
 }
+
+/// Returns the bundle, or the errors, of a compilation on one processor and of one on all.
+fn on_one_and_all_processors(site: &str) -> [Result<Vec<u8>, String>; 2] {
+    let node = node();
+    node.write("site.hcl", site);
+    (0..10).for_each(|number| node.write(&format!("source-{number}"), number.to_string()));
+    let compile = || {
+        let output = node.command(&["compile", "site.hcl", "-o", "site.wasm.tar"]).output().unwrap();
+        match output.status.success() {
+            true => Ok(std::fs::read(node.path("site.wasm.tar")).unwrap()),
+            false => Err(String::from_utf8(output.stderr).unwrap()),
+        }
+    };
+    let on_one = || {
+        let mut one = rustix::thread::CpuSet::new();
+        one.set(rustix::thread::sched_getcpu());
+        rustix::thread::sched_setaffinity(None, &one).unwrap();
+        compile()
+    };
+    [std::thread::scope(|scope| scope.spawn(on_one).join().unwrap()), compile()]
+}
+
+/// Returns a manifest of 400 files with this attribute.
+fn many_files(attribute: &str) -> String {
+    format!(
+        "resource \"file\" \"f\" {{\n  for_each = {{ for n in range(400) : \"f${{n}}\" => n }}\n  path = \"/${{each.key}}\"\n  {attribute}\n}}\n"
+    )
+}
+
+#[test]
+fn processors_do_not_change_bundle() {
+    let [one, all] = on_one_and_all_processors(&many_files("source = \"source-${each.value % 10}\""));
+    assert!(one.unwrap() == all.unwrap());
+}
+
+#[test]
+fn processors_do_not_change_errors() {
+    // The second thread reaches its first error long before the first thread does.
+    let [one, all] = on_one_and_all_processors(&many_files("mode = each.value > 100 ? \"wrong\" : \"0644\""));
+    assert!(one.as_ref().unwrap_err().contains("in `file.f[\"f101\"]`"), "{one:?}");
+    assert_eq!(one, all);
+}
+
+/// A thread that started in the middle of such a chain would exceed the limit of nested exports.
+#[test]
+fn long_chain_of_exports_compiles_in_order() {
+    let forms = [
+        "path = \"${file.fPREVIOUS.path}x\"",
+        "path = \"${[file.fPREVIOUS][0].path}x\"",
+        "path = \"${local.all[PREVIOUS].path}x\"",
+    ];
+    let all: Vec<String> = (0..200).map(|number| format!("file.f{number}")).collect();
+    for form in forms {
+        let link =
+            |n: usize| format!("resource \"file\" \"f{n}\" {{\n  {}\n}}\n", form.replace("PREVIOUS", &(n - 1).to_string()));
+        let first = format!("locals {{\n  all = [{}]\n}}\nresource \"file\" \"f0\" {{\n  path = \"/x\"\n}}\n", all.join(", "));
+        let node = node();
+        node.write("site.hcl", first + &(1..200).map(link).collect::<String>());
+        node.run(&["validate", "site.hcl"]).success();
+    }
+}

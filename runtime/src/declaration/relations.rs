@@ -96,7 +96,7 @@ impl Relations {
                 peer.desired.as_ref().map(CanonicalJson::json).as_ref(),
             ))
         };
-        let Ok(derived) = of_each_on_large_stacks(&self.peers, of_peer);
+        let Ok(derived) = of_each_on_large_stacks(self.peers.iter(), of_peer);
         let (mut edges, mut errors) = (Edges::default(), Vec::new());
         for derived in derived {
             match derived {

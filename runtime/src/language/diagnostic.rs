@@ -51,7 +51,7 @@ impl fmt::Display for Problem {
 }
 
 /// An error or a warning.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Diagnostic {
     pub severity: Severity,
     /// Description of the problem: one sentence without a full stop.
@@ -199,7 +199,7 @@ impl Diagnostics {
     pub fn sort(&mut self) {
         self.list.sort_by(|left, right| {
             let span = |diagnostic: &Diagnostic| (diagnostic.span.is_none(), diagnostic.span.clone());
-            span(left).cmp(&span(right)).then_with(|| left.summary.cmp(&right.summary))
+            span(left).cmp(&span(right)).then_with(|| left.summary.cmp(&right.summary)).then_with(|| left.cmp(right))
         });
         self.list.dedup();
     }

@@ -268,6 +268,11 @@ impl Value {
         self.known
     }
 
+    /// Returns true if [`Value::resources`] may find any.
+    pub fn has_resources(&self) -> bool {
+        self.resources
+    }
+
     /// Returns the resources in the value and in its deferred expressions.
     pub fn resources(&self) -> Vec<&ResourceId> {
         match &self.data {

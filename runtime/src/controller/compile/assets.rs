@@ -1,7 +1,7 @@
 //! Acquires the assets of a catalog, once the manifest has no other errors.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use super::Compiler;
 use crate::controller::sources::{AcquireError, Stored};
@@ -76,23 +76,23 @@ pub(super) enum Origin {
 
 /// Assets collected so far, without duplicates.
 #[derive(Debug, Default)]
-pub(super) struct Assets(BTreeMap<AssetDigest, Asset>);
+pub(super) struct Assets(Mutex<BTreeMap<AssetDigest, Asset>>);
 
 impl Assets {
     /// Adds an asset. It is sensitive if any of its uses is.
-    fn add(&mut self, digest: AssetDigest, asset: Asset) {
+    fn add(&self, digest: AssetDigest, asset: Asset) {
         let sensitive = asset.sensitive;
-        self.0.entry(digest).or_insert(asset).sensitive |= sensitive;
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(digest).or_insert(asset).sensitive |= sensitive;
     }
 
     pub(super) fn into_map(self) -> BTreeMap<AssetDigest, Asset> {
-        self.0
+        self.0.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Compiler {
     /// Acquires all assets that a draft needs. Returns `None` if one fails. The error is reported.
-    pub(super) fn acquire(&self, pending: &[Pending], sensitive: bool, assets: &mut Assets) -> Option<AssetNames> {
+    pub(super) fn acquire(&self, pending: &[Pending], sensitive: bool, assets: &Assets) -> Option<AssetNames> {
         // Try all sources, so that all errors are reported at once.
         let acquired: Vec<Option<(String, AssetRef)>> = pending
             .iter()
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn shared_asset_keeps_highest_sensitivity() {
-        let mut assets = Assets::default();
+        let assets = Assets::default();
         let (one, other) = (AssetDigest::of(b"x"), AssetDigest::of(b"y"));
         for (digest, sensitive) in [(one, false), (one, true), (one, false), (other, false)] {
             assets.add(digest, asset(sensitive));

@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use serde_json::Value as Json;
 
@@ -155,7 +156,7 @@ impl DeclaredAttributes {
             return Err(self.refuse(Diagnostic::error(span, ValueError::ExpressionTooDeep.to_string())));
         }
         self.reads.origins.borrow_mut().note_deferred(&expression, span);
-        self.scope.0.secrets.borrow_mut().extend(secrets);
+        self.scope.0.secrets().extend(secrets);
         Ok(expression)
     }
 
@@ -270,8 +271,8 @@ impl Parameters for DeclaredAttributes {
 }
 
 impl Compiler {
-    pub(super) fn attributes(self: &Rc<Self>, declaration: &Declaration) -> Rc<DeclaredAttributes> {
-        DeclaredAttributes::new(Scope(Rc::clone(self)), declaration.id.clone(), EvaluationStack::default())
+    pub(super) fn attributes(self: &Arc<Self>, declaration: &Declaration) -> Rc<DeclaredAttributes> {
+        DeclaredAttributes::new(Scope(Arc::clone(self)), declaration.id.clone(), EvaluationStack::default())
     }
 
     /// Returns the position of an attribute's value by canonical name, or of the whole part if it

@@ -28,7 +28,7 @@ use crate::model::secret;
 
 /// Compilation of a declaration with one component: its resource type, or a provider.
 pub(super) struct Compilation<'c> {
-    pub(super) compiler: &'c Rc<Compiler>,
+    pub(super) compiler: &'c Arc<Compiler>,
     pub(super) declaration: &'c Declaration,
     pub(super) attributes: Rc<DeclaredAttributes>,
     pub(super) provider: Option<OptionsBlock<'c>>,
@@ -57,7 +57,7 @@ pub(super) enum NotCompiled {
 }
 
 impl<'c> Compilation<'c> {
-    pub(super) fn new(compiler: &'c Rc<Compiler>, declaration: &'c Declaration, provider: Option<OptionsBlock<'c>>) -> Self {
+    pub(super) fn new(compiler: &'c Arc<Compiler>, declaration: &'c Declaration, provider: Option<OptionsBlock<'c>>) -> Self {
         Self { compiler, declaration, attributes: compiler.attributes(declaration), provider, pending: Vec::new() }
     }
 
@@ -87,7 +87,7 @@ impl<'c> Compilation<'c> {
             return Err(self.broken("returns different claims or effects in `validate` and `identity`".to_owned()));
         }
         let value = |slot: &SecretSlot| Some((slot.clone(), self.attributes.slot_value(slot)?));
-        self.compiler.secrets.borrow_mut().extend(compiled.slots.iter().filter_map(value));
+        self.compiler.secrets().extend(compiled.slots.iter().filter_map(value));
         Ok(compiled)
     }
 

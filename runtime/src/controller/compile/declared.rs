@@ -4,7 +4,7 @@
 mod blocks;
 
 use std::collections::{BTreeMap, HashMap};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Providers;
 use crate::controller::manifest::{AttributeMap, Declaration, Evaluation, Part};
@@ -45,10 +45,10 @@ pub(super) fn all(
     evaluation: &Evaluation,
     described: &BTreeMap<TypeName, Description>,
     providers: &Providers,
-) -> HashMap<ResourceId, Rc<Declared>> {
+) -> HashMap<ResourceId, Arc<Declared>> {
     let declare = |declaration: &Declaration| {
         let type_name = &declaration.id.type_name;
-        Rc::new(match described.get(type_name) {
+        Arc::new(match described.get(type_name) {
             Some(description) => against(evaluation, declaration, description, providers.get(type_name)),
             None => {
                 evaluation.add(unknown_type(declaration, described));
@@ -58,7 +58,7 @@ pub(super) fn all(
     };
     let manifest = evaluation.manifest();
     let groups = manifest.groups.iter().filter(|group| !group.repeats_blocks());
-    let groups: BTreeMap<&ResourceId, Rc<Declared>> = groups.map(|group| (&group.id, declare(group))).collect();
+    let groups: BTreeMap<&ResourceId, Arc<Declared>> = groups.map(|group| (&group.id, declare(group))).collect();
     let of_group = |id: &ResourceId| groups.get(&id.split_key()?.0).cloned();
     let resources = manifest.resources.iter();
     resources.map(|one| (one.id.clone(), of_group(&one.id).unwrap_or_else(|| declare(one)))).collect()

@@ -2,6 +2,7 @@
 //! export apply to its value.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Compiler;
 use super::attributes::DeclaredAttributes;
@@ -13,7 +14,7 @@ use crate::model::ids::ResourceId;
 
 /// Access to the exports of all resources.
 #[derive(Clone)]
-pub(super) struct Scope(pub(super) Rc<Compiler>);
+pub(super) struct Scope(pub(super) Arc<Compiler>);
 
 impl Exports for Scope {
     fn canonical(&self, resource: &ResourceId, attribute: &str) -> Option<String> {

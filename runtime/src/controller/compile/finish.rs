@@ -5,7 +5,7 @@
 //! of assets differ in the final state.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use serde_json::Value as Json;
 
@@ -43,7 +43,7 @@ fn digests(names: AssetNames) -> BTreeMap<String, AssetDigest> {
 impl Compiler {
     /// Acquires the assets of a draft and makes it final. `None` if there are errors, which are
     /// reported.
-    pub(super) fn finish(self: &Rc<Self>, mut draft: CompiledResource, assets: &mut Assets) -> Option<CompiledResource> {
+    pub(super) fn finish(self: &Arc<Self>, mut draft: CompiledResource, assets: &Assets) -> Option<CompiledResource> {
         let footprint = draft.resource.footprint();
         let is_open = draft.draft.is_open();
         let CompiledResource { resource, only_refreshed, draft: Draft { unassigned, pending }, .. } = &mut draft;
@@ -72,11 +72,11 @@ impl Compiler {
     /// Makes the provider options final: those that need assets, or all if the desired state
     /// `is_changed`.
     fn finish_options(
-        self: &Rc<Self>,
+        self: &Arc<Self>,
         draft: &mut CompiledResource,
         footprint: &Footprint,
         is_changed: bool,
-        assets: &mut Assets,
+        assets: &Assets,
     ) -> Option<()> {
         let Some(providers) = &mut draft.resource.providers else { return Some(()) };
         let desired = draft.resource.state.desired().map(CanonicalJson::json);

@@ -5,7 +5,7 @@
 //! each at its position in the manifest.
 //!
 //! Declarations, claims and edges are checked first, on drafts. Sources are acquired only if there
-//! are no errors. The drafts are then compiled to their final states.
+//! are no errors. The drafts are then compiled to their final states. Both steps use all processors.
 
 mod assets;
 mod attributes;
@@ -23,17 +23,16 @@ mod providers;
 mod resource;
 mod secrets;
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
-use std::rc::Rc;
-use std::sync::Arc;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value as Json;
 
 use super::manifest::{Declaration, Evaluation, Files, Inputs, Manifest};
 use super::sources::Acquire;
 use crate::builtins;
-use crate::engine::{Module, Provider};
+use crate::engine::{Module, Provider, of_each_on_large_stacks};
 use crate::language::diagnostic::Diagnostics;
 use crate::model::catalog;
 use crate::model::catalog::{CATALOG_VERSION, Catalog, LANGUAGE_VERSION};
@@ -80,7 +79,7 @@ pub struct Compiled {
 pub fn compile(manifest: Arc<Manifest>, sources: &Sources<'_>) -> Result<Compiled, Diagnostics> {
     crate::engine::on_large_stack(|| {
         let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
-        let compiler = Rc::new(Compiler::new(evaluation, sources));
+        let compiler = Arc::new(Compiler::new(evaluation, sources));
         let compiled = compiler.run();
         let diagnostics = compiler.evaluation.diagnostics();
         match compiled {
@@ -97,7 +96,7 @@ pub fn compile(manifest: Arc<Manifest>, sources: &Sources<'_>) -> Result<Compile
 pub fn check(manifest: Arc<Manifest>, sources: &Sources<'_>) -> Result<Diagnostics, Diagnostics> {
     crate::engine::on_large_stack(|| {
         let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
-        let compiler = Rc::new(Compiler::new(evaluation, sources));
+        let compiler = Arc::new(Compiler::new(evaluation, sources));
         compiler.ordered();
         Ok(compiler.evaluation.diagnostics())
     })
@@ -119,9 +118,9 @@ struct Compiler {
     providers: Providers,
     /// Description of each type, including the options blocks of its providers.
     described: BTreeMap<TypeName, Description>,
-    declared: HashMap<ResourceId, Rc<declared::Declared>>,
+    declared: HashMap<ResourceId, Arc<declared::Declared>>,
     /// Sensitive values that compiled resources refer to, collected so far.
-    secrets: RefCell<Secrets>,
+    secrets: Mutex<Secrets>,
 }
 
 impl Compiler {
@@ -131,16 +130,23 @@ impl Compiler {
         let described = modules.iter().map(|(name, module)| (name.clone(), with_options(module, providers.get(name)))).collect();
         let declared = declared::all(&evaluation, &described, &providers);
         let acquire = Arc::clone(&sources.acquire);
-        Self { evaluation, acquire, modules, providers, described, declared, secrets: RefCell::default() }
+        Self { evaluation, acquire, modules, providers, described, declared, secrets: Mutex::default() }
     }
 
     /// Compiles all resources to drafts, and orders them. Returns `None` after errors that make further
     /// checks useless. They are reported.
-    fn ordered(self: &Rc<Self>) -> Option<Ordered> {
-        let scope = exports::Scope(Rc::clone(self));
+    fn ordered(self: &Arc<Self>) -> Option<Ordered> {
+        let scope = exports::Scope(Arc::clone(self));
         self.evaluation.check_locals(&scope);
-        let built: Vec<Option<CompiledResource>> =
-            self.manifest().resources.iter().map(|declaration| self.resource(declaration)).collect();
+        let declarations = &self.manifest().resources;
+        let mut built: Vec<Option<CompiledResource>> = declarations.iter().map(|_| None).collect();
+        // Exports are evaluated on demand, so the errors for cycles and long chains depend on the order.
+        for_each(
+            declarations.iter().zip(&mut built),
+            |(declaration, _)| self.evaluation.may_read_exports(declaration),
+            |(declaration, built)| *built = self.resource(declaration),
+        );
+        self.evaluation.free_attributes();
         // Claims and edges of an incomplete catalog would cause misleading errors.
         let built: Vec<CompiledResource> = built.into_iter().collect::<Option<_>>()?;
         self.check_overlaps(&built);
@@ -152,29 +158,35 @@ impl Compiler {
     }
 
     /// Compiles the catalog. Returns `None` after errors, which are reported.
-    fn run(self: &Rc<Self>) -> Option<Compiled> {
+    fn run(self: &Arc<Self>) -> Option<Compiled> {
         let Ordered { drafts, edges, order } = self.ordered()?;
         let (built, assets) = self.settle(drafts, &edges)?;
         let mut built: Vec<Option<CompiledResource>> = built.into_iter().map(Some).collect();
         let resources = order.into_iter().map(|index| built[index].take().expect("each index occurs once").resource).collect();
         let catalog = self.catalog(resources, edges, &assets);
-        Some(Compiled { catalog, assets, secrets: self.secrets.take() })
+        Some(Compiled { catalog, assets, secrets: std::mem::take(&mut self.secrets()) })
     }
 
     /// Acquires assets and converts drafts to final states. Does nothing if there are errors.
     fn settle(
-        self: &Rc<Self>,
+        self: &Arc<Self>,
         drafts: Vec<CompiledResource>,
         edges: &[catalog::Edge],
     ) -> Option<(Vec<CompiledResource>, BTreeMap<AssetDigest, Asset>)> {
         if self.evaluation.diagnostics().has_errors() {
             return None;
         }
-        let mut assets = assets::Assets::default();
+        let assets = assets::Assets::default();
         // Built-in modules derive no edge from an asset. The node checks the edges of all modules again.
         let is_foreign = |name: &TypeName| builtins::with_digest(&self.modules[name].digest()).is_none();
         let may_differ = drafts.iter().any(|draft| draft.is_draft() && is_foreign(&draft.resource.id.type_name));
-        let settled: Vec<Option<CompiledResource>> = drafts.into_iter().map(|draft| self.finish(draft, &mut assets)).collect();
+        let mut settled: Vec<Option<CompiledResource>> = drafts.into_iter().map(Some).collect();
+        // Only one download shows its progress at a time.
+        for_each(
+            &mut settled,
+            |draft| draft.as_ref().is_some_and(CompiledResource::downloads),
+            |draft| *draft = draft.take().and_then(|draft| self.finish(draft, &assets)),
+        );
         let settled: Vec<CompiledResource> = settled.into_iter().collect::<Option<_>>()?;
         if may_differ {
             self.check_final_edges(&settled, edges);
@@ -203,7 +215,7 @@ impl Compiler {
             modules: resources.iter().map(|r| (r.id.type_name.clone(), module(&r.id.type_name))).collect(),
             providers: self.candidates(&resources),
             assets: assets.iter().map(|(digest, asset)| (*digest, catalog::Asset { size: asset.size })).collect(),
-            secrets: self.secrets.borrow().keys().cloned().collect(),
+            secrets: self.secrets().keys().cloned().collect(),
             node_secrets: secrets::node_secrets(&resources),
             resources,
             edges,
@@ -229,10 +241,24 @@ impl Compiler {
         self.evaluation.manifest()
     }
 
+    fn secrets(&self) -> MutexGuard<'_, Secrets> {
+        self.secrets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Returns a declaration of this manifest.
     fn declaration(&self, id: &ResourceId) -> &Declaration {
         self.manifest().resource(id).expect("the resource is declared in this manifest")
     }
+}
+
+/// Calls `work` for each item, on all processors. The items that are `sequential` follow afterwards, in order.
+fn for_each<T: Send>(items: impl IntoIterator<Item = T>, sequential: impl Fn(&T) -> bool, work: impl Fn(T) + Sync) {
+    let (sequential, parallel): (Vec<T>, Vec<T>) = items.into_iter().partition(sequential);
+    let Ok(_) = of_each_on_large_stacks(parallel, |item| {
+        work(item);
+        Ok::<_, Infallible>(())
+    });
+    sequential.into_iter().for_each(work);
 }
 
 /// Returns the description of a type, with an options block for each provider.

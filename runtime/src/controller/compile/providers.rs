@@ -5,7 +5,7 @@
 //! it, and the resource fails on a node that selects this provider.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Compiler;
 use super::compilation::{Compilation, NotCompiled, OptionsBlock};
@@ -20,7 +20,7 @@ use crate::model::catalog::{ProviderOptions, Providers};
 impl Compiler {
     /// Adds the providers to a resource. `None` if there are errors, which are reported.
     pub(super) fn with_providers(
-        self: &Rc<Self>,
+        self: &Arc<Self>,
         declaration: &Declaration,
         mut compiled: CompiledResource,
     ) -> Option<CompiledResource> {

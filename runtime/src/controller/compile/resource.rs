@@ -1,10 +1,10 @@
 //! Compiles one declaration: its claims, its desired state, and the options of its providers.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Compiler;
-use super::assets::Pending;
+use super::assets::{Origin, Pending};
 use super::attributes::no_value;
 use super::compilation::{Compilation, NotCompiled};
 use super::exports::Scope;
@@ -45,13 +45,21 @@ pub(super) struct Draft {
 impl CompiledResource {
     /// Returns true if the state has placeholders for assets.
     pub(super) fn is_draft(&self) -> bool {
-        std::iter::once(&self.draft).chain(self.options.values()).any(Draft::is_open)
+        self.pending().any(Pending::is_open)
+    }
+
+    pub(super) fn downloads(&self) -> bool {
+        self.pending().any(|pending| matches!(pending.origin, Origin::Url(_)))
+    }
+
+    fn pending(&self) -> impl Iterator<Item = &Pending> {
+        std::iter::once(&self.draft).chain(self.options.values()).flat_map(|draft| &draft.pending)
     }
 }
 
 impl Compiler {
     /// Compiles one declaration. `None` if it has errors, which are reported.
-    pub(super) fn resource(self: &Rc<Self>, declaration: &Declaration) -> Option<CompiledResource> {
+    pub(super) fn resource(self: &Arc<Self>, declaration: &Declaration) -> Option<CompiledResource> {
         let module = self.modules.get(&declaration.id.type_name)?;
         let mut origins = Origins::default();
         // Check `control` first, because its errors do not depend on the rest.
@@ -66,7 +74,7 @@ impl Compiler {
         Some(compiled)
     }
 
-    fn compiled(self: &Rc<Self>, declaration: &Declaration, module: &Module) -> Option<CompiledResource> {
+    fn compiled(self: &Arc<Self>, declaration: &Declaration, module: &Module) -> Option<CompiledResource> {
         let mut compilation = Compilation::new(self, declaration, None);
         let instance = OneInstance::new(module);
         let footprint = instance.call("identity", |session| session.footprint(&declaration.id, compilation.attributes()));
@@ -101,7 +109,7 @@ impl Compiler {
 
     /// Evaluates the `control` block. `None` if it has errors, `Some(None)` if there is no such
     /// block.
-    fn control(self: &Rc<Self>, declaration: &Declaration, origins: &mut Origins) -> Option<Option<Control>> {
+    fn control(self: &Arc<Self>, declaration: &Declaration, origins: &mut Origins) -> Option<Option<Control>> {
         let Some(gate) = &declaration.meta.control else { return Some(None) };
         let mut condition = |word: &str, expression: &Option<Expression>| match expression {
             None => Some(None),
@@ -112,13 +120,13 @@ impl Compiler {
     }
 
     fn condition(
-        self: &Rc<Self>,
+        self: &Arc<Self>,
         declaration: &Declaration,
         word: &str,
         expression: &Expression,
         origins: &mut Origins,
     ) -> Option<Expression> {
-        let value: Value = self.evaluation.expression(declaration, expression, &Scope(Rc::clone(self))).ok()?;
+        let value: Value = self.evaluation.expression(declaration, expression, &Scope(Arc::clone(self))).ok()?;
         let message = if value.marks().is_sensitive() {
             Diagnostic::error(&expression.span, "a condition in `control` cannot be sensitive")
         } else if let Some(id) = value.resources().first() {

@@ -5,7 +5,7 @@
 //! other resource. The [`EvaluationStack`] is passed along to detect cycles and report them in
 //! full.
 //!
-//! No mutex is locked during these calls, and any thread may make them.
+//! No mutex is locked during these calls. Declarations that read no exports can be evaluated in parallel.
 
 mod evaluation_stack;
 mod instances;
@@ -26,7 +26,7 @@ use crate::language::diagnostic::{Diagnostic, Diagnostics};
 use crate::language::evaluate::{Budget, Evaluated, Failure, Scope as _, evaluate};
 use crate::language::source::Sources;
 use crate::language::value::{Marks, Value, ValueError};
-use crate::model::expression::{Expression, MAX_EXPRESSION_DEPTH};
+use crate::model::expression::{EachPart, Expression, Kind, MAX_EXPRESSION_DEPTH};
 use crate::model::ids::ResourceId;
 use crate::model::node_query::NodeState;
 
@@ -178,6 +178,27 @@ impl Evaluation {
                 Err(failure) => self.report(failure),
             }
         }
+    }
+
+    /// Returns false if evaluating `declaration` evaluates no other. Call [`Evaluation::check_locals`] first.
+    pub fn may_read_exports(&self, declaration: &Declaration) -> bool {
+        let may_read = |kind: &Kind| match (kind, &declaration.repetition) {
+            (Kind::Export { .. } | Kind::Address(_) | Kind::Group(_), _) => true,
+            (Kind::Local(name), _) => !matches!(self.state().locals.get(name), Some(Ok(value)) if !value.has_resources()),
+            (Kind::Each(EachPart::Value), Repetition::Instance { value, .. }) => !value.is_known() || value.has_resources(),
+            _ => false,
+        };
+        let in_blocks = declaration.blocks.iter().flat_map(|block| block.attributes.values());
+        let attributes = declaration.attributes.values().chain(in_blocks).map(|attribute| &attribute.value);
+        let conditions = declaration.meta.control.iter().flat_map(|gate| gate.if_.iter().chain(&gate.unless));
+        let mut found = false;
+        attributes.chain(conditions).for_each(|expression| expression.walk(&mut |part| found |= may_read(&part.kind)));
+        found
+    }
+
+    /// Frees the values of attributes, once nothing reads them again.
+    pub fn free_attributes(&self) {
+        self.state().attributes.clear();
     }
 
     /// Returns the facts that were read, by dotted path. Missing facts are null.

@@ -43,21 +43,26 @@ pub fn on_large_stack<R: Send>(work: impl FnOnce() -> R + Send) -> R {
 ///
 /// # Panics
 /// Same as [`on_large_stack`].
-pub fn of_each_on_large_stacks<T: Sync, R: Send, E: Send>(
-    items: &[T],
-    ask: impl Fn(&T) -> Result<R, E> + Sync,
+pub fn of_each_on_large_stacks<T: Send, R: Send, E: Send>(
+    items: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>,
+    ask: impl Fn(T) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E> {
+    let mut items = items.into_iter();
+    let count = items.len();
     let processors = thread::available_parallelism().map_or(1, usize::from);
-    let threads = processors.min(items.len() / WORTH_A_THREAD).clamp(1, MAX_THREADS);
-    let share = items.len().div_ceil(threads).max(1);
+    let threads = processors.min(count / WORTH_A_THREAD).clamp(1, MAX_THREADS);
     let ask = &ask;
-    drop_idle();
+    let mut next_share = || {
+        let share: Vec<T> = items.by_ref().take(count.div_ceil(threads)).collect();
+        move || share.into_iter().map(ask).collect::<Result<Vec<R>, E>>()
+    };
+    // The first share runs here, where it can reuse the memory that this thread has freed.
+    let first = next_share();
     let answers: Vec<Result<Vec<R>, E>> = thread::scope(|scope| {
-        let asked = items.chunks(share).map(|share| spawn(scope, move || share.iter().map(ask).collect()));
-        let asked: Vec<_> = asked.collect();
-        asked.into_iter().map(ended).collect()
+        let others: Vec<_> = (1..threads).map(|_| spawn(scope, next_share())).collect();
+        std::iter::once(on_large_stack(first)).chain(others.into_iter().map(ended)).collect()
     });
-    let mut all = Vec::with_capacity(items.len());
+    let mut all = Vec::with_capacity(count);
     for share in answers {
         all.extend(share?);
     }
