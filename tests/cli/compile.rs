@@ -468,18 +468,21 @@ fn processors_do_not_change_errors() {
 /// A thread that started in the middle of such a chain would exceed the limit of nested exports.
 #[test]
 fn long_chain_of_exports_compiles_in_order() {
-    let forms = [
-        "path = \"${file.fPREVIOUS.path}x\"",
-        "path = \"${[file.fPREVIOUS][0].path}x\"",
-        "path = \"${local.all[PREVIOUS].path}x\"",
-    ];
+    let resource = |number: usize, for_each: &str, path: &str| {
+        format!("resource \"file\" \"f{number}\" {{\n  for_each = {for_each}\n  path = \"${{{path}}}x\"\n}}\n")
+    };
     let all: Vec<String> = (0..200).map(|number| format!("file.f{number}")).collect();
-    for form in forms {
-        let link =
-            |n: usize| format!("resource \"file\" \"f{n}\" {{\n  {}\n}}\n", form.replace("PREVIOUS", &(n - 1).to_string()));
-        let first = format!("locals {{\n  all = [{}]\n}}\nresource \"file\" \"f0\" {{\n  path = \"/x\"\n}}\n", all.join(", "));
+    let first = format!("locals {{\n  all = [{}]\n}}\n{}", all.join(", "), resource(0, r#"["k"]"#, r#""/""#));
+    for (for_each, path) in [
+        (r#"["k"]"#, r#"file.fPREVIOUS["k"].path"#),
+        (r#"["k"]"#, "values(file.fPREVIOUS)[0].path"),
+        (r#"["k"]"#, "local.all[PREVIOUS].k.path"),
+        ("file.fPREVIOUS", "each.value.path"),
+        (r#"{ k = file.fPREVIOUS["k"].path }"#, "each.value"),
+    ] {
+        let link = |number: usize| resource(number, for_each, path).replace("PREVIOUS", &(number - 1).to_string());
         let node = node();
-        node.write("site.hcl", first + &(1..200).map(link).collect::<String>());
+        node.write("site.hcl", first.clone() + &(1..200).map(link).collect::<String>());
         node.run(&["validate", "site.hcl"]).success();
     }
 }
