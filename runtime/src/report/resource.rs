@@ -18,6 +18,9 @@ use crate::model::report::{Action, Change, EffectClass, Failure, Outcome, Refres
 /// Maximum number of diff lines without `-v`.
 const MAX_DIFF_LINES: usize = 20;
 
+/// Maximum number of resources that are named as triggers of a refresh without `-v`.
+const MAX_TRIGGERS: usize = 5;
+
 /// Returns the lines of one resource. `module` is the component of its type.
 pub(super) fn render(resource: &ResourceReport, module: Option<&ComponentDigest>, mode: RunMode, view: &View) -> Vec<String> {
     let palette = &view.palette;
@@ -29,7 +32,7 @@ pub(super) fn render(resource: &ResourceReport, module: Option<&ComponentDigest>
     for action in &resource.prerequisites {
         lines.push(labelled(palette.strong, "first:", action));
     }
-    lines.extend(resource.refresh.iter().map(|refresh| labelled(palette.strong, "refresh:", &refresh_words(refresh))));
+    lines.extend(resource.refresh.iter().map(|refresh| labelled(palette.strong, "refresh:", &refresh_words(refresh, view))));
     lines.extend(resource.health.iter().map(|health| labelled(palette.strong, "health:", &health_words(health))));
     lines.extend(resource.failure.iter().flat_map(|failure| failure_lines(failure, mode, view)));
     if view.details {
@@ -77,9 +80,13 @@ fn module_words(resource: &ResourceReport, module: Option<&ComponentDigest>) -> 
     format!("{}{digest}{provider}", resource.id.type_name)
 }
 
-fn refresh_words(refresh: &Refresh) -> String {
-    let changed: Vec<String> = refresh.because_of.iter().map(ToString::to_string).collect();
-    let changed = changed.join(", ");
+fn refresh_words(refresh: &Refresh, view: &View) -> String {
+    let limit = if view.details { usize::MAX } else { MAX_TRIGGERS };
+    let named: Vec<String> = refresh.because_of.iter().take(limit).map(ToString::to_string).collect();
+    let changed = match refresh.because_of.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more, shown with -v", named.join(", ")),
+    };
     match refresh.ending {
         RefreshEnding::Would => format!("planned, triggered by {changed}"),
         RefreshEnding::Refreshed => format!("done, triggered by {changed}"),

@@ -1,6 +1,6 @@
 use insta::assert_snapshot;
 
-use crate::model::report::{Action, Note, Outcome, Report, ResourceReport, Severity};
+use crate::model::report::{Action, Note, Outcome, Refresh, RefreshEnding, Report, ResourceReport, Severity};
 use crate::report::{Palette, View, render, samples};
 
 fn plain(report: &Report) -> String {
@@ -33,6 +33,16 @@ fn update_shows_old_and_new_mode() {
 
     plan: 1 to update
     "#);
+}
+
+#[test]
+fn many_triggers_are_counted() {
+    let because_of = ('a'..='g').map(|name| format!("file.{name}").parse().unwrap()).collect();
+    let refresh = Some(Refresh { because_of, ending: RefreshEnding::Would });
+    let service = samples::resource("service.web", Outcome::WouldChange, Action::Update);
+    let report = samples::report(vec![ResourceReport { refresh, ..service }]);
+    assert!(plain(&report).contains("triggered by file.a, file.b, file.c, file.d, file.e and 2 more, shown with -v\n"));
+    assert!(render(&report, &View { details: true, ..View::default() }).contains("file.e, file.f, file.g\n"));
 }
 
 #[test]
