@@ -141,11 +141,10 @@ impl Evaluation {
                 if !is_label(&member.0) {
                     return Err(wrong(&expression.span, "a key of `for_each` cannot be the label of a block", LABEL_RULE));
                 }
-                let attribute = |(name, it): (&String, &Box<Attribute>)| {
-                    let value = with_member(&it.value, Some(&member));
-                    (name.clone(), Box::new(Attribute { name_span: it.name_span.clone(), value }))
+                let attribute = |it: &Attribute| {
+                    Box::new(Attribute { name_span: it.name_span.clone(), value: with_member(&it.value, Some(&member)) })
                 };
-                let attributes = block.attributes.iter().map(attribute).collect();
+                let attributes = block.attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect();
                 blocks.push(ChildBlock { labels: vec![(member.0, expression.span.clone())], attributes, ..block.clone() });
             }
         }
