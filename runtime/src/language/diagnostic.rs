@@ -195,7 +195,7 @@ pub struct Diagnostics {
 
 impl Diagnostics {
     /// Sorts messages by location and then by summary. Those without a location come last. Merges
-    /// equal messages.
+    /// equal messages. The remaining fields break ties, because threads add messages in any order.
     pub fn sort(&mut self) {
         self.list.sort_by(|left, right| {
             let span = |diagnostic: &Diagnostic| (diagnostic.span.is_none(), diagnostic.span.clone());

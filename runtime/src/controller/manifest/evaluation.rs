@@ -180,7 +180,8 @@ impl Evaluation {
         }
     }
 
-    /// Returns false if evaluating `declaration` evaluates no other. Call [`Evaluation::check_locals`] first.
+    /// Returns true if `declaration` may read an export of another resource. Call
+    /// [`Evaluation::check_locals`] first.
     pub fn may_read_exports(&self, declaration: &Declaration) -> bool {
         let may_read = |kind: &Kind| match (kind, &declaration.repetition) {
             (Kind::Export { .. } | Kind::Address(_) | Kind::Group(_), _) => true,
