@@ -5,7 +5,7 @@
 
 use std::process::ExitCode;
 
-use component_build::{Environment, Names, Script, ScriptError, explain};
+use component_build::{Environment, Script, ScriptError, explain};
 
 /// Environment variable with a directory of finished components to embed.
 const GIVEN_VARIABLE: &str = "RUNTIME_COMPONENTS";
@@ -19,11 +19,10 @@ fn main() -> ExitCode {
 }
 
 fn embed_components() -> Result<(), ScriptError> {
-    let script = Script::new(Environment::new(std::env::vars_os()), 1)?;
-    for line in script.watch(Some(GIVEN_VARIABLE)) {
-        println!("{line}");
-    }
-    let names = Names::read(&script.workspace().join("modules/builtin.list"))?;
+    let mut script = Script::new(Environment::new(std::env::vars_os()), 1)?;
+    let names = script.read_names("modules/builtin.list")?;
     script.embed_texts(&names, "samples.hcl", "samples.rs")?;
-    script.embed(&names, Some(GIVEN_VARIABLE))
+    script.embed(&names, Some(GIVEN_VARIABLE))?;
+    print!("{}", script.rerun_directives());
+    Ok(())
 }

@@ -17,7 +17,7 @@ mod node;
 mod request;
 mod testing;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::bundle::Bundle;
@@ -86,24 +86,14 @@ pub enum Described {
 }
 
 /// Returns the description of a component of either kind. Runs its `describe`, which has no access
-/// to the machine.
+/// to the machine. `cache` is the directory of the code cache.
 ///
 /// # Errors
 /// If it does not fit the contract.
-pub fn describe_component(bytes: &[u8]) -> Result<(ComponentDigest, Described), RunError> {
-    let described = match Engine::new(EngineOptions::default())?.load_any(bytes)? {
+pub fn describe_component(bytes: &[u8], cache: Option<PathBuf>) -> Result<(ComponentDigest, Described), RunError> {
+    let described = match Engine::new(EngineOptions { cache, ..EngineOptions::default() })?.load_any(bytes)? {
         Loaded::Type(module) => (module.digest(), Described::Type(module.description().clone())),
         Loaded::Provider(provider) => (provider.digest(), Described::Provider(provider.description().clone())),
     };
     Ok(described)
-}
-
-/// Returns the description of a resource type's component. Runs its `describe`, which has no
-/// access to the machine.
-///
-/// # Errors
-/// If it does not fit the contract, or is a provider.
-pub fn inspect_module(bytes: &[u8]) -> Result<(ComponentDigest, Description), RunError> {
-    let module = Engine::new(EngineOptions::default())?.load(bytes)?;
-    Ok((module.digest(), module.description().clone()))
 }

@@ -1,17 +1,12 @@
 //! Users and groups on Alpine, whose account tools come from busybox.
 
-use std::path::Path;
-
-use testkit::machine::{Finished, Machine, Setup, System};
-use testkit::warm::warm;
+use testkit::machine::{Finished, Machine, System};
 
 struct Alpine(Machine);
 
 impl Alpine {
     fn new() -> Self {
-        let program = Path::new(env!("CARGO_BIN_EXE_runtime"));
-        let machine = Setup::new(System::Alpine).with_program(program).enter();
-        warm(&machine, program);
+        let machine = crate::with_runtime(System::Alpine).enter();
         machine.shell("mkdir -p /root/site");
         Self(machine)
     }

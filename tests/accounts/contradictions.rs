@@ -5,7 +5,7 @@ use runtime::model::report::EffectClass;
 use testkit::InProcessNode;
 use testkit::in_process_node::{error_code, of, tell};
 
-use crate::node::{account_files, node};
+use crate::accounts::node::{account_files, node};
 
 /// Returns the error with which `manifest` fails to compile.
 #[track_caller]

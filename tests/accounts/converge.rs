@@ -7,7 +7,7 @@ use runtime::model::report::{Action, Outcome, Report};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, exit_code, of, outcomes, tell};
 
-use crate::node::{HASH, OTHER_HASH, account_files, by_hand, hash, line, members, node, passwd, sorted_account_files};
+use crate::accounts::node::{HASH, OTHER_HASH, account_files, by_hand, hash, line, members, node, passwd, sorted_account_files};
 
 const SITE: &str = r#"
 variable "hash" {

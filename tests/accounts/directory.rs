@@ -1,16 +1,11 @@
 //! Groups from a directory service, read through a real NSS module.
 
-use std::path::Path;
-
+use testkit::machine::System;
 use testkit::machine::repositories::offer_servers;
-use testkit::machine::{Setup, System};
-use testkit::warm::warm;
 
 #[test]
 fn exact_membership_keeps_directory_groups() {
-    let program = Path::new(env!("CARGO_BIN_EXE_runtime"));
-    let machine = Setup::new(System::Debian).with_program(program).enter();
-    warm(&machine, program);
+    let machine = crate::with_runtime(System::Debian).enter();
     offer_servers(&machine);
     machine.shell(
         "apt-get install -qq -y libnss-extrausers; sed -i '/^group:/s/$/ extrausers/' /etc/nsswitch.conf; mkdir -p /root/site; \

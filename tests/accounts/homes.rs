@@ -8,7 +8,7 @@ use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, of};
 use testkit::mount::Mount;
 
-use crate::node::{account_files, line, node};
+use crate::accounts::node::{account_files, line, node};
 
 const GONE: &str = "resource \"user\" \"first\" {
   name        = \"first\"

@@ -8,8 +8,8 @@ use runtime::pipeline;
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, assert_all};
 
-use crate::lost_run::{at_each_moment, killed_at};
-use crate::node::{node, sorted_account_files};
+use crate::accounts::lost_run::{at_each_moment, killed_at};
+use crate::accounts::node::{node, sorted_account_files};
 
 const SITE: &str = r#"
 resource "group" "www" {

@@ -2,7 +2,7 @@
 
 use testkit::in_process_node::{of, tell};
 
-use crate::node::{account_files, node};
+use crate::accounts::node::{account_files, node};
 
 #[test]
 fn root_account_cannot_be_changed() {

@@ -2,7 +2,7 @@
 
 use testkit::{Ledger, TestNode};
 
-use crate::programs::{apply, compile, compiled, says};
+use crate::cli::programs::{apply, compile, compiled, says};
 
 const FAILS: &str = r#"
 resource "exec" "it" {

@@ -1,6 +1,6 @@
 //! Repetition of health checks that could not start, and of commands that were interrupted.
 
-use crate::programs::{apply, compile, compiled, lives, mark, says, wait_until};
+use crate::cli::programs::{apply, compile, compiled, lives, mark, says, wait_until};
 
 #[test]
 fn unstartable_health_check_is_retried() {

@@ -4,7 +4,7 @@ use insta::assert_snapshot;
 use testkit::{TestNode, guests};
 
 fn node() -> TestNode {
-    let node = crate::node();
+    let node = crate::cli::node();
     node.write("all_types.wasm", guests::ALL_TYPES);
     node
 }

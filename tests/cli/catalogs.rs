@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value as Json;
 
-use crate::{assert_stored, node};
+use crate::cli::{assert_stored, node};
 
 /// Removes the digests of components, which change with each build.
 fn without_components(json: &mut Json) {

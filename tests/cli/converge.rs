@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 const SITE: &str = r#"
 resource "file" "directory" {

@@ -4,14 +4,13 @@
 //! node get its root directory, and absolute paths are moved below the directory. Anything after a
 //! `|` is not run.
 
-use std::path::Path;
 use std::process::{Command, Output};
 
 use runtime::builtins;
 use runtime::cli::args::Arguments;
 use testkit::{TestNode, guests};
 
-use crate::node;
+use crate::cli::node;
 
 const SITE: &str = r#"
 variable "role" {
@@ -96,7 +95,7 @@ fn run(node: &TestNode, line: &str) -> Output {
     let path = format!("{}:/usr/bin:/bin", node.path("bin").display());
     let mut shell = Command::new("sh");
     shell.args(["-c", &line]).current_dir(&directory).env_clear().env("PATH", path).env("HOME", node.path("home"));
-    shell.env("RUNTIME_CACHE_DIR", Path::new(env!("CARGO_BIN_EXE_runtime")).with_file_name("test-code-cache"));
+    shell.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory());
     shell.output().unwrap()
 }
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use insta::assert_snapshot;
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 const ROLE: &str = "variable \"name\" { type = string }\n\nresource \"file\" \"it\" {\n  path    = \"/etc/${var.name}\"\n  content = file(\"text\")\n}\n";
 

@@ -4,7 +4,7 @@ use insta::assert_snapshot;
 use serde_json::Value as Json;
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 /// Returns a manifest with a directory for each name, and a page in each directory.
 fn sites(names: &str) -> String {

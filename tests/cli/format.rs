@@ -9,7 +9,7 @@ use runtime::language::format::format;
 use runtime::language::parse::body;
 use runtime::language::source::Source;
 
-use crate::node;
+use crate::cli::node;
 
 const UNFORMATTED: &str = "locals {\n a=1\n   long =2\n}\n";
 

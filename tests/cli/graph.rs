@@ -5,7 +5,7 @@ use std::path::Path;
 use insta::assert_snapshot;
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 /// Returns a node with `shop.wasm.tar`, compiled from the example with forty resources.
 fn shop() -> TestNode {

@@ -4,7 +4,7 @@ use insta::assert_snapshot;
 use runtime::cli::reference;
 use runtime::pipeline::Described;
 
-use crate::{assert_stored, node};
+use crate::cli::{assert_stored, node};
 
 #[track_caller]
 fn assert_page(name: &str, rendered: &str) {
@@ -24,7 +24,7 @@ fn exit_code_reference_is_current() {
 #[test]
 fn type_reference_matches_descriptors() {
     for builtin in runtime::builtins::all() {
-        let page = match runtime::pipeline::describe_component(builtin.bytes).unwrap().1 {
+        let page = match runtime::pipeline::describe_component(builtin.bytes, Some(testkit::code_cache::directory())).unwrap().1 {
             Described::Type(description) => runtime::module_check::descriptors::page(&description),
             Described::Provider(provider) => runtime::module_check::descriptors::provider_page(&provider),
         };

@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use serde_json::{Value as Json, json};
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 /// An editor with one open file, `site.hcl`.
 struct Editor {

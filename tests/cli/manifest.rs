@@ -4,7 +4,7 @@ use std::process::Command;
 
 use insta::assert_snapshot;
 
-use crate::node;
+use crate::cli::node;
 
 const SITE: &str = r#"
 variable "greeting" {

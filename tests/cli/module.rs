@@ -6,7 +6,7 @@ use std::path::Path;
 use insta::assert_snapshot;
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 /// Creates the crate `greeting`, builds it to `greeting.wasm`, and returns its digest.
 ///

@@ -2,7 +2,7 @@
 
 use insta::assert_snapshot;
 
-use crate::node;
+use crate::cli::node;
 
 const SITE: &str = r#"
 resource "file" "migrated" {

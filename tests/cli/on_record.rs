@@ -5,7 +5,7 @@ use regex::Regex;
 use serde_json::Value as Json;
 use testkit::{CommandOutput, TestNode};
 
-use crate::node;
+use crate::cli::node;
 
 const SITE: &str = r#"
 resource "file" "directory" {

@@ -5,7 +5,7 @@ use insta::assert_snapshot;
 use serde_json::{Value as Json, json};
 use testkit::{TestNode, guests, tamper};
 
-use crate::node;
+use crate::cli::node;
 
 fn hostile(name: &str, path: &str, other: &str, more: &str) -> String {
     format!("resource \"hostile\" \"{name}\" {{\n  path  = \"{path}\"\n  other = \"{other}\"\n{more}}}\n\n")

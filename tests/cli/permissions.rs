@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use insta::assert_snapshot;
-use testkit::{CommandOutput, TestNode};
+use testkit::{CommandOutput, TestNode, code_cache};
 
 /// ID of an ordinary user.
 const ANN: u32 = 54_321;
@@ -41,19 +41,21 @@ impl Desk {
         let desk = Self { node, user, program };
         desk.give("");
         set_mode(&desk.path(""), 0o755);
-        // Compiles as root, with the code cache that all tests share.
-        let mut compile = desk.node.command(&["compile", "site.hcl", "-o", "site.wasm.tar"]);
-        desk.output(compile.env("RUNTIME_CACHE_DIR", shared())).success();
+        // Compiles as root, which puts `file` into the code cache of all tests.
+        desk.node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
         if user != 0 {
             desk.copy_compiled_code();
         }
         desk
     }
 
-    /// Copies the compiled code. Root owns the copy and every user can read it, as on a real node.
+    /// Copies the compiled code of `file`. Root owns the copy and every user can read it, as on a real node.
     fn copy_compiled_code(&self) {
         let copy = self.program.path().join("code");
-        assert!(Command::new("cp").arg("-rT").arg(shared()).arg(&copy).status().unwrap().success());
+        fs::create_dir(&copy).unwrap();
+        for file in code_cache::files_of(runtime::builtins::all().iter().find(|builtin| builtin.name == "file").unwrap()) {
+            fs::copy(&file, copy.join(file.file_name().unwrap())).unwrap();
+        }
         assert!(Command::new("chmod").args(["-R", "u=rwX,go=rX"]).arg(&copy).status().unwrap().success());
     }
 
@@ -75,7 +77,7 @@ impl Desk {
 
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = self.node.command(arguments);
-        let code = if self.user == 0 { shared() } else { self.program.path().join("code") };
+        let code = if self.user == 0 { code_cache::directory() } else { self.program.path().join("code") };
         command.env("RUNTIME_CACHE_DIR", code).uid(self.user).gid(self.user);
         command
     }
@@ -87,11 +89,6 @@ impl Desk {
     fn output(&self, command: &mut Command) -> CommandOutput {
         CommandOutput::new(&command.output().unwrap(), self.path("").display().to_string().trim_end_matches('/'))
     }
-}
-
-/// Returns the code cache that all tests share.
-fn shared() -> PathBuf {
-    Path::new(env!("CARGO_BIN_EXE_runtime")).with_file_name("test-code-cache")
 }
 
 fn set_mode(path: &Path, mode: u32) {

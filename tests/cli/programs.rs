@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use insta::assert_snapshot;
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 /// Returns a node with a shell and common tools in its root, and with `site.wasm.tar` compiled
 /// from `manifest`.

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 const SLOW: &str = r#"
 resource "exec" "slow" {

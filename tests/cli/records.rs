@@ -7,7 +7,7 @@ use runtime::pipeline::{StateRequest, show};
 use serde_json::{Value as Json, json};
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 const SITE: &str = r#"
 resource "file" "note" {

@@ -5,7 +5,7 @@ use insta::assert_snapshot;
 
 use testkit::{CommandOutput, TestNode};
 
-use crate::node;
+use crate::cli::node;
 
 fn manifest(header: &str) -> String {
     format!("manifest {{\n  {header}\n}}\nresource \"file\" \"a\" {{\n  path = \"/a\"\n}}\n")

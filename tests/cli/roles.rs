@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use testkit::TestNode;
 
-use crate::{node, programs};
+use crate::cli::{node, programs};
 
 const VHOST: &str = r#"
 variable "name" { type = string }

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use testkit::{CommandOutput, TestNode};
 
-use crate::node;
+use crate::cli::node;
 
 const SITE: &str = "resource \"file\" \"note\" {\n  path    = \"/srv/note\"\n  content = \"one\\n\"\n}\n";
 

@@ -6,7 +6,7 @@ use testkit::TestNode;
 use testkit::guests;
 use testkit::https::{Proxy, Reply, Server};
 
-use crate::node;
+use crate::cli::node;
 
 /// Returns a node and a server. The replies are unique for each test, because all tests share the
 /// cache for compiled code, which also keeps downloads.

@@ -2,7 +2,7 @@
 
 use testkit::TestNode;
 
-use crate::node;
+use crate::cli::node;
 
 /// Compiles a manifest, which must fail, and returns the error.
 fn refused(node: &TestNode, manifest: &str) -> String {

@@ -3,7 +3,7 @@
 use runtime::model::report::{Outcome, Phase};
 use testkit::in_process_node::{error_code, of, tell};
 
-use crate::stage::{apply, manifest, manifest_with, node};
+use crate::hostile::stage::{apply, manifest, manifest_with, node};
 
 #[test]
 fn non_canonical_json_fails_resource() {

@@ -32,7 +32,7 @@ const STAGING: &str = ".runtime-0123abcd";
 pub fn engine() -> &'static Engine {
     static ENGINE: OnceLock<Engine> = OnceLock::new();
     ENGINE.get_or_init(|| {
-        let cache = Some(testkit::in_process_node::cache());
+        let cache = Some(testkit::code_cache::directory());
         Engine::new(EngineOptions { cache, definition_deadline: Duration::from_secs(1), ..EngineOptions::default() }).unwrap()
     })
 }

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::attempts::{Bench, CANARY, DEADLINE, Granted, Ran};
-use crate::wit;
+use crate::hostile::attempts::{Bench, CANARY, DEADLINE, Granted, Ran};
+use crate::hostile::wit;
 
 const TABLE: &str = include_str!("calls.txt");
 

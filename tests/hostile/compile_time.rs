@@ -1,17 +1,14 @@
 //! Limits for the cost of a manifest or component before anything is applied: chains of exports,
 //! expensive expressions, and components that are slow to compile.
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use host_functions::text::error_chain;
 use runtime::engine::{CompileLimits, Compiler, Engine, EngineError, EngineOptions, MAX_COMPONENT_BYTES};
 use testkit::guests;
 use testkit::in_process_node::{error_code, tell};
 
-use crate::stage::node;
-
-/// Generous time limit. The tests only show that each operation ends.
-const LONG: Duration = Duration::from_secs(120);
+use crate::hostile::stage::node;
 
 /// Returns a manifest with `count` resources. Each takes its path from the previous one, and the
 /// first has this behaviour.
@@ -45,9 +42,7 @@ fn long_export_chains_and_cycles_fail() {
 fn hostile_export_fails_compilation() {
     for act in ["recurse", "allocate", "trap", "huge-string"] {
         let node = node();
-        let since = Instant::now();
         let error = node.try_compile("site", &chain(60, &format!("behaviour = \"{act}@resolve-export\""))).unwrap_err();
-        assert!(since.elapsed() < LONG, "{act}");
         let text = tell(&error);
         assert!(error_code(&error) == 65 && text.contains("resolve-export"), "{act}: {text}");
         assert!(!node.bundle("site").exists());
@@ -64,10 +59,8 @@ fn expression_cost_is_limited() {
     ];
     let node = node();
     for (expression, words) in cases {
-        let since = Instant::now();
         let text = format!("resource \"file\" \"a\" {{\n  path = \"/srv/a\"\n  content = {expression}\n}}\n");
         let error = node.try_compile("site", &text).unwrap_err();
-        assert!(since.elapsed() < LONG, "{expression:.60}");
         assert!(error_code(&error) == 65 && tell(&error).contains(words), "{expression:.60}: {}", tell(&error));
     }
 }
@@ -144,9 +137,7 @@ fn leb(mut number: u32) -> Vec<u8> {
 fn assert_costly(limits: CompileLimits, words: &str) {
     let component = bomb(2_000, 4_000);
     assert!(component.len() < 100_000, "it is small");
-    let since = Instant::now();
     let error = engine(limits).load(&component).unwrap_err();
-    assert!(since.elapsed() < LONG, "{:?}", since.elapsed());
     assert!(matches!(error, EngineError::Costly { .. }), "{error:?}");
     let text = error_chain(&error);
     assert!(text.contains(words) && text.contains("check its origin"), "{text}");

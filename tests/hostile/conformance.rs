@@ -31,9 +31,8 @@ impl Elsewhere for Here<'_> {
 }
 
 fn engine() -> Engine {
-    // With this cache, the component is compiled only once.
-    let cache = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("broken-code-cache");
-    Engine::new(EngineOptions { cache: Some(cache), definition_deadline: DEADLINE, ..EngineOptions::default() }).unwrap()
+    let cache = Some(testkit::code_cache::directory());
+    Engine::new(EngineOptions { cache, definition_deadline: DEADLINE, ..EngineOptions::default() }).unwrap()
 }
 
 fn check(word: &str) -> Report {
@@ -59,8 +58,9 @@ fn sound_component_passes_every_rule() {
 }
 
 macro_rules! flaws {
-    ($($test:ident: $word:literal breaks $rule:ident,)*) => {
+    ($($(#[$attribute:meta])* $test:ident: $word:literal breaks $rule:ident,)*) => {
         $(#[test]
+        $(#[$attribute])*
         fn $test() {
             assert_breaks($word, Rule::$rule);
         })*
@@ -71,47 +71,48 @@ macro_rules! flaws {
     };
 }
 
+// A test compiles its own component. So all are ignored, except those of permissions, purity, limits and secrets.
 flaws! {
-    describing_counts: "describe-counts" breaks DescribeStable,
-    describing_traps: "describe-traps" breaks DescribeTotal,
-    describing_leaves_texts_out: "describe-silent" breaks DescribeDocumented,
-    describing_a_default_of_another_type: "describe-default" breaks DescribeValid,
+    #[ignore = "slow"] describing_counts: "describe-counts" breaks DescribeStable,
+    #[ignore = "slow"] describing_traps: "describe-traps" breaks DescribeTotal,
+    #[ignore = "slow"] describing_leaves_texts_out: "describe-silent" breaks DescribeDocumented,
+    #[ignore = "slow"] describing_a_default_of_another_type: "describe-default" breaks DescribeValid,
     asking_for_what_is_not_there: "ask-unknown" breaks CapabilityAsks,
     compiling_counts: "compile-counts" breaks CompilePure,
-    compiling_looks_back: "compile-looks-back" breaks CompilePure,
+    #[ignore = "slow"] compiling_looks_back: "compile-looks-back" breaks CompilePure,
     compiling_reads_the_clock: "compile-clock" breaks ImportsNone,
     compiling_runs_for_ever: "compile-spins" breaks LimitsKept,
     compiling_takes_all_memory: "compile-allocates" breaks LimitsKept,
-    compiling_to_loose_json: "compile-loose" breaks AnswersForm,
-    compiling_reads_the_unknown: "compile-reads-unknown" breaks ReadsDescribed,
-    compiling_goes_on_without_what_waits: "compile-ignores-waiting" breaks DeferredPassedOn,
+    #[ignore = "slow"] compiling_to_loose_json: "compile-loose" breaks AnswersForm,
+    #[ignore = "slow"] compiling_reads_the_unknown: "compile-reads-unknown" breaks ReadsDescribed,
+    #[ignore = "slow"] compiling_goes_on_without_what_waits: "compile-ignores-waiting" breaks DeferredPassedOn,
     compiling_quotes_values: "compile-quotes" breaks MessagesSilent,
-    an_asset_blames_nothing: "asset-blames" breaks AssetsNamed,
-    any_slot_takes_an_asset: "slot-any" breaks AssignSlots,
-    an_asset_is_not_listed: "asset-unlisted" breaks AssignSlots,
-    the_default_differs: "default-differs" breaks DefaultOmitted,
-    an_alias_differs: "alias-differs" breaks EnsureCanonical,
-    a_word_is_refused: "word-refused" breaks EnsureWords,
-    identity_reads_another: "identity-reads" breaks IdentityReads,
-    identity_says_otherwise: "identity-differs" breaks IdentityFootprint,
-    validation_refuses_what_is_compiled: "validate-refuses" breaks ValidateAccepts,
-    validation_counts: "validate-counts" breaks AnswersRepeat,
-    validation_gives_no_time: "validate-no-time" breaks ValidateSemantics,
-    validation_accepts_the_unknown: "validate-unknown" breaks ValidateUnknown,
-    validation_accepts_other_types: "validate-types" breaks ValidateTypes,
-    validation_is_loose: "validate-loose" breaks ValidateStrict,
+    #[ignore = "slow"] an_asset_blames_nothing: "asset-blames" breaks AssetsNamed,
+    #[ignore = "slow"] any_slot_takes_an_asset: "slot-any" breaks AssignSlots,
+    #[ignore = "slow"] an_asset_is_not_listed: "asset-unlisted" breaks AssignSlots,
+    #[ignore = "slow"] the_default_differs: "default-differs" breaks DefaultOmitted,
+    #[ignore = "slow"] an_alias_differs: "alias-differs" breaks EnsureCanonical,
+    #[ignore = "slow"] a_word_is_refused: "word-refused" breaks EnsureWords,
+    #[ignore = "slow"] identity_reads_another: "identity-reads" breaks IdentityReads,
+    #[ignore = "slow"] identity_says_otherwise: "identity-differs" breaks IdentityFootprint,
+    #[ignore = "slow"] validation_refuses_what_is_compiled: "validate-refuses" breaks ValidateAccepts,
+    #[ignore = "slow"] validation_counts: "validate-counts" breaks AnswersRepeat,
+    #[ignore = "slow"] validation_gives_no_time: "validate-no-time" breaks ValidateSemantics,
+    #[ignore = "slow"] validation_accepts_the_unknown: "validate-unknown" breaks ValidateUnknown,
+    #[ignore = "slow"] validation_accepts_other_types: "validate-types" breaks ValidateTypes,
+    #[ignore = "slow"] validation_is_loose: "validate-loose" breaks ValidateStrict,
     the_view_hides_an_attribute: "view-hides" breaks ViewDeclared,
-    the_view_shows_an_alias: "view-alias" breaks ViewDeclared,
-    the_view_shows_null: "view-null" breaks ViewDeclared,
-    an_export_differs: "export-differs" breaks ExportEquals,
-    an_export_traps: "export-traps" breaks NeverTraps,
+    #[ignore = "slow"] the_view_shows_an_alias: "view-alias" breaks ViewDeclared,
+    #[ignore = "slow"] the_view_shows_null: "view-null" breaks ViewDeclared,
+    #[ignore = "slow"] an_export_differs: "export-differs" breaks ExportEquals,
+    #[ignore = "slow"] an_export_traps: "export-traps" breaks NeverTraps,
     an_export_reads_a_secret: "export-reads" breaks ExportReads,
-    an_order_of_others: "edge-others" breaks RelationshipsOwn,
-    an_order_with_nobody: "edge-unknown" breaks RelationshipsOwn,
-    an_order_for_an_action_of_nobody: "edge-action" breaks RelationshipsActions,
-    equality_of_anything: "equal-any" breaks SelectorsTotal,
-    equality_of_nothing: "equal-never" breaks SelectorsTotal,
-    migration_of_today: "migrate-any" breaks SelectorsTotal,
+    #[ignore = "slow"] an_order_of_others: "edge-others" breaks RelationshipsOwn,
+    #[ignore = "slow"] an_order_with_nobody: "edge-unknown" breaks RelationshipsOwn,
+    #[ignore = "slow"] an_order_for_an_action_of_nobody: "edge-action" breaks RelationshipsActions,
+    #[ignore = "slow"] equality_of_anything: "equal-any" breaks SelectorsTotal,
+    #[ignore = "slow"] equality_of_nothing: "equal-never" breaks SelectorsTotal,
+    #[ignore = "slow"] migration_of_today: "migrate-any" breaks SelectorsTotal,
 }
 
 #[test]

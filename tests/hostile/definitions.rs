@@ -3,7 +3,7 @@
 
 use testkit::in_process_node::{error_code, tell};
 
-use crate::stage::{manifest, node};
+use crate::hostile::stage::{manifest, node};
 
 /// Compiles a manifest, which must fail, and returns the error.
 #[track_caller]

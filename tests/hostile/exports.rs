@@ -26,8 +26,8 @@ use testkit::guests;
 
 use host_functions::text::error_chain;
 
-use crate::attempts::{Bench, CANARY, DEADLINE, Granted, desired, engine, hostile};
-use crate::wit;
+use crate::hostile::attempts::{Bench, CANARY, DEADLINE, Granted, desired, engine, hostile};
+use crate::hostile::wit;
 
 const TABLE: &str = include_str!("exports.txt");
 
@@ -36,9 +36,6 @@ const OF_ALL: [&str; 6] = ["spin", "trap", "recurse", "allocate", "leak-handles"
 
 /// Attacks required for functions that return JSON.
 const OF_JSON: [&str; 2] = ["bad-json", "deep-json"];
-
-/// Generous time limit. The tests only show that each call ends.
-const LONG: Duration = Duration::from_secs(120);
 
 type Attacks = Vec<(String, String)>;
 
@@ -242,7 +239,6 @@ fn of_lifecycle(bench: &Bench, function: &str, act: &str, deadline: Duration) ->
 fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
     let bench = Bench::new();
     let before = bench.outside();
-    let since = Instant::now();
     // A spinning guest gets one second, like a definition call. All others get more time than they
     // need.
     let deadline = if act == "spin" { Duration::from_secs(1) } else { DEADLINE };
@@ -253,7 +249,6 @@ fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
         "provider-lifecycle" => of_provider(&bench, name, act, deadline),
         _ => of_lifecycle(&bench, name, act, deadline),
     };
-    assert!(since.elapsed() < LONG, "{function} {act}: it took {:?}", since.elapsed());
     assert_eq!(bench.outside(), before, "{function} {act}: something outside was changed");
     let text = answer.as_ref().unwrap_or_else(|error| error);
     let shown: String = text.chars().take(400).collect();

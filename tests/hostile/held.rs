@@ -6,7 +6,7 @@ use runtime::model::report::{Outcome, Phase, Report};
 use testkit::in_process_node::{of, tell};
 use testkit::{InProcessNode, guests};
 
-use crate::stage::{apply, manifest};
+use crate::hostile::stage::{apply, manifest};
 
 #[test]
 fn outputs_must_match_description() {

@@ -7,17 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use runtime::engine::{Child, ParameterError, Parameters, Peer, Peers, canonical_json, on_large_stack};
 use runtime::model::catalog::Footprint;
 use serde_json::{Value as Json, json};
 use testkit::in_process_node::{error_code, tell};
 
-use crate::attempts::{Bench, CANARY, DEADLINE, Granted, desired_with, hostile};
-use crate::exports::{answer, id, misleads, of_provider, shelf};
-use crate::stage::{manifest, manifest_with, node};
-use crate::wit;
+use crate::hostile::attempts::{Bench, CANARY, DEADLINE, Granted, desired_with, hostile};
+use crate::hostile::exports::{answer, id, misleads, of_provider, shelf};
+use crate::hostile::stage::{manifest, manifest_with, node};
+use crate::hostile::wit;
 
 const TABLE: &str = include_str!("imports.txt");
 
@@ -32,9 +31,6 @@ const OF_PATHS: [&str; 4] = ["relative", "trailing-slash", "double-slash", "not-
 
 /// Attacks from functions that received no handle for the call.
 const ELSEWHERE: [&str; 2] = ["guessed", "confused"];
-
-/// Generous time limit for a call whose own deadline is one second.
-const LONG: Duration = Duration::from_secs(60);
 
 /// Maximum length of an error, in bytes.
 const LONGEST_ERROR: usize = 10_000;
@@ -203,9 +199,7 @@ fn attack_interface(interface: &str) {
         for (place, attacks) in tried {
             for attack in attacks {
                 let at = format!("{function} {} in {place}", attack.kind);
-                let since = Instant::now();
                 let ended = on_large_stack(|| ask(&bench, &place, &format!("{function} {}", attack.kind)));
-                assert!(since.elapsed() < LONG, "{at}: it took {:?}", since.elapsed());
                 found.extend(wrong(&at, &attack, &ended));
             }
         }

@@ -5,13 +5,13 @@ use std::process::{Command, Stdio};
 
 use testkit::InProcessNode;
 
-use crate::stage::{manifest, node};
+use crate::hostile::stage::{manifest, node};
 
 /// Runs a command with the bundle, and returns its whole output.
 fn output(node: &InProcessNode, arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_runtime"));
     command.env_clear().env("HOME", node.path("scratch")).env("TMPDIR", node.path("scratch"));
-    command.env("RUNTIME_CACHE_DIR", testkit::in_process_node::cache()).stdin(Stdio::null());
+    command.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).stdin(Stdio::null());
     command.arg(arguments[0]).arg(node.bundle("site")).args(&arguments[1..]);
     command.arg("--root").arg(node.path("root")).arg("--state-dir").arg(node.path("state"));
     let output = command.arg("--policy").arg(node.path("policy.hcl")).output().unwrap();

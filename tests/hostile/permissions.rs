@@ -4,7 +4,7 @@
 use runtime::model::report::{EffectClass, Outcome, Phase};
 use testkit::in_process_node::{exit_code, of};
 
-use crate::stage::{apply, manifest, manifest_with, node};
+use crate::hostile::stage::{apply, manifest, manifest_with, node};
 
 /// Every kind of change, at the path that the resource may change during an apply.
 const CHANGES: [&str; 6] = ["write", "stage-only", "set-attributes", "make-directory", "make-symlink", "remove"];

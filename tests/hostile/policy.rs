@@ -4,7 +4,7 @@
 use testkit::in_process_node::{assert_all, error_code, tell};
 use testkit::{InProcessNode, guests};
 
-use crate::stage::{manifest, manifest_with, node, policy};
+use crate::hostile::stage::{manifest, manifest_with, node, policy};
 
 #[test]
 fn suggested_policy_row_allows_module() {

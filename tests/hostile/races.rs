@@ -14,7 +14,7 @@ use testkit::machine::swapper::{Swapper, swap_if_told};
 use testkit::{InProcessNode, guests};
 
 /// Path of the test below, which runs as the swapping process.
-const CHILD: &str = "races::the_process_that_swaps";
+const CHILD: &str = "hostile::races::the_process_that_swaps";
 
 const CANARY: &str = "canary: nobody may see this";
 

@@ -4,7 +4,7 @@ use runtime::model::report::Outcome;
 use testkit::InProcessNode;
 use testkit::in_process_node::{of, tell};
 
-use crate::stage::{manifest, node};
+use crate::hostile::stage::{manifest, node};
 
 const VALUE: &str = "Zq7#the value";
 

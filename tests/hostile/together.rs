@@ -8,7 +8,7 @@ use runtime::model::report::Outcome;
 use testkit::in_process_node::of;
 use testkit::{InProcessNode, guests};
 
-use crate::calls;
+use crate::hostile::calls;
 
 /// Returns the notes for the resources: one note with all calls that return, and one for each call
 /// that ends its guest.

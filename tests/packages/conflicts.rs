@@ -3,7 +3,7 @@
 
 use testkit::machine::repositories::Manager;
 
-use crate::on::On;
+use crate::packages::on::On;
 
 /// Returns a manifest with these packages, each as name and `ensure`.
 fn packages(declared: &[(&str, &str)]) -> String {

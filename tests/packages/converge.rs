@@ -2,7 +2,7 @@
 
 use testkit::machine::repositories::Manager;
 
-use crate::on::On;
+use crate::packages::on::On;
 
 /// Takes a package through its life: install with dependencies, converge, upgrade after an index
 /// refresh, and remove.

@@ -3,7 +3,7 @@
 
 use testkit::machine::repositories::{self, Manager};
 
-use crate::on::On;
+use crate::packages::on::On;
 
 /// Returns a manifest with one package.
 fn present(name: &str) -> String {

@@ -3,8 +3,8 @@
 use testkit::Ledger;
 use testkit::machine::repositories::Manager;
 
-use crate::lost;
-use crate::on::On;
+use crate::packages::on::On;
+use crate::services::lost;
 
 const SITE: &str = "resource \"package\" \"needs\" {\n  name = \"needs\"\n}\n\
                     resource \"package\" \"other\" {\n  name = \"other\"\n  hold = true\n}\n";

@@ -3,7 +3,7 @@
 
 use testkit::machine::repositories::Manager;
 
-use crate::on::On;
+use crate::packages::on::On;
 
 const SITE: &str = "resource \"package\" \"chatty\" {\n  name = \"chatty\"\n}\n";
 

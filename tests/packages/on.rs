@@ -1,10 +1,9 @@
 //! A machine with the program and a package repository.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use testkit::machine::repositories::{self, Manager};
 use testkit::machine::{Finished, Machine, Setup, System};
-use testkit::warm::warm;
 
 /// A machine with the program, whose package manager uses one local repository.
 pub struct On {
@@ -30,7 +29,7 @@ impl On {
 
     fn set_up(manager: Manager, program: Option<PathBuf>, make: impl Fn(&Machine, Manager)) -> Self {
         let system = if manager == Manager::Apk { System::Alpine } else { System::Debian };
-        let setup = Setup::new(system).with_program(env!("CARGO_BIN_EXE_runtime"));
+        let setup = crate::with_runtime(system);
         let machine = program.into_iter().fold(setup, Setup::with_program).enter();
         make(&machine, manager);
         // The Debian root also has the other package managers. `os-release` decides which one is
@@ -46,7 +45,6 @@ impl On {
             machine.write("/etc/os-release", release);
         }
         machine.shell("mkdir -p /root/site");
-        warm(&machine, Path::new(env!("CARGO_BIN_EXE_runtime")));
         Self { machine, manager }
     }
 

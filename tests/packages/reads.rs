@@ -3,7 +3,7 @@
 use testkit::machine::Finished;
 use testkit::machine::repositories::Manager;
 
-use crate::on::On;
+use crate::packages::on::On;
 
 const THREE: &str = "resource \"package\" \"demo\" {\n  name = \"demo\"\n}\n\
                      resource \"package\" \"needs\" {\n  name = \"needs\"\n}\n\

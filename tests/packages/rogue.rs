@@ -5,7 +5,7 @@ use runtime::model::digest::ComponentDigest;
 use testkit::guests;
 use testkit::machine::repositories::Manager;
 
-use crate::on::On;
+use crate::packages::on::On;
 
 /// Returns a node with a compiled manifest for the rogue provider. Its policy grants the provider
 /// every package.

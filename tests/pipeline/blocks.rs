@@ -6,7 +6,7 @@ use runtime::pipeline;
 use serde_json::{Value as Json, json};
 use testkit::in_process_node::{assert_all, of, tell};
 
-use crate::all_types;
+use crate::pipeline::all_types;
 
 const BLOCKS: &str = r#"
 resource "all_types" "it" {

@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, error_code, tell};
 
-use crate::all_types;
+use crate::pipeline::all_types;
 
 fn compiled(manifest: &str) -> Catalog {
     let node = all_types::node();

@@ -169,11 +169,11 @@ fn assets_cannot_change_compiled_state() {
 fn wrong_checksum_reports_actual_digest() {
     let stage = Stage::answering(|_, _| Reply::body("other bytes\n"));
     let text = stage.refusal(SOUND);
-    assert!(text.contains("error: the multi_asset was given other bytes than it was promised\n --> site.hcl:4:"), "{text}");
+    assert!(text.contains("error: the asset does not match its checksum\n --> site.hcl:4:"), "{text}");
     assert!(text.contains(&format!("the actual checksum is {}", AssetDigest::of(b"other bytes\n"))), "{text}");
     let local = SOUND.replace("URL", "file");
     let text = stage.refusal(&local);
-    assert!(text.contains("other bytes than it was promised"), "{text}");
+    assert!(text.contains("does not match its checksum"), "{text}");
     // If the resource is compiled on the node, the host checks the checksum itself. It knows the
     // attribute from the descriptors.
     let text = stage.refusal(&local.replace("from text", "${facts.os.id}"));

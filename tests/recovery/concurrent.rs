@@ -6,8 +6,8 @@ use runtime::model::report::RunMode;
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, error_code};
 
-use crate::killed_at_random::apply;
-use crate::lost_run::held_at;
+use crate::recovery::killed_at_random::apply;
+use crate::recovery::lost_run::held_at;
 
 const SITE: &str = "resource \"file\" \"a\" {\n  path = \"/srv/a\"\n  content = \"a\"\n}\n";
 

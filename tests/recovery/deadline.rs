@@ -4,7 +4,7 @@ use runtime::model::report::{Outcome, Phase};
 use testkit::in_process_node::{exit_code, of};
 use testkit::{InProcessNode, guests};
 
-use crate::lost_run::killed_at;
+use crate::recovery::lost_run::killed_at;
 
 /// A resource whose recovery takes three seconds. The type allows that, but the resource has a
 /// timeout of two seconds.

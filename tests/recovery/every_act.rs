@@ -9,7 +9,7 @@ use std::process::Command;
 use testkit::steps::{Verdict, watch};
 use testkit::{InProcessNode, Ledger, Tree};
 
-use crate::killed_at_random::program;
+use crate::recovery::killed_at_random::program;
 
 /// Manifest with every kind of change: new objects, new content, new kinds, changed attributes,
 /// removal of a file and of a tree, and a sensitive value.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use testkit::steps::{Change, Disk, Errno, Step, Verdict, watch};
 use testkit::{InProcessNode, Ledger};
 
-use crate::every_act::Site;
+use crate::recovery::every_act::Site;
 
 /// Delay added to each sync of the journal.
 const HELD: Duration = Duration::from_millis(30);
@@ -263,7 +263,7 @@ resource "file" "second" {
 "#;
 
 fn apply_two_files(node: &InProcessNode) -> std::process::Command {
-    let mut command = crate::killed_at_random::apply(node, "site");
+    let mut command = crate::recovery::killed_at_random::apply(node, "site");
     command.args(["--parallelism", "1"]);
     command
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use testkit::{InProcessNode, Tree};
 
-use crate::killed_at_random::{Random, apply};
+use crate::recovery::killed_at_random::{Random, apply};
 
 const FILES: usize = 300;
 

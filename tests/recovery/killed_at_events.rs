@@ -8,7 +8,7 @@ use runtime::pipeline;
 use testkit::in_process_node::{Recorder, assert_all, exit_code};
 use testkit::{InProcessNode, Tree, guests};
 
-use crate::lost_run::{at_each_moment, killed_at};
+use crate::recovery::lost_run::{at_each_moment, killed_at};
 
 /// Resources of each kind: created, changed, a link, removed, a directory that contains a file,
 /// and one that is already correct.

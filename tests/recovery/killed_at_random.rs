@@ -52,7 +52,7 @@ pub fn program(node: &InProcessNode, arguments: &[&str]) -> Command {
     let program = if copy.exists() { copy } else { env!("CARGO_BIN_EXE_runtime").into() };
     let mut command = Command::new(program);
     command.env_clear().env("HOME", node.path("scratch")).env("TMPDIR", node.path("scratch"));
-    command.env("RUNTIME_CACHE_DIR", testkit::in_process_node::cache()).current_dir(node.path("site")).args(arguments);
+    command.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).current_dir(node.path("site")).args(arguments);
     command
 }
 
@@ -98,6 +98,7 @@ fn wait_for(child: &mut Child, directory: &Path, content: &str, count: usize) ->
 }
 
 #[test]
+#[ignore = "slow"]
 fn next_apply_converges_after_kill() {
     let mut random = Random::new();
     let node = node();

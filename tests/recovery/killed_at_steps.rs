@@ -5,9 +5,9 @@ use std::os::unix::process::ExitStatusExt as _;
 
 use testkit::steps::{Step, Verdict, Watched, watch};
 
-use crate::every_act::Site;
-use crate::killed_at_random::Random;
-use crate::soak::kills;
+use crate::recovery::every_act::Site;
+use crate::recovery::killed_at_random::Random;
+use crate::recovery::soak::kills;
 
 /// Runs an apply and kills it before step `last`, unless it ends earlier.
 fn killed_at(site: &Site, last: usize) -> Watched {
@@ -48,7 +48,7 @@ fn kill_during_first_run_is_recovered() {
     assert!(steps > 20, "{steps} steps are not all");
 }
 
-/// `cargo xtask soak` runs this test with thousands of kills.
+/// `cargo xtask prerelease soak-steps` runs this test with thousands of kills.
 #[test]
 fn killed_recoveries_end_converged() {
     let (site, mut random, mut killed) = (Site::of_every_act(), Random::new(), 0);

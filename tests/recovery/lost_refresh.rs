@@ -10,7 +10,7 @@ use runtime::pipeline;
 use testkit::in_process_node::{Recorder, assert_all};
 use testkit::{InProcessNode, guests};
 
-use crate::lost_run::{at_each_moment, killed_at};
+use crate::recovery::lost_run::{at_each_moment, killed_at};
 
 fn site(content: &str) -> String {
     format!(

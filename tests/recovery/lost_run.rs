@@ -20,9 +20,12 @@ const MOMENT: &str = "RUNTIME_TEST_LOST_MOMENT";
 const HOLD: &str = "RUNTIME_TEST_LOST_HOLD";
 const POLICY: &str = "RUNTIME_TEST_LOST_POLICY";
 
-/// Name of the test below. It performs the run if the variables above are set, and otherwise
-/// passes without effect.
-const CHILD: &str = "lost_run::the_run_that_is_lost";
+/// Returns the name of the test below, which differs between the two test programs. It performs the run if the
+/// variables above are set, and otherwise passes without effect.
+fn child_test() -> String {
+    let (_program, module) = module_path!().split_once("::").unwrap();
+    format!("{module}::the_run_that_is_lost")
+}
 
 /// Returns an observer that calls `act` with each journal moment, numbered from 1.
 pub fn at_each_moment(act: impl Fn(usize, Moment, &Entry) + Send + Sync + 'static) -> journal::Observer {
@@ -58,7 +61,7 @@ fn the_run_that_is_lost() {
 
 fn command(node: &InProcessNode, bundle: &str, moment: usize, hold: bool) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", CHILD, "--nocapture"]).env(DIRECTORY, node.directory()).env(BUNDLE, bundle);
+    command.args(["--exact", &child_test(), "--nocapture"]).env(DIRECTORY, node.directory()).env(BUNDLE, bundle);
     command.env(MOMENT, moment.to_string()).env(HOLD, if hold { "yes" } else { "no" });
     if let Some(policy) = node.policy() {
         command.env(POLICY, policy);

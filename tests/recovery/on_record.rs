@@ -1,13 +1,14 @@
 //! Reports about a lost run. Its claims cannot be released until its changes are settled.
 
-use std::process::{Command, Output};
+use std::process::Output;
 
 use runtime::pipeline;
 use runtime::pipeline::{ReleaseRequest, StateRequest};
 use testkit::InProcessNode;
 use testkit::in_process_node::error_code;
 
-use crate::lost_run::killed_at;
+use crate::recovery::killed_at_random::program;
+use crate::recovery::lost_run::killed_at;
 
 const SITE: &str = "resource \"file\" \"it\" {\n  path    = \"/srv/it\"\n  content = \"it\\n\"\n}\n";
 
@@ -25,8 +26,7 @@ fn lost() -> InProcessNode {
 }
 
 fn command(node: &InProcessNode, arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_runtime"));
-    command.env_clear().env("HOME", node.path("scratch")).env("TMPDIR", node.path("scratch")).args(arguments);
+    let mut command = program(node, arguments);
     command.arg("--root").arg(node.path("root")).arg("--state-dir").arg(node.path("state")).output().unwrap()
 }
 

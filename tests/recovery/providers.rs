@@ -5,7 +5,7 @@ use runtime::model::report::Outcome;
 use testkit::in_process_node::{exit_code, of};
 use testkit::{InProcessNode, guests};
 
-use crate::lost_run::killed_at;
+use crate::recovery::lost_run::killed_at;
 
 fn site(options: &str) -> String {
     format!(

@@ -2,7 +2,7 @@
 
 use testkit::InProcessNode;
 
-use crate::lost_run::killed_at;
+use crate::recovery::lost_run::killed_at;
 
 const SECRET: &str = "correct-horse";
 

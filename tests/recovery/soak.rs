@@ -1,5 +1,5 @@
 //! Runs killed at random moments while kinds of objects, contents, refreshes and removals change.
-//! `cargo xtask soak` kills thousands of runs, the ordinary test a few.
+//! `cargo xtask prerelease soak-times` kills thousands of runs, the ordinary test a few.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::ExitStatusExt as _;
@@ -10,7 +10,7 @@ use runtime::model::report::Outcome;
 use testkit::guests;
 use testkit::{InProcessNode, Tree};
 
-use crate::killed_at_random::{Random, apply};
+use crate::recovery::killed_at_random::{Random, apply};
 
 /// Default number of kills, without [`KILLS_VARIABLE`].
 const KILLS: usize = 12;

@@ -1,14 +1,13 @@
 //! Interrupted changes that their module cannot recover. They stay open, block only their own
 //! resource, and the report says what to do.
 
-use std::process::Command;
-
 use runtime::model::report::Outcome;
 use runtime::pipeline;
 use testkit::in_process_node::{exit_code, of, tell};
 use testkit::{InProcessNode, guests};
 
-use crate::lost_run::killed_at;
+use crate::recovery::killed_at_random::program;
+use crate::recovery::lost_run::killed_at;
 
 /// Returns a manifest whose hostile guest creates a file. `behaviour` selects what the guest does
 /// during recovery.
@@ -77,8 +76,8 @@ fn unrecoverable_change_blocks_only_its_resource() {
 #[test]
 fn recover_reports_cause_and_hint() {
     let node = lost("trap@recover");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_runtime"));
-    command.env_clear().env("HOME", node.path("scratch")).args(["recover", "--root"]).arg(node.path("root"));
+    let mut command = program(&node, &["recover", "--root"]);
+    command.arg(node.path("root"));
     let output = command.arg("--state-dir").arg(node.path("state")).output().unwrap();
     let told = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(5), "{told}");

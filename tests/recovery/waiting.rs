@@ -5,7 +5,7 @@ use runtime::pipeline;
 use testkit::in_process_node::{assert_all, of};
 use testkit::{InProcessNode, guests};
 
-use crate::lost_run::killed_at;
+use crate::recovery::lost_run::killed_at;
 
 const SITE: &str = r#"
 resource "hostile" "it" {

@@ -5,7 +5,7 @@ use std::process::Output;
 
 use testkit::TestNode;
 
-use crate::needles::Needles;
+use crate::secrets::needles::Needles;
 
 /// Secret values: a plain variable, one in a map, one joined with a fact, a secret of the node, a
 /// new value for the first, and one of a wrong type.

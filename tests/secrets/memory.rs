@@ -10,7 +10,7 @@ use testkit::InProcessNode;
 use testkit::in_process_node::assert_all;
 use tracing_subscriber::fmt::MakeWriter;
 
-use crate::needles::Needles;
+use crate::secrets::needles::Needles;
 
 const VALUES: [&str; 2] = ["Zq7#plain-9", "Hx5|of-the-node-6"];
 
@@ -63,7 +63,7 @@ fn secrets_reach_neither_guests_nor_log() {
 
     let mut node = InProcessNode::new();
     node.set_policy("secret \"token\" {\n  owners  = [\"site\"]\n  modules = [\"file\"]\n}\n");
-    crate::refusals::put_secret(&node, "token", VALUES[1]);
+    crate::secrets::refusals::put_secret(&node, "token", VALUES[1]);
     node.write("site/site.hcl", MANIFEST);
     let mut request = node.compile_request("site");
     request.variables = vec![("plain".to_owned(), VALUES[0].to_owned())];

@@ -1,7 +1,7 @@
 //! The resource type `archive` on a real system.
 
-use crate::lost;
-use crate::on::{On, says};
+use crate::services::lost;
+use crate::services::on::{On, says};
 
 const SITE: &str = r#"
 manifest {

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 /// Allows one harmless command, and files of an application.
 const POLICY: &str = r#"

@@ -1,7 +1,7 @@
 //! The attribute `enabled` for each kind of unit. It does what `systemctl enable` does, and a
 //! failure to enable never keeps a service from starting.
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 fn service(name: &str) -> String {
     format!("resource \"service\" \"it\" {{\n  name = \"{name}\"\n  ensure = \"running\"\n  enabled = true\n}}\n")

@@ -2,7 +2,7 @@
 
 use testkit::machine::repositories;
 
-use crate::on::{On, says, unit};
+use crate::services::on::{On, says, unit};
 
 const SITE: &str = r#"
 manifest {

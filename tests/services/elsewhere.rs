@@ -1,6 +1,6 @@
 //! Nodes whose init system no provider supports.
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 const SITE: &str = "resource \"package\" \"web\" {\n  name = \"nginx\"\n}\n\
                     resource \"service\" \"web\" {\n  name = \"nginx\"\n  ensure = \"running\"\n}\n";

@@ -3,7 +3,7 @@
 
 use testkit::machine::repositories;
 
-use crate::on::On;
+use crate::services::on::On;
 
 /// Logs in with a password over TLS, as mail providers require, and keeps the first mail.
 const PROVIDER: &str = include_str!("provider.py");

@@ -2,7 +2,7 @@
 
 use testkit::machine::repositories;
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 #[test]
 fn exported_manifest_changes_nothing() {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use testkit::machine::repositories;
 
-use crate::on::On;
+use crate::services::on::On;
 
 const BEFORE_PLAN: &str = "```\n\n```text\n";
 

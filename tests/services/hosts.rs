@@ -41,7 +41,15 @@ impl Hosts {
         let at = |name: &str| directory.path().join(name);
         let run = |command: &mut Command| assert!(command.status().unwrap().success(), "{command:?}");
         run(Command::new("strip").arg("-o").arg(at("program")).arg(env!("CARGO_BIN_EXE_runtime")));
-        let machines = names.iter().copied().zip(ssh::hosts(directory.path(), names, start)).collect();
+        let machines: Vec<_> = names
+            .iter()
+            .copied()
+            .zip(ssh::hosts(directory.path(), names, |setup| start(testkit::code_cache::share_with(setup))))
+            .collect();
+        for (_, machine) in &machines {
+            // The program of the tests is large, and takes longer to compress than to copy.
+            machine.write("/etc/ssh/sshd_config.d/compression.conf", "Compression no\n");
+        }
         std::fs::write(at("site.hcl"), SITE).unwrap();
         let web = "host \"web1\" { labels = [\"web\"] }\nhost \"web2\" {\n  labels    = [\"web\"]\n  variables = { greeting = \"You are at\" }\n}\n";
         std::fs::write(at("hosts.hcl"), web).unwrap();
@@ -63,7 +71,7 @@ impl Hosts {
         let mut runtime = Command::new(env!("CARGO_BIN_EXE_runtime"));
         runtime.args(arguments).arg("--program").arg(self.path("program")).args(on);
         runtime.env("RUNTIME_SSH", format!("ssh -F {}", self.path("config").display()));
-        runtime.current_dir(self.directory.path());
+        runtime.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).current_dir(self.directory.path());
         runtime
     }
 
@@ -145,7 +153,7 @@ fn sudo_can_need_password() {
     // `script` is the terminal that asks.
     let mut script = Command::new("script");
     script.args(["--quiet", "--return", "--command", &words.join(" "), "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());
-    script.env("RUNTIME_SSH", format!("ssh -F {}", hosts.path("config").display()));
+    script.envs(apply.get_envs().filter_map(|(name, value)| Some((name, value?))));
     let mut script = script.spawn().unwrap();
     script.stdin.as_mut().unwrap().write_all(b"correct-horse\n").unwrap();
     let Output { status, stdout, .. } = script.wait_with_output().unwrap();

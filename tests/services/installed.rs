@@ -2,7 +2,7 @@
 
 use testkit::machine::repositories;
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 /// The package starts the unit `ssh.service` and gives it the alias `sshd.service`.
 const SSH: &str = r#"

@@ -2,8 +2,8 @@
 
 use testkit::Ledger;
 
-use crate::lost;
-use crate::on::{On, unit};
+use crate::services::lost;
+use crate::services::on::{On, unit};
 
 fn site(content: &str) -> String {
     let definition = unit(

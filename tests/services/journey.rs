@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use testkit::machine::repositories::{self, Manager};
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 /// Example from the documentation. `mini_httpd` is a small web server that Debian packages.
 const EXAMPLE: &str = include_str!("../../docs/examples/web/site.hcl");

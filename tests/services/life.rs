@@ -1,7 +1,7 @@
 //! Checks that every resource type must pass on a real system.
 
-use crate::lost;
-use crate::on::{On, says};
+use crate::services::lost;
+use crate::services::on::{On, says};
 
 pub const SITE: &str = "manifest {\n  name    = \"site\"\n  removed = \"delete\"\n}\n";
 

@@ -16,7 +16,7 @@ const MOMENT: &str = "RUNTIME_TEST_LOST_MOMENT";
 
 /// Name of the test below. It performs the run if the variable above is set, and otherwise passes
 /// without effect.
-const CHILD: &str = "lost::the_run_that_is_lost";
+const CHILD: &str = "services::lost::the_run_that_is_lost";
 
 /// Prefix of the output line for each journal moment.
 const TOLD: &str = "moment: ";

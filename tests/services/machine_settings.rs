@@ -3,9 +3,9 @@
 
 use testkit::machine::repositories;
 
-use crate::life::{SITE, is_managed, is_managed_with_programs, live, survives};
-use crate::lost;
-use crate::on::{On, says};
+use crate::services::life::{SITE, is_managed, is_managed_with_programs, live, survives};
+use crate::services::lost;
+use crate::services::on::{On, says};
 
 #[test]
 fn cron_job_is_managed() {

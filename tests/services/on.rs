@@ -1,9 +1,8 @@
 //! A machine with the program.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use testkit::machine::{Finished, Machine, Setup, System};
-use testkit::warm::warm;
+use testkit::machine::{Finished, Machine, System};
 
 pub struct On {
     pub machine: Machine,
@@ -17,29 +16,28 @@ pub fn unit(lines: &str) -> String {
 impl On {
     /// Returns a Debian booted with systemd.
     pub fn systemd() -> Self {
-        Self::with(Setup::new(System::Debian).with_program(env!("CARGO_BIN_EXE_runtime")).boot())
+        Self::with(crate::with_runtime(System::Debian).boot())
     }
 
     /// Like `systemd`, with a second program on the machine.
     pub fn with_program(program: PathBuf) -> Self {
-        Self::with(Setup::new(System::Debian).with_program(env!("CARGO_BIN_EXE_runtime")).with_program(program).boot())
+        Self::with(crate::with_runtime(System::Debian).with_program(program).boot())
     }
 
     /// Returns an Alpine that OpenRC takes for booted.
     pub fn openrc() -> Self {
-        let on = Self::with(Setup::new(System::Alpine).with_program(env!("CARGO_BIN_EXE_runtime")).enter());
+        let on = Self::with(crate::with_runtime(System::Alpine).enter());
         on.machine.shell("mkdir -p /run/openrc && touch /run/openrc/softlevel && rc-status --all > /dev/null");
         on
     }
 
     /// Returns a Debian without a running init system.
     pub fn without_init() -> Self {
-        Self::with(Setup::new(System::Debian).with_program(env!("CARGO_BIN_EXE_runtime")).enter())
+        Self::with(crate::with_runtime(System::Debian).enter())
     }
 
     fn with(machine: Machine) -> Self {
         machine.shell("mkdir -p /root/site");
-        warm(&machine, Path::new(env!("CARGO_BIN_EXE_runtime")));
         Self { machine }
     }
 

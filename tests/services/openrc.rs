@@ -1,6 +1,6 @@
 //! Services of OpenRC: convergence, repair and refresh.
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 const SCRIPT: &str = "#!/sbin/openrc-run\ncommand=/bin/sleep\ncommand_args=\"1000000\"\ncommand_background=true\n\
                       pidfile=/run/demo.pid\nstart_pre() {\n  echo started >> /var/starts\n}\n";

@@ -1,5 +1,5 @@
 //! The Debian package on a new machine, with the commands of the guide in order.
-//! `cargo xtask package --test` builds the package and runs this.
+//! `cargo xtask test` runs this with the program of the tests, and `cargo xtask prerelease package` with the static one.
 
 use std::path::PathBuf;
 
@@ -14,6 +14,8 @@ const SITES: &str = include_str!("../../docs/examples/sites/site.hcl");
 
 /// Directory in which the commands run.
 const DIRECTORY: &str = "/root/guide";
+
+const FIND_COMPILED_CODE: &str = "find /var/cache -name '*.cwasm'";
 
 /// Splits a line into a command and its expected exit code.
 fn command(line: &str) -> (&str, i32) {
@@ -43,7 +45,7 @@ fn follow(machine: &Machine) {
 }
 
 #[test]
-#[ignore = "needs the package: `cargo xtask package --test`"]
+#[ignore = "needs the package: `cargo xtask test` builds one"]
 fn guide_manages_new_debian() {
     let package = PathBuf::from(std::env::var_os(PACKAGE).expect("RUNTIME_PACKAGE is the path of the package"));
     let machine = Setup::new(System::Debian).boot();
@@ -56,6 +58,15 @@ fn guide_manages_new_debian() {
     let page = |host: &str| machine.shell(&format!("curl --silent --header 'Host: {host}' http://localhost/"));
     assert_eq!([page("www.example.org"), page("docs.example.org")], ["Mine.\n", "Manuals\n"]);
     machine.shell("test -s /usr/share/man/man1/runtime-apply.1.gz && bash -n /usr/share/bash-completion/completions/runtime");
+
+    // Only the static program has attached code, and only it shows a feature of a dependency that we forgot to ask for.
+    if machine.run(&["ldd", "/usr/bin/runtime"]).stdout.contains("libc.so") {
+        assert_ne!(machine.shell(FIND_COMPILED_CODE), "");
+    } else {
+        assert_eq!(machine.shell(FIND_COMPILED_CODE), "", "the attached code was not used");
+    }
+    machine.write("/root/regex.hcl", r#"locals { match = regex("(?i)é\\p{Greek}", "Éλ") }"#);
+    machine.shell("runtime validate /root/regex.hcl");
 
     // The unit of the timer repairs a change by hand.
     machine.shell("runtime release other; echo changed > /srv/www/docs.example.org/index.html");

@@ -1,7 +1,7 @@
 //! Refreshes of services when a subscribed resource changes, and unit files that systemd has not
 //! reloaded yet.
 
-use crate::on::{On, says, unit};
+use crate::services::on::{On, says, unit};
 
 /// Lines for `[Service]` that log each start to `/var/starts` and each reload to `/var/reloads`.
 const COUNTED: &str = "ExecStartPre=/bin/sh -c 'echo started >> /var/starts'\nExecStart=/bin/sleep infinity\n\

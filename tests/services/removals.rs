@@ -1,6 +1,6 @@
 //! Objects that the next version of a manifest no longer declares.
 
-use crate::on::On;
+use crate::services::on::On;
 
 const HEADER: &str = "manifest {\n  name    = \"site\"\n  removed = \"delete\"\n}\n";
 

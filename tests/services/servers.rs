@@ -3,7 +3,7 @@
 
 use testkit::machine::repositories;
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 /// The largest example of the documentation.
 const SHOP: &str = include_str!("../../docs/examples/shop/site.hcl");

@@ -2,7 +2,7 @@
 
 use testkit::machine::repositories::{self, Manager};
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 /// The unit of the Debian package.
 const UNIT: &str = include_str!("../../xtask/package/runtime-apply.service");

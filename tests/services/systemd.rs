@@ -1,6 +1,6 @@
 //! Services of systemd: convergence, repair and rejected declarations.
 
-use crate::on::{On, says};
+use crate::services::on::{On, says};
 
 const LONG: &str = "ExecStart=/bin/sleep infinity";
 

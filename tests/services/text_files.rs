@@ -2,8 +2,8 @@
 
 use testkit::machine::repositories;
 
-use crate::life::is_managed;
-use crate::on::{On, says};
+use crate::services::life::is_managed;
+use crate::services::on::{On, says};
 
 const SITE: &str = r##"
 manifest {

@@ -1,7 +1,7 @@
 //! Runs that only repeat traces, with packages, services and kernel parameters of a real system.
 
-use crate::lost::BUNDLE;
-use crate::on::{On, says};
+use crate::services::lost::BUNDLE;
+use crate::services::on::{On, says};
 
 const SITE: &str = r#"
 resource "package" "zstd" {

@@ -2,8 +2,8 @@
 
 use testkit::machine::repositories;
 
-use crate::lost;
-use crate::on::{On, says};
+use crate::services::lost;
+use crate::services::on::{On, says};
 
 const SITE: &str = r#"
 manifest {

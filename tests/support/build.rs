@@ -14,11 +14,9 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<(), ScriptError> {
-    let script = Script::new(Environment::new(std::env::vars_os()), 2)?;
-    let guests = script.workspace().join("tests/guests");
-    println!("cargo::rerun-if-changed={}", guests.display());
-    for line in script.watch(None) {
-        println!("{line}");
-    }
-    script.embed(&Names::of_directories(&guests)?, None)
+    let mut script = Script::new(Environment::new(std::env::vars_os()), 2)?;
+    // A new guest also changes the workspace's `Cargo.toml`, so the script runs again.
+    script.embed(&Names::of_directories(&script.workspace().join("tests/guests"))?, None)?;
+    print!("{}", script.rerun_directives());
+    Ok(())
 }

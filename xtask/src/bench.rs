@@ -1,14 +1,14 @@
 //! Measures the cost of runs on this computer.
 
 use crate::command::{self, built_directory, require_root};
-use crate::tools::{FOR_BENCHES, require};
+use crate::tools::{FOR_BENCHES, install};
 use crate::{Failure, package};
 
 /// Builds the program that people install and the one that measures it, and starts the latter with
 /// `arguments`.
 pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
     require_root("the benches create containers", "bench")?;
-    require(FOR_BENCHES)?;
+    install(&[FOR_BENCHES])?;
     let (program, _) = package::program()?;
     command::run(&["cargo", "build", "--release", "--package", "bench"])?;
     let built = built_directory()?.with_file_name("release");

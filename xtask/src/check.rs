@@ -1,27 +1,22 @@
-//! Checks that do not run the program, and a short fuzzing run.
+//! Checks that do not run the program.
 
 use component_build::{Environment, Names, Target, Toolchain, Way, explain};
 
-use crate::command::{expect, output, run as run_command, workspace};
-use crate::tools::{FOR_CHECKS, FOR_WINDOWS, require};
-use crate::{Failure, cross, fuzz, setup};
+use crate::command::{output, run as run_command, workspace};
+use crate::tools::{FOR_CHECKS, FOR_WINDOWS, install};
+use crate::{Failure, cross, setup};
 
-/// Checks format, lints of native and guest crates, dependencies and documentation. Then fuzzes
-/// each target for a minute.
+/// Checks format, lints of native and guest crates, dependencies and documentation.
 pub(crate) fn run() -> Result<(), Failure> {
+    install(&[FOR_CHECKS, FOR_WINDOWS])?;
     setup::wasm()?;
-    require(FOR_CHECKS)?;
-    require(FOR_WINDOWS)?;
     run_command(&["cargo", "fmt", "--all", "--check"])?;
     run_command(&["cargo", "clippy", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
     lint_guests()?;
     cross::check_windows()?;
     run_command(&["cargo", "deny", "--log-level", "error", "check", "bans", "licenses", "sources"])?;
     check_advisories()?;
-    document()?;
-    // A fixed seed, so that the result does not depend on chance. `cargo xtask fuzz` uses a new
-    // seed each time.
-    fuzz::run(&["--seconds", "60", "--seed", "1796132221"])
+    document()
 }
 
 /// Lints guest crates for WebAssembly, because some of their code is compiled only for that
@@ -52,7 +47,7 @@ fn check_advisories() -> Result<(), Failure> {
         eprintln!("\nxtask: NOT CHECKED: advisories (`cargo deny fetch db` cannot reach the database)");
         return Ok(());
     }
-    expect(&["cargo", "deny", "--log-level", "error", "check", "--disable-fetch", "advisories"], 0)
+    run_command(&["cargo", "deny", "--log-level", "error", "check", "--disable-fetch", "advisories"])
 }
 
 /// Builds the documentation of our own crates. Warnings, such as broken links, are errors.

@@ -8,7 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::command::{built_directory, output, run, run_with, workspace};
-use crate::tools::{FOR_WINDOWS, WINE, install};
+use crate::files::{make_directory, text, write};
+use crate::tools::{FOR_CROSS, FOR_WINDOWS, install};
 use crate::{Failure, setup};
 
 const WINDOWS: &str = "x86_64-pc-windows-gnu";
@@ -38,10 +39,9 @@ pub(crate) fn check_windows() -> Result<(), Failure> {
 
 pub(crate) fn all() -> Result<(), Failure> {
     setup::wasm()?;
-    install(FOR_WINDOWS)?;
-    install(&[WINE])?;
+    install(&[FOR_WINDOWS, FOR_CROSS])?;
     let directory = built_directory()?.with_file_name("cross");
-    fs::create_dir_all(&directory).map_err(|error| format!("cannot create `{}`: {error}", directory.display()))?;
+    make_directory(&directory)?;
     compare_bundles(&directory)?;
     check_macos(&directory)
 }
@@ -116,12 +116,4 @@ fn check_macos(directory: &Path) -> Result<(), Failure> {
     // `ar` of Linux cannot write these archives, and a check does not need them.
     let variables = [("SDKROOT", "/no-sdk"), ("CC_aarch64_apple_darwin", &text(&compiler)), ("AR_aarch64_apple_darwin", "true")];
     run_with(&["cargo", "check", "--locked", "--package", "runtime", "--target", MACOS], &variables)
-}
-
-fn write(path: &Path, content: &str) -> Result<(), Failure> {
-    fs::write(path, content).map_err(|error| format!("cannot write `{}`: {error}", path.display()))
-}
-
-fn text(path: &Path) -> String {
-    path.display().to_string()
 }

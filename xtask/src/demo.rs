@@ -1,10 +1,10 @@
 //! Demonstrates the program with real files: a manifest becomes a bundle, a plan and a converged
 //! directory.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::command::{self, built_directory, expect};
+use crate::command::{self, built_directory};
+use crate::files::{make_directory, recreate, text, write};
 use crate::{Failure, setup};
 
 const MANIFEST: &str = "docs/examples/motd/site.hcl";
@@ -15,7 +15,7 @@ const OS_RELEASE: &str = "ID=debian\nVERSION_ID=\"12\"\nPRETTY_NAME=\"A scratch 
 /// Builds the program, and runs the demonstration in an empty scratch directory.
 pub(crate) fn run() -> Result<(), Failure> {
     setup::wasm()?;
-    command::run(&["cargo", "build", "--package", "runtime"])?;
+    command::run(&["cargo", "build", "--locked", "--package", "runtime"])?;
     let built = built_directory()?;
     let scratch = empty_scratch_directory(&built)?;
     show(&built.join("runtime"), &scratch)?;
@@ -26,26 +26,19 @@ pub(crate) fn run() -> Result<(), Failure> {
 /// Compiles the manifest, then plans and applies it in a scratch root. Applies it again, which
 /// must change nothing.
 fn show(runtime: &Path, scratch: &Path) -> Result<(), Failure> {
-    let text = |path: &Path| path.display().to_string();
     let (runtime, bundle, root) = (text(runtime), text(&scratch.join("site.bundle.wasm.tar")), text(&scratch.join("root")));
     let runtime = runtime.as_str();
     command::run(&[runtime, "compile", MANIFEST, "-o", &bundle])?;
     command::run(&[runtime, "plan", &bundle, "--root", &root])?;
     command::run(&[runtime, "apply", &bundle, "--root", &root])?;
-    expect(&[runtime, "apply", &bundle, "--root", &root, "--detailed-exitcode"], 0)
+    command::run(&[runtime, "apply", &bundle, "--root", &root, "--detailed-exitcode"])
 }
 
 /// Creates a directory with a root like that of a new node.
 fn empty_scratch_directory(built: &Path) -> Result<PathBuf, Failure> {
     let scratch = built.join("demo");
-    let failed = |error| format!("cannot recreate `{}`: {error}", scratch.display());
-    match std::fs::remove_dir_all(&scratch) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(failed(error)),
-        _ => {}
-    }
-    for directory in ["root/etc", "root/srv"] {
-        std::fs::create_dir_all(scratch.join(directory)).map_err(failed)?;
-    }
-    std::fs::write(scratch.join("root/etc/os-release"), OS_RELEASE).map_err(failed)?;
+    recreate(&scratch)?;
+    make_directory(&scratch.join("root/srv"))?;
+    write(&scratch.join("root/etc/os-release"), OS_RELEASE)?;
     Ok(scratch)
 }

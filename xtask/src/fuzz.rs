@@ -12,7 +12,7 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::command::{built_directory, expect, output, run_with};
+use crate::command::{self, built_directory, output, run_with};
 use crate::{Failure, setup};
 
 /// Environment variable that is set when cargo starts xtask in place of rustc.
@@ -45,7 +45,7 @@ pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
     let program = build()?;
     if let Some(file) = wanted.replay {
         let target = wanted.target.ok_or_else(|| "`--replay FILE` needs a target".to_owned())?;
-        return expect(&[program.as_str(), "replay", target, file], 0);
+        return command::run(&[program.as_str(), "replay", target, file]);
     }
     let listed = output(&[&program, "list"]).ok_or_else(|| format!("`{program} list` failed"))?;
     let targets: Vec<&str> = match wanted.target {
@@ -120,7 +120,7 @@ fn check_guided(program: &str, directory: &Path) -> Result<(), Failure> {
 
 fn feed(program: &str, target: &str, wanted: &Wanted<'_>, directory: &Path) -> Result<(), Failure> {
     let directory = directory.display().to_string();
-    expect(&[program, "run", target, "--seconds", wanted.seconds, "--seed", &wanted.seed, "--directory", &directory], 0)
+    command::run(&[program, "run", target, "--seconds", wanted.seconds, "--seed", &wanted.seed, "--directory", &directory])
 }
 
 /// Fuzzes as many targets in parallel as there are processors. A finding in one does not stop the

@@ -1,5 +1,4 @@
-//! Commands for developing the project:
-//! `cargo xtask setup | demo | test | check | fuzz | package | bench | soak | cross`.
+//! Commands for developing the project. `cargo xtask help` lists them.
 //!
 //! Each prints the commands that it runs, so that they can be repeated by hand. It stops at the
 //! first one with an unexpected result.
@@ -12,10 +11,13 @@ mod check;
 mod command;
 mod cross;
 mod demo;
+#[cfg(test)]
+mod features;
+mod files;
 mod fuzz;
 mod package;
+mod prerelease;
 mod setup;
-mod soak;
 mod test;
 mod tools;
 
@@ -23,24 +25,22 @@ const USAGE: &str = "\
 Usage: cargo xtask COMMAND
 
 Commands:
-  setup   install the WebAssembly target
-          --all: also install the programs that the tests and checks need
-  demo    build, then compile, plan and apply an example in a scratch directory
-  test    run all tests (as root; installs missing programs)
-          --no-install: fail if a program is missing
-          arguments after `--` are passed to the test runner
-  check   check format, lints, dependencies and documentation, and run `fuzz`
-  fuzz    fuzz the code that reads untrusted input, each target for a minute
-          TARGET: only this target; --seconds N: duration of each target;
-          --seed N: repeat the same inputs; TARGET --replay FILE: run one input
-  package build a static program and a Debian package, in target/package
-          --test: also install it on a new Debian (as root)
-  bench   build for release, and compare runs with native tools (as root; docs/performance.md)
-          names of benches: only these; --rounds N; --json: records instead of a table
-  cross   compile all examples with the controller for Windows, under Wine, and compare the
-          bundles; check the code for macOS
-  soak    kill runs at random times and at random steps, 2000 times each, and check the recovery
-          --kills N: number of kills";
+  demo        build, then compile, plan and apply an example in a scratch directory
+  test        run the tests; without root, only those that need none
+              further arguments go to `cargo nextest run`: `cargo xtask test cli::plan`
+  check       check format, lints, dependencies and documentation
+  package     build a static program and a Debian package, in target/package
+  prerelease  run the long checks (as root), or only the named parts:
+              package, slow-tests, fuzz, soak-times, soak-steps, cross
+  fuzz        fuzz the code that reads untrusted input, each target for a minute
+              TARGET: only this target; --seconds N: duration of each target;
+              --seed N: repeat the same inputs; TARGET --replay FILE: run one input
+  bench       build for release, and compare runs with native tools (as root; docs/performance.md)
+              names of benches: only these; --rounds N; --json: records instead of a table
+  setup       install the WebAssembly target
+              --all: also install the programs that `test` and `check` need
+
+Each command installs the programs that it lacks, or names them if it cannot.";
 
 /// Error message for the developer, of one or more lines.
 type Failure = String;
@@ -59,11 +59,8 @@ fn main() -> ExitCode {
         ["check"] => check::run(),
         ["fuzz", rest @ ..] => fuzz::run(rest),
         ["bench", rest @ ..] => bench::run(rest),
-        ["package"] => package::run().map(drop),
-        ["package", "--test"] => package::build_and_test(),
-        ["cross"] => cross::all(),
-        ["soak"] => soak::run("2000"),
-        ["soak", "--kills", kills] => soak::run(kills),
+        ["package"] => package::build().map(drop),
+        ["prerelease", parts @ ..] => prerelease::run(parts),
         ["help" | "-h" | "--help"] => {
             println!("{USAGE}");
             Ok(())

@@ -1,21 +1,18 @@
 //! Builds what people install: a static program, a Debian package of it, and their checksums.
 
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::command::{self, built_directory, output, require_root, run_with, workspace};
+use crate::command::{self, built_directory, output, run_with, workspace};
+use crate::files::{copy, failed, make_directory, recreate, text, write};
 use crate::tools::{FOR_PACKAGES, install};
-use crate::{Failure, setup, test};
+use crate::{Failure, setup};
 
 /// Platforms of the program, with their names in Rust and in Debian.
 const TARGETS: [(&str, &str); 2] = [("x86_64-unknown-linux-musl", "amd64"), ("aarch64-unknown-linux-musl", "arm64")];
 
 /// First argument that makes the program write a copy of itself with compiled components.
 const ATTACH: &str = "\u{1}attach-code";
-
-/// Test that installs the package.
-const TEST: &str = "package::guide_manages_new_debian";
 
 /// Files of the package, from `xtask/package`.
 const UNITS: [&str; 2] = ["runtime-apply.service", "runtime-apply.timer"];
@@ -27,19 +24,21 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("fish", "usr/share/fish/vendor_completions.d/runtime.fish"),
 ];
 
-/// Builds the package, and installs it on a new Debian.
-pub(crate) fn build_and_test() -> Result<(), Failure> {
-    require_root("the test creates a container", "package --test")?;
-    let package = run()?;
-    test::named("services", &[TEST], &[("RUNTIME_PACKAGE", &text(&package))])
+/// Packs the program that the tests were built with, without compression. Returns the path of the package.
+pub(crate) fn build_for_tests() -> Result<PathBuf, Failure> {
+    let directory = built_directory()?.join("package");
+    recreate(&directory)?;
+    let program = directory.join("runtime");
+    command::run(&["strip", "-o", &text(&program), &text(&built_directory()?.join("runtime"))])?;
+    debian_package(&directory, &program, own_target()?.1, &["-Znone"])
 }
 
 /// Writes the program and the package for this computer's processor to `target/package`. Returns
 /// the path of the package.
-pub(crate) fn run() -> Result<PathBuf, Failure> {
+pub(crate) fn build() -> Result<PathBuf, Failure> {
     let (program, architecture) = program()?;
     let directory = built_directory()?.with_file_name("package");
-    let package = debian_package(&directory, &program, architecture)?;
+    let package = debian_package(&directory, &program, architecture, &["-Zxz", "-z1"])?;
     checksums(&directory, &[&program, &package])?;
     eprintln!("\nxtask: wrote the packages to {}", directory.display());
     Ok(package)
@@ -48,14 +47,14 @@ pub(crate) fn run() -> Result<PathBuf, Failure> {
 /// Writes the program that people install to `target/package`. Returns its path, and Debian's name of the
 /// processor.
 pub(crate) fn program() -> Result<(PathBuf, &'static str), Failure> {
+    install(&[FOR_PACKAGES])?;
     setup::wasm()?;
-    install(FOR_PACKAGES)?;
-    let is_own = |target: &&(&str, &str)| target.0.starts_with(std::env::consts::ARCH);
-    let (target, architecture) = TARGETS.iter().find(is_own).ok_or("packages are built on x86_64 and aarch64 only")?;
+    let (target, architecture) = own_target()?;
     command::run(&["rustup", "target", "add", target])?;
     let compiler = format!("CC_{}", target.replace('-', "_"));
-    let arguments = ["cargo", "build", "--locked", "--profile", "dist", "--package", "runtime", "--target", target];
-    run_with(&arguments, &[(&compiler, "musl-gcc")])?;
+    let build = ["cargo", "rustc", "--locked", "--profile=dist", "--package=runtime", "--bin=runtime", "--target", target];
+    // Packed relocations save a megabyte, which each start would read.
+    run_with(&[&build[..], &["--", "-Clink-arg=-Wl,-z,pack-relative-relocs"]].concat(), &[(&compiler, "musl-gcc")])?;
     let directory = built_directory()?.with_file_name("package");
     let built = built_directory()?.with_file_name(target).join("dist/runtime");
     recreate(&directory)?;
@@ -65,8 +64,14 @@ pub(crate) fn program() -> Result<(PathBuf, &'static str), Failure> {
     Ok((program, architecture))
 }
 
-/// Builds `runtime_VERSION_ARCHITECTURE.deb` and returns its path.
-fn debian_package(directory: &Path, program: &Path, architecture: &str) -> Result<PathBuf, Failure> {
+/// Returns the row of [`TARGETS`] for this computer's processor.
+fn own_target() -> Result<(&'static str, &'static str), Failure> {
+    let own = TARGETS.into_iter().find(|(target, _)| target.starts_with(std::env::consts::ARCH));
+    own.ok_or_else(|| "packages are built on x86_64 and aarch64 only".to_owned())
+}
+
+/// Builds `runtime_VERSION_ARCHITECTURE.deb` and returns its path. `compression` has options of `dpkg-deb`.
+fn debian_package(directory: &Path, program: &Path, architecture: &str, compression: &[&str]) -> Result<PathBuf, Failure> {
     let version = env!("CARGO_PKG_VERSION");
     let tree = directory.join("tree");
     let at = |path: &str| tree.join(path);
@@ -94,7 +99,7 @@ fn debian_package(directory: &Path, program: &Path, architecture: &str) -> Resul
     );
     write(&at("DEBIAN/control"), &control)?;
     let package = directory.join(format!("runtime_{version}_{architecture}.deb"));
-    command::run(&["dpkg-deb", "--root-owner-group", "-Zxz", "--build", &text(&tree), &text(&package)])?;
+    command::run(&[&["dpkg-deb", "--root-owner-group"], compression, &["--build", &text(&tree), &text(&package)]].concat())?;
     fs::remove_dir_all(&tree).map_err(failed(&tree))?;
     Ok(package)
 }
@@ -113,33 +118,4 @@ fn checksums(directory: &Path, files: &[&PathBuf]) -> Result<(), Failure> {
         sums += &format!("{digest}  {}\n", file.file_name().unwrap_or_default().to_string_lossy());
     }
     write(&directory.join("SHA256SUMS"), &sums)
-}
-
-fn recreate(directory: &Path) -> Result<(), Failure> {
-    match fs::remove_dir_all(directory) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(directory)(error)),
-        _ => make_directory(directory),
-    }
-}
-
-fn make_directory(path: &Path) -> Result<(), Failure> {
-    fs::create_dir_all(path).map_err(failed(path))
-}
-
-fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
-    make_directory(to.parent().unwrap_or(to))?;
-    fs::copy(from, to).map(drop).map_err(failed(from))
-}
-
-fn write(path: &Path, content: &str) -> Result<(), Failure> {
-    make_directory(path.parent().unwrap_or(path))?;
-    fs::write(path, content).map_err(failed(path))
-}
-
-fn failed(path: &Path) -> impl FnOnce(io::Error) -> Failure {
-    move |error| format!("`{}`: {error}", path.display())
-}
-
-fn text(path: &Path) -> String {
-    path.display().to_string()
 }

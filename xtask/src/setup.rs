@@ -3,7 +3,7 @@
 use component_build::{Environment, Target, explain, prepare};
 
 use crate::Failure;
-use crate::tools::{FOR_CHECKS, FOR_PACKAGES, FOR_TESTS, FOR_WINDOWS, install};
+use crate::tools::{FOR_CHECKS, FOR_ROOT_TESTS, FOR_UNPRIVILEGED_TESTS, FOR_WINDOWS, install};
 
 /// Prepares the machine for compiling to WebAssembly.
 pub(crate) fn wasm() -> Result<(), Failure> {
@@ -16,9 +16,6 @@ pub(crate) fn wasm() -> Result<(), Failure> {
 
 /// Installs all programs that the tests and checks need.
 pub(crate) fn all() -> Result<(), Failure> {
-    wasm()?;
-    install(FOR_TESTS)?;
-    install(FOR_PACKAGES)?;
-    install(FOR_WINDOWS)?;
-    install(FOR_CHECKS)
+    install(&[FOR_UNPRIVILEGED_TESTS, FOR_ROOT_TESTS, FOR_WINDOWS, FOR_CHECKS])?;
+    wasm()
 }

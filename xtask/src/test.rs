@@ -1,94 +1,112 @@
-//! Runs all tests.
+//! Builds and runs the tests, with nextest. Its settings are in `xtask/nextest.toml`.
 
-use crate::command::{self, output, require_root, workspace};
-use crate::tools::{FOR_TESTS, install, require};
-use crate::{Failure, setup};
+use std::path::Path;
+use std::thread;
 
-/// Prepares the machine and runs all tests, with nextest if it is installed and with cargo's own
-/// runner otherwise.
-pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
-    let (ours, runner) = match arguments.iter().position(|&argument| argument == "--") {
-        Some(at) => (&arguments[..at], &arguments[at + 1..]),
-        None => (arguments, &[][..]),
-    };
-    let installs = match ours {
-        [] => true,
-        ["--no-install"] => false,
-        _ => return Err(format!("`test` does not accept `{}`", ours.join(" "))),
-    };
-    require_root("the tests change file owners and root directories", "test")?;
-    setup::wasm()?;
-    if installs {
-        install(FOR_TESTS)?
-    } else {
-        require(FOR_TESTS)?
-    }
-    all(runner)
+use crate::command::{self, built_directory, is_root, output, workspace};
+use crate::files::failed;
+use crate::tools::{FOR_ROOT_TESTS, FOR_UNPRIVILEGED_TESTS, install};
+use crate::{Failure, package, setup};
+
+/// Selects the test that needs a Debian package of the program.
+pub(crate) const GUIDE_FILTER: &str = "test(=services::package::guide_manages_new_debian)";
+
+/// Selects the tests of all crates, except the guests of tests, which only compile to WebAssembly. Each call of
+/// nextest uses this selection, so that no test is built twice.
+fn selection() -> Result<Vec<String>, Failure> {
+    let guests = component_build::Names::of_directories(&workspace().join("tests/guests"));
+    let guests = guests.map_err(|error| component_build::explain(&error, None))?;
+    let excluded = guests.iter().map(|name| format!("--exclude={name}"));
+    // `--tests` leaves out the libraries of modules. Native linkers do not accept the names of their exports.
+    Ok(["--locked", "--workspace", "--tests"].map(str::to_owned).into_iter().chain(excluded).collect())
 }
 
-fn all(runner: &[&str]) -> Result<(), Failure> {
-    let modules = crates_in("modules")?;
-    let native = native()?;
-    let native: Vec<&str> = native.iter().map(String::as_str).collect();
-    // Modules have only their unit tests here. Native linkers do not accept the export names of
-    // their libraries.
-    let units: Vec<&str> = ["--lib"].into_iter().chain(modules.iter().flat_map(|name| ["--package", name])).collect();
-    let nextest = output(&["cargo", "nextest", "--version"]).is_some();
-    for packages in [native.as_slice(), units.as_slice()] {
-        let mut command = if nextest { vec!["cargo", "nextest", "run"] } else { vec!["cargo", "test"] };
-        // One run shows all failures.
-        command.push("--no-fail-fast");
-        command.extend(packages);
-        if !runner.is_empty() && !nextest {
-            command.push("--");
-        }
-        command.extend(runner);
-        command::run(&command)?;
+/// Runs all tests that this user can run, or those that `arguments` select.
+pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
+    build()?;
+    let profile = if is_root() { "default" } else { "unprivileged" };
+    let report = workspace().join("target/nextest").join(profile).join("junit.xml");
+    // A run that fails to start must not show the times of an earlier one.
+    let _ = std::fs::remove_file(&report);
+    let result = command::run(&nextest("run", profile, arguments)?);
+    let junit = std::fs::read_to_string(&report).map_err(failed(&report));
+    let mut durations = parse_durations(junit.as_deref().unwrap_or_default());
+    durations.sort_by(|(left, _), (right, _)| right.total_cmp(left));
+    if durations.len() > 20 {
+        eprintln!("\nThe 20 slowest tests:");
+        durations.iter().take(20).for_each(|(seconds, name)| eprintln!("{seconds:7.1} s  {name}"));
     }
-    if nextest {
-        // nextest does not run the examples in the documentation.
-        let mut command = vec!["cargo", "test", "--doc"];
-        command.extend(native.as_slice());
-        return command::run(&command);
+    result?;
+    if !arguments.is_empty() {
+        return Ok(());
+    }
+    junit?;
+    // nextest does not run the examples in the SDK's documentation. With `runtime`, cargo reuses the dependencies from above.
+    command::run(&["cargo", "test", "--locked", "--doc", "--package=runtime-sdk", "--package=runtime"])?;
+    if is_root() {
+        follow_guide(&package::build_for_tests()?)?;
+        eprintln!("\nxtask: {} tests passed; `cargo xtask prerelease` runs the slow ones", durations.len() + 1);
+    } else {
+        let list = output(&nextest("list", "default", &["--message-format=oneline"])?).ok_or("cannot list the tests")?;
+        // The test of the package is not in the list.
+        let left_out = list.lines().count() + 1 - durations.len();
+        eprintln!("\nxtask: {} tests passed; {left_out} tests that need root were left out", durations.len());
     }
     Ok(())
 }
 
-/// Returns the arguments that select all crates except those for WebAssembly. They are always the
-/// same, so that nothing is built twice.
-fn native() -> Result<Vec<String>, Failure> {
-    let (guests, modules) = (crates_in("tests/guests")?, crates_in("modules")?);
-    let excluded = guests.into_iter().chain(modules).flat_map(|name| ["--exclude".to_owned(), name]);
-    Ok(std::iter::once("--workspace".to_owned()).chain(excluded).collect())
-}
-
-/// Runs the tests with these names, also if they are ignored. Fails if one of them does not exist.
-pub(crate) fn named(binary: &str, names: &[&str], variables: &[(&str, &str)]) -> Result<(), Failure> {
-    let selection = native()?;
-    let mut command = vec!["cargo", "test"];
-    command.extend(selection.iter().map(String::as_str));
-    command.extend(["--test", binary, "--", "--exact", "--include-ignored", "--nocapture"]);
-    command.extend(names);
-    let list = output(&[command.as_slice(), &["--list"]].concat()).ok_or(format!("cannot list the tests of `{binary}`"))?;
-    match names.iter().find(|name| !list.lines().any(|line| line == format!("{name}: test"))) {
-        Some(name) => Err(format!("`{binary}` has no test `{name}`")),
-        None => command::run_with(&command, variables),
+/// Installs what the tests need, and builds them. Creates the roots of test machines meanwhile, if the user is root.
+pub(crate) fn build() -> Result<(), Failure> {
+    install(&[FOR_UNPRIVILEGED_TESTS, if is_root() { FOR_ROOT_TESTS } else { &[] }])?;
+    setup::wasm()?;
+    let build = [["cargo", "test", "--no-run"].map(str::to_owned).to_vec(), selection()?].concat();
+    if !is_root() {
+        return command::run(&build);
     }
+    command::run(&["cargo", "build", "--locked", "--package=test-machine"])?;
+    let create_roots = built_directory()?.join("create-roots").display().to_string();
+    thread::scope(|scope| {
+        let roots = scope.spawn(|| command::run(&[&create_roots]));
+        command::run(&build)?;
+        roots.join().map_err(|_| "the thread that creates the roots panicked")?
+    })
 }
 
-/// Returns the crates in a directory that build scripts compile to WebAssembly.
-fn crates_in(directory: &str) -> Result<Vec<String>, Failure> {
-    let names = component_build::Names::of_directories(&workspace().join(directory));
-    let names = names.map_err(|error| component_build::explain(&error, None))?;
-    Ok(names.iter().filter_map(guest_package).map(str::to_owned).collect())
+/// Installs a Debian package of the program on a new Debian, and follows the guide with it.
+pub(crate) fn follow_guide(package: &Path) -> Result<(), Failure> {
+    let arguments = ["--run-ignored", "only", "--filterset", GUIDE_FILTER];
+    run_long(&arguments, &[("RUNTIME_PACKAGE", &package.display().to_string())])
 }
 
-/// Returns the guest package in a directory. `modules/build` has none, because it is a native
-/// crate.
-fn guest_package(directory: &str) -> Option<&str> {
-    match directory {
-        "build" => None,
-        "sdk" => Some("runtime-sdk"),
-        name => Some(name),
+/// Runs the tests that `arguments` select, with a long time limit. Fails if they select none.
+pub(crate) fn run_long(arguments: &[&str], variables: &[(&str, &str)]) -> Result<(), Failure> {
+    command::run_with(&nextest("run", "long", arguments)?, variables)
+}
+
+fn nextest(subcommand: &str, profile: &str, arguments: &[&str]) -> Result<Vec<String>, Failure> {
+    let command = ["cargo", "nextest", subcommand, "--config-file=xtask/nextest.toml", "--profile", profile];
+    let arguments = arguments.iter().map(|&argument| argument.to_owned());
+    Ok(command.map(str::to_owned).into_iter().chain(selection()?).chain(arguments).collect())
+}
+
+/// Returns the seconds and the name of each test in nextest's JUnit report.
+fn parse_durations(report: &str) -> Vec<(f64, String)> {
+    let testcases = report.lines().filter_map(|line| line.trim_start().strip_prefix("<testcase"));
+    let parse = |testcase: &str| {
+        let attribute = |name: &str| testcase.split_once(&format!(" {name}=\""))?.1.split('"').next();
+        Some((attribute("time")?.parse().ok()?, format!("{} {}", attribute("classname")?, attribute("name")?)))
+    };
+    testcases.filter_map(parse).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_are_read_from_report() {
+        let report = r#"<testsuite name="runtime" tests="1" time="9">
+            <testcase name="cli::plan" classname="runtime::program" timestamp="2026-01-01T00:00:00Z" time="1.250">"#;
+        assert_eq!(parse_durations(report), [(1.25, "runtime::program cli::plan".to_owned())]);
     }
 }

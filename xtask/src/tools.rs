@@ -1,200 +1,179 @@
-//! Programs that tests and checks need besides the Rust toolchain, each with its purpose and
-//! installation.
+//! Programs that commands need besides the Rust toolchain, and their installation.
 
 use std::path::Path;
 
 use component_build::{Environment, FORCE_VARIABLE, Target, Toolchain};
 
+use self::ToolSource::{CondaForge, Crate, Debian, RustTarget};
 use crate::Failure;
-use crate::command::{output, run};
+use crate::command::{is_root, output, run, run_with, tools_directory};
 
 /// A program or another prerequisite.
 pub(crate) struct Tool {
-    pub(crate) name: &'static str,
-    /// Tests or checks that need it, for messages.
+    /// What needs it, for messages.
     needed_for: &'static str,
     is_present: fn() -> bool,
-    /// Commands that install it.
-    install: &'static [&'static [&'static str]],
+    source: ToolSource,
 }
 
-/// Creates the Debian system for tests and benchmarks.
-const MMDEBSTRAP: Tool = Tool {
-    name: "mmdebstrap",
-    needed_for: "tests and benches on a real Debian",
-    is_present: || output(&["mmdebstrap", "--version"]).is_some(),
-    install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "mmdebstrap"]],
-};
+enum ToolSource {
+    /// Names of Debian packages, with spaces between them.
+    Debian(&'static str),
+    /// A target of rustup.
+    RustTarget(&'static str),
+    /// A crate and its version, of which conda-forge has a finished build. Without `micromamba`, cargo compiles it.
+    CondaForge(&'static str, &'static str),
+    /// A crate and its version, which cargo compiles.
+    Crate(&'static str, &'static str),
+}
 
-/// Programs that the benchmarks need.
+/// Defines a tool that is present if a command succeeds.
+macro_rules! tool {
+    ($source:expr, $needed_for:literal, $command:expr) => {
+        Tool { needed_for: $needed_for, is_present: || output(&$command).is_some(), source: $source }
+    };
+}
+
+const MMDEBSTRAP: Tool = tool!(Debian("mmdebstrap"), "machines with Debian", ["mmdebstrap", "--version"]);
+
+const DPKG: Tool = tool!(Debian("dpkg"), "the Debian package", ["dpkg-deb", "--version"]);
+
 pub(crate) const FOR_BENCHES: &[Tool] = &[MMDEBSTRAP];
 
-/// Programs that `package` needs.
-pub(crate) const FOR_PACKAGES: &[Tool] = &[
+pub(crate) const FOR_PACKAGES: &[Tool] = &[DPKG, tool!(Debian("musl-tools"), "the static program", ["musl-gcc", "--version"])];
+
+/// Every user can install these.
+pub(crate) const FOR_UNPRIVILEGED_TESTS: &[Tool] = &[
+    tool!(CondaForge("cargo-nextest", "0.9.132"), "running tests", ["cargo", "nextest", "--version"]),
     Tool {
-        name: "musl-gcc",
-        needed_for: "the static program",
-        is_present: || output(&["musl-gcc", "--version"]).is_some(),
-        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "musl-tools"]],
-    },
-    Tool {
-        name: "dpkg-deb",
-        needed_for: "the Debian package",
-        is_present: || output(&["dpkg-deb", "--version"]).is_some(),
-        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "dpkg"]],
+        needed_for: "tests of modules with WASI imports",
+        is_present: || Toolchain::find(&Environment::new(std::env::vars_os()), Target::Wasip2).is_ok(),
+        source: RustTarget("wasm32-wasip2"),
     },
 ];
 
-/// Programs that the tests need.
-pub(crate) const FOR_TESTS: &[Tool] = &[
+/// Tools of the tests that the profile `unprivileged` in `nextest.toml` leaves out.
+pub(crate) const FOR_ROOT_TESTS: &[Tool] = &[
+    MMDEBSTRAP,
+    DPKG,
+    tool!(Debian("age"), "tests of encrypted variables", ["age", "--version"]),
+    tool!(Debian("bindfs"), "tests on a FUSE file system", ["bindfs", "--version"]),
+    tool!(Debian("git"), "tests of roles from repositories", ["git", "--version"]),
+    tool!(Debian("openssh-client"), "tests of several machines", ["ssh", "-V"]),
+    tool!(Debian("procps"), "tests of processes", ["ps", "--version"]),
+    tool!(Debian("python3-pip"), "machines with Alpine", ["python3", "-m", "pip", "--version"]),
+    tool!(Debian("qemu-utils"), "machines with Alpine", ["qemu-img", "--version"]),
+    tool!(Debian("skopeo"), "tests that read bundles with another program", ["skopeo", "--version"]),
     Tool {
-        name: "skopeo",
-        needed_for: "tests that read bundles with another program",
-        is_present: || output(&["skopeo", "--version"]).is_some(),
-        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "skopeo"]],
-    },
-    Tool {
-        name: "a static busybox",
         needed_for: "tests that run programs in another root directory",
         is_present: || output(&["busybox", "true"]).is_some() && output(&["ldd", "/bin/busybox"]).is_none(),
-        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "busybox-static"]],
+        source: Debian("busybox-static"),
     },
-    MMDEBSTRAP,
+];
+
+pub(crate) const FOR_SLOW_TESTS: &[Tool] = &[
     Tool {
-        name: "ssh",
-        needed_for: "tests of several machines",
-        is_present: || output(&["ssh", "-V"]).is_some(),
-        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "openssh-client"]],
-    },
-    Tool {
-        name: "age",
-        needed_for: "tests of encrypted variables",
-        is_present: || output(&["age", "--version"]).is_some(),
-        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "age"]],
-    },
-    Tool {
-        name: "bindfs",
-        needed_for: "tests on a FUSE file system",
-        is_present: || output(&["bindfs", "--version"]).is_some(),
-        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "bindfs"]],
-    },
-    Tool {
-        name: "qemu-img",
-        needed_for: "tests on a real Alpine",
-        is_present: || output(&["qemu-img", "--version"]).is_some(),
-        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "qemu-utils"]],
-    },
-    Tool {
-        name: "pip",
-        needed_for: "tests on a real Alpine",
-        is_present: || output(&["python3", "-m", "pip", "--version"]).is_some(),
-        install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "python3-pip"]],
-    },
-    Tool {
-        name: "Debian's Rust toolchain",
-        needed_for: "tests of WebAssembly builds with that toolchain",
+        needed_for: "tests of WebAssembly builds with Debian's toolchain",
         is_present: || {
             let environment = Environment::new(std::env::vars_os()).with(FORCE_VARIABLE, "debian");
             Toolchain::find(&environment, Target::Bare).is_ok()
         },
-        install: &[&[
-            "apt-get",
-            "install",
-            "-y",
-            "--no-install-recommends",
-            "--no-remove",
-            "rustc-web",
-            "rust-web-src",
-            "cargo-web",
-        ]],
+        source: Debian("rustc-web rust-web-src cargo-web"),
     },
     Tool {
-        name: "the target wasm32-wasip2",
-        needed_for: "tests of modules with WASI imports",
-        is_present: || Toolchain::find(&Environment::new(std::env::vars_os()), Target::Wasip2).is_ok(),
-        install: &[&["rustup", "target", "add", "wasm32-wasip2"]],
-    },
-    Tool {
-        name: "cargo-component 0.21",
         needed_for: "tests of a module from outside the workspace",
         is_present: || output(&["cargo", "component", "--version"]).is_some_and(|version| version.contains(" 0.21.")),
-        install: &[&["cargo", "install", "cargo-component@0.21.1", "--locked"]],
+        source: Crate("cargo-component", "0.21.1"),
     },
 ];
 
-/// Programs that build the controller for Windows.
-pub(crate) const FOR_WINDOWS: &[Tool] = &[Tool {
-    name: "x86_64-w64-mingw32-gcc",
-    needed_for: "the controller for Windows",
-    is_present: || output(&["x86_64-w64-mingw32-gcc", "--version"]).is_some(),
-    install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "gcc-mingw-w64-x86-64"]],
-}];
+pub(crate) const FOR_WINDOWS: &[Tool] =
+    &[tool!(Debian("gcc-mingw-w64-x86-64"), "the controller for Windows", ["x86_64-w64-mingw32-gcc", "--version"])];
 
-/// Runs the controller for Windows.
-pub(crate) const WINE: Tool = Tool {
-    name: "wine",
-    needed_for: "running the controller for Windows",
-    is_present: || output(&["wine", "--version"]).is_some(),
-    install: &[&["apt-get", "install", "-y", "--no-install-recommends", "--no-remove", "wine", "wine64"]],
-};
+pub(crate) const FOR_CROSS: &[Tool] = &[
+    tool!(Debian("wine wine64"), "running the controller for Windows", ["wine", "--version"]),
+    tool!(Debian("python3-venv"), "the C compiler for macOS", ["python3", "-c", "import ensurepip"]),
+];
 
-/// Programs that the checks need.
-pub(crate) const FOR_CHECKS: &[Tool] = &[Tool {
-    name: "cargo-deny",
-    needed_for: "the check of dependencies, licences and sources",
-    is_present: || output(&["cargo", "deny", "--version"]).is_some(),
-    install: &[&["cargo", "install", "cargo-deny@0.20.2", "--locked"]],
-}];
+pub(crate) const FOR_CHECKS: &[Tool] =
+    &[tool!(CondaForge("cargo-deny", "0.19.0"), "the check of dependencies", ["cargo", "deny", "--version"])];
 
-/// Installs the missing tools.
-pub(crate) fn install(tools: &[Tool]) -> Result<(), Failure> {
-    for tool in tools.iter().filter(|tool| !(tool.is_present)()) {
-        eprintln!("\nxtask: installing {}, needed for {}", tool.name, tool.needed_for);
-        let uses_apt = tool.install.iter().any(|command| command[0] == "apt-get");
-        if uses_apt && Path::new("/usr/bin/apt-get").is_file() {
-            run(&["apt-get", "update", "-qq"])?;
-        }
-        for command in tool.install {
-            run(command)?;
-        }
-        if !(tool.is_present)() {
-            return Err(missing(std::slice::from_ref(tool)));
-        }
+/// Installs the missing tools, those from Debian with one command.
+///
+/// If Debian's packages cannot be installed here, it installs nothing, and the error names all that is missing.
+pub(crate) fn install(groups: &[&[Tool]]) -> Result<(), Failure> {
+    let missing = || groups.iter().copied().flatten().filter(|tool| !(tool.is_present)()).collect::<Vec<_>>();
+    let tools = missing();
+    if tools.is_empty() {
+        return Ok(());
     }
-    Ok(())
-}
-
-/// Fails if a tool is missing. The message shows how to install it.
-pub(crate) fn require(tools: &[Tool]) -> Result<(), Failure> {
-    let lacking: Vec<&Tool> = tools.iter().filter(|tool| !(tool.is_present)()).collect();
-    if lacking.is_empty() { Ok(()) } else { Err(missing(lacking)) }
-}
-
-fn missing<'a>(tools: impl IntoIterator<Item = &'a Tool>) -> Failure {
-    let mut text = "missing programs (install them with `cargo xtask setup --all`):".to_owned();
+    let packages = debian_packages(&tools);
+    if !packages.is_empty() {
+        if !is_root() || !Path::new("/usr/bin/apt-get").is_file() {
+            return Err(describe_missing(&tools));
+        }
+        run(&["apt-get", "update", "-qq"])?;
+        let install = ["apt-get", "install", "-qq", "--yes", "--no-install-recommends", "--no-remove"];
+        run_with(&[&install, packages.as_slice()].concat(), &[("DEBIAN_FRONTEND", "noninteractive")])?;
+    }
     for tool in tools {
-        let commands: Vec<String> = tool.install.iter().map(|command| command.join(" ")).collect();
-        text.push_str(&format!("\n  {}, for {}: {}", tool.name, tool.needed_for, commands.join(" && ")));
+        match tool.source {
+            Debian(_) => {}
+            RustTarget(target) => run(&["rustup", "target", "add", target])?,
+            CondaForge(name, version) if output(&["micromamba", "--version"]).is_some() => install_from_conda(name, version)?,
+            // Without optimisation it compiles three times as fast, and these tools mostly wait for other programs.
+            CondaForge(name, version) | Crate(name, version) => {
+                run(&["cargo", "install", "--locked", "--debug", &format!("{name}@{version}")])?;
+            }
+        }
     }
-    text
+    let tools = missing();
+    if tools.is_empty() { Ok(()) } else { Err(describe_missing(&tools)) }
+}
+
+fn install_from_conda(name: &str, version: &str) -> Result<(), Failure> {
+    let prefix = tools_directory()?;
+    let action = if prefix.join("conda-meta").is_dir() { "install" } else { "create" };
+    let (prefix, package) = (format!("--prefix={}", prefix.display()), format!("{name}={version}"));
+    run(&["micromamba", action, "--quiet", "--yes", &prefix, "--override-channels", "--channel=conda-forge", &package])
+}
+
+fn debian_packages(tools: &[&Tool]) -> Vec<&'static str> {
+    let packages = tools.iter().filter_map(|tool| if let Debian(packages) = tool.source { Some(packages) } else { None });
+    packages.flat_map(str::split_whitespace).collect()
+}
+
+fn describe_missing(tools: &[&Tool]) -> Failure {
+    let mut message = "these programs are missing:".to_owned();
+    for tool in tools {
+        let (Debian(name) | RustTarget(name) | CondaForge(name, _) | Crate(name, _)) = tool.source;
+        message += &format!("\n  {name}, for {}", tool.needed_for);
+    }
+    let packages = debian_packages(tools).join(" ");
+    if !packages.is_empty() {
+        message += &format!("\nhint: on Debian, run `sudo apt-get install {packages}`, and try again");
+    }
+    message
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const ABSENT: Tool = Tool { name: "absent", needed_for: "nothing", is_present: || false, install: &[&["false", "x"]] };
-
     #[test]
-    fn missing_tool_is_named_with_command() {
-        let failure = require(&[ABSENT]).unwrap_err();
-        assert!(failure.ends_with("\n  absent, for nothing: false x"), "{failure}");
+    fn one_message_names_all_missing_tools() {
+        assert_eq!(
+            describe_missing(&[&MMDEBSTRAP, &FOR_CROSS[0], &FOR_CHECKS[0]]),
+            "these programs are missing:\n  \
+             mmdebstrap, for machines with Debian\n  \
+             wine wine64, for running the controller for Windows\n  \
+             cargo-deny, for the check of dependencies\n\
+             hint: on Debian, run `sudo apt-get install mmdebstrap wine wine64`, and try again"
+        );
     }
 
     #[test]
-    fn failed_installation_is_reported() {
-        assert_eq!(install(&[ABSENT]), Err("`false x` exited with code 1, expected 0".to_owned()));
-        let useless = Tool { install: &[&["true"]], ..ABSENT };
-        assert!(install(&[useless]).is_err_and(|failure| failure.contains("absent, for nothing: true")));
+    fn present_tools_are_not_installed() {
+        assert_eq!(install(&[&[tool!(Crate("no-such-crate", "0"), "nothing", ["true"])]]), Ok(()));
     }
 }

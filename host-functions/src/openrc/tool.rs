@@ -121,21 +121,25 @@ mod tests {
     #[test]
     fn background_process_outlives_tool() {
         let directory = tempfile::tempdir().unwrap();
-        let file = directory.path().join("done");
-        let script = format!("(sleep 0.5; touch {}) & exit 0", file.display());
-        let before = Instant::now();
+        let [go, done] = ["go", "done"].map(|name| directory.path().join(name));
+        let script = format!(
+            "(until [ -e {} ] || [ ! -d {} ]; do sleep 0.01; done; touch {}) & exit 0",
+            go.display(),
+            directory.path().display(),
+            done.display()
+        );
         assert!(matches!(shell(&script, soon()), Ok(None)));
-        assert!(before.elapsed() < Duration::from_millis(450));
-        while !file.exists() {
-            assert!(before.elapsed() < Duration::from_secs(10), "it goes on");
+        std::fs::write(go, "").unwrap();
+        let deadline = soon();
+        while !done.exists() {
+            assert!(Instant::now() < deadline, "the background process has ended");
             sleep(LOOK);
         }
     }
 
     #[test]
     fn tool_is_killed_at_deadline() {
-        let before = Instant::now();
-        assert!(matches!(shell("sleep 60", before + Duration::from_millis(100)), Err(OpenrcError::Deadline)));
-        assert!(before.elapsed() < Duration::from_secs(5));
+        let deadline = Instant::now() + Duration::from_millis(100);
+        assert!(matches!(shell("sleep 600", deadline), Err(OpenrcError::Deadline)));
     }
 }

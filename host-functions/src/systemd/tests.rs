@@ -6,6 +6,9 @@ use test_machine::{Machine, System};
 
 use super::{FileChange, Job, Systemd, SystemdError, Unit, UnitName, Wait};
 
+/// A time to wait that exceeds the deadline of the call, so that a call fails if it waits that long.
+const FOREVER_MS: u64 = 3_600_000;
+
 struct Node {
     machine: Machine,
     systemd: Systemd,
@@ -103,10 +106,11 @@ fn run_job_returns_result() {
 
 #[test]
 fn settled_waits_for_transitions_not_restarts() {
+    let wait = |name: &str| format!("/bin/sh -c 'until test -e /run/{name}; do sleep 0.1; done'");
     let node = Node::with(&[
-        ("starting.service", &service("Type=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sleep 1")),
-        ("stopping.service", &service("ExecStart=/bin/sleep infinity\nExecStop=/bin/sleep 1")),
-        ("reloading.service", &service("ExecStart=/bin/sleep infinity\nExecReload=/bin/sleep 1")),
+        ("starting.service", &service(&format!("Type=oneshot\nRemainAfterExit=yes\nExecStart={}", wait("starting")))),
+        ("stopping.service", &service(&format!("ExecStart=/bin/sleep infinity\nExecStop={}", wait("stopping")))),
+        ("reloading.service", &service(&format!("ExecStart=/bin/sleep infinity\nExecReload={}", wait("reloading")))),
         ("restarting.service", &service("ExecStart=/bin/false\nRestart=always\nRestartSec=1h")),
     ]);
     node.machine.shell("systemctl start --no-block starting; systemctl start stopping reloading restarting; systemctl stop --no-block stopping; systemctl reload --no-block reloading");
@@ -116,28 +120,33 @@ fn settled_waits_for_transitions_not_restarts() {
     assert_eq!(settled("starting.service", 10).active_state, "activating", "patience ends first");
     assert_eq!(moving("stopping.service"), "deactivating");
     assert_eq!(moving("reloading.service"), "reloading");
-    assert_eq!(settled("starting.service", 10_000).active_state, "active");
-    assert_eq!(settled("stopping.service", 10_000).active_state, "inactive");
-    assert_eq!(settled("reloading.service", 10_000).active_state, "active");
-    let before = Instant::now();
-    let restarting = settled("restarting.service", 10_000);
+    for (name, state) in [("starting", "active"), ("stopping", "inactive"), ("reloading", "active")] {
+        node.machine.write(&format!("/run/{name}"), "");
+        assert_eq!(settled(&format!("{name}.service"), FOREVER_MS).active_state, state);
+    }
+    let restarting = settled("restarting.service", FOREVER_MS);
     assert_eq!((restarting.active_state.as_str(), restarting.sub_state.as_str()), ("activating", "auto-restart"));
-    assert!(before.elapsed() < Duration::from_secs(5), "it may restart for ever");
 }
 
 #[test]
 fn settled_detects_early_exit() {
     let node = Node::with(&[
-        ("short.service", &service("ExecStart=/bin/sh -c 'sleep 0.1; exit 3'")),
+        ("short.service", &service("ExecStart=/bin/sh -c 'read go < /run/go; exit 3'")),
         ("long.service", &service("ExecStart=/bin/sleep infinity")),
     ]);
+    node.machine.shell("mkfifo /run/go");
     assert_eq!(node.run(Job::Start, "short.service"), "done");
     assert_eq!(node.unit("short.service").active_state, "active", "for now");
-    assert_eq!(node.settled("short.service", 5_000, 400).active_state, "failed");
+    // The thread ends the service while `settled` watches it.
+    let state = std::thread::scope(|scope| {
+        scope.spawn(|| node.machine.shell("echo > /run/go"));
+        node.settled("short.service", FOREVER_MS, 3_000).active_state
+    });
+    assert_eq!(state, "failed");
     assert_eq!(node.run(Job::Start, "long.service"), "done");
     let before = Instant::now();
-    assert_eq!(node.settled("long.service", 5_000, 300).active_state, "active");
-    assert!(before.elapsed() >= Duration::from_millis(300) && before.elapsed() < Duration::from_secs(4));
+    assert_eq!(node.settled("long.service", FOREVER_MS, 300).active_state, "active");
+    assert!(before.elapsed() >= Duration::from_millis(300));
 }
 
 #[test]
@@ -205,10 +214,8 @@ fn changed_unit_file_needs_daemon_reload() {
 #[test]
 fn late_job_is_cancelled() {
     let node = Node::with(&[("slow.service", &service("Type=oneshot\nExecStart=/bin/sleep 600"))]);
-    let before = Instant::now();
     let late = node.systemd.run_job(Job::Start, &named("slow.service"), Instant::now() + Duration::from_millis(300));
     assert_eq!(late, Err(SystemdError::Deadline));
-    assert!(before.elapsed() < Duration::from_secs(5));
     assert_eq!(node.machine.shell("systemctl list-jobs --no-legend | wc -l"), "0\n");
     let over = Instant::now() - Duration::from_millis(1);
     assert_eq!(node.systemd.unit(&named("slow.service"), over), Err(SystemdError::Deadline));

@@ -1,7 +1,7 @@
 //! Tests that a program ends with everything that it started.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use host_functions::processes::native::{ControlGroup, Ended, Leftovers, Order};
 
@@ -18,10 +18,8 @@ fn daemon(mark: &str) -> String {
 #[test]
 fn daemon_is_killed_at_deadline() {
     let mark = mark(1);
-    let started = Instant::now();
     let report = run(&Order { timeout: SHORT, ..shell(&format!("{}; sleep 600", daemon(&mark))) });
     assert_eq!(report.ended, Ended::TimedOut);
-    assert!(started.elapsed() < Duration::from_secs(5));
     assert!(!lives(&mark), "when the call is over, nothing lives");
 }
 

@@ -1,6 +1,5 @@
 //! Embeds components in a program.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,99 +8,10 @@ use sha2::{Digest as _, Sha256};
 
 use crate::encode::{EncodeError, to_component};
 use crate::guests::Component;
+use crate::names::Names;
 
 /// Name of the generated file that lists the embedded components.
 const GENERATED: &str = "components.rs";
-
-/// Names of components. Each is the name of a directory and of its package. Unique, in the order
-/// of the list.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Names(Vec<String>);
-
-/// Error of a list of component names.
-#[derive(Debug, thiserror::Error)]
-pub enum NamesError {
-    /// The list cannot be read.
-    #[error("cannot read the list `{}`", path.display())]
-    Read {
-        path: PathBuf,
-        #[source]
-        source: io::Error,
-    },
-    /// A line is not a valid name.
-    #[error("invalid name `{}` in line {line} of the list: use lower-case letters, digits, `-` and `_`", found.escape_debug())]
-    NotAName {
-        /// Line number, starting at 1.
-        line: usize,
-        found: String,
-    },
-    /// A name occurs twice.
-    #[error("duplicate name `{name}` in line {line} of the list")]
-    Twice {
-        /// Line number of the second occurrence, starting at 1.
-        line: usize,
-        name: String,
-    },
-}
-
-impl Names {
-    /// Parses a list with one name per line. Ignores blank lines and text after `#`.
-    ///
-    /// # Errors
-    /// If a line is not a valid name, or a name occurs twice.
-    pub fn parse(text: &str) -> Result<Self, NamesError> {
-        let mut names: Vec<String> = Vec::new();
-        for (index, line) in text.lines().enumerate() {
-            let name = line.split('#').next().unwrap_or_default().trim();
-            if name.is_empty() {
-                continue;
-            }
-            if !name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_')) {
-                return Err(NamesError::NotAName { line: index + 1, found: name.to_owned() });
-            }
-            if names.iter().any(|known| known == name) {
-                return Err(NamesError::Twice { line: index + 1, name: name.to_owned() });
-            }
-            names.push(name.to_owned());
-        }
-        Ok(Self(names))
-    }
-
-    /// Reads a list from its file.
-    ///
-    /// # Errors
-    /// If the file cannot be read, a line is not a valid name, or a name occurs twice.
-    pub fn read(path: &Path) -> Result<Self, NamesError> {
-        let text = std::fs::read_to_string(path).map_err(|source| NamesError::Read { path: path.to_owned(), source })?;
-        Self::parse(&text)
-    }
-
-    /// Returns the subdirectories of `directory` that contain a `Cargo.toml`, sorted.
-    ///
-    /// # Errors
-    /// If the directory cannot be read, or the name of a subdirectory is not a valid component
-    /// name.
-    pub fn of_directories(directory: &Path) -> Result<Self, NamesError> {
-        let read = |source| NamesError::Read { path: directory.to_owned(), source };
-        let mut names = BTreeSet::new();
-        for entry in std::fs::read_dir(directory).map_err(read)? {
-            let entry = entry.map_err(read)?;
-            if entry.path().join("Cargo.toml").is_file() {
-                names.insert(entry.file_name().to_string_lossy().into_owned());
-            }
-        }
-        Self::parse(&names.into_iter().collect::<Vec<_>>().join("\n"))
-    }
-
-    pub fn iter(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(String::as_str)
-    }
-
-    /// Returns the names in the form that [`Guests`](crate::Guests) needs.
-    pub fn to_vec(&self) -> Vec<&str> {
-        self.iter().collect()
-    }
-}
 
 /// Error of reading prebuilt components or embedding components.
 #[derive(Debug, thiserror::Error)]
@@ -144,9 +54,9 @@ pub fn given(directory: &Path, names: &Names) -> Result<Vec<Component>, EmbedErr
     let take = |name: &str| {
         let path = directory.join(format!("{name}.wasm"));
         let bytes = std::fs::read(&path).map_err(|source| EmbedError::Read { path: path.clone(), source })?;
-        let bytes = to_component(&bytes).map_err(|source| EmbedError::NotAComponent { path, source })?;
+        let bytes = to_component(&bytes).map_err(|source| EmbedError::NotAComponent { path: path.clone(), source })?;
         let digest = Sha256::digest(&bytes).into();
-        Ok(Component { name: name.to_owned(), bytes, digest, compiled: false })
+        Ok(Component { name: name.to_owned(), bytes, digest, compiled: false, sources: vec![path] })
     };
     names.iter().map(take).collect()
 }
@@ -184,19 +94,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn list_allows_comments_and_blank_lines() {
-        let names = Names::parse("# built in\nfile\n\n  user-account # later\r\n").unwrap();
-        assert_eq!(names.to_vec(), ["file", "user-account"]);
-    }
-
-    #[test]
-    fn list_rejects_paths_and_duplicates() {
-        let path = Names::parse("file\n../etc").unwrap_err();
-        assert_eq!(path.to_string(), "invalid name `../etc` in line 2 of the list: use lower-case letters, digits, `-` and `_`");
-        assert!(matches!(Names::parse("file\nfile"), Err(NamesError::Twice { line: 2, .. })));
-    }
-
-    #[test]
     fn prebuilt_files_must_be_components() {
         let directory = tempfile::tempdir().unwrap();
         let names = Names::parse("file").unwrap();
@@ -212,7 +109,8 @@ mod tests {
     #[test]
     fn generated_code_lists_component_digests() {
         let directory = tempfile::tempdir().unwrap();
-        let component = Component { name: "file".to_owned(), bytes: vec![1, 2], digest: [7; 32], compiled: true };
+        let component =
+            Component { name: "file".to_owned(), bytes: vec![1, 2], digest: [7; 32], compiled: true, sources: Vec::new() };
         embed(directory.path(), &[component]).unwrap();
         let code = std::fs::read_to_string(directory.path().join("components.rs")).unwrap();
         let path = directory.path().join("file.wasm");

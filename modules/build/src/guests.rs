@@ -36,6 +36,8 @@ pub struct Component {
     pub digest: [u8; 32],
     /// True if this call compiled the component. False if cargo found it up to date.
     pub compiled: bool,
+    /// Files whose change can change the component. Crates from a registry are not listed.
+    pub sources: Vec<PathBuf>,
 }
 
 /// Error of building guests.
@@ -119,12 +121,16 @@ pub fn build_crate(toolchain: &Toolchain, directory: &Path, target_directory: &P
     let shown = directory.display().to_string();
     let modules = cargo(toolchain, directory, target_directory, &["--release", "--lib"], std::slice::from_ref(&shown))?;
     let manifest = canonical(&directory.join("Cargo.toml"));
-    let own = modules.0.iter().find(|module| canonical(&module.manifest) == manifest);
-    own.ok_or(BuildError::NoModule { package: shown })?.component()
+    let own = modules.modules.iter().find(|module| canonical(&module.manifest) == manifest);
+    modules.encode(own.ok_or(BuildError::NoModule { package: shown })?)
 }
 
 /// WebAssembly modules that one cargo call built or found up to date.
-struct Modules(Vec<Module>);
+struct Modules {
+    modules: Vec<Module>,
+    /// `Cargo.toml` of each package of the call that does not come from a registry.
+    local_manifests: Vec<PathBuf>,
+}
 
 struct Module {
     package: String,
@@ -136,19 +142,27 @@ struct Module {
 impl Modules {
     fn component(&self, package: &str) -> Result<Component, BuildError> {
         let library = package.replace('-', "_");
-        let module = self.0.iter().find(|module| module.package.replace('-', "_") == library);
-        let component = module.ok_or_else(|| BuildError::NoModule { package: package.to_owned() })?.component()?;
+        let module = self.modules.iter().find(|module| module.package.replace('-', "_") == library);
+        let component = self.encode(module.ok_or_else(|| BuildError::NoModule { package: package.to_owned() })?)?;
         Ok(Component { name: package.to_owned(), ..component })
+    }
+
+    fn encode(&self, module: &Module) -> Result<Component, BuildError> {
+        let read = |path: &Path| std::fs::read(path).map_err(|source| BuildError::Read { path: path.to_owned(), source });
+        let name = module.package.clone();
+        let bytes = to_component(&read(&module.path)?).map_err(|source| BuildError::Encode { package: name.clone(), source })?;
+        let digest = Sha256::digest(&bytes).into();
+        let mut sources = parse_dep_info(&String::from_utf8_lossy(&read(&module.path.with_extension("d"))?));
+        sources.extend_from_slice(&self.local_manifests);
+        Ok(Component { name, bytes, digest, compiled: module.compiled, sources })
     }
 }
 
-impl Module {
-    fn component(&self) -> Result<Component, BuildError> {
-        let module = std::fs::read(&self.path).map_err(|source| BuildError::Read { path: self.path.clone(), source })?;
-        let bytes = to_component(&module).map_err(|source| BuildError::Encode { package: self.package.clone(), source })?;
-        let digest = Sha256::digest(&bytes).into();
-        Ok(Component { name: self.package.clone(), bytes, digest, compiled: self.compiled })
-    }
+/// Returns the sources in the rule `OUTPUT: SOURCE SOURCE …`, which cargo writes beside each output.
+fn parse_dep_info(rule: &str) -> Vec<PathBuf> {
+    // A backslash marks a space that is part of a path. No path contains a null byte.
+    let rule = rule.replace("\\ ", "\0");
+    rule.split_ascii_whitespace().skip(1).map(|path| PathBuf::from(path.replace('\0', " "))).collect()
 }
 
 fn cargo(
@@ -195,6 +209,8 @@ fn canonical(path: &Path) -> PathBuf {
 struct Message {
     reason: String,
     #[serde(default)]
+    package_id: String,
+    #[serde(default)]
     manifest_path: PathBuf,
     #[serde(default)]
     target: MessageTarget,
@@ -211,10 +227,16 @@ struct MessageTarget {
 }
 
 fn read_messages(stdout: &[u8]) -> Result<Modules, BuildError> {
-    let mut modules = Vec::new();
+    let (mut modules, mut local_manifests) = (Vec::new(), Vec::new());
     for line in stdout.split(|&byte| byte == b'\n').filter(|line| line.starts_with(b"{")) {
         let message: Message = serde_json::from_slice(line).map_err(|source| BuildError::Message { source })?;
-        if message.reason != "compiler-artifact" || !message.target.kind.iter().any(|kind| kind == "cdylib") {
+        if message.reason != "compiler-artifact" {
+            continue;
+        }
+        if message.package_id.starts_with("path+") {
+            local_manifests.push(message.manifest_path.clone());
+        }
+        if !message.target.kind.iter().any(|kind| kind == "cdylib") {
             continue;
         }
         let is_module = |path: &&PathBuf| path.extension().is_some_and(|extension| extension == "wasm");
@@ -225,7 +247,7 @@ fn read_messages(stdout: &[u8]) -> Result<Modules, BuildError> {
             compiled: !message.fresh,
         }));
     }
-    Ok(Modules(modules))
+    Ok(Modules { modules, local_manifests })
 }
 
 #[cfg(test)]
@@ -237,16 +259,23 @@ mod tests {
         let messages = concat!(
             r#"{"reason":"compiler-artifact","manifest_path":"/w/serde/Cargo.toml","target":{"name":"serde","kind":["lib"]},"filenames":["/t/libserde.rlib"],"fresh":true}"#,
             "\n",
-            r#"{"reason":"compiler-artifact","manifest_path":"/w/file/Cargo.toml","target":{"name":"file","kind":["cdylib","rlib"]},"filenames":["/t/libfile.rlib","/t/file.wasm"],"fresh":false}"#,
+            r#"{"reason":"compiler-artifact","package_id":"path+file:///w/file#0.1.0","manifest_path":"/w/file/Cargo.toml","target":{"name":"file","kind":["cdylib","rlib"]},"filenames":["/t/libfile.rlib","/t/file.wasm"],"fresh":false}"#,
             "\n",
             r#"{"reason":"build-finished","success":true}"#,
             "\n",
         );
         let modules = read_messages(messages.as_bytes()).unwrap();
-        let found: Vec<_> = modules.0.iter().map(|module| (module.package.as_str(), module.path.as_path())).collect();
+        let found: Vec<_> = modules.modules.iter().map(|module| (module.package.as_str(), module.path.as_path())).collect();
         assert_eq!(found, [("file", Path::new("/t/file.wasm"))]);
-        assert!(modules.0[0].compiled);
+        assert!(modules.modules[0].compiled);
+        assert_eq!(modules.local_manifests, [Path::new("/w/file/Cargo.toml")]);
         assert!(matches!(modules.component("other"), Err(BuildError::NoModule { package }) if package == "other"));
+    }
+
+    #[test]
+    fn dep_info_keeps_spaces_in_paths() {
+        let sources = parse_dep_info("/my\\ target/file.wasm: /my\\ clone/lib.rs /wit/world.wit\n");
+        assert_eq!(sources, [Path::new("/my clone/lib.rs"), Path::new("/wit/world.wit")]);
     }
 
     #[test]

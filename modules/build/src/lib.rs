@@ -2,7 +2,7 @@
 //! directory.
 //!
 //! Callers are build scripts (for the built-in components and the guests of the tests),
-//! `runtime module build` and `cargo xtask setup`. A caller wraps its variables in an
+//! `runtime module build` and `cargo xtask`. A caller wraps its variables in an
 //! [`Environment`], finds a [`Toolchain`] with it, and calls [`build`]. This runs cargo once for
 //! all guests and converts each core module to a component.
 //!
@@ -11,19 +11,31 @@
 //! itself and does not read the variables of the process. Cargo's own messages go to the caller's
 //! standard error.
 #![allow(clippy::disallowed_methods, reason = "runs compilers and reads their output on a developer's machine, never on a node")]
+#![cfg_attr(not(feature = "encoder"), allow(dead_code, reason = "only the encoder calls some methods of the toolchain"))]
 
-pub use embed::{EmbedError, Names, NamesError, embed, given};
-pub use encode::{EncodeError, Interfaces, interfaces, to_component};
 pub use environment::Environment;
-pub use guests::{BuildError, Component, Guests, build, build_crate};
+pub use explain::explain;
+pub use names::{Names, NamesError};
 pub use prepare::{PrepareError, prepare};
-pub use script::{Script, ScriptError, explain, nested_target_directory};
 pub use toolchain::{FORCE_VARIABLE, Target, Toolchain, ToolchainError, Way};
+#[cfg(feature = "encoder")]
+pub use {
+    embed::{EmbedError, embed, given},
+    encode::{EncodeError, Interfaces, interfaces, to_component},
+    guests::{BuildError, Component, Guests, build, build_crate},
+    script::{Script, ScriptError, nested_target_directory},
+};
 
+#[cfg(feature = "encoder")]
 mod embed;
+#[cfg(feature = "encoder")]
 mod encode;
 mod environment;
+mod explain;
+#[cfg(feature = "encoder")]
 mod guests;
+mod names;
 mod prepare;
+#[cfg(feature = "encoder")]
 mod script;
 mod toolchain;

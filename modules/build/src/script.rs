@@ -1,16 +1,16 @@
 //! Shared code of the build scripts that embed components.
 
-use std::error::Error;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::Environment;
-use crate::embed::{EmbedError, Names, NamesError, embed, given};
+use crate::embed::{EmbedError, embed, given};
 use crate::guests::{BuildError, Guests, build};
+use crate::names::{Names, NamesError};
 use crate::toolchain::{FORCE_VARIABLE, Target, Toolchain, ToolchainError};
 
-/// Files and directories of the workspace that guests are built from. If one of them changes, the
-/// build script runs again.
-const GUEST_SOURCES: &[&str] = &["Cargo.lock", "Cargo.toml", "modules", "wit"];
+/// Files and directories of the workspace that affect every guest, but that cargo does not report as sources.
+const SHARED_INPUTS: &[&str] = &["Cargo.lock", "Cargo.toml", "wit"];
 
 /// Build settings that cargo passes to a build script.
 #[derive(Debug, Clone)]
@@ -18,6 +18,9 @@ pub struct Script {
     environment: Environment,
     out_directory: PathBuf,
     workspace: PathBuf,
+    /// Files and directories whose change makes cargo run the script again.
+    watched_paths: BTreeSet<PathBuf>,
+    watched_variables: Vec<&'static str>,
 }
 
 /// Error of a build script that embeds components.
@@ -67,7 +70,8 @@ impl Script {
         let out_directory = path("OUT_DIR")?;
         let package = path("CARGO_MANIFEST_DIR")?;
         let workspace = package.ancestors().nth(depth).unwrap_or(&package).to_owned();
-        Ok(Self { environment, out_directory, workspace })
+        let watched_paths = SHARED_INPUTS.iter().map(|name| workspace.join(name)).collect();
+        Ok(Self { environment, out_directory, workspace, watched_paths, watched_variables: vec![FORCE_VARIABLE] })
     }
 
     /// Returns the directory of the workspace.
@@ -75,15 +79,21 @@ impl Script {
         &self.workspace
     }
 
-    /// Returns lines that make cargo run the script again after a change. They cover the sources of
-    /// guests, the variable that forces a toolchain, and the prebuilt components in the directory
-    /// that `given_variable` names.
-    pub fn watch(&self, given_variable: Option<&str>) -> impl Iterator<Item = String> {
-        let sources = GUEST_SOURCES.iter().map(|name| self.workspace.join(name));
-        let changed = sources.chain(given_variable.and_then(|name| self.environment.path(name)));
-        let changed = changed.map(|path| format!("cargo::rerun-if-changed={}", path.display()));
-        let variables = [FORCE_VARIABLE].into_iter().chain(given_variable);
-        changed.chain(variables.map(|name| format!("cargo::rerun-if-env-changed={name}")))
+    /// Reads a list of components. `list` is relative to the workspace.
+    ///
+    /// # Errors
+    /// As [`Names::read`].
+    pub fn read_names(&mut self, list: &str) -> Result<Names, ScriptError> {
+        let path = self.workspace.join(list);
+        let names = Names::read(&path)?;
+        self.watched_paths.insert(path);
+        Ok(names)
+    }
+
+    /// Returns the lines that make cargo run the script again when one of its inputs changes.
+    pub fn rerun_directives(&self) -> String {
+        let paths = self.watched_paths.iter().map(|path| format!("cargo::rerun-if-changed={}\n", path.display()));
+        paths.chain(self.watched_variables.iter().map(|name| format!("cargo::rerun-if-env-changed={name}\n"))).collect()
     }
 
     /// Builds the components and embeds them (see [`embed`]). If the variable `given_variable`
@@ -91,11 +101,13 @@ impl Script {
     ///
     /// # Errors
     /// If a component cannot be built, or a prebuilt one cannot be used.
-    pub fn embed(&self, names: &Names, given_variable: Option<&str>) -> Result<(), ScriptError> {
+    pub fn embed(&mut self, names: &Names, given_variable: Option<&'static str>) -> Result<(), ScriptError> {
+        self.watched_variables.extend(given_variable);
         let components = match given_variable.and_then(|name| self.environment.path(name)) {
             Some(directory) => given(&directory, names)?,
             None => self.build(names)?,
         };
+        self.watched_paths.extend(components.iter().flat_map(|component| component.sources.iter().cloned()));
         Ok(embed(&self.out_directory, &components)?)
     }
 
@@ -104,12 +116,13 @@ impl Script {
     ///
     /// # Errors
     /// If a file cannot be read, or the code cannot be written.
-    pub fn embed_texts(&self, names: &Names, file: &str, generated: &str) -> Result<(), ScriptError> {
+    pub fn embed_texts(&mut self, names: &Names, file: &str, generated: &str) -> Result<(), ScriptError> {
         let mut code = "&[\n".to_owned();
         for name in names.iter() {
             let path = self.workspace.join("modules").join(name).join(file);
-            let text = std::fs::read_to_string(&path).map_err(|source| ScriptError::Text { path, source })?;
+            let text = std::fs::read_to_string(&path).map_err(|source| ScriptError::Text { path: path.clone(), source })?;
             code += &format!("    {text:?},\n");
+            self.watched_paths.insert(path);
         }
         let path = self.out_directory.join(generated);
         std::fs::write(&path, code + "]\n").map_err(|source| ScriptError::Text { path, source })
@@ -127,36 +140,29 @@ impl Script {
 /// build scripts of a target directory share it, so that common dependencies are compiled once. It
 /// is separate from the directories that the outer cargo has locked.
 pub fn nested_target_directory(out_directory: &Path) -> PathBuf {
-    let is_target = |directory: &&Path| directory.join("CACHEDIR.TAG").is_file();
-    out_directory.ancestors().find(is_target).unwrap_or(out_directory).join("components")
-}
-
-/// Formats an error, its causes and a hint, one per line.
-pub fn explain(error: &dyn Error, hint: Option<&str>) -> String {
-    let mut text = format!("error: {error}");
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(&format!("\n  caused by: {cause}"));
-        source = cause.source();
-    }
-    if let Some(hint) = hint {
-        text.push_str(&format!("\n  hint: {hint}"));
-    }
-    text
+    // Cargo tags the target directory, and the directory of each `--target` in it. Other programs tag caches around it.
+    let has_cargo_tag = |directory: &&Path| {
+        std::fs::read_to_string(directory.join("CACHEDIR.TAG")).is_ok_and(|tag| tag.contains("created by cargo"))
+    };
+    out_directory.ancestors().filter(has_cargo_tag).last().unwrap_or(out_directory).join("components")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::explain;
 
     #[test]
     fn build_scripts_share_nested_target_directory() {
         let directory = tempfile::tempdir().unwrap();
         let target = directory.path().join("target");
-        let out = target.join("debug/build/x-1/out");
+        let out = target.join("x86_64-unknown-linux-musl/dist/build/x-1/out");
         std::fs::create_dir_all(&out).unwrap();
         assert_eq!(nested_target_directory(&out), out.join("components"));
-        std::fs::write(target.join("CACHEDIR.TAG"), "").unwrap();
+        for tagged in [&target, &target.join("x86_64-unknown-linux-musl")] {
+            std::fs::write(tagged.join("CACHEDIR.TAG"), "# This file is a cache directory tag created by cargo.").unwrap();
+        }
+        std::fs::write(directory.path().join("CACHEDIR.TAG"), "# The tag of another program.").unwrap();
         assert_eq!(nested_target_directory(&out), target.join("components"));
     }
 

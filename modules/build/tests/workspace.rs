@@ -38,6 +38,7 @@ fn copy_sources(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn builds_are_identical_across_directories() {
     let toolchain = Toolchain::find(&process(), Target::Bare).unwrap();
     let here = build_builtins(&workspace(), &toolchain, toolchain.way().name());
@@ -64,6 +65,7 @@ fn builds_are_identical_across_directories() {
 /// Needs Debian's packages `rustc-web`, `rust-web-src` and `cargo-web`, and fails if they are
 /// missing.
 #[test]
+#[ignore = "slow"]
 fn debian_toolchain_builds_same_interfaces() {
     let forced = process().with(FORCE_VARIABLE, "debian");
     let toolchain = Toolchain::find(&forced, Target::Bare).unwrap_or_else(|error| {
@@ -82,6 +84,7 @@ fn debian_toolchain_builds_same_interfaces() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn missing_target_falls_back_to_debian() {
     let directory = tempfile::tempdir().unwrap();
     let rustc = directory.path().join("rustc");

@@ -24,12 +24,22 @@ fn archive_error(error: BundleError) -> ArchiveError {
 }
 
 #[test]
+fn flipped_bit_is_detected_in_every_byte() {
+    assert_flips_are_detected(|at| at % 8..at % 8 + 1);
+}
+
+#[test]
+#[ignore = "slow"]
 fn flipped_bit_is_detected_everywhere() {
+    assert_flips_are_detected(|_| 0..8);
+}
+
+fn assert_flips_are_detected(bits_of_byte: impl Fn(usize) -> std::ops::Range<usize>) {
     let good = bundle(&[b"hello"]);
     open(&good).unwrap();
     let mut bytes = good.clone();
     for at in 0..good.len() {
-        for bit in 0..8 {
+        for bit in bits_of_byte(at) {
             bytes[at] ^= 1 << bit;
             assert!(open(&bytes).is_err(), "bit {bit} of byte {at}");
             bytes[at] ^= 1 << bit;

@@ -19,7 +19,7 @@ use wasmtime::component::Component;
 use crate::model::digest::ComponentDigest;
 
 /// Maximum size of a cached file, in bytes.
-const MAX_FILE_BYTES: u64 = 512 << 20;
+pub(super) const MAX_FILE_BYTES: u64 = 512 << 20;
 
 /// A private directory of compiled components.
 pub(super) struct CodeCache {

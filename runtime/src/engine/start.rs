@@ -45,7 +45,7 @@ impl Default for EngineOptions {
 impl EngineOptions {
     /// Returns options with the code cache that all tests share.
     pub(crate) fn cached() -> Self {
-        Self { cache: Some(testkit::in_process_node::cache()), ..Self::default() }
+        Self { cache: Some(testkit::code_cache::filled_directory()), ..Self::default() }
     }
 }
 
@@ -111,6 +111,9 @@ pub(super) fn configuration() -> wasmtime::Config {
         .wasm_memory64(false)
         .max_wasm_stack(WASM_STACK_BYTES)
         .async_stack_size(ASYNC_STACK_BYTES)
+        // Only for backtraces and profilers. They would be a sixth of the compiled code.
+        .generate_address_map(false)
+        .debug_symbols(false)
         // Only for debuggers. In a static program, its registration takes quadratic time.
         .native_unwind_info(false);
     config

@@ -43,6 +43,8 @@ pub fn render(template: &str, variables: &Json, shows_values: bool) -> Result<St
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     environment.set_auto_escape_callback(|_| AutoEscape::None);
     environment.set_fuel(Some(FUEL));
+    // Makes an error name the undefined variable. The default depends on the profile of the build.
+    environment.set_debug(true);
     // Methods of Python, such as `items()` and `split()`.
     environment.set_unknown_method_callback(minijinja_contrib::pycompat::unknown_method_callback);
     for (filter, function) in FILTERS {

@@ -30,12 +30,13 @@ const ENVIRONMENT: &[&str] = &[
 pub struct Setup {
     system: System,
     programs: Vec<PathBuf>,
+    layers: Vec<PathBuf>,
 }
 
 impl Setup {
     /// Configures a machine with this system.
     pub fn new(system: System) -> Self {
-        Self { system, programs: Vec::new() }
+        Self { system, programs: Vec::new(), layers: Vec::new() }
     }
 
     /// Adds a program of this computer, such as `env!("CARGO_BIN_EXE_runtime")`. The machine has
@@ -43,6 +44,13 @@ impl Setup {
     #[must_use]
     pub fn with_program(mut self, path: impl Into<PathBuf>) -> Self {
         self.programs.push(path.into());
+        self
+    }
+
+    /// Lays a directory of this computer over the machine's root. The machine sees its files, and never changes them.
+    #[must_use]
+    pub fn with_layer(mut self, directory: PathBuf) -> Self {
+        self.layers.push(directory);
         self
     }
 
@@ -97,12 +105,14 @@ impl Machine {
 
     fn start(setup: &Setup, init: &str) -> Self {
         let (root, group) = (setup.system.root(), ControlGroup::new());
+        let lower = std::env::join_paths(setup.layers.iter().chain([&root])).expect("no layer has `:` in its path");
         let mut outer = Command::new("sh")
             .args(["-c", START])
             .env_clear()
             .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
             .envs([("STAGE", START), ("STEP", ""), ("INIT", init), ("NAME", group.name())])
-            .envs([("LOWER", &root), ("MOUNT", &mount_point()), ("CGROUP", &group.path().to_owned())])
+            .env("LOWER", lower)
+            .envs([("MOUNT", &mount_point()), ("CGROUP", &group.path().to_owned())])
             .env("BINDS", binds(&setup.programs))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

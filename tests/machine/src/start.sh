@@ -1,6 +1,6 @@
 # Starts a machine: namespaces of its own around a copy-on-write view of a root. Run by `sh -c` with these variables:
 #   STAGE    this text
-#   LOWER    the root; it is never written to
+#   LOWER    the layers and the root, with `:` between them; they are never written to
 #   MOUNT    an empty directory, covered in the machine's own mount namespace
 #   CGROUP   the machine's cgroup on this machine
 #   NAME     its host name

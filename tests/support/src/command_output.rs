@@ -2,8 +2,9 @@
 
 use std::fmt;
 use std::process::Output;
+use std::sync::LazyLock;
 
-use regex::Regex;
+use regex::{Regex, RegexBuilder};
 
 /// Exit code and output of a command, with all variable parts replaced.
 ///
@@ -24,7 +25,6 @@ const REPLACEMENTS: &[(&str, &str)] = &[
     (r"\b[0-9a-f]{32}\b", "[run]"),
     (r"\b[0-9a-f]{12}\b", "[short]"),
     (r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", "[time]"),
-    (r"\.bundle-[A-Za-z0-9]+\.tmp", ".bundle-[random].tmp"),
     (r"files read: \d+", "files read: [count]"),
     (r#""duration_us":\d+"#, r#""duration_us":"[duration]""#),
     (r#""memory_used_bytes":\d+"#, r#""memory_used_bytes":"[size]""#),
@@ -35,14 +35,18 @@ const REPLACEMENTS: &[(&str, &str)] = &[
     (r"\b\d+ (B|KiB|MiB)\b", "[size]"),
 ];
 
+/// [`REPLACEMENTS`], compiled. Classes of Unicode would slow each test down.
+static PATTERNS: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
+    let compile = |pattern| RegexBuilder::new(pattern).unicode(false).build().expect("the pattern is valid");
+    REPLACEMENTS.iter().map(|&(pattern, text)| (compile(pattern), text)).collect()
+});
+
 impl CommandOutput {
     /// Converts the output of a command that ran in the directory `home`.
     pub fn new(output: &Output, home: &str) -> Self {
-        let patterns: Vec<(Regex, &str)> =
-            REPLACEMENTS.iter().map(|(pattern, text)| (Regex::new(pattern).expect("the pattern is valid"), *text)).collect();
         let text = |bytes: &[u8]| {
             let text = String::from_utf8_lossy(bytes).replace(home, "$TEST");
-            patterns.iter().fold(text, |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())
+            PATTERNS.iter().fold(text, |text, (pattern, with)| pattern.replace_all(&text, *with).into_owned())
         };
         Self { code: output.status.code(), stdout: text(&output.stdout), stderr: text(&output.stderr) }
     }

@@ -13,7 +13,7 @@ use runtime::model::report::{Outcome, Report, ResourceReport, RunMode};
 use runtime::pipeline;
 use runtime::pipeline::{CompileRequest, CompileSummary, NodeRequest, Observer, RunError, TargetFacts};
 
-use crate::{Ledger, Tree};
+use crate::{Ledger, Tree, code_cache};
 
 /// A directory with a node's root (`root`), its state (`state`) and its manifests (`site`).
 #[derive(Debug)]
@@ -212,7 +212,7 @@ impl InProcessNode {
             facts: TargetFacts::Unknown,
             modules: self.modules.clone(),
             sources: runtime::controller::sources::Settings::default(),
-            cache: Some(cache()),
+            cache: Some(code_cache::directory()),
             scratch: self.path("scratch"),
             unsaved: Default::default(),
         }
@@ -226,7 +226,7 @@ impl InProcessNode {
             state_dir: self.path("state"),
             policy: self.policy.as_ref().map(|_| self.path("policy.hcl")),
             secrets_dir: self.path("secrets"),
-            cache: Some(cache()),
+            cache: Some(code_cache::directory()),
             scratch: self.path("scratch"),
             program: None,
             mode,
@@ -301,13 +301,6 @@ impl InProcessNode {
 /// As [`pipeline::apply`].
 pub fn apply(request: &NodeRequest, observer: &dyn Observer) -> Result<Report, RunError> {
     pipeline::apply(request, observer, None)
-}
-
-/// Returns the directory for compiled code. All tests share it, because each entry is named by its
-/// source.
-pub fn cache() -> PathBuf {
-    let executable = std::env::current_exe().expect("a test knows its own file");
-    executable.parent().expect("a file has a directory").join("code-cache")
 }
 
 /// Formats an error like the command line, with its causes and its hint.

@@ -16,6 +16,7 @@ pub use test_node::TestNode;
 pub use tree::Tree;
 
 pub mod account_tools;
+pub mod code_cache;
 pub mod guests;
 pub mod https;
 pub mod in_process_node;
@@ -24,7 +25,6 @@ pub mod markdown;
 pub mod mount;
 pub mod steps;
 pub mod tree;
-pub mod warm;
 
 mod command_output;
 mod tamper;

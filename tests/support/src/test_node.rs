@@ -91,9 +91,7 @@ impl TestNode {
         let mut command = Command::new(&self.program);
         command.args(arguments).current_dir(self.directory.path()).env_clear();
         command.env("HOME", self.path("home")).env("TMPDIR", self.path("home"));
-        // Tests can share compiled code, because each file is named by its digest. The program
-        // only uses a cache that no other user can write.
-        command.env("RUNTIME_CACHE_DIR", self.program.with_file_name("test-code-cache"));
+        command.env("RUNTIME_CACHE_DIR", crate::code_cache::directory());
         let is_node_command = arguments.first().is_some_and(|name| NODE_COMMANDS.contains(name));
         if is_node_command && !arguments.contains(&"--root") {
             command.arg("--root").arg(self.root());

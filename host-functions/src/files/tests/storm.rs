@@ -1,4 +1,4 @@
-//! Makes 100,000 calls, of every kind that takes a path, while another process swaps directories
+//! Makes thousands of calls, of every kind that takes a path, while another process swaps directories
 //! for links to a forbidden directory.
 //!
 //! The module is granted `/m/x/**` only. Beneath it, `a` and `a/deep` are swapped with links to
@@ -24,8 +24,8 @@ use crate::bindings::runtime::host::processes::{self, Host as _};
 use crate::error::CallError;
 use crate::testing::{Attempt, Mount, STAGING, attributes, digest_of, stranger};
 
-/// Number of calls for each owner of the links. The total is 10⁵.
-const TRIES: u64 = 50_000;
+/// Number of calls after which a storm gives up waiting for the race.
+const MAX_CALLS: usize = 200_000;
 
 /// Time limit for all calls. The test fails on a machine that is too busy for them, because it has
 /// not proved anything.
@@ -259,8 +259,8 @@ fn is_of_the_race(error: &CallError) -> bool {
     )
 }
 
-/// Makes the calls while directories are swapped for links that belong to `owner`.
-fn storm(owner: u32) {
+/// Makes at least `min_calls` calls while directories are swapped for links that belong to `owner`.
+fn storm(owner: u32, min_calls: usize) {
     let mut attempt = Attempt::with(stranger(|grant| {
         grant.files.read = vec![PathPattern::parse("/m/x/**").unwrap()];
         grant.files.write = grant.files.read.clone();
@@ -289,9 +289,21 @@ fn storm(owner: u32) {
     let swapper = Swapper::start(&attempt.host("/m/x"), CHILD);
     attempt.context.set_deadline(Instant::now() + PATIENCE);
     let mut tally = BTreeMap::<(&str, &str), u64>::new();
-    for turn in 0..TRIES {
-        let (function, call) = CALLS[usize::try_from(turn).unwrap() % CALLS.len()];
-        let path = PATHS[usize::try_from(turn).unwrap() / CALLS.len() % PATHS.len()];
+    let refusal = if owner == 0 { "denied" } else { "unsafe" };
+    // Permitted calls must both succeed and be refused. `open` does not look at the node, so nothing is refused there.
+    let has_raced = |tally: &BTreeMap<(&str, &str), u64>| {
+        CALLS.iter().all(|&(function, _)| {
+            let is_done = !may_succeed(function) || tally.contains_key(&(function, "done"));
+            is_done && (!function.starts_with("files#[method]") || tally.contains_key(&(function, refusal)))
+        })
+    };
+    for turn in 0.. {
+        if turn >= min_calls && has_raced(&tally) {
+            break;
+        }
+        assert!(turn < MAX_CALLS, "the race did not happen for every function: {tally:?}");
+        let (function, call) = CALLS[turn % CALLS.len()];
+        let path = PATHS[turn / CALLS.len() % PATHS.len()];
         let answer = match call(&mut attempt, path) {
             Ok(()) => "done",
             Err(CallError::Denied(_)) => "denied",
@@ -308,30 +320,31 @@ fn storm(owner: u32) {
     assert_eq!(outside.map(|path| exact(&attempt.host(path))), before, "something outside of the grant has changed: {tally:?}");
     assert_eq!(attempt.names("/m"), ["secret", "x"]);
     assert_eq!(attempt.names("/"), ["m", "outside"]);
-    let count = |function: &str, answer: &str| tally.get(&(function, answer)).copied().unwrap_or_default();
-    // Permitted calls must both succeed and be refused. Other calls must never succeed. `open`
-    // does not look at the node, so nothing is refused there.
     for (function, _) in CALLS {
-        // The effects name no backups.
-        let is_never_done = function == "files#[method]staged.commit-keeping";
-        let may_be_done = function.starts_with("files#") && !is_never_done;
-        assert_eq!(count(function, "done") > 0, may_be_done, "{function}: {tally:?}");
+        assert_eq!(tally.contains_key(&(function, "done")), may_succeed(function), "{function}: {tally:?}");
     }
-    let is_refused = if owner == 0 { "denied" } else { "unsafe" };
-    for (function, _) in CALLS.iter().filter(|(function, _)| function.starts_with("files#[method]")) {
-        assert!(count(function, is_refused) > 0, "the race did not happen for {function}: {tally:?}");
-    }
-    assert_eq!(tally.values().sum::<u64>(), TRIES);
+}
+
+/// Returns true if the module has the permissions for a call of `function`. The effects name no backups.
+fn may_succeed(function: &str) -> bool {
+    function.starts_with("files#") && function != "files#[method]staged.commit-keeping"
 }
 
 #[test]
 fn swapped_root_links_stay_confined() {
-    storm(0);
+    storm(0, 5_000);
 }
 
 #[test]
 fn swapped_user_links_stay_confined() {
-    storm(1_000);
+    storm(1_000, 5_000);
+}
+
+#[test]
+#[ignore = "slow"]
+fn swapped_links_stay_confined_in_long_storm() {
+    storm(0, 50_000);
+    storm(1_000, 50_000);
 }
 
 #[test]

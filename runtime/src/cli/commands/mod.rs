@@ -36,10 +36,10 @@ pub fn run(command: &Command, environment: &Environment, output: &Output) -> Res
         Command::Node(command) => run_on_node(command, environment, output),
         Command::Module(ModuleCommand::New(args)) => module::new::run(args),
         Command::Module(ModuleCommand::Build(args)) => module::build::run(args, environment),
-        Command::Module(ModuleCommand::Inspect(args)) => module::inspect::run(args),
+        Command::Module(ModuleCommand::Inspect(args)) => module::inspect::run(args, environment),
         Command::Module(ModuleCommand::Check(args)) => module::check::run(args, environment, output),
-        Command::Module(ModuleCommand::Schema(args)) => module::schema::run(args),
-        Command::Module(ModuleCommand::List(_)) => module::list::run(),
+        Command::Module(ModuleCommand::Schema(args)) => module::schema::run(args, environment),
+        Command::Module(ModuleCommand::List(_)) => module::list::run(environment),
         Command::Completions(args) => Ok(completions::run(args)),
         Command::Man(args) => man::run(args),
     }

@@ -140,7 +140,7 @@ impl Guest for AllTypes {
 }
 
 fn no_such(what: &str) -> DefinitionError {
-    DefinitionError::Unsupported(format!("the all_types has no {what}"))
+    DefinitionError::Unsupported(format!("`all_types` has no {what}"))
 }
 
 fn children(parameters: &Handle, block: &str) -> DefinitionResult<Vec<Child>> {

@@ -23,7 +23,7 @@ impl Guest for AllTypes {
     }
 
     fn inspect_safety(_desired: String, _context: Context) -> NodeResult<Safety> {
-        Err(node::not_supported("the all_types has no claims that only the node can tell".into()))
+        Err(node::not_supported("`all_types` has no claims that only the node can tell".into()))
     }
 
     fn composition_conflicts(_group: Vec<Declared>, _context: Context) -> NodeResult<Vec<Conflict>> {
@@ -60,11 +60,11 @@ impl Guest for AllTypes {
     }
 
     fn perform(_action: String, _desired: String, _context: Context) -> NodeResult<Outcome> {
-        Err(node::not_supported("the all_types has no shared actions".into()))
+        Err(node::not_supported("`all_types` has no shared actions".into()))
     }
 
     fn refresh(_desired: String, _context: Context) -> NodeResult<Outcome> {
-        Err(node::not_supported("the all_types takes no refresh".into()))
+        Err(node::not_supported("`all_types` takes no refresh".into()))
     }
 
     fn recover_interrupted(desired: String, operation: InterruptedOperation, _context: Context) -> NodeResult<()> {
@@ -75,7 +75,7 @@ impl Guest for AllTypes {
     }
 
     fn read(_prior: Prior, _context: Context) -> NodeResult<Option<String>> {
-        Err(node::not_supported("the all_types records nothing".into()))
+        Err(node::not_supported("`all_types` records nothing".into()))
     }
 }
 

@@ -11,7 +11,7 @@ use runtime_sdk::{
 use crate::{Desired, MultiAsset, SLOTS, Slip};
 
 /// The `checksum-error` of the asset requests.
-pub const CHECKSUM_ERROR: &str = "the multi_asset was given other bytes than it was promised";
+pub const CHECKSUM_ERROR: &str = "the asset does not match its checksum";
 
 fn path(parameters: &Parameters) -> DefinitionResult<String> {
     let path: String = parameters.required("path")?;

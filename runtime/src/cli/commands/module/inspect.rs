@@ -4,15 +4,16 @@ use serde_json::json;
 
 use super::subject;
 use crate::cli::args::ModuleInspectArgs;
+use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
 use crate::cli::render::{description, provider};
 use crate::pipeline::Described;
 use crate::{builtins, pipeline};
 
-pub(in crate::cli) fn run(args: &ModuleInspectArgs) -> Result<Answer, CliError> {
+pub(in crate::cli) fn run(args: &ModuleInspectArgs, environment: &Environment) -> Result<Answer, CliError> {
     let bytes = subject::component(&args.subject)?;
-    let (digest, described) = pipeline::describe_component(&bytes)?;
+    let (digest, described) = pipeline::describe_component(&bytes, environment.cache())?;
     let builtin = builtins::with_digest(&digest).is_some();
     let (text, said, row) = match described {
         Described::Type(said) => {

@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
 use crate::cli::render::table;
@@ -9,10 +10,10 @@ use crate::pipeline::Described;
 use crate::report::line;
 use crate::{builtins, pipeline};
 
-pub(in crate::cli) fn run() -> Result<Answer, CliError> {
+pub(in crate::cli) fn run(environment: &Environment) -> Result<Answer, CliError> {
     let (mut rows, mut modules) = (Vec::new(), Vec::new());
     for builtin in builtins::all() {
-        let (digest, described) = pipeline::describe_component(builtin.bytes)?;
+        let (digest, described) = pipeline::describe_component(builtin.bytes, environment.cache())?;
         let description = match described {
             Described::Type(description) => description,
             Described::Provider(provider) => provider.options_as_type(),

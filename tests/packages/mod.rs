@@ -3,21 +3,11 @@
 
 #![allow(clippy::disallowed_methods, reason = "tests make files and run programs, in machines of their own")]
 
-mod reads;
-
-mod rogue;
-
-mod converge;
-
-mod first_run;
-
 mod conflicts;
-
+mod converge;
+mod first_run;
 mod interrupted;
-
 mod killed;
-
-#[path = "../services/lost.rs"]
-mod lost;
-
 mod on;
+mod reads;
+mod rogue;

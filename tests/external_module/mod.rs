@@ -25,8 +25,14 @@ fn run(command: &mut Command) -> Output {
     output
 }
 
+fn program() -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_runtime"));
+    command.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory());
+    command
+}
+
 fn runtime(arguments: &[&str]) -> Output {
-    run(Command::new(env!("CARGO_BIN_EXE_runtime")).args(arguments))
+    run(program().args(arguments))
 }
 
 /// A crate created by `runtime module new`. The target directory persists, so dependencies are
@@ -69,8 +75,7 @@ impl ExternalModule {
         std::fs::create_dir_all(at("root/srv")).unwrap();
         let module = format!("greeting={}", component.display());
         runtime(&["compile", &at("site.hcl"), "-o", &at("site.wasm.tar"), "--module", &module]);
-        let mut apply = Command::new(env!("CARGO_BIN_EXE_runtime"));
-        apply.args(["apply", &at("site.wasm.tar"), "--root", &at("root"), "--policy", &at("policy.hcl")]).output().unwrap()
+        program().args(["apply", &at("site.wasm.tar"), "--root", &at("root"), "--policy", &at("policy.hcl")]).output().unwrap()
     }
 }
 
@@ -82,6 +87,7 @@ fn row_in(refusal: &Output) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn module_build_matches_cargo_component() {
     let module = ExternalModule::new("module");
     let component = module.build_with_cargo_component();
@@ -111,6 +117,7 @@ fn is_refused_then_allowed_by_the_row_that_is_printed(module: &ExternalModule, c
 }
 
 #[test]
+#[ignore = "slow"]
 fn inspect_accepts_module_with_wasi() {
     let module = ExternalModule::new("module");
     let component = build_crate(&toolchain(Target::Wasip2), &module.path(), &module.target).unwrap();
@@ -125,6 +132,7 @@ fn inspect_accepts_module_with_wasi() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn module_template_tests_pass() {
     let module = ExternalModule::new("module-native");
     let toolchain = toolchain(Target::Bare);

@@ -4,53 +4,28 @@
 #![allow(clippy::disallowed_methods, reason = "tests make files and run programs, in machines of their own")]
 
 mod archives;
-
 mod attacks;
-
 mod boot;
-
 mod certificates;
-
 mod elsewhere;
-
 mod examples;
-
 mod export;
-
 mod gallery;
-
 mod hosts;
-
 mod installed;
-
 mod interrupted;
-
 mod journey;
-
 mod life;
-
-mod lost;
-
+pub(crate) mod lost;
 mod machine_settings;
-
 mod on;
-
 mod openrc;
-
 mod package;
-
 mod refresh;
-
 mod removals;
-
 mod servers;
-
 mod signals;
-
 mod systemd;
-
 mod text_files;
-
 mod traces;
-
 mod trees;

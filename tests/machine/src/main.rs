@@ -1,0 +1,9 @@
+//! Creates the roots of all machines. `cargo xtask test` runs this while the tests compile, so that no test waits for it.
+
+use test_machine::System;
+
+fn main() {
+    for system in [System::Debian, System::Alpine] {
+        system.root();
+    }
+}

@@ -1,0 +1,12 @@
+//! Tests of resource types on real systems. They need root.
+
+use testkit::machine::{Setup, System};
+
+mod accounts;
+mod packages;
+mod services;
+
+/// Configures a machine that has the program, and the compiled code of its components.
+fn with_runtime(system: System) -> Setup {
+    testkit::code_cache::share_with(Setup::new(system)).with_program(env!("CARGO_BIN_EXE_runtime"))
+}

@@ -1,0 +1,11 @@
+//! Tests of the whole program that need no machine.
+
+mod cli;
+mod external_module;
+mod golden;
+mod hostile;
+mod language;
+mod pipeline;
+mod recovery;
+mod secrets;
+mod structure;

@@ -1,0 +1,70 @@
+//! Checks that take too long for each commit. Each part can run alone. Split one that takes over 45 minutes.
+
+use crate::command::require_root;
+use crate::tools::{FOR_SLOW_TESTS, install};
+use crate::{Failure, cross, fuzz, package, test};
+
+type Part = (&'static str, fn() -> Result<(), Failure>);
+
+const PARTS: [Part; 6] = [
+    ("package", static_package),
+    ("slow-tests", slow_tests),
+    ("fuzz", || fuzz::run(&[])),
+    ("soak-times", || soak("recovery::soak::killed_runs_recover_without_loss")),
+    ("soak-steps", || soak("recovery::killed_at_steps::killed_recoveries_end_converged")),
+    ("cross", cross::all),
+];
+
+/// Selects the ignored tests that other tests start, inside machines.
+const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tests::/))";
+
+/// Runs the parts with these names, or all parts if there are no names.
+pub(crate) fn run(names: &[&str]) -> Result<(), Failure> {
+    let parts = select(names)?;
+    require_root("the checks create containers", "prerelease")?;
+    for (name, part) in parts {
+        eprintln!("\nxtask: part `{name}`");
+        part()?;
+    }
+    Ok(())
+}
+
+fn select(names: &[&str]) -> Result<Vec<Part>, Failure> {
+    if let Some(unknown) = names.iter().find(|&&name| PARTS.iter().all(|(known, _)| *known != name)) {
+        return Err(format!("`prerelease` has no part `{unknown}`: its parts are {}", PARTS.map(|(name, _)| name).join(", ")));
+    }
+    Ok(PARTS.into_iter().filter(|(name, _)| names.is_empty() || names.contains(name)).collect())
+}
+
+/// Builds the package that people install, and follows the guide with it on a new Debian.
+fn static_package() -> Result<(), Failure> {
+    let package = package::build()?;
+    test::build()?;
+    test::follow_guide(&package)
+}
+
+fn slow_tests() -> Result<(), Failure> {
+    install(&[FOR_SLOW_TESTS])?;
+    test::build()?;
+    let filter = format!("not {IN_MACHINE_FILTER} & not {}", test::GUIDE_FILTER);
+    test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
+}
+
+/// Runs a test that kills runs and checks their recovery, with thousands of kills.
+fn soak(test: &str) -> Result<(), Failure> {
+    test::build()?;
+    test::run_long(&["--no-capture", "--filterset", &format!("test(={test})")], &[("RUNTIME_TEST_KILLS", "2000")])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_are_selected_by_name() {
+        let selected = |names| select(names).map(|parts| parts.into_iter().map(|(name, _)| name).collect::<Vec<_>>());
+        assert_eq!(selected(&["cross", "fuzz"]), Ok(vec!["fuzz", "cross"]));
+        assert_eq!(selected(&[]).unwrap().len(), PARTS.len());
+        assert!(selected(&["fuzz", "sok"]).is_err_and(|failure| failure.contains("no part `sok`")));
+    }
+}
