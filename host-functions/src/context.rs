@@ -4,6 +4,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use tracing::Span;
 use wasmtime::component::ResourceTable;
 
 use crate::access::{
@@ -38,6 +39,8 @@ pub struct HostContext {
     node: Arc<Node>,
     permissions: Permissions,
     phase: Phase,
+    /// Span of the resource and the phase, for the audit trail.
+    pub(crate) span: Span,
     assets: Arc<dyn AssetSource>,
     gate: Arc<dyn IntentGate>,
     staging: Option<StagingName>,
@@ -54,6 +57,8 @@ pub struct HostContext {
     provider: Option<Box<dyn SelectedProvider>>,
     denied_objects: OnceLock<DeniedObjects>,
     pub(crate) tracer: Option<Tracer>,
+    /// True if the guest has read a file that holds a secret. What it writes is a secret then.
+    pub(crate) has_read_secret: bool,
     /// True if the context repeats the traces of several resources.
     pub(crate) is_reused: bool,
     /// Parent directory of the last path. Only a reused context keeps it.
@@ -70,6 +75,7 @@ impl HostContext {
             node,
             permissions,
             phase: Phase::Definition,
+            span: Span::none(),
             assets,
             gate: Arc::new(ClosedGate),
             staging: None,
@@ -85,6 +91,7 @@ impl HostContext {
             provider: None,
             denied_objects: OnceLock::new(),
             tracer: None,
+            has_read_secret: false,
             is_reused: false,
             last_directory: None,
         }
@@ -103,6 +110,7 @@ impl HostContext {
     /// Sets the phase. The engine calls this before each call into the guest.
     pub fn set_phase(&mut self, phase: Phase) {
         self.phase = phase;
+        self.span = self.node.audit().span(&self.permissions, phase);
     }
 
     /// Returns the current phase.
@@ -126,7 +134,7 @@ impl HostContext {
     /// The provider keeps its own deadline if that is earlier.
     pub fn set_attempt_state(&mut self, attempt_state: AttemptState) {
         let AttemptState { phase, gate, staging, deadline } = attempt_state;
-        self.phase = phase;
+        self.set_phase(phase);
         self.gate = gate;
         self.staging = staging;
         self.deadline = self.deadline.min(deadline);
@@ -197,6 +205,11 @@ impl HostContext {
     /// Returns the objects that policy denies to the module, as they are at the first call.
     pub(crate) fn denied_objects(&self) -> &DeniedObjects {
         self.denied_objects.get_or_init(|| DeniedObjects::of(self.node.root(), &self.permissions.grant.files.deny))
+    }
+
+    /// Returns true if the guest has read a file that holds a secret, so that its messages may repeat it.
+    pub fn has_read_secret(&self) -> bool {
+        self.has_read_secret
     }
 
     /// Returns the table of handles that the guest holds.
@@ -345,7 +358,10 @@ impl HostContext {
     }
 
     fn record(&self, call: &str, subject: &str, verdict: Verdict) {
-        self.node.audit().add(&self.permissions, self.phase, call, subject, verdict);
+        // A guest that has read a secret could put it in any argument.
+        let is_withheld = self.has_read_secret && !self.permissions.grant.builtin;
+        let subject = if is_withheld { "(sensitive)" } else { subject };
+        self.node.audit().add(&self.span, &self.permissions, self.phase, call, subject, verdict);
     }
 }
 

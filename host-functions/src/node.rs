@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use rustix::fs::{OFlags, Stat};
@@ -11,6 +12,7 @@ use crate::access::{AuditTrail, Permissions};
 use crate::accounts::Accounts;
 use crate::error::CallError;
 use crate::facts::{Facts, FactsError};
+use crate::files::SecretFiles;
 use crate::known_secrets::KnownSecrets;
 use crate::openrc::Openrc;
 use crate::packages::cache::PackageCache;
@@ -37,6 +39,8 @@ pub struct Node {
     path_claims: OnceLock<Arc<dyn PathClaims>>,
     hidden: OnceLock<Vec<PathBuf>>,
     known_secrets: Arc<KnownSecrets>,
+    secret_files: SecretFiles,
+    reads_all_files: AtomicBool,
     packages: PackageCache,
     places: Places,
     audit: AuditTrail,
@@ -102,6 +106,8 @@ impl Node {
             path_claims: OnceLock::new(),
             hidden: OnceLock::new(),
             known_secrets: Arc::default(),
+            secret_files: SecretFiles::default(),
+            reads_all_files: AtomicBool::new(false),
             packages: PackageCache::default(),
             places: Places::default(),
             audit: AuditTrail::default(),
@@ -134,6 +140,20 @@ impl Node {
     /// Returns the sensitive values that no output may repeat. The caller adds those of the run.
     pub fn known_secrets(&self) -> &Arc<KnownSecrets> {
         &self.known_secrets
+    }
+
+    /// Returns the files that hold a secret. The caller adds those of earlier runs.
+    pub fn secret_files(&self) -> &SecretFiles {
+        &self.secret_files
+    }
+
+    /// Makes host functions compare content, even where the metadata of a file has not changed.
+    pub fn read_all_files(&self) {
+        self.reads_all_files.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn reads_all_files(&self) -> bool {
+        self.reads_all_files.load(Ordering::Relaxed)
     }
 
     /// Announces the objects that resources of the run may touch, as domain and key of their

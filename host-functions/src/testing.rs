@@ -93,7 +93,7 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
         grant: Arc::new(Grant::requested(true)),
         effects: vec![effect("/**", &["read", "write"]), effect("/", &["read", "write"]), programs, package_effect("demo")],
         assets: BTreeMap::new(),
-        had_secrets: false,
+        reads_secret_files: false,
         widest_mode: None,
         provider: None,
     }
@@ -132,6 +132,11 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
+    /// Marks a file as one to which an earlier run has written a secret.
+    pub(crate) fn mark_secret(&self, path: &str) {
+        self.context.node().secret_files().add([crate::files::SecretFile { path: path.into(), widest_mode: None }]).unwrap();
+    }
+
     pub(crate) fn new() -> Self {
         Self::with(all_permissions("file.test"))
     }

@@ -141,7 +141,7 @@ impl HostContext {
         for step in &trace.0 {
             self.tracer.as_mut()?.content = step.content.filter(|_| !full);
             self.call_again(&step.call, full)?;
-            if self.tracer.as_ref()?.steps.last()?.answer != step.answer {
+            if self.tracer.as_ref().filter(|tracer| !tracer.is_spoiled)?.steps.last()?.answer != step.answer {
                 return None;
             }
         }
@@ -182,6 +182,13 @@ impl HostContext {
     pub(crate) fn trace_call(&mut self) {
         if let Some(tracer) = &mut self.tracer {
             tracer.is_spoiled |= std::mem::replace(&mut tracer.is_open, true);
+        }
+    }
+
+    /// Prevents a trace of the current check.
+    pub(crate) fn spoil_trace(&mut self) {
+        if let Some(tracer) = &mut self.tracer {
+            tracer.is_spoiled = true;
         }
     }
 

@@ -47,6 +47,14 @@ pub fn with_digest(digest: &ComponentDigest) -> Option<&'static Builtin> {
     all().iter().find(|builtin| builtin.digest == *digest)
 }
 
+/// Returns the built-in type that the built-in provider `name` serves. Providers are named `TYPE_PROVIDER`.
+pub fn type_of_provider(name: &str) -> Option<&'static str> {
+    all()
+        .iter()
+        .map(|builtin| builtin.name)
+        .find(|type_name| name.strip_prefix(type_name).is_some_and(|rest| rest.starts_with('_')))
+}
+
 #[cfg(test)]
 #[allow(clippy::disallowed_methods, reason = "tests look at the source")]
 mod tests {

@@ -1,6 +1,6 @@
 //! The program `runtime`: see [`runtime::cli`]. A hidden first argument makes it the helper that
-//! runs one program of the node, the compiler of one component, or the tool that attaches compiled
-//! components to the program.
+//! runs one program of the node, the compiler of one component, the renderer of one template, or the
+//! tool that attaches compiled components to the program.
 
 use std::process::ExitCode;
 
@@ -17,6 +17,9 @@ fn main() -> ExitCode {
         return code;
     }
     if let Some(code) = runtime::engine::compiler(&arguments) {
+        return code;
+    }
+    if let Some(code) = runtime::controller::jinja::renderer(&arguments) {
         return code;
     }
     #[cfg(target_os = "linux")]

@@ -9,7 +9,7 @@ use crate::cli::node;
 
 const ROLE: &str = "variable \"name\" { type = string }\n\nresource \"file\" \"it\" {\n  path    = \"/etc/${var.name}\"\n  content = file(\"text\")\n}\n";
 
-fn git(node: &TestNode, arguments: &[&str]) -> String {
+pub(super) fn git(node: &TestNode, arguments: &[&str]) -> String {
     let mut command = Command::new("git");
     command.arg("-C").arg(node.path("repository")).args(["-c", "user.name=a", "-c", "user.email=a@example.org"]).args(arguments);
     let output = command.env("HOME", node.path("home")).output().unwrap();
@@ -18,7 +18,7 @@ fn git(node: &TestNode, arguments: &[&str]) -> String {
 }
 
 /// Returns a node with a repository, and a manifest that uses the role in it.
-fn with_repository() -> TestNode {
+pub(super) fn with_repository() -> TestNode {
     let node = node();
     node.write("repository/site/main.hcl", ROLE);
     node.write("repository/site/text", "one");
@@ -32,12 +32,12 @@ fn with_repository() -> TestNode {
     node
 }
 
-fn commit(node: &TestNode) {
+pub(super) fn commit(node: &TestNode) {
     git(node, &["add", "."]);
     git(node, &["commit", "--quiet", "--message", "Change the role"]);
 }
 
-fn run(node: &TestNode, arguments: &[&str]) -> String {
+pub(super) fn run(node: &TestNode, arguments: &[&str]) -> String {
     let output = node.command(arguments).env("PATH", std::env::var_os("PATH").unwrap()).output().unwrap();
     let commit = git(node, &["rev-parse", "--short=12", "HEAD"]);
     let text = format!(

@@ -211,7 +211,7 @@ fn permissions(granted: Granted) -> Permissions {
         grant: Arc::new(grant),
         effects: effects(paths),
         assets: std::collections::BTreeMap::new(),
-        had_secrets: false,
+        reads_secret_files: false,
         widest_mode: None,
         provider: None,
     }

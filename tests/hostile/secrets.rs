@@ -76,3 +76,19 @@ fn guest_exports_only_own_secret() {
     let told = tell(&error);
     assert!(told.contains("uses the slot `file.apart/content`, which it did not receive"), "{told}");
 }
+
+#[test]
+fn guest_needs_row_for_secret_file() {
+    let mut node = node();
+    node.compile(
+        "site",
+        &format!("resource \"file\" \"a\" {{\n  path = \"/srv/scratch/it\"\n  content = sensitive(\"{VALUE}\")\n}}\n"),
+    );
+    let _ = node.apply("site");
+    node.compile("site", &manifest("read-own@check"));
+    let failure = of(&node.apply("site"), "hostile.it").failure.clone().unwrap();
+    assert!(format!("{failure:?}").contains("secrets = ["), "{failure:?}");
+    node.set_policy(&crate::hostile::stage::policy().replace("    read ", "    secrets = [\"/srv/scratch/it\"]\n    read "));
+    let report = node.apply("site");
+    assert_eq!(of(&report, "hostile.it").failure, None, "{report:?}");
+}

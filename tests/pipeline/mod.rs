@@ -26,4 +26,5 @@ mod providers;
 mod refresh;
 mod removals;
 mod sources;
+mod suggested_policies;
 mod traces;

@@ -29,7 +29,7 @@ fn resource<'c>(catalog: &'c Catalog, id: &str) -> &'c Resource {
 fn desired(catalog: &Catalog, id: &str) -> Json {
     match &resource(catalog, id).state {
         State::Compiled { desired, .. } => desired.json(),
-        State::Deferred { .. } => panic!("`{id}` waits for the node"),
+        State::Deferred { .. } | State::Skipped => panic!("`{id}` waits for the node"),
     }
 }
 

@@ -25,13 +25,13 @@ resource "group" "site" {
 
 const GUIDE: &str = include_str!("../../docs/guide.md");
 
-struct Hosts {
-    machines: Vec<(&'static str, Machine)>,
+pub(super) struct Hosts {
+    pub(super) machines: Vec<(&'static str, Machine)>,
     directory: tempfile::TempDir,
 }
 
 impl Hosts {
-    fn new(names: &[&'static str]) -> Self {
+    pub(super) fn new(names: &[&'static str]) -> Self {
         Self::with(names, Setup::enter)
     }
 
@@ -56,17 +56,17 @@ impl Hosts {
         Self { machines, directory }
     }
 
-    fn path(&self, name: &str) -> std::path::PathBuf {
+    pub(super) fn path(&self, name: &str) -> std::path::PathBuf {
         self.directory.path().join(name)
     }
 
-    fn command(&self, command: &str, hosts: &[&str]) -> Command {
+    pub(super) fn command(&self, command: &str, hosts: &[&str]) -> Command {
         let mut runtime = self.query(&[command], hosts);
         runtime.arg(self.path("site.hcl"));
         runtime
     }
 
-    fn query(&self, arguments: &[&str], hosts: &[&str]) -> Command {
+    pub(super) fn query(&self, arguments: &[&str], hosts: &[&str]) -> Command {
         let on = hosts.iter().flat_map(|host| ["--on", host]);
         let mut runtime = Command::new(env!("CARGO_BIN_EXE_runtime"));
         runtime.args(arguments).arg("--program").arg(self.path("program")).args(on);
@@ -75,7 +75,18 @@ impl Hosts {
         runtime
     }
 
-    fn run(&self, command: &str, hosts: &[&str]) -> (Option<i32>, String) {
+    /// Creates the program `recording-ssh`. Returns a function that tells if that has sent a text to a host.
+    pub(super) fn record_input(&self) -> impl Fn(&str, &str) -> bool {
+        let directory = self.directory.path().display();
+        let script = format!(
+            "#!/bin/bash\nlog={directory}/sent-${{@: -2:1}}\necho \"$@\" >> $log\ntee -a $log | ssh -F {directory}/config \"$@\"\n"
+        );
+        std::fs::write(self.path("recording-ssh"), script).unwrap();
+        assert!(Command::new("chmod").arg("+x").arg(self.path("recording-ssh")).status().unwrap().success());
+        |host, text| Command::new("grep").args(["-qaF", text]).arg(self.path(&format!("sent-{host}"))).status().unwrap().success()
+    }
+
+    pub(super) fn run(&self, command: &str, hosts: &[&str]) -> (Option<i32>, String) {
         let Output { status, stdout, stderr } = self.command(command, hosts).output().unwrap();
         (status.code(), format!("{}{}", String::from_utf8_lossy(&stdout), String::from_utf8_lossy(&stderr)))
     }
@@ -101,7 +112,7 @@ fn hosts_are_configured_over_ssh() {
     let ask = |arguments, names| String::from_utf8(hosts.query(arguments, names).output().unwrap().stdout).unwrap();
     assert_eq!(ask(&["facts", "hostname"], &["db1"]), "db1\n");
     let why = ask(&["why", "/srv/role"], &["web1", "web2"]);
-    assert!(why.starts_with("web1:\npath") && why.contains("web2:\npath"), "{why}");
+    assert!(why.starts_with("web1:\n  path") && why.contains("web2:\n  path"), "{why}");
 
     assert!(ask(&["export", "group:site"], &["db1"]).starts_with("resource \"group\" \"site\" {"));
     assert!(ask(&["release", "site", "group:site", "--noop"], &["db1"]).contains("1 claim of `site` would be released"));
@@ -143,11 +154,13 @@ fn guide_configures_three_machines() {
 
 #[test]
 fn sudo_can_need_password() {
-    let hosts = Hosts::new(&["web1"]);
+    let hosts = Hosts::new(&["web1", "web2"]);
     hosts.machines[0].1.shell("echo admin:correct-horse | chpasswd; echo 'admin ALL=(root) ALL' > /etc/sudoers.d/admin");
     let (code, refused) = hosts.run("apply", &["web1"]);
     assert!(code == Some(1) && refused.contains("--ask-sudo-password"), "{refused}");
-    let mut apply = hosts.command("apply", &["web1"]);
+    let mut apply = hosts.command("apply", &["web1", "web2"]);
+    let sent = hosts.record_input();
+    apply.env("RUNTIME_SSH", hosts.path("recording-ssh"));
     apply.arg("--ask-sudo-password");
     let words: Vec<String> = std::iter::once(apply.get_program()).chain(apply.get_args()).map(ssh::quoted).collect();
     // `script` is the terminal that asks.
@@ -159,6 +172,7 @@ fn sudo_can_need_password() {
     let Output { status, stdout, .. } = script.wait_with_output().unwrap();
     assert!(status.success(), "{}", String::from_utf8_lossy(&stdout));
     assert_eq!(hosts.machines[0].1.read("/srv/role"), "I am web1 near web1\n");
+    assert!(sent("web1", "correct-horse") && !sent("web2", "correct-horse"), "only a host that asks gets the password");
 }
 
 #[test]

@@ -239,12 +239,21 @@ fn firewall_is_managed() {
 #[test]
 fn unconfirmed_firewall_is_restored() {
     let on = with_nftables();
-    on.machine.shell("apt-get install -qq nftables");
+    on.machine.shell(
+        "apt-get install -qq nftables openssh-server; useradd mallory; mkdir -p /run/sshd /root/.ssh
+         ssh-keygen -q -t ed25519 -N '' -f /root/key; cp /root/key.pub /root/.ssh/authorized_keys",
+    );
     let end_wait = || on.machine.shell("while test -e /run/firewall-filter.nft; do pkill -x sleep || true; done");
     let _ = on.converges(FILTER);
-    on.machine.shell("logger -t sshd 'Accepted password for root from 192.0.2.1'; journalctl --sync");
+    let log_in = || {
+        let options = "-o BatchMode=yes -o StrictHostKeyChecking=no -o 'ProxyCommand=/usr/sbin/sshd -i' -i /root/key";
+        on.machine.shell(&format!("ssh {options} localhost journalctl --sync"))
+    };
+    log_in();
     let changed = FILTER.replace("23", "24").replace("name = \"filter\"", "name = \"filter\"\n  confirm = 300");
     says(&on.converges(&changed), "log in over SSH within 300 seconds");
+    on.machine
+        .shell("cp /usr/bin/logger /tmp/sshd; runuser -u mallory -- /tmp/sshd -t sshd 'Accepted nothing'; journalctl --sync");
     end_wait();
     let (rules, file) = (on.machine.shell("nft list ruleset"), on.machine.read("/etc/nftables.d/filter.nft"));
     assert!(rules.contains("{ 22, 23 }") && file.contains("{ 22, 23 }"), "{rules}{file}");
@@ -252,7 +261,7 @@ fn unconfirmed_firewall_is_restored() {
     let _ = on.converges(&changed);
     on.compile(&changed.replace("24", "25"));
     says(&on.site("apply").exits_with(1), "the last change still awaits its confirmation");
-    on.machine.shell("logger -t sshd 'Accepted publickey for root from 192.0.2.1'; journalctl --sync");
+    log_in();
     end_wait();
     let rules = on.machine.shell("nft list ruleset");
     assert!(rules.contains("{ 22, 24 }"), "{rules}");

@@ -13,6 +13,11 @@ pub fn unit(lines: &str) -> String {
     format!("[Service]\n{lines}\n[Install]\nWantedBy=multi-user.target\n")
 }
 
+/// Returns a resource block with these attributes, separated by `; `.
+pub fn resource(type_name: &str, name: &str, attributes: &str) -> String {
+    format!("resource \"{type_name}\" \"{name}\" {{\n  {}\n}}\n", attributes.replace("; ", "\n  "))
+}
+
 impl On {
     /// Returns a Debian booted with systemd.
     pub fn systemd() -> Self {
@@ -59,6 +64,13 @@ impl On {
     #[track_caller]
     pub fn run(&self, arguments: &[&str]) -> Finished {
         self.machine.run(&[&["runtime"], arguments].concat())
+    }
+
+    /// Runs `plan` or `apply` on a manifest, which it writes to `/root/site/site.hcl`.
+    #[track_caller]
+    pub fn manifest(&self, command: &str, manifest: &str) -> Finished {
+        self.machine.write("/root/site/site.hcl", manifest);
+        self.run(&[command, "/root/site/site.hcl", "--color", "never", "-v"])
     }
 
     /// Runs `plan` or `apply` on the compiled manifest, with `--detailed-exitcode` and `-v`.

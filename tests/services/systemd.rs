@@ -82,7 +82,11 @@ fn service_dying_after_start_fails() {
     on.compile(&demo("  ensure = \"running\""));
     for _ in 0..2 {
         let failed = on.site("apply").exits_with(1);
-        says(&failed, "the service does not keep running");
+        // The second start can meet the moment in which the service dies.
+        assert!(
+            ["the service does not keep running", "the job failed"].iter().any(|text| failed.stdout.contains(text)),
+            "{failed}"
+        );
         says(&failed, "no licence");
     }
 }

@@ -1,8 +1,11 @@
 //! Audit trail: every host call of a run, and whether it was allowed.
 //!
-//! The trail is written to `tracing`. It holds names and paths, never content.
+//! The trail is written to `tracing`, in spans for the run, the resource and the phase. It holds names and paths, never content.
 
 use std::sync::{Mutex, OnceLock, PoisonError};
+
+use tracing::Span;
+use tracing::field::Empty;
 
 use super::permissions::Permissions;
 use super::phase::Phase;
@@ -36,19 +39,37 @@ pub enum Verdict {
 }
 
 /// Log of all host calls of a run.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct AuditTrail {
+    run: Span,
     kept: OnceLock<Mutex<Vec<Record>>>,
 }
 
+impl Default for AuditTrail {
+    fn default() -> Self {
+        Self { run: tracing::info_span!(parent: None, "run", manifest = Empty, id = Empty), kept: OnceLock::new() }
+    }
+}
+
 impl AuditTrail {
+    /// Names the run in its span. A plan has no `id`.
+    pub fn name_run(&self, manifest: &str, id: Option<&str>) {
+        self.run.record("manifest", manifest).record("id", id);
+    }
+
+    /// Returns the span of an attempt in one phase.
+    pub(crate) fn span(&self, permissions: &Permissions, phase: Phase) -> Span {
+        let resource = tracing::info_span!(parent: &self.run, "resource", address = %permissions.resource, module = %permissions.module.name);
+        tracing::info_span!(parent: &resource, "phase", %phase)
+    }
+
     /// Logs a call of the attempt that has these permissions.
-    pub(crate) fn add(&self, permissions: &Permissions, phase: Phase, call: &str, subject: &str, verdict: Verdict) {
+    pub(crate) fn add(&self, span: &Span, permissions: &Permissions, phase: Phase, call: &str, subject: &str, verdict: Verdict) {
         let (resource, module) = (&permissions.resource, &permissions.module.name);
         match &verdict {
-            Verdict::Allowed => tracing::trace!(%resource, %module, %phase, %call, %subject, "host call"),
-            Verdict::Denied(rule) => tracing::warn!(%resource, %module, %phase, %call, %subject, %rule, "host call denied"),
-            Verdict::TooLate => tracing::warn!(%resource, %module, %phase, %call, %subject, "host call after the deadline"),
+            Verdict::Allowed => tracing::trace!(parent: span, %call, %subject, "host call allowed"),
+            Verdict::Denied(rule) => tracing::warn!(parent: span, %call, %subject, %rule, "host call denied"),
+            Verdict::TooLate => tracing::warn!(parent: span, %call, %subject, "host call after the deadline"),
         }
         if let Some(kept) = self.kept.get() {
             let [resource, module, call, subject] = [resource, module, call, subject].map(str::to_owned);

@@ -1,25 +1,21 @@
-//! Places whose files the system runs as root, or that decide who becomes root. A module that may
-//! write there needs the flag `code` in policy.
+//! Paths that a module may write only with the flag `code` in policy, because the system may run them as root.
+//!
+//! This is a check for mistakes. No list can name every file that some program runs.
 
 use std::sync::LazyLock;
 
+use super::path::is_beneath;
 use super::path_pattern::PathPattern;
 
-/// Patterns of such places. With a final `/**`, the directory itself is one too.
-pub const CODE_PLACES: [&str; 81] = [
+/// Directories for data. Only beneath these does a pattern with wildcards grant writing without `code`.
+const DATA_PLACES: [&str; 9] = ["/data", "/media", "/mnt", "/srv", "/tmp", "/var/backups", "/var/log", "/var/tmp", "/var/www"];
+
+/// Places that are known to run code, so that even an exact path needs `code`. With a final `/**`, the directory itself
+/// is one too.
+const CODE_PLACES: [&str; 62] = [
     "/bin/**",
     "/boot/**",
-    "/lib*/**",
-    "/sbin/**",
-    "/usr/bin/**",
-    "/usr/lib*/**",
-    "/usr/local/bin/**",
-    "/usr/local/lib*/**",
-    "/usr/local/sbin/**",
-    "/usr/sbin/**",
-    "/usr/share/dbus-1/**",
-    "/usr/share/initramfs-tools/**",
-    "/usr/share/polkit-1/**",
+    "/etc/*.d/**",
     "/etc/NetworkManager/dispatcher.d/**",
     "/etc/acpi/**",
     "/etc/alternatives/**",
@@ -28,8 +24,6 @@ pub const CODE_PLACES: [&str; 81] = [
     "/etc/apt/**",
     "/etc/bash.bashrc",
     "/etc/bashrc",
-    "/etc/binfmt.d/**",
-    "/etc/conf.d/**",
     "/etc/cron*",
     "/etc/cron*/**",
     "/etc/dbus-1/**",
@@ -39,52 +33,45 @@ pub const CODE_PLACES: [&str; 81] = [
     "/etc/doas*",
     "/etc/dpkg/**",
     "/etc/environment",
+    "/etc/fstab",
     "/etc/group*",
-    "/etc/grub.d/**",
     "/etc/gshadow*",
-    "/etc/init.d/**",
     "/etc/initramfs-tools/**",
     "/etc/inittab",
     "/etc/kernel/**",
     "/etc/ld.so.*",
-    "/etc/ld.so.conf.d/**",
-    "/etc/local.d/**",
-    "/etc/logrotate.d/**",
-    "/etc/modprobe.d/**",
-    "/etc/modules-load.d/**",
     "/etc/network/**",
     "/etc/pacman*/**",
     "/etc/pam*",
-    "/etc/pam.d/**",
     "/etc/passwd*",
     "/etc/perl/**",
     "/etc/polkit-1/**",
     "/etc/ppp/**",
     "/etc/profile",
-    "/etc/profile.d/**",
     "/etc/python*/**",
     "/etc/rc*",
     "/etc/rc*/**",
     "/etc/runtime/**",
+    "/etc/security/**",
     "/etc/shadow*",
     "/etc/ssh/**",
     "/etc/sudo*",
-    "/etc/sudoers.d/**",
     "/etc/sysconfig/**",
     "/etc/sysctl*",
-    "/etc/sysctl.d/**",
     "/etc/systemd/**",
-    "/etc/tmpfiles.d/**",
     "/etc/udev/**",
-    "/etc/update-motd.d/**",
     "/etc/yum*/**",
     "/etc/zsh/**",
     "/etc/zypp/**",
     "/home/*/.*",
     "/home/*/.*/**",
+    "/lib*/**",
     "/root/.*",
     "/root/.*/**",
+    "/run/*.d/**",
     "/run/systemd/**",
+    "/sbin/**",
+    "/usr/**",
     "/var/lib/dpkg/**",
     "/var/spool/at/**",
     "/var/spool/cron/**",
@@ -95,26 +82,40 @@ static PATTERNS: LazyLock<Vec<PathPattern>> = LazyLock::new(|| {
     CODE_PLACES.into_iter().chain(tops).map(|text| PathPattern::parse(text).expect("a valid pattern")).collect()
 });
 
-/// Returns true if a change of `path` can change what runs as root. With `beneath`, also if a
-/// change of something beneath it can.
-pub fn is_code(path: &[u8], beneath: bool) -> bool {
-    PATTERNS.iter().any(|pattern| pattern.matches(path) || (beneath && pattern.touches_beneath(path)))
+/// Returns true if the patterns in `write` need the flag `code` to grant a change of `path`. With `beneath`, the change
+/// covers everything beneath it.
+pub fn needs_code(write: &[PathPattern], path: &[u8], beneath: bool) -> bool {
+    if DATA_PLACES.iter().any(|place| place.as_bytes() == path || is_beneath(path, place.as_bytes())) {
+        return false;
+    }
+    let is_named = !beneath && write.iter().any(|pattern| pattern.is_exact() && pattern.matches(path));
+    !is_named || PATTERNS.iter().any(|pattern| pattern.matches(path))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn needs(pattern: &str, path: &str) -> bool {
+        needs_code(&[pattern.parse().unwrap()], path.as_bytes(), false)
+    }
+
     #[test]
-    fn code_places_are_recognized() {
-        for path in
-            ["/etc/cron.d/x", "/etc/crontab", "/etc/systemd/system/a.service", "/etc/cron.d", "/home/web/.ssh/authorized_keys"]
-        {
-            assert!(is_code(path.as_bytes(), false), "{path}");
+    fn exact_path_needs_code_in_known_places() {
+        let known = ["/etc/cron.d/x", "/etc/crontab", "/etc/cron.d", "/home/web/.ssh/authorized_keys", "/run/tmpfiles.d/x"];
+        let more = ["/etc/sysusers.d/x", "/etc/security/pam_env.conf", "/usr/share/perl5/x.pm", "/etc/fstab"];
+        for path in known.into_iter().chain(more) {
+            assert!(needs(path, path), "{path}");
         }
-        for path in ["/etc/nginx/nginx.conf", "/srv/app/run", "/var/www/x", "/etc/motd", "/home/web/site/x"] {
-            assert!(!is_code(path.as_bytes(), false), "{path}");
+        for path in ["/etc/nginx/nginx.conf", "/srv/app/run", "/etc/motd", "/home/web/site/x"] {
+            assert!(!needs(path, path), "{path}");
         }
-        assert!(is_code(b"/etc", true) && !is_code(b"/etc", false) && !is_code(b"/srv", true));
+    }
+
+    #[test]
+    fn wildcard_needs_code_outside_data_places() {
+        assert!(!needs("/**", "/srv/app/x") && !needs("/var/www/*", "/var/www/x"));
+        assert!(needs("/**", "/etc/motd") && needs("/opt/app/*", "/opt/app/x") && needs("/srv*/*", "/srv2/x"));
+        assert!(needs_code(&["/opt".parse().unwrap()], b"/opt", true) && !needs_code(&[], b"/srv", true));
     }
 }

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use super::grant::{Access, Grant};
-use super::objects::{CONNECT, Domain, Inputs, Interface, files_run};
+use super::objects::pattern::words;
+use super::objects::{CONNECT, Domain, Inputs, Interface, Variable, files_run};
 use super::permissions::{Module, Permissions};
 use super::phase::{Operation, Phase};
 use super::request::AccessRequest;
@@ -113,6 +114,11 @@ pub enum Rule {
     SensitiveAsset,
     /// The content may be a sensitive value, so the guest cannot read it.
     SensitiveContent,
+    /// The file holds a secret, and no row names it for the module.
+    SecretFile {
+        /// Path under which the secret was written.
+        path: Vec<u8>,
+    },
     /// A file with a secret would have a wider mode than policy allows.
     SecretMode {
         /// Widest allowed mode.
@@ -170,6 +176,7 @@ fn row(permissions: &Permissions, rule: &Rule) -> Option<String> {
             let beneath = if *beneath { format!(", \"{path}/**\"") } else { String::new() };
             format!("files {{ {} = [\"{path}\"{beneath}] }}", access.as_str())
         }
+        Rule::SecretFile { path } => format!("files {{ secrets = [\"{}\"] }}", literal(path)?),
         Rule::PrivilegeFlag { flag, .. } => format!("files {{ {flag} = true }}"),
         Rule::ObjectNotGranted { domain, verb, name } => object_row(*domain, verb, name)?,
         Rule::CommandNotGranted { verb, arguments, inputs, .. } => {
@@ -196,13 +203,16 @@ fn row(permissions: &Permissions, rule: &Rule) -> Option<String> {
 /// Returns the attributes that grant these inputs, one on each line.
 fn input_lines(inputs: &Inputs) -> Option<String> {
     let mut lines = String::new();
-    let directory = inputs.directory.as_slice();
-    let lists = [
-        ("environment", inputs.environment.as_slice()),
-        ("directories", directory),
-        ("users", inputs.user.as_slice()),
-        ("groups", inputs.group.as_slice()),
-    ];
+    if !inputs.environment.is_empty() {
+        let quoted = |variable: &Variable| {
+            let pattern = variable.pattern();
+            literal(pattern.replace('*', "").as_bytes()).map(|_| format!("\"{pattern}\""))
+        };
+        let variables = inputs.environment.iter().map(quoted).collect::<Option<Vec<_>>>()?;
+        lines += &format!("    environment = [{}]\n", variables.join(", "));
+    }
+    let lists =
+        [("directories", inputs.directory.as_slice()), ("users", inputs.user.as_slice()), ("groups", inputs.group.as_slice())];
     for (name, values) in lists.into_iter().filter(|(_, values)| !values.is_empty()) {
         let quoted = values.iter().map(|value| literal(value.as_bytes()).map(|value| format!("\"{value}\"")));
         lines += &format!("    {name} = [{}]\n", quoted.collect::<Option<Vec<_>>>()?.join(", "));
@@ -213,15 +223,17 @@ fn input_lines(inputs: &Inputs) -> Option<String> {
 /// Returns true if lifting `rule` would let a module run a program that it can write. Policy files
 /// cannot grant that combination.
 fn would_write_what_runs(grant: &Grant, rule: &Rule) -> bool {
-    let is_written = |program: &str| grant.files.write.iter().any(|pattern| pattern.matches(program.as_bytes()));
+    let is_written = |program: &str| grant.files.may_write(program.as_bytes(), false);
     let is_run = |path: &[u8]| {
         let mut programs = files_run(&grant.objects.commands);
         std::str::from_utf8(path).is_ok_and(|path| programs.any(|program| program.matches(path)))
     };
     !grant.builtin
         && match rule {
-            Rule::CommandNotGranted { verb: "run", arguments, .. } => {
-                arguments.iter().flatten().any(|argument| is_written(argument))
+            Rule::CommandNotGranted { verb: "run", arguments, inputs, .. } => {
+                let mut words =
+                    arguments.iter().flatten().flat_map(|argument| words(argument)).chain(inputs.directory.as_deref());
+                words.any(|word| grant.files.may_write(word.as_bytes(), true))
             }
             Rule::CommandNotGranted { arguments, .. } => arguments.first().and_then(Option::as_deref).is_some_and(is_written),
             Rule::ObjectNotGranted { domain: Domain::Process, name, .. } => is_written(name),
@@ -295,6 +307,7 @@ impl fmt::Display for Rule {
             Rule::AssetNotListed => f.write_str("the module's `validate` did not list this asset"),
             Rule::SensitiveAsset => f.write_str("the asset is sensitive"),
             Rule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),
+            Rule::SecretFile { .. } => f.write_str("the file holds a secret"),
             Rule::SecretMode { widest } => write!(f, "policy allows at most mode {widest:04o} for a file with this secret"),
             Rule::ForeignSecret => f.write_str("the sensitive value belongs to another resource"),
             Rule::StagingName => f.write_str("the staging name differs from the one recorded for this operation"),

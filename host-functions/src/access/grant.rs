@@ -9,6 +9,19 @@ use super::objects::{ANY, Interface, NamePattern, NamePatternError, ObjectGrant}
 use super::path_pattern::{PathPattern, PatternError};
 use crate::text::truncate;
 
+/// Flags of [`FileGrant`] that a resource may list among its capabilities, in the form `files.chown`. A suggested
+/// policy then sets them.
+pub const FILE_FLAGS: [&str; 3] = ["chown", "links", "setuid"];
+
+/// Capability with which a resource of a built-in type reads files that hold a secret.
+pub const READ_SECRET_FILES: &str = "files.secrets";
+
+/// Returns true if a capability of a resource only qualifies `files.read` or `files.write`, so that its module need
+/// not request it.
+pub fn is_file_qualifier(capability: &str) -> bool {
+    capability == READ_SECRET_FILES || capability.strip_prefix("files.").is_some_and(|flag| FILE_FLAGS.contains(&flag))
+}
+
 /// Rights that policy grants to one module. A policy row starts from [`Grant::none`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Grant {
@@ -38,13 +51,15 @@ pub struct FileGrant {
     pub write: Vec<PathPattern>,
     /// Paths without any access. They override `read` and `write`.
     pub deny: Vec<PathPattern>,
+    /// Files whose content the module may read even if they hold a secret.
+    pub secrets: Vec<PathPattern>,
     /// Allows setting the set-user-ID, set-group-ID and sticky bits.
     pub setuid: bool,
     /// Allows giving files to an owner or group other than the run's own.
     pub chown: bool,
     /// Allows symbolic links that point outside `write`.
     pub links: bool,
-    /// Allows writing in places whose files run as root, see [`super::is_code`].
+    /// Allows writing in places whose files run as root, see [`super::needs_code`].
     pub code: bool,
 }
 
@@ -55,6 +70,11 @@ impl FileGrant {
             Access::Read => &self.read,
             Access::Write => &self.write,
         }
+    }
+
+    /// Returns true if `path` is writable. With `beneath`, also if something beneath it is, unless it is `/`.
+    pub(crate) fn may_write(&self, path: &[u8], beneath: bool) -> bool {
+        self.write.iter().any(|pattern| pattern.matches(path) || (beneath && path != b"/" && pattern.touches_beneath(path)))
     }
 }
 
@@ -80,14 +100,14 @@ impl Grant {
         }
     }
 
-    /// Grants everything that the module requests. Built-in modules get this unless policy limits
-    /// them.
+    /// Grants everything that the module requests. Built-in modules get this on a node without a policy.
     pub fn requested(builtin: bool) -> Self {
         let everything = vec![PathPattern::root(), PathPattern::everything()];
         let files = FileGrant {
             read: everything.clone(),
             write: everything,
             deny: Vec::new(),
+            secrets: Vec::new(),
             setuid: true,
             chown: true,
             links: true,
@@ -265,8 +285,7 @@ mod tests {
 
     #[test]
     fn default_grant_is_empty() {
-        let FileGrant { read, write, deny, setuid, chown, links, code } = Grant::none().files;
-        assert!(read.is_empty() && write.is_empty() && deny.is_empty() && !setuid && !chown && !links && !code);
+        assert_eq!(Grant::none().files, FileGrant::default());
         assert!(!Grant::none().builtin);
         assert_eq!(Grant::none().objects, ObjectGrant::default());
     }

@@ -23,15 +23,16 @@ pub mod request;
 pub use asset_name::{AssetName, AssetNameError};
 pub use audit::{AuditTrail, Record, Verdict};
 pub use authorize::authorize;
-pub use code_places::is_code;
+pub use code_places::needs_code;
 pub use denial::{Denial, Rule};
 pub use effects::{Effect, MAKE_DIRECTORY, PATH, PATH_ACTIONS};
 pub use gate::{ClosedGate, IntentGate};
-pub use grant::{Access, CapabilityRequest, CapabilityRequestError, FileGrant, Grant, Limits};
-pub use objects::inputs::is_harmless;
+pub use grant::{
+    Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, Grant, Limits, READ_SECRET_FILES, is_file_qualifier,
+};
 pub use objects::{
     ANY, ArgumentsPattern, CONNECT, Domain, InputGrant, Inputs, Interface, JOIN, MAX_ARGUMENTS, NamePattern, NamePatternError,
-    ObjectGrant, ObjectRow, files_run, is_exclusive, is_read_only,
+    ObjectGrant, ObjectRow, Variable, files_run, is_exclusive, is_read_only,
 };
 pub use path::{MAX_NAME, MAX_PATH, NodePath, is_beneath, join, split};
 pub use path_pattern::{PathPattern, PatternError};

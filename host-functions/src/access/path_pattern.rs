@@ -6,13 +6,16 @@
 //! - `**` as a whole part matches any number of parts. At the end it matches at least one:
 //!   `/srv/**` is everything beneath `/srv`, without `/srv` itself.
 //!
-//! No other character is special. Paths are compared as bytes.
+//! `[*]` matches a `*`. No other character is special. Paths are compared as bytes.
 
 use std::fmt;
 use std::str::FromStr;
 
 /// Maximum length of a pattern, in bytes: that of a path on Linux.
 pub const MAX_PATTERN: usize = 4096;
+
+/// Stands for the wildcard `*` in a parsed part. No name contains this byte.
+const WILDCARD: u8 = 0;
 
 /// Error for an invalid path pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -47,7 +50,7 @@ enum Part {
     Any,
     /// `**` at the end: at least one part.
     Beneath,
-    /// One part, where `*` matches any sequence of bytes.
+    /// One part, where [`WILDCARD`] matches any sequence of bytes.
     One(Vec<u8>),
 }
 
@@ -91,6 +94,11 @@ impl PathPattern {
         &self.text
     }
 
+    /// Returns true if the pattern has no wildcard, so that it names one path.
+    pub fn is_exact(&self) -> bool {
+        self.parts.iter().all(|part| matches!(part, Part::One(text) if !text.contains(&WILDCARD)))
+    }
+
     /// Returns true if `path` matches. It must be absolute and normalized.
     pub fn matches(&self, path: &[u8]) -> bool {
         self.reach(path).is_some_and(|reached| reached[self.parts.len()])
@@ -119,7 +127,7 @@ impl PathPattern {
         let mut directory = Vec::new();
         for part in &self.parts {
             match part {
-                Part::One(text) if !text.contains(&b'*') => {
+                Part::One(text) if !text.contains(&WILDCARD) => {
                     directory.push(b'/');
                     directory.extend_from_slice(text);
                 }
@@ -173,17 +181,20 @@ fn parse_part(part: &str) -> Result<Part, PatternError> {
         "" | "." | ".." => Err(PatternError::Part),
         "**" => Ok(Part::Any),
         _ if part.contains("**") => Err(PatternError::DoubleStar),
-        _ => Ok(Part::One(part.as_bytes().to_vec())),
+        _ => {
+            let texts: Vec<String> = part.split("[*]").map(|text| text.replace('*', "\0")).collect();
+            Ok(Part::One(texts.join("*").into_bytes()))
+        }
     }
 }
 
-/// Returns true if `name` matches `glob`, where `*` matches any sequence of bytes. The worst case
+/// Returns true if `name` matches `glob`, where [`WILDCARD`] matches any sequence of bytes. The worst case
 /// takes time proportional to the product of their lengths.
 fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
     let (mut at, mut from) = (0, 0);
     let mut star: Option<(usize, usize)> = None;
     while from < name.len() {
-        if glob.get(at) == Some(&b'*') {
+        if glob.get(at) == Some(&WILDCARD) {
             star = Some((at, from));
             at += 1;
         } else if glob.get(at) == Some(&name[from]) {
@@ -198,7 +209,7 @@ fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
             return false;
         }
     }
-    glob[at..].iter().all(|byte| *byte == b'*')
+    glob[at..].iter().all(|byte| *byte == WILDCARD)
 }
 
 impl FromStr for PathPattern {
@@ -252,6 +263,8 @@ mod tests {
             ("/a[b]/{c}?", "/a[b]/{c}?", true),
             ("/a?", "/ab", false),
             ("/a*b*c", "/aXbYbZc", true),
+            ("/a[*][*]", "/a**", true),
+            ("/a[*]", "/ab", false),
         ] {
             assert_eq!(pattern(text).matches(path.as_bytes()), expected, "{text} {path}");
         }

@@ -1,6 +1,6 @@
 //! Permission checks for paths: reading, changing, and the attributes that a change may set.
 
-use super::code_places::is_code;
+use super::code_places::needs_code;
 use super::denial::Rule;
 use super::effects::Effect;
 use super::grant::{Access, CapabilityRequest};
@@ -138,8 +138,8 @@ fn by_grant(context: &AuthorizationContext<'_>, access: Access, path: &[u8], ben
     if !covered(files.patterns(access), path, beneath) {
         return Err(Rule::NotGranted { access, path: path.to_vec(), beneath });
     }
-    if access == Access::Write && !files.code && is_code(path, beneath) {
-        return Err(Rule::PrivilegeFlag { flag: "code", what: "a change that can run programs as root" });
+    if access == Access::Write && !files.code && needs_code(&files.write, path, beneath) {
+        return Err(Rule::PrivilegeFlag { flag: "code", what: "a change of a file that may run as root" });
     }
     Ok(())
 }

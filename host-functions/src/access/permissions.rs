@@ -25,9 +25,8 @@ pub struct Permissions {
     pub effects: Vec<Effect>,
     /// Assets that the resource's own `validate` listed.
     pub assets: BTreeMap<AssetName, Sensitivity>,
-    /// True if an earlier run wrote a sensitive value to its files. Their content stays hidden
-    /// even if the resource has no sensitive assets now.
-    pub had_secrets: bool,
+    /// True if the resource may read files that hold a secret. Only resources of built-in types can ask for that.
+    pub reads_secret_files: bool,
     /// Widest mode of the resource's files, because of the secrets in them.
     pub widest_mode: Option<u32>,
     /// Selected provider, which the resource type may call. `None` for types without providers,
@@ -52,10 +51,10 @@ pub struct AuthorizationContext<'a> {
 }
 
 impl Permissions {
-    /// Returns true if the resource's files may hold a sensitive value. The guest then sees
-    /// neither content nor size nor digest.
+    /// Returns true if the resource has a sensitive value. The guest then sees neither content nor size nor
+    /// digest of any file.
     pub fn conceals_content(&self) -> bool {
-        self.had_secrets || self.secrets().next().is_some()
+        self.secrets().next().is_some()
     }
 
     /// Returns the slots of the resource's sensitive assets.

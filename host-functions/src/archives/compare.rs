@@ -12,8 +12,8 @@ use super::{Archive, Comparison, Observation};
 use crate::access::{AccessRequest, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
-use crate::files::CHUNK;
 use crate::files::object::Kind;
+use crate::files::{CHUNK, is_reliable};
 
 /// Files whose content is that of the archive, with their metadata from before they were read.
 type SameFiles = BTreeMap<String, Stat>;
@@ -97,7 +97,10 @@ impl HostContext {
                 missing.push(full);
             }
         }
-        Ok(Observation { missing, fingerprint: fingerprint.finish() })
+        // No record has an empty fingerprint, so the module compares the content. That needs the archive.
+        let is_doubted = self.node().reads_all_files() || directory.is_some_and(|directory| !is_reliable(directory.fd()));
+        let has_archive = !self.permissions().assets.is_empty();
+        Ok(Observation { missing, fingerprint: if is_doubted && has_archive { String::new() } else { fingerprint.finish() } })
     }
 }
 

@@ -1,10 +1,10 @@
 //! Sets owner, group and mode. Works on open objects, never on a path that could have changed.
 
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
-use rustix::fs::{AtFlags, Gid, Mode, OFlags, Stat, Uid};
+use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
-use super::extended::{Capabilities, Extended};
+use super::extended::Extended;
 use super::object::{Kind, Object, SET_ID_BITS, Sameness, Seen};
 use super::proc_link::ProcLink;
 use super::resolved_path::ResolvedPath;
@@ -27,12 +27,15 @@ impl Attributes {
         Ok(())
     }
 
-    /// Fills missing values from `stat`.
+    /// Fills missing values from `stat`. A file that gets another owner or group loses its set-ID bits, or else the
+    /// program of its old owner would run with the rights of the new one.
     pub(super) fn or(self, stat: &Stat) -> Self {
+        let loses_bits = ownership(stat, self).is_some() && !FileType::from_raw_mode(stat.st_mode).is_dir();
+        let kept = if loses_bits { 0o7777 & !SET_ID_BITS } else { 0o7777 };
         Self {
             owner: self.owner.or(Some(stat.st_uid)),
             group: self.group.or(Some(stat.st_gid)),
-            mode: self.mode.or(Some(stat.st_mode & 0o7777)),
+            mode: self.mode.or(Some(stat.st_mode & kept)),
         }
     }
 }
@@ -57,6 +60,7 @@ impl HostContext {
         if kind == Kind::File && ownership(&stat, wanted).is_some() {
             self.allow_capabilities(request, &resolved, handle.as_fd())?;
         }
+        self.allow_exposing(request, &resolved, &stat, wanted.mode)?;
         self.refuse_hard_links(&resolved, kind, &stat)?;
         let set = set_on_handle(&resolved, handle.as_fd(), &stat, wanted);
         if set.is_err() && rustix::fs::fstat(&handle).is_ok_and(|now| Fingerprint::of(&now) == Fingerprint::of(&stat)) {
@@ -110,12 +114,16 @@ impl HostContext {
         if kind != Kind::File || stat.st_nlink < 2 {
             return Ok(());
         }
-        let directory =
-            rustix::fs::fstat(&resolved.parent).map_err(|errno| resolved.failed("accessing the parent directory of", errno))?;
-        if self.permissions().grant.builtin && is_trusted_directory(self.node().root(), &directory) {
+        if self.permissions().grant.builtin && self.is_in_trusted_directory(resolved)? {
             return Ok(());
         }
-        Err(CallError::UnsafePath(format!("`{}` has other hard links, which would change too", resolved.shown)))
+        Err(CallError::UnsafePath(format!("`{}` has other hard links, so it may be any file", resolved.shown)))
+    }
+
+    /// Returns true if no other user can have put the object there.
+    pub(super) fn is_in_trusted_directory(&self, resolved: &ResolvedPath) -> Result<bool, CallError> {
+        let failed = |errno| resolved.failed("accessing the parent directory of", errno);
+        Ok(is_trusted_directory(self.node().root(), &rustix::fs::fstat(&resolved.parent).map_err(failed)?))
     }
 }
 
@@ -158,13 +166,11 @@ fn reopen(resolved: &ResolvedPath, kind: Kind, stat: &Stat) -> Result<Option<Own
 }
 
 /// Sets the attributes of an open object. The owner comes first, because changing it clears set-ID
-/// bits and capabilities. Both are restored afterwards. A missing mode keeps the current one.
+/// bits and capabilities.
 pub(super) fn set_on_open(resolved: &ResolvedPath, open: BorrowedFd<'_>, wanted: Attributes) -> Result<(), CallError> {
     let before = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
     if let Some((owner, group)) = ownership(&before, wanted) {
-        let capabilities = Capabilities::of(resolved, open)?;
         rustix::fs::fchown(open, owner, group).map_err(|errno| resolved.failed("changing the owner of", errno))?;
-        capabilities.give_back(resolved, open)?;
     }
     let after = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
     match wanted.or(&before).mode {

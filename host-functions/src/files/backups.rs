@@ -44,7 +44,7 @@ impl HostContext {
     /// Gives the file that is about to be replaced a second name. Returns `None` if there is
     /// nothing to keep: no regular file was observed, or it may hold a sensitive value.
     fn second_name(&mut self, resolved: ResolvedPath, staged: &Staged) -> Result<Option<Kept>, CallError> {
-        if self.permissions().conceals_content() {
+        if resolved.stat()?.is_some_and(|stat| self.may_hold_secret(&resolved, &stat)) {
             tracing::info!(path = %resolved.shown, "no backup is kept, because the file may contain a sensitive value");
             return Ok(None);
         }
@@ -57,10 +57,14 @@ impl HostContext {
         Kept::new(resolved, count, seen).map(Some)
     }
 
+    fn may_hold_secret(&mut self, resolved: &ResolvedPath, stat: &Stat) -> bool {
+        self.permissions().conceals_content() || self.secret_file(resolved, stat).is_some()
+    }
+
     /// Copies the file at `resolved`, which is about to be written in place. Does nothing if the
     /// effects name no backups, or if the file may hold a sensitive value.
     pub(super) fn keep_copy(&mut self, path: &NodePath, resolved: &ResolvedPath, stat: &Stat) -> Result<(), CallError> {
-        if backup_count(&self.permissions().effects, path.as_bytes()) == 0 || self.permissions().conceals_content() {
+        if backup_count(&self.permissions().effects, path.as_bytes()) == 0 || self.may_hold_secret(resolved, stat) {
             return Ok(());
         }
         let count = self.allow_kept(path, resolved)?;

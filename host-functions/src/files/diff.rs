@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use similar::TextDiff as Difference;
 use wasmtime::component::Resource;
 
-use super::{Content, MAX_READ, Object};
+use super::{Content, MAX_READ, Object, requests};
 use crate::access::{Phase, Sensitivity};
 use crate::bindings::runtime::host::assets;
 use crate::bindings::runtime::host::files::{Detail as WitDetail, HostObject, Kind as WitKind};
@@ -64,10 +64,10 @@ fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Resu
     let permissions = context.permissions();
     let is_sensitive = match content {
         Content::Asset(asset) => permissions.assets.get(asset) == Some(&Sensitivity::Sensitive),
-        Content::Inline(_) => false,
+        Content::Inline(_) => context.has_read_secret,
     };
     // The current content may be sensitive too, not only the new one.
-    if is_sensitive || permissions.conceals_content() {
+    if is_sensitive || permissions.conceals_content() || holds_secret(context, path)? {
         return Ok(TextDiff::Summary("sensitive, not shown".to_owned()));
     }
     let after_size = match content {
@@ -93,6 +93,11 @@ fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Resu
             TextDiff::Summary(format!("{what}, {before_size} → {after_size} bytes"))
         }
     })
+}
+
+fn holds_secret(context: &mut HostContext, path: &[u8]) -> Result<bool, CallError> {
+    let object = context.open_traced(path.to_vec())?;
+    context.holds_secret(&requests::open(&object.path), &object)
 }
 
 /// Current object at the path.

@@ -37,25 +37,25 @@ impl HostContext {
         {
             return Err(CallError::AlreadyExists);
         }
-        self.check_directories_above(path)
+        self.check_directories_above(path.as_bytes())
     }
 
     /// Fails unless every existing directory above `path` belongs to root or the user of this
     /// process, and only its owner can write to it.
-    fn check_directories_above(&self, path: &NodePath) -> Result<(), CallError> {
+    pub(crate) fn check_directories_above(&self, path: &[u8]) -> Result<(), CallError> {
         let root = self.node().root();
-        let bytes = path.as_bytes();
-        let ends = bytes.iter().enumerate().filter(|(_, byte)| **byte == b'/').map(|(index, _)| index.max(1));
+        let ends = path.iter().enumerate().filter(|(_, byte)| **byte == b'/').map(|(index, _)| index.max(1));
         for end in ends {
-            let directory = &bytes[..end];
+            let directory = &path[..end];
             let Target::Opened { fd, .. } = resolve::open_directory(root, directory)? else { return Ok(()) };
             let doing = || format!("accessing `{}`", escape_bytes(directory));
             let stat = rustix::fs::fstat(&fd).map_err(|errno| CallError::system(errno, &doing()))?;
             let others = Mode::from_raw_mode(stat.st_mode).intersects(Mode::WGRP | Mode::WOTH);
             if others || (stat.st_uid != 0 && stat.st_uid != root.run_as().0) {
                 return Err(CallError::UnsafePath(format!(
-                    "`{}` can be changed by users other than root, so creating a directory beneath it is unsafe",
-                    escape_bytes(directory)
+                    "`{}` can be changed by users other than root, who could make `{}` lead anywhere",
+                    escape_bytes(directory),
+                    escape_bytes(path)
                 )));
             }
         }

@@ -25,7 +25,7 @@ const NEVER: [&[u8]; 3] = [b"security.ima", b"security.evm", b"trusted.overlay."
 pub(super) const CAPABILITY: &[u8] = b"security.capability";
 
 /// POSIX access list. It includes the permission bits.
-const ACCESS_LIST: &[u8] = b"system.posix_acl_access";
+pub(super) const ACCESS_LIST: &[u8] = b"system.posix_acl_access";
 
 /// Extended attributes of one file.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -56,6 +56,11 @@ impl Extended {
             }
         }
         Ok(Self(found))
+    }
+
+    pub(super) fn without(mut self, names: &[&[u8]]) -> Self {
+        self.0.retain(|(name, _)| !names.contains(&name.as_slice()));
+        self
     }
 
     /// Returns true if the file has capabilities.

@@ -246,6 +246,9 @@ impl HostContext {
         let result = table.get_mut(staged).map_err(CallError::from).and_then(|staged| {
             let changes = self.changes();
             let committed = commit(self, staged);
+            if staged.is_in_place() && !staged.is_secret {
+                self.unmark(&staged.staging.resolved, rustix::fs::fstat(&staged.file).ok().as_ref());
+            }
             if !staged.is_in_place() {
                 // Nothing has changed yet, so dropping the staged file can still clear the change
                 // mark.

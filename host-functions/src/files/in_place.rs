@@ -10,12 +10,12 @@ use rustix::fs::{FallocateFlags, Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::Content;
-use super::attributes::set_on_open;
+use super::attributes::{ownership, set_on_open};
 use super::copy::{copy_content, each_chunk};
 use super::extended::Capabilities;
 use super::object::{Kind, Object, SET_ID_BITS, Sameness, Seen};
 use super::resolved_path::ResolvedPath;
-use crate::access::{AccessRequest, Attributes, Rule};
+use crate::access::{AccessRequest, AssetName, Attributes, Rule};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::Identity;
@@ -43,7 +43,7 @@ impl HostContext {
         let target =
             self.target_in_place(request, object, content, wanted).inspect_err(|_| self.clear_change_mark(changed_before))?;
         let Target { resolved, file, stat, capabilities, length } = target;
-        let wanted = wanted.or(&stat);
+        let (keeps_owner, wanted) = (ownership(&stat, wanted).is_none(), wanted.or(&stat));
         // Until the new content is complete, only users who may read both versions have access.
         let both = wanted.mode.map(|mode| mode & stat.st_mode & 0o777);
         set_on_open(&resolved, file.as_fd(), Attributes { mode: both, ..wanted })?;
@@ -51,10 +51,15 @@ impl HostContext {
         rustix::fs::ftruncate(&file, length).map_err(|errno| resolved.failed("truncating", errno))?;
         // Writing to a file clears its set-ID bits and capabilities.
         set_on_open(&resolved, file.as_fd(), wanted)?;
-        capabilities.give_back(&resolved, file.as_fd())?;
+        if keeps_owner {
+            capabilities.give_back(&resolved, file.as_fd())?;
+        }
         rustix::fs::fsync(&file).map_err(|errno| resolved.failed("syncing the new content of", errno))?;
         let now = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("accessing", errno))?;
         object.seen.set(Seen::from(Some(&now)));
+        if !self.is_secret(content) {
+            self.unmark(&resolved, Some(&now));
+        }
         Ok(())
     }
 
@@ -79,6 +84,11 @@ impl HostContext {
         self.allow_mode(request, wanted.or(&stat).mode)?;
         self.allow_capabilities(request, &resolved, handle.as_fd())?;
         self.refuse_hard_links(&resolved, kind, &stat)?;
+        // The old content is still there while the attributes change.
+        self.allow_exposing(request, &resolved, &stat, None)?;
+        if matches!(content, Content::Asset(AssetName::Secret(_))) {
+            self.refuse_planted(&resolved, &stat, wanted)?;
+        }
         if protected::is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
             return Err(self.deny(request, Rule::Protected { what: "a kernel file system".to_owned() }));
         }
@@ -94,7 +104,22 @@ impl HostContext {
             make_room(&resolved, file.as_fd(), length)?;
         }
         self.keep_copy(&object.path, &resolved, &stat)?;
+        self.mark_if_secret(&object.path, &resolved, content)?;
         Ok(Target { resolved, file, stat, capabilities, length })
+    }
+
+    /// Fails if a user who must not read the secret could have planted the file, and may still have it open.
+    fn refuse_planted(&self, resolved: &ResolvedPath, stat: &Stat, wanted: Attributes) -> Result<(), CallError> {
+        let Attributes { owner, group, mode } = self.attributes_of_secret(wanted);
+        let is_own_group = group == Some(stat.st_gid) || stat.st_mode & 0o070 == 0;
+        let is_private = owner == Some(stat.st_uid) && is_own_group && mode.is_some_and(|mode| stat.st_mode & 0o077 & !mode == 0);
+        if is_private || self.is_in_trusted_directory(resolved)? {
+            return Ok(());
+        }
+        Err(CallError::UnsafePath(format!(
+            "another user could have planted `{}`, so a secret is not written into it; replace or remove the file",
+            resolved.shown
+        )))
     }
 }
 

@@ -12,9 +12,14 @@ use crate::digest::Digest;
 /// seconds.
 const SETTLED: Duration = Duration::from_secs(2);
 
-/// Types of file systems that update the change time with each write: ext, xfs, btrfs, f2fs, tmpfs and
-/// overlayfs. On others, such as network file systems, every file is read.
-const RELIABLE: [i64; 6] = [0xEF53, 0x5846_5342, 0x9123_683E, 0xF2F5_2010, 0x0102_1994, 0x794C_7630];
+/// Types of file systems that update the change time with each write: ext, xfs, btrfs and f2fs. On others, every file is
+/// read. tmpfs misses writes through a memory map, and an overlay may lie on it.
+const RELIABLE: [i64; 4] = [0xEF53, 0x5846_5342, 0x9123_683E, 0xF2F5_2010];
+
+/// Returns true if the file system of `object` shows each write in the metadata of a file.
+pub(crate) fn is_reliable(object: impl AsFd) -> bool {
+    rustix::fs::fstatfs(object).is_ok_and(|found| RELIABLE.contains(&found.f_type))
+}
 
 /// Digest of a file, for as long as the file keeps its metadata.
 ///
@@ -37,8 +42,7 @@ impl KnownContent {
         let known = Self::described(stat, digest);
         let changed = Duration::from_secs(u64::try_from(known.changed.0).ok()?);
         let is_settled = begun.duration_since(UNIX_EPOCH + changed).ok()? > SETTLED;
-        let is_reliable = || rustix::fs::fstatfs(file).is_ok_and(|found| RELIABLE.contains(&found.f_type));
-        (is_settled && is_reliable()).then_some(known)
+        (is_settled && is_reliable(file)).then_some(known)
     }
 
     fn described(stat: &Stat, digest: Digest) -> Self {

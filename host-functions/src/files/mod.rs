@@ -6,7 +6,7 @@
 //! Every change is complete before it is visible: a new object is created under the staging name
 //! next to its target, and then renamed. The only files written in place are mounted files, and
 //! files that must stay the same object. A new file inherits the extended attributes and access
-//! list of the file that it replaces.
+//! list of the file that it replaces, unless it gets a secret and another user could have planted that file.
 
 mod atomic_replace;
 mod attributes;
@@ -18,6 +18,7 @@ mod directory;
 mod extended;
 mod host;
 mod in_place;
+mod inspect;
 mod known_content;
 pub(crate) mod locate;
 mod new_mode;
@@ -28,6 +29,7 @@ mod proc_link;
 mod remove;
 pub(crate) mod requests;
 pub(crate) mod resolved_path;
+mod secret_files;
 mod stage;
 pub(crate) mod staged;
 mod symlink;
@@ -37,8 +39,11 @@ mod tree;
 mod tests;
 
 pub(crate) use denied_objects::DeniedObjects;
+pub use inspect::{Inspected, inspect};
 pub use known_content::KnownContent;
+pub(crate) use known_content::is_reliable;
 pub use object::{Content, ContentName, Detail, Kind, Object, Observation, Obstacles};
+pub use secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
 pub use staged::Staged;
 
 /// Number of bytes read or written between two checks of the deadline.

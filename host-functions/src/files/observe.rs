@@ -65,15 +65,17 @@ impl HostContext {
         if kind != Kind::File {
             return Ok(Some(found));
         }
+        let secret = self.secret_file(resolved, stat);
+        let is_concealed = self.permissions().conceals_content();
         if detail.digest {
             let Some(digest) = self.digest(resolved, stat)? else { return Ok(None) };
-            found.digest = Some(self.content_name(digest));
+            found.digest = Some(self.content_name(digest, is_concealed || secret.is_some()));
         }
         if !self.node().root().may_set_capabilities() {
             let Some((file, _)) = handle()? else { return Ok(None) };
             found.obstacles.loses_capabilities = Extended::of(resolved, file.as_fd())?.raises_rights();
         }
-        if self.permissions().conceals_content() {
+        if is_concealed || secret.is_some_and(|file| !self.may_read_secret(&file.path)) {
             found.size = 0;
         }
         Ok(Some(found))
@@ -98,9 +100,9 @@ impl HostContext {
 
     /// Returns the name that the guest gets for content with this digest. If the content may be
     /// sensitive, the name only reveals a match with one of the resource's own assets.
-    fn content_name(&self, found: Digest) -> ContentName {
+    fn content_name(&self, found: Digest, is_sensitive: bool) -> ContentName {
         let plain = AssetName::Plain(found);
-        if !self.permissions().conceals_content() {
+        if !is_sensitive {
             return ContentName::Asset(plain);
         }
         let is_found = |slot: &&str| {
@@ -131,7 +133,16 @@ impl HostContext {
         let file = open_file(&resolved, &stat)?
             .ok_or_else(|| CallError::Busy(format!("another process replaced `{}`", resolved.shown)))?;
         self.node().note_read(&stat);
-        read_at(&resolved, &file, offset, length.min(MAX_READ) as usize)
+        self.allow_reading(request, &resolved, &stat)?;
+        let bytes = read_at(&resolved, &file, offset, length.min(MAX_READ) as usize)?;
+        // Another resource may have written a secret into the file meanwhile.
+        self.allow_reading(request, &resolved, &stat).map(|()| bytes)
+    }
+
+    /// Returns true if the object is a file that holds a secret. The caller has authorized the request.
+    pub(super) fn holds_secret(&mut self, request: &AccessRequest, object: &Object) -> Result<bool, CallError> {
+        let Located::At(resolved, Some(stat)) = self.locate(request, &object.path)? else { return Ok(false) };
+        Ok(self.secret_file(&resolved, &stat).is_some())
     }
 }
 

@@ -1,10 +1,12 @@
 //! Owner, group and permissions of everything in a directory.
 
 use rustix::fd::AsFd as _;
-use rustix::fs::{Dir, Gid, Mode, Stat, Uid};
+use rustix::fs::{Dir, Stat};
 
-use super::object::Kind;
-use crate::access::{AccessRequest, NodePath};
+use super::attributes::set_on_open;
+use super::object::{Kind, SET_ID_BITS};
+use super::resolved_path::ResolvedPath;
+use crate::access::{AccessRequest, Attributes, NodePath};
 use crate::archives::directory::Directory;
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -75,7 +77,7 @@ impl HostContext {
                     shorten(&mut differing.first);
                 }
                 if set {
-                    correct(&directory, &name, is_directory, change)?;
+                    self.correct(request, &directory, &name, is_directory, change)?;
                 }
             }
             if is_directory {
@@ -84,6 +86,36 @@ impl HostContext {
         }
         shorten(&mut differing.first);
         Ok(differing)
+    }
+
+    fn correct(
+        &mut self,
+        request: &AccessRequest,
+        directory: &Directory,
+        name: &str,
+        is_directory: bool,
+        change: PermissionChange,
+    ) -> Result<(), CallError> {
+        let fd = match is_directory {
+            true => directory.subdirectory(name)?,
+            false => directory.open_file(name)?.map(|(fd, _)| fd),
+        };
+        let (Some(fd), Some((parent, last))) = (fd, directory.parent(name)?) else { return Ok(()) };
+        let resolved = ResolvedPath { parent: parent.into(), name: last.into(), shown: directory.path(name) };
+        let stat = rustix::fs::fstat(&fd).map_err(|errno| resolved.failed("changing", errno))?;
+        let ownership = Attributes { owner: change.owner, group: change.group, mode: None };
+        let mode = ownership.or(&stat).mode.map(|kept| change.mode(kept, is_directory));
+        if !is_directory {
+            if stat.st_nlink > 1 {
+                let message =
+                    format!("`{}` has several hard links, and another may lie outside of the directory", resolved.shown);
+                return Err(CallError::UnsafePath(message));
+            }
+            self.allow_mode(request, Some(stat.st_mode & SET_ID_BITS))?;
+            self.allow_capabilities(request, &resolved, fd.as_fd())?;
+            self.allow_exposing(request, &resolved, &stat, mode)?;
+        }
+        set_on_open(&resolved, fd.as_fd(), Attributes { mode, ..ownership })
     }
 }
 
@@ -107,27 +139,6 @@ fn names_in(directory: &Directory, above: &str) -> Result<Vec<String>, CallError
         names.push(if above.is_empty() { name.to_owned() } else { format!("{above}/{name}") });
     }
     Ok(names)
-}
-
-fn correct(directory: &Directory, name: &str, is_directory: bool, change: PermissionChange) -> Result<(), CallError> {
-    let fd = match is_directory {
-        true => directory.subdirectory(name)?,
-        false => directory.open_file(name)?.map(|(fd, _)| fd),
-    };
-    let Some(fd) = fd else { return Ok(()) };
-    let failed = |errno| directory.failed("changing", name, errno);
-    let stat = rustix::fs::fstat(&fd).map_err(failed)?;
-    if !is_directory && stat.st_nlink > 1 {
-        let message = format!("`{}` has several hard links, and another may lie outside of the directory", directory.path(name));
-        return Err(CallError::UnsafePath(message));
-    }
-    let (owner, group) = (change.owner.map(Uid::from_raw), change.group.map(Gid::from_raw));
-    if owner.is_some() || group.is_some() {
-        rustix::fs::fchown(fd.as_fd(), owner, group).map_err(failed)?;
-    }
-    // A new owner clears the set-id bits.
-    let mode = change.mode(stat.st_mode & 0o7777, is_directory);
-    rustix::fs::fchmod(&fd, Mode::from_raw_mode(mode)).map_err(failed)
 }
 
 #[cfg(test)]

@@ -34,6 +34,8 @@ impl HostContext {
             self.clear_change_mark(changed_before);
         }
         removed?;
+        self.unmark(&resolved, None);
+        self.unmark_beneath(&object.path);
         object.seen.set(Seen::Nothing);
         Ok(())
     }

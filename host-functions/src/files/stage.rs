@@ -6,9 +6,9 @@ use rustix::io::Errno;
 
 use super::Content;
 use super::atomic_replace::{Staging, occupied};
-use super::attributes::set_on_open;
+use super::attributes::{ownership, set_on_open};
 use super::copy::copy_content;
-use super::extended::Extended;
+use super::extended::{ACCESS_LIST, CAPABILITY, Extended};
 use super::locate::Located;
 use super::new_mode::mode_of_new;
 use super::object::{Kind, Object, Sameness};
@@ -104,9 +104,19 @@ impl HostContext {
     ) -> Result<Staged, CallError> {
         let resolved = self.locate(request, &object.path)?.needed()?;
         let now = resolved.stat()?;
+        let is_new_secret = matches!(content, Content::Asset(AssetName::Secret(_)));
+        let may_be_planted = is_new_secret && !self.is_in_trusted_directory(&resolved)?;
+        let attributes = if may_be_planted { self.attributes_of_secret(attributes) } else { attributes };
+        let changes_owner = now.as_ref().is_some_and(|stat| ownership(stat, attributes).is_some());
         let attributes = self.attributes_of_new(request, &resolved, now.as_ref(), attributes, content)?;
         object.seen.get().expect(now.as_ref(), Sameness::State, &resolved.shown)?;
-        let extended = self.extended_of_replaced(request, &resolved)?;
+        let extended = match self.extended_of_replaced(request, &resolved)? {
+            _ if may_be_planted => Some(Extended::default()),
+            Some(extended) if changes_owner && is_new_secret => Some(extended.without(&[CAPABILITY, ACCESS_LIST])),
+            Some(extended) if changes_owner => Some(extended.without(&[CAPABILITY])),
+            extended => extended,
+        };
+        self.mark_if_secret(&object.path, &resolved, content)?;
         let (file, staging) = self.create_staged(resolved)?;
         copy_content(&staging.resolved, file.as_fd(), content, self.assets().as_ref(), self.deadline())?;
         if let Some(extended) = extended {
@@ -115,8 +125,15 @@ impl HostContext {
         }
         set_on_open(&staging.resolved, file.as_fd(), attributes)?;
         rustix::fs::fsync(&file).map_err(|errno| staging.resolved.failed("syncing the new content of", errno))?;
-        let changes = self.changes();
-        Ok(Staged { path: object.path.clone(), seen: object.seen.clone(), file, staging, changed_before, changes })
+        let (changes, is_secret) = (self.changes(), self.is_secret(content));
+        Ok(Staged { path: object.path.clone(), seen: object.seen.clone(), file, staging, is_secret, changed_before, changes })
+    }
+
+    /// Returns the attributes of a secret in a directory that others can write. It takes none from the existing file or
+    /// the directory.
+    pub(super) fn attributes_of_secret(&self, declared: Attributes) -> Attributes {
+        let ((user, group), Attributes { owner, group: declared_group, mode }) = (self.node().run_as(), declared);
+        Attributes { owner: owner.or(Some(user)), group: declared_group.or(Some(group)), mode: mode.or(Some(NEW_SECRET_MODE)) }
     }
 
     /// Returns the attributes of the new file. Requested values come first, then those of the
@@ -134,7 +151,12 @@ impl HostContext {
             (Some(Kind::Directory), _) => {
                 return Err(CallError::WrongKind(format!("`{}` is a directory, which a file cannot replace", resolved.shown)));
             }
-            (Some(Kind::File), Some(stat)) => attributes.or(stat),
+            (Some(Kind::File), Some(stat)) => {
+                if matches!(content, Content::Inline(_)) && self.has_read_secret {
+                    self.allow_exposing(request, resolved, stat, attributes.mode)?;
+                }
+                attributes.or(stat)
+            }
             _ if attributes.mode.is_some() => attributes,
             _ => Attributes { mode: Some(usual_mode(resolved, content)?), ..attributes },
         };

@@ -15,6 +15,8 @@ pub struct Staged {
     pub(super) seen: SharedSeen,
     pub(super) file: OwnedFd,
     pub(super) staging: Staging,
+    /// True if the content is a secret.
+    pub(super) is_secret: bool,
     /// Change mark of the attempt from before the file was staged.
     pub(super) changed_before: bool,
     /// Number of changes of the attempt when the file was staged.

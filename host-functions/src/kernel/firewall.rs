@@ -27,7 +27,7 @@ pub(super) fn check_name(name: &str) -> Result<(), CallError> {
 }
 
 /// Checks that the rules cannot reach beyond the braces of their table.
-fn check_rules(rules: &str) -> Result<(), CallError> {
+pub(super) fn check_rules(rules: &str) -> Result<(), CallError> {
     if rules.len() > MAX_RULES {
         return Err(CallError::TooLarge(format!("the rules exceed the limit of {MAX_RULES} bytes")));
     }
@@ -76,9 +76,8 @@ impl HostContext {
         }
     }
 
-    /// Returns the rules as the kernel lists them. Tries them in a network of its own.
+    /// Returns the rules as the kernel lists them. Tries them in a network of its own. The caller has checked them.
     pub(super) fn tried_firewall_table(&self, name: &str, rules: &str) -> Result<String, CallError> {
-        check_rules(rules)?;
         let script = script(name, Some(rules));
         let order = Order::new(Mode::Fetch, UNSHARE, &["--net", "--", SHELL[0], "-c", TRY, "sh", name, &script]);
         let finished = self.nft(&order)?;

@@ -27,7 +27,9 @@ impl kernel::Host for HostContext {
 
     fn read_mount(&mut self, path: Vec<u8>, source: String) -> Result<Option<kernel::Mount>, CallError> {
         let path = NodePath::parse(path)?;
-        self.authorize(&requests::read_mount(&path))?;
+        let request = requests::read_mount(&path);
+        self.authorize(&request)?;
+        self.check_mount_paths(&request, &path, &source)?;
         self.require_running_kernel()?;
         Ok(mounts::find(&path, &source).map(|(mount, is_from_source)| kernel::Mount {
             filesystem: mount.kind,
@@ -46,6 +48,8 @@ impl kernel::Host for HostContext {
     fn try_firewall(&mut self, table: String, rules: String) -> Result<String, CallError> {
         firewall::check_name(&table)?;
         self.authorize(&requests::try_firewall(&table))?;
+        // Also for another root, whose rules are loaded at its boot.
+        firewall::check_rules(&rules)?;
         self.require_running_kernel()?;
         self.tried_firewall_table(&table, &rules)
     }

@@ -4,8 +4,14 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::access::NodePath;
+use rustix::fs::OFlags;
+
+use crate::access::{AccessRequest, NodePath, Rule, join};
+use crate::context::HostContext;
+use crate::error::CallError;
 use crate::facts::mounts::{Mount, read};
+use crate::tree::protected::Touch;
+use crate::tree::resolve::{self, Target};
 
 /// Directories with a link for each block device, by the tag in `/etc/fstab`.
 const TAGS: [(&str, &str); 4] = [
@@ -14,6 +20,42 @@ const TAGS: [(&str, &str); 4] = [
     ("PARTUUID", "/dev/disk/by-partuuid"),
     ("PARTLABEL", "/dev/disk/by-partlabel"),
 ];
+
+impl HostContext {
+    /// Checks a mount point and its source like the paths of file functions. mount(8) takes both by name, now and at each
+    /// boot, so no other user may be able to redirect them.
+    pub(super) fn check_mount_paths(&mut self, request: &AccessRequest, path: &NodePath, source: &str) -> Result<(), CallError> {
+        self.locate(request, path)?;
+        self.resolve_fixed(path.as_bytes())?;
+        let names = source.split('/').filter(|name| !matches!(*name, "" | "."));
+        if names.clone().any(|name| name == "..") {
+            return Err(CallError::invalid("the source of a mount must not contain `..`"));
+        }
+        // A source that is no path, such as `tmpfs`, names nothing beneath the root.
+        let source = NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
+        let source = self.resolve_fixed(source.as_bytes())?;
+        if let Some(what) = self.node().protected().find_path(&source, Touch::InPlace) {
+            return Err(self.deny(request, Rule::Protected { what }));
+        }
+        let denied = self
+            .permissions()
+            .grant
+            .files
+            .deny
+            .iter()
+            .find(|pattern| pattern.matches(&source) || pattern.covers_beneath(&source));
+        denied.map(ToString::to_string).map_or(Ok(()), |pattern| Err(self.deny(request, Rule::PolicyDenies { pattern })))
+    }
+
+    /// Returns `path` without symbolic links. Fails if another user can write to a directory above it.
+    fn resolve_fixed(&self, path: &[u8]) -> Result<Vec<u8>, CallError> {
+        let root = self.node().root();
+        let (Target::Opened { path: real, .. } | Target::Missing { path: real } | Target::NotDirectory { path: real, .. }) =
+            resolve::open(root, path, OFlags::PATH)?;
+        self.check_directories_above(path)?;
+        self.check_directories_above(&real).map(|()| real)
+    }
+}
 
 /// Returns the file system that is mounted at `path`. The flag is true if it comes from `source`.
 pub(super) fn find(path: &NodePath, source: &str) -> Option<(Mount, bool)> {

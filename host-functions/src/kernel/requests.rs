@@ -15,8 +15,9 @@ pub(crate) fn read_firewall(table: &str) -> AccessRequest {
     AccessRequest::new("kernel.read-firewall", Operation::Content, table).needs_object(Domain::Firewall, "read", table)
 }
 
+/// Trying makes `nft` parse the guest's text as root, so it needs the permission to write.
 pub(crate) fn try_firewall(table: &str) -> AccessRequest {
-    AccessRequest::new("kernel.try-firewall", Operation::Content, table).needs_object(Domain::Firewall, "read", table)
+    AccessRequest::new("kernel.try-firewall", Operation::Content, table).needs_object(Domain::Firewall, "write", table)
 }
 
 pub(crate) fn set_firewall(table: &str) -> AccessRequest {

@@ -1,6 +1,6 @@
 //! Host functions of `log`.
 
-use super::{Level, Panic, requests};
+use super::{Level, Panic, WITHHELD, requests};
 use crate::bindings::runtime::host::log;
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -14,13 +14,15 @@ impl log::Host for HostContext {
             Ok(()) | Err(CallError::Deadline) => {}
             Err(error) => return Err(error.into_trap()),
         }
-        let resource = self.permissions().resource.clone();
+        let mut message = if self.has_read_secret { WITHHELD.to_owned() } else { message };
+        self.node().known_secrets().mask(&mut message);
+        let span = self.span.clone();
         if let Some(line) = self.log.add(level, &message) {
             let text = &line.text;
             match line.level {
-                Level::Debug => tracing::debug!(target: "guest", %resource, "{text}"),
-                Level::Info => tracing::info!(target: "guest", %resource, "{text}"),
-                Level::Warning => tracing::warn!(target: "guest", %resource, "{text}"),
+                Level::Debug => tracing::debug!(target: "guest", parent: &span, "{text}"),
+                Level::Info => tracing::info!(target: "guest", parent: &span, "{text}"),
+                Level::Warning => tracing::warn!(target: "guest", parent: &span, "{text}"),
             }
         }
         Ok(())
@@ -28,7 +30,9 @@ impl log::Host for HostContext {
 
     fn panic(&mut self, message: String) -> wasmtime::Result<()> {
         match self.authorize(&requests::panic()) {
-            Ok(()) | Err(CallError::Deadline) => Err(Panic(message).into()),
+            Ok(()) | Err(CallError::Deadline) => {
+                Err(Panic(if self.has_read_secret { WITHHELD.to_owned() } else { message }).into())
+            }
             Err(error) => Err(error.into_trap()),
         }
     }

@@ -13,6 +13,9 @@ pub const MAX_MESSAGE: usize = 4 * 1024;
 /// warning says so.
 pub const MAX_TOTAL: usize = 64 * 1024;
 
+/// Replaces the message of a guest that has read a secret.
+pub const WITHHELD: &str = "the module's message is withheld, because it has read a file that holds a secret";
+
 /// Error that ends a call in which the guest panicked. Contains the guest's message.
 #[derive(Debug, thiserror::Error)]
 #[error("the module panicked")]

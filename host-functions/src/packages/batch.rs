@@ -6,11 +6,11 @@
 //! ([`Declared`](super::declared::Declared)), one of them makes all that are compatible.
 //!
 //! If they fail together before anything has changed, each half is tried. What is left runs one by
-//! one, so that each resource gets its own error.
+//! one, so that each resource gets its own error. Removals come last, since an installation may replace what they remove.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Instant;
 
 use super::table::Table;
@@ -26,6 +26,8 @@ pub(crate) struct Ticket {
     pub(super) transaction: Transaction,
     pub(super) deadline: Instant,
     answer: Mutex<Answer>,
+    /// Tickets of its batch that install packages, if it installs none.
+    installations: OnceLock<Vec<Weak<Ticket>>>,
 }
 
 /// Result of a ticket.
@@ -43,7 +45,16 @@ enum Answer {
 
 impl Ticket {
     pub(super) fn new(manager: Manager, transaction: Transaction, deadline: Instant) -> Arc<Self> {
-        Arc::new(Self { manager, transaction, deadline, answer: Mutex::new(Answer::Waiting) })
+        Arc::new(Self { manager, transaction, deadline, answer: Mutex::new(Answer::Waiting), installations: OnceLock::new() })
+    }
+
+    /// Returns true while an installation from its batch has not ended.
+    pub(super) fn awaits_installation(&self) -> bool {
+        self.installations.get().into_iter().flatten().any(|ticket| ticket.strong_count() > 0)
+    }
+
+    fn installs(&self) -> bool {
+        self.transaction.changes.iter().any(|change| change.verb.installs())
     }
 
     /// Returns the packages that changed, or `None` if the owner must run the transaction.
@@ -149,6 +160,9 @@ impl Queue {
 ///
 /// The deadline of `tools` must be the earliest of all tickets.
 pub(super) fn make(tools: &dyn Tools, group: &[Arc<Ticket>]) -> bool {
+    for ticket in group.iter().filter(|ticket| !ticket.installs()) {
+        ticket.installations.get_or_init(|| group.iter().filter(|other| other.installs()).map(Arc::downgrade).collect());
+    }
     let begun = Cell::new(false);
     let answers = if group.len() > 1 { made(tools, group, &begun) } else { Ok(Vec::new()) };
     if group.len() > 2 && !begun.get() && !matches!(answers, Ok(_) | Err(CallError::Deadline | CallError::Busy(_))) {

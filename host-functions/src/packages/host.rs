@@ -205,7 +205,7 @@ impl HostContext {
         let lent = node.places().lend();
         let turn = node.packages().begin_or_join(&ticket)?;
         drop(lent);
-        let (_alone, group) = match turn {
+        let (alone, group) = match turn {
             Turn::Own(guard, group) => (guard, group),
             Turn::Made(changed) => {
                 self.mark_change();
@@ -224,10 +224,21 @@ impl HostContext {
                 return Ok(made?.into_iter().map(Into::into).collect());
             }
         }
-        self.change_alone(&Work { manager, transaction: &ticket.transaction, file: None, begun: &Cell::new(false) })
+        let work = Work { manager, transaction: &ticket.transaction, file: None, begun: &Cell::new(false) };
+        drop(group);
+        if !ticket.awaits_installation() {
+            return self.change_alone(&work);
+        }
+        drop(alone);
+        let lent = node.places().lend();
+        while ticket.awaits_installation() && Instant::now() < ticket.deadline {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+        }
+        drop(lent);
+        self.change(&work)
     }
 
-    /// Makes the change of an authorised call that installs a package file.
+    /// Makes the change of an authorised call in a transaction of its own.
     fn change(&mut self, work: &Work<'_>) -> Result<Vec<packages::Changed>, CallError> {
         let node = Arc::clone(self.node());
         let _alone = node.packages().begin(self.deadline())?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::access::{MAX_ARGUMENTS, NodePath, is_harmless};
+use crate::access::{MAX_ARGUMENTS, NodePath, Variable};
 use crate::error::CallError;
 use crate::text::{escape, escape_bytes, truncate};
 
@@ -29,6 +29,15 @@ pub enum Text {
     Plain(String),
     /// Sensitive value, named by its slot.
     Secret(String),
+}
+
+impl Text {
+    fn plain(&self) -> Option<String> {
+        match self {
+            Text::Plain(text) => Some(text.clone()),
+            Text::Secret(_) => None,
+        }
+    }
 }
 
 /// Program with all its inputs. Contains the slots of sensitive values, not the values.
@@ -97,20 +106,13 @@ impl Command {
     /// argument.
     pub fn line(&self) -> Vec<Option<String>> {
         let program = String::from_utf8_lossy(self.program.as_bytes()).into_owned();
-        let arguments = self.arguments.iter().map(|argument| match argument {
-            Text::Plain(text) => Some(text.clone()),
-            Text::Secret(_) => None,
-        });
-        std::iter::once(Some(program)).chain(arguments).collect()
+        std::iter::once(Some(program)).chain(self.arguments.iter().map(Text::plain)).collect()
     }
 
-    /// Returns the names of the environment variables that need a grant.
-    pub(super) fn variables_to_grant(&self) -> Vec<String> {
-        let needs_grant = |(name, text): &&(String, Text)| match text {
-            Text::Plain(text) => !is_harmless(name, Some(text)),
-            Text::Secret(_) => !is_harmless(name, None),
-        };
-        self.environment.iter().filter(needs_grant).map(|(name, _)| name.clone()).collect()
+    /// Returns the environment variables that need a grant.
+    pub(super) fn variables_to_grant(&self) -> Vec<Variable> {
+        let variables = self.environment.iter().map(|(name, text)| Variable { name: name.clone(), value: text.plain() });
+        variables.filter(|variable| !variable.is_harmless()).collect()
     }
 
     /// Returns the command line for messages, escaped and truncated.

@@ -1,11 +1,12 @@
 //! Checks the files that a command runs by what they are, not by the names that the guest used: a
 //! program has other names through links and mounts.
 
-use rustix::fs::OFlags;
+use rustix::fs::{FileType, OFlags};
 
 use super::Command;
 use super::command::Text;
-use crate::access::{AccessRequest, Domain, Inputs, MAX_NAME, MAX_PATH, NamePattern, Rule};
+use crate::access::objects::pattern::words;
+use crate::access::{AccessRequest, Domain, Inputs, MAX_NAME, MAX_PATH, NamePattern, NodePath, Rule};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::text::escape_bytes;
@@ -13,8 +14,8 @@ use crate::tree::identity::Identity;
 use crate::tree::resolve::{self, Target};
 
 impl HostContext {
-    /// Checks the program of an authorized command, and for `run` its arguments that are absolute
-    /// paths. Policy must not deny them, and a module that is not built in must not be able to
+    /// Checks the program of an authorized command, and for `run` its directory and the absolute paths
+    /// in its arguments. Policy must not deny them, and a module that is not built in must not be able to
     /// write them.
     pub(super) fn check_files_run(&mut self, request: &AccessRequest, command: &Command) -> Result<(), CallError> {
         let permissions = self.permissions();
@@ -24,17 +25,19 @@ impl HostContext {
             return Ok(());
         }
         let verb = if request.function == "processes.query" { "query" } else { "run" };
-        let paths = command.arguments.iter().filter(|_| verb == "run").filter_map(|argument| match argument {
-            Text::Plain(text) if text.starts_with('/') => Some(text.as_bytes()),
-            _ => None,
+        let arguments = command.arguments.iter().filter_map(|argument| match argument {
+            Text::Plain(text) => Some(text.as_str()),
+            Text::Secret(_) => None,
         });
+        let paths = arguments.flat_map(words).filter(|word| word.starts_with('/')).map(str::as_bytes);
+        let paths = paths.chain(command.directory.as_ref().map(NodePath::as_bytes)).filter(|_| verb == "run");
         for path in std::iter::once(command.program.as_bytes()).chain(paths) {
             let Some(found) = self.find(path)? else { continue };
             if let Some(pattern) = self.denying(&denied, path, &found) {
                 return Err(self.deny(request, Rule::PolicyDenies { pattern: pattern.to_string() }));
             }
             let files = &self.permissions().grant.files;
-            if is_foreign && files.write.iter().any(|pattern| pattern.matches(&found.path)) {
+            if is_foreign && files.may_write(&found.path, found.is_directory) {
                 let missing = Some(format!("the file `{}`, which the module may write", escape_bytes(&found.path)));
                 let rule = Rule::CommandNotGranted { verb, arguments: command.line(), inputs: Inputs::default(), missing };
                 return Err(self.deny(request, rule));
@@ -71,8 +74,9 @@ impl HostContext {
         }
         match resolve::open(self.node().root(), path, OFlags::PATH)? {
             Target::Opened { fd, path } => {
-                let identity = Identity::of_fd(&fd).map_err(|errno| CallError::system(errno, "accessing a program"))?;
-                Ok(Some(Found { identity, path }))
+                let stat = rustix::fs::fstat(&fd).map_err(|errno| CallError::system(errno, "accessing a program"))?;
+                let is_directory = FileType::from_raw_mode(stat.st_mode).is_dir();
+                Ok(Some(Found { identity: Identity::of(&stat), path, is_directory }))
             }
             Target::Missing { .. } | Target::NotDirectory { .. } => Ok(None),
         }
@@ -83,6 +87,7 @@ impl HostContext {
 struct Found {
     identity: Identity,
     path: Vec<u8>,
+    is_directory: bool,
 }
 
 fn base_name(path: &[u8]) -> Option<&[u8]> {

@@ -30,6 +30,13 @@ impl HostContext {
         }
         Ok(hidden)
     }
+
+    /// Returns the files that hold a secret, except those that policy lets the module read.
+    pub(super) fn secret_files_not_granted(&self) -> Vec<PathBuf> {
+        let mut paths = self.node().secret_files().existing(self.node().root());
+        paths.retain(|path| !self.may_read_secret(path.as_os_str().as_bytes()));
+        paths
+    }
 }
 
 /// Returns the existing objects that `pattern` covers, as paths of the node. A `**` covers the whole

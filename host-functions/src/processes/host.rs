@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::command::{Command, Text};
-use super::native::{Ended, Report};
+use super::native::{Ended, Report, View};
 use super::requests;
 use crate::access::NodePath;
 use crate::bindings::runtime::host::processes as wit;
@@ -16,7 +16,13 @@ impl wit::Host for HostContext {
         let request = requests::query(&command, self.inputs(&command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, &command)?;
-        let report = self.query_program(&command, Vec::new())?;
+        let secret_files = self.secret_files_not_granted();
+        // A module that is not built in could learn the content from exit codes.
+        let view = match self.permissions().grant.builtin {
+            true => View { watched: secret_files, ..View::default() },
+            false => View { hidden: secret_files, ..View::default() },
+        };
+        let report = self.query_program(&command, view)?;
         Ok(self.finished(report, &command))
     }
 
@@ -73,10 +79,11 @@ impl From<wit::Text> for Text {
 }
 
 impl HostContext {
-    /// Converts a report for the guest. Withholds the output if it repeats a known secret, too.
+    /// Converts a report for the guest. Withholds the output if the program may have read a secret.
     fn finished(&self, mut report: Report, command: &Command) -> wit::Finished {
         let known = self.node().known_secrets();
-        let withheld = command.withholds() || known.are_in(&report.stdout) || known.are_in(&report.stderr);
+        let withheld =
+            command.withholds() || report.touched_watched || known.are_in(&report.stdout) || known.are_in(&report.stderr);
         let told = |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
         wit::Finished {
             status: match report.ended {

@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use zeroize::Zeroizing;
 
 use super::command::{Command, Text, USUAL_UMASK};
-use super::native::{Identity, Leftovers, Manner, Network, Order, PlannedObject, Report, RunError, View, starting};
+use super::native::{Identity, Leftovers, Manner, Network, Order, Report, RunError, View, starting};
 use super::own::run_tool;
 use super::requests;
 use crate::access::{CONNECT, Inputs, Rule};
@@ -22,13 +22,13 @@ use crate::tree::resolve;
 use crate::tree::resolve::Target;
 
 impl HostContext {
-    /// Implements `query`. The caller has authorized the request. The program sees planned objects
-    /// as if they existed.
-    pub(super) fn query_program(&mut self, command: &Command, planned: Vec<PlannedObject>) -> Result<Report, CallError> {
-        let sockets = self.resolved_sockets(command)?;
-        let network = if sockets.is_empty() && planned.is_empty() { Network::Node } else { Network::Own };
-        let has_planned = !planned.is_empty();
-        let view = View { network, sockets, objects: planned, hidden: self.hidden_from_queries()? };
+    /// Implements `query`. The caller has authorized the request. `view` has the planned objects, and what the caller
+    /// hides or watches.
+    pub(super) fn query_program(&mut self, command: &Command, mut view: View) -> Result<Report, CallError> {
+        view.sockets = self.resolved_sockets(command)?;
+        let (has_planned, has_secrets) = (!view.objects.is_empty(), !view.hidden.is_empty() || !view.watched.is_empty());
+        view.network = if view.sockets.is_empty() && !has_planned { Network::Node } else { Network::Own };
+        view.hidden.extend(self.hidden_from_queries()?);
         let confined = self.order(command, Manner::Confined(view))?;
         let failed = match self.node().runner().run(&confined) {
             Ok(report) => return Ok(report),
@@ -52,7 +52,8 @@ impl HostContext {
         }
         tracing::warn!(resource = self.permissions().resource, "a query runs without confinement, as policy allows: {failed}");
         let free = Order { manner: Manner::NoNewRights, ..confined };
-        self.node().runner().run(&free).map_err(|error| call_error(error, command))
+        let report = self.node().runner().run(&free).map_err(|error| call_error(error, command))?;
+        Ok(Report { touched_watched: has_secrets, ..report })
     }
 
     /// Resolves the paths of the sockets that `command` names, and checks them against policy
@@ -82,14 +83,15 @@ impl HostContext {
             let found = self.node().accounts().name(self.node().root(), kind, id)?;
             Ok::<_, CallError>(found.unwrap_or_else(|| id.to_string()))
         };
-        let user = command.user.filter(|user| *user != own_user).map(|user| name(Kind::User, user)).transpose()?;
-        let group = command.group.filter(|group| *group != own_group).map(|group| name(Kind::Group, group)).transpose()?;
+        let user = command.user.filter(|user| (*user, own_user) != (0, 0));
+        let group = command.group.filter(|group| *group != own_group || user.is_some());
         let directory = command.directory.as_ref().map(|path| String::from_utf8_lossy(path.as_bytes()).into_owned());
         Ok(Inputs {
             environment: command.variables_to_grant(),
             directory: directory.filter(|path| path != "/"),
-            user,
-            group,
+            user: user.map(|user| name(Kind::User, user)).transpose()?,
+            group: group.map(|group| name(Kind::Group, group)).transpose()?,
+            ids: [user, group],
             stdin: command.stdin.is_some(),
         })
     }

@@ -5,27 +5,19 @@ use std::sync::Arc;
 
 use zeroize::Zeroizing;
 
-use super::native::{Ended, PlannedContent, PlannedKind, PlannedObject};
+use super::native::{Ended, PlannedContent, PlannedKind, PlannedObject, View};
 use super::{Command, requests};
 use crate::access::{Access, AssetName, Effect, Sensitivity};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::files::Content;
 
-/// Replacement for an output line that repeats a sensitive value.
-const SENSITIVE_LINE: &str = "(sensitive)";
-
-/// Minimum length of a word for which the output is searched, in bytes. Shorter words of a
-/// sensitive value are ignored.
-const SHORTEST_SECRET: usize = 5;
-
 /// Result of a validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Validated {
     /// Exit status of the program. Code 0 accepts the planned state.
     pub ended: Ended,
-    /// Complete output of both streams, not escaped. `None` if it may repeat a sensitive value of
-    /// the resource itself.
+    /// Complete output of both streams, not escaped. `None` if the program may have read a secret.
     pub output: Option<String>,
     /// Sockets that the program could not reach.
     pub blocked: Vec<String>,
@@ -56,7 +48,7 @@ impl HostContext {
             Content::Asset(asset) => asset,
             Content::Inline(bytes) => {
                 let bytes = Arc::new(Zeroizing::new(bytes.to_vec()));
-                return (bytes.len() <= room).then_some(PlannedContent { bytes, is_secret: false });
+                return (bytes.len() <= room).then_some(PlannedContent { bytes, is_secret: self.has_read_secret });
             }
         };
         let is_secret = *self.permissions().assets.get(asset)? == Sensitivity::Sensitive;
@@ -82,39 +74,13 @@ impl HostContext {
         let request = requests::query(command, self.inputs(command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, command)?;
-        let secrets: Vec<_> =
-            planned.iter().filter_map(PlannedObject::content).filter(|content| content.is_secret).cloned().collect();
-        let is_withheld = command.withholds() || self.permissions().conceals_content();
-        let report = self.query_program(command, planned)?;
+        let is_secret = |object: &&PlannedObject| object.content().is_some_and(|content| content.is_secret);
+        let mut watched = self.node().secret_files().existing(self.node().root());
+        watched.extend(planned.iter().filter(is_secret).map(|object| object.path.clone()));
+        let report = self.query_program(command, View { objects: planned, watched, ..View::default() })?;
         let output = Zeroizing::new([report.stdout.as_slice(), report.stderr.as_slice()].concat());
-        let secrets: Vec<&[u8]> = secrets.iter().map(|secret| secret.bytes.as_slice()).collect();
-        let output = (!is_withheld).then(|| without_secrets(&String::from_utf8_lossy(&output), &secrets));
+        let is_withheld = command.withholds() || self.permissions().conceals_content() || report.touched_watched;
+        let output = (!is_withheld).then(|| String::from_utf8_lossy(&output).into_owned());
         Ok(Validated { ended: report.ended, output, blocked: report.blocked })
-    }
-}
-
-/// Replaces the lines of `output` that contain a word of a sensitive value.
-fn without_secrets(output: &str, secrets: &[&[u8]]) -> String {
-    let secrets: Vec<_> = secrets.iter().map(|secret| String::from_utf8_lossy(secret)).collect();
-    let parts: Vec<&str> =
-        secrets.iter().flat_map(|secret| secret.split(is_between_words)).filter(|part| part.len() >= SHORTEST_SECRET).collect();
-    let lines = output.lines().map(|line| if parts.iter().any(|part| line.contains(part)) { SENSITIVE_LINE } else { line });
-    lines.collect::<Vec<_>>().join("\n")
-}
-
-fn is_between_words(c: char) -> bool {
-    c.is_whitespace() || matches!(c, '"' | '\'' | ';' | ',' | ':' | '=' | '(' | ')' | '{' | '}' | '<' | '>')
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sensitive_lines_are_withheld() {
-        let output = "unknown directive \"hunter22\" in /etc/x:1\ntest failed\n";
-        assert_eq!(without_secrets(output, &[b"user\nkey=hunter22;\n"]), "(sensitive)\ntest failed");
-        assert_eq!(without_secrets(output, &[b"user\nkey\n"]), output.trim_end());
-        assert_eq!(without_secrets(output, &[]), output.trim_end());
     }
 }

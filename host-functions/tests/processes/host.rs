@@ -62,7 +62,7 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
         grant: Arc::new(grant),
         effects: vec![Effect { domain: "process".into(), key: b"*".to_vec(), actions, qualifier: None }],
         assets: [].into(),
-        had_secrets: false,
+        reads_secret_files: false,
         widest_mode: None,
     };
     let node = Node::open_with(Path::new("/"), &[], runner()).unwrap();

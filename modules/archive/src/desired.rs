@@ -80,7 +80,7 @@ impl Desired {
         };
         let has_names = [&source.owner, &source.group].into_iter().any(|account| matches!(account, Some(Principal::Name(_))));
         let semantics = if has_names { semantics.capability("accounts.read") } else { semantics };
-        Ok(semantics.asset(asset))
+        Ok(semantics.asset(asset).file_attributes(source.owner.as_ref(), source.group.as_ref(), None))
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {

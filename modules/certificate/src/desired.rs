@@ -132,9 +132,10 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         return Err(Principal::refusal("group").into());
     }
     let semantics = Semantics::new(footprint_of(path, key, issuer.as_ref().map(|issuer| &*issuer.path)), TIMEOUT);
-    let semantics = ["accounts.read", "files.read", "files.write", "processes.query"]
+    let semantics = ["accounts.read", "files.read", "files.write", "files.secrets", "processes.query"]
         .iter()
-        .fold(semantics, |semantics, name| semantics.capability(name));
+        .fold(semantics, |semantics, name| semantics.capability(name))
+        .file_attributes(owner.as_ref(), group.as_ref(), None);
     Ok(openssl::all(desired).iter().fold(semantics, |semantics, command| semantics.program(Program::new(false, command))))
 }
 

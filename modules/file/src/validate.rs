@@ -25,6 +25,10 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if [&desired.owner, &desired.group].into_iter().any(|account| matches!(account, Some(Principal::Name(_)))) {
         semantics = semantics.capability("accounts.read");
     }
+    semantics = semantics.file_attributes(desired.owner.as_ref(), desired.group.as_ref(), desired.mode);
+    if desired.ensure == Ensure::Symlink {
+        semantics = semantics.capability("files.links");
+    }
     if desired.validate.is_some() {
         semantics = semantics.capability("processes.query");
     }

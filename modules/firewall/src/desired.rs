@@ -103,11 +103,12 @@ impl Desired {
     /// until then. It fails while another change awaits its confirmation.
     pub fn restore_later(&self, seconds: u32) -> Command {
         let [table, _, old] = paths(&self.name);
-        // With `--identifier`, journalctl 252 misses the first login.
+        // Any user can log under the name of sshd, but not with these fields of the journal. With a match on them,
+        // journalctl 252 misses the first login.
         let script = format!(
             "cursor=$(journalctl --lines=0 --show-cursor | sed -n 's/^-- cursor: //p'); sleep {seconds}; \
-             journalctl --quiet --output=short --after-cursor=\"$cursor\" \
-             | grep -Eq ' sshd(-session)?(\\[[0-9]+\\])?: Accepted ' || {{ cp {old} {table}; nft --file {old}; }}; rm -f {old}"
+             journalctl --quiet --output=json --output-fields=MESSAGE,_UID,_COMM --after-cursor=\"$cursor\" \
+             | grep -F '\"_UID\":\"0\"' | grep -E '\"_COMM\":\"sshd(-session)?\"' | grep -Fq '\"MESSAGE\":\"Accepted ' || {{ cp {old} {table}; nft --file {old}; }}; rm -f {old}"
         );
         let unit = format!("--unit={}", confirmation(&self.name));
         let command = Command::new(SYSTEMD_RUN).argument("--quiet").argument("--collect").argument(unit.as_str());

@@ -154,7 +154,15 @@ impl StateType for Firewall {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let files = owned_files::read(&desired.files())?;
         Ok(match kernel::read_firewall(&desired.name.0) {
-            Err(HostError::Unsupported(message)) => State { files, live: None, has_nft: !message.contains("nft") },
+            Err(HostError::Unsupported(message)) => {
+                // The host cannot try the rules, but still checks that they stay within their table.
+                if let Some(Err(HostError::InvalidArgument(why))) =
+                    desired.rules.as_ref().map(|rules| kernel::try_firewall(&desired.name.0, rules))
+                {
+                    return Err(unchanged(Diagnostic::at("rules", why)));
+                }
+                State { files, live: None, has_nft: !message.contains("nft") }
+            }
             rules => {
                 State { files, live: Some(Live::read(desired, rules.before_change("read the rules in force")?)?), has_nft: true }
             }

@@ -156,6 +156,7 @@ impl Desired {
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
         self.check()?;
         let semantics = Semantics::new(self.footprint(), TIMEOUT).capability("files.read").capability("files.write");
+        let semantics = if self.timezone.is_some() { semantics.capability("files.links") } else { semantics };
         if self.hostname.is_none() {
             return Ok(semantics);
         }

@@ -45,10 +45,12 @@ pub struct Entry {
 
 impl Entry {
     fn check(&self) -> Result<(), Diagnostic> {
-        let is_word = |text: &str| !text.is_empty() && !text.contains(|c: char| c.is_control() || c.is_whitespace() || c == '#');
+        let is_word = |text: &str| {
+            !text.is_empty() && !text.contains(|c: char| c.is_control() || c.is_whitespace() || matches!(c, '#' | '\\'))
+        };
         for (attribute, text) in [("device", &self.device), ("fstype", &self.fstype)] {
             if !is_word(text) || text.starts_with('-') {
-                return Err(Diagnostic::at(attribute, format!("`{attribute}` is empty, or contains a space or `#`")));
+                return Err(Diagnostic::at(attribute, format!("`{attribute}` is empty, or contains a space, `#` or `\\`")));
             }
         }
         if self.fstype == "swap" {
@@ -65,6 +67,12 @@ impl Entry {
 
     pub fn options(&self) -> String {
         if self.options.is_empty() { "defaults".to_owned() } else { self.options.join(",") }
+    }
+
+    /// Returns the directories that the options of an overlay name.
+    pub fn layers(&self) -> impl Iterator<Item = &str> {
+        let options = self.options.iter().filter_map(|option| option.split_once('='));
+        options.filter(|(name, _)| name.trim_end_matches('+').ends_with("dir")).flat_map(|(_, paths)| paths.split(':'))
     }
 
     /// Returns the fields of the entry, in their order.

@@ -165,7 +165,15 @@ impl StateType for Mount {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let (path, table) = (desired.path.as_bytes(), table().read()?);
         let device = desired.entry.as_ref().map_or("", |entry| &entry.device);
-        let (is_offline, mounted) = match kernel::read_mount(path, device) {
+        // The host refuses paths that another user could redirect. Removing an entry from the table follows none.
+        for layer in desired.entry.iter().flat_map(Entry::layers) {
+            match kernel::read_mount(path, layer) {
+                Err(HostError::Unsupported(_)) => {}
+                checked => checked.before_change("check the directories of the overlay").map(drop)?,
+            }
+        }
+        let is_followed = desired.entry.is_some() || desired.live;
+        let (is_offline, mounted) = match if is_followed { kernel::read_mount(path, device) } else { Ok(None) } {
             Err(HostError::Unsupported(_)) => (true, None),
             mounted => (false, mounted.before_change("read the mount point")?),
         };

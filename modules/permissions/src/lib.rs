@@ -116,7 +116,11 @@ impl Definition for Permissions {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
-        let semantics = Semantics::new(footprint(&desired.path), TIMEOUT);
+        let semantics = Semantics::new(footprint(&desired.path), TIMEOUT).file_attributes(
+            desired.owner.as_ref(),
+            desired.group.as_ref(),
+            None,
+        );
         Ok(semantics.capability("files.read").capability("files.write").capability("accounts.read"))
     }
 

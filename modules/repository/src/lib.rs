@@ -310,10 +310,10 @@ impl Definition for Repository {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
         let semantics = Semantics::new(footprint(&desired.name, desired.fingerprints.is_some()), TIMEOUT);
-        let semantics =
-            ["facts.read", "files.read", "files.write", "processes.run"].into_iter().fold(semantics, Semantics::capability);
-        let semantics =
-            pacman::commands(desired).iter().map(|command| Program::new(true, command)).fold(semantics, Semantics::program);
+        let semantics = ["facts.read", "files.read", "files.write"].into_iter().fold(semantics, Semantics::capability);
+        let commands = pacman::commands(desired);
+        let semantics = if commands.is_empty() { semantics } else { semantics.capability("processes.run") };
+        let semantics = commands.iter().map(|command| Program::new(true, command)).fold(semantics, Semantics::program);
         match &desired.key {
             None => Ok(semantics),
             Some(key) => match key.name() {

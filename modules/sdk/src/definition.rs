@@ -15,6 +15,7 @@ use crate::{
     Effect, EnsureVocabulary, Footprint, Output, Parameters, Program, RecordedState, ResourceId, Rules, Semantics, TestedState,
     json,
 };
+use crate::{Mode, Principal};
 
 /// Result of a definition function. Use `?` or `.into()` to convert a
 /// [`Diagnostic`](crate::Diagnostic) to its error.
@@ -307,6 +308,17 @@ impl Semantics {
     pub fn capability(mut self, name: &str) -> Self {
         self.capabilities.push(name.into());
         self
+    }
+
+    /// Adds the flags of `files` that a policy needs for files with this owner, group and mode: `files.chown` and
+    /// `files.setuid`. A suggested policy then sets them.
+    #[must_use]
+    pub fn file_attributes(self, owner: Option<&Principal>, group: Option<&Principal>, mode: Option<Mode>) -> Self {
+        let is_root =
+            |principal: &Principal| matches!(principal, Principal::Id(0)) || *principal == Principal::Name("root".into());
+        let chown = (!owner.into_iter().chain(group).all(is_root)).then_some("files.chown");
+        let setuid = mode.is_some_and(|mode| mode.bits() > 0o777).then_some("files.setuid");
+        chown.into_iter().chain(setuid).fold(self, Self::capability)
     }
 
     /// Adds an asset that the state names.

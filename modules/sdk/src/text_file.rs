@@ -41,6 +41,14 @@ pub trait TextFileType: Definition {
     /// has created can be deleted once it is no longer declared.
     fn action(desired: &Self::Desired, text: &str) -> Action;
 
+    /// Runs before the file is read, in every check.
+    ///
+    /// # Errors
+    /// If the file is not the one that counts on this node.
+    fn check_node(_desired: &Self::Desired) -> NodeResult<()> {
+        Ok(())
+    }
+
     /// Creates what a missing file needs, such as its directory. Returns the owner, group and mode of the
     /// new file. By default, the directory must exist, and the file belongs to the user of the run.
     ///
@@ -98,7 +106,7 @@ impl TextFile<'_> {
         let Self { path, validate, .. } = self;
         path::check(path).map_err(|error| error.at("path"))?;
         let semantics = Semantics::new(Self::footprint(path, *validate, parts), TIMEOUT);
-        let semantics = semantics.capability("files.read").capability("files.write");
+        let semantics = semantics.capability("files.read").capability("files.write").capability("files.secrets");
         let Some(program) = validate else { return Ok(semantics) };
         program.check("validate")?;
         Ok(semantics.capability("processes.query").program(program.semantics(path)))
@@ -164,6 +172,7 @@ impl<T: TextFileType> StateType for T {
     type State = TextState;
 
     fn read(desired: &T::Desired, _context: &Context) -> NodeResult<TextState> {
+        T::check_node(desired)?;
         let text = T::file(desired).read()?;
         Ok(TextState { exists: text.is_some(), text: text.unwrap_or_default() })
     }

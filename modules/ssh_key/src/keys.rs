@@ -38,6 +38,15 @@ impl Key {
     pub fn data(&self) -> &str {
         data(&self.0).unwrap_or_default()
     }
+
+    /// Returns true if sshd may find this key in `line`, in any spelling.
+    ///
+    /// sshd accepts more than `ssh-keygen` writes: other names of the type, white space within Base64, and numbers with
+    /// leading zeros. So every word of the line counts, and only the numbers of the key are compared.
+    pub fn is_in(&self, line: &str) -> bool {
+        let own = numbers(self.data());
+        !is_comment(line) && own.is_some() && line.split([' ', '\t', '\r', '\0']).any(|word| numbers(word) == own)
+    }
 }
 
 impl AttributeType for Key {
@@ -54,26 +63,43 @@ impl AttributeType for Key {
 }
 
 /// Returns true if the data of the key in a line contains the declared type, and ends with its last field.
-/// Each field follows its length.
 fn is_complete(line: &str) -> bool {
-    let Some([name, data]) = name_and_data(line) else { return false };
-    let Ok(data) = STANDARD.decode(data) else { return false };
+    name_and_data(line).is_some_and(|[name, data]| fields(data).is_some_and(|fields| fields[0] == name.as_bytes()))
+}
+
+/// Returns the fields of a key's data: the type, and at least one more. Each follows its length.
+fn fields(data: &str) -> Option<Vec<Vec<u8>>> {
+    let data = STANDARD.decode(data).ok()?;
     let (mut rest, mut fields) = (data.as_slice(), Vec::new());
     while let Some((length, tail)) = rest.split_first_chunk() {
-        let Some((field, tail)) = tail.split_at_checked(u32::from_be_bytes(*length) as usize) else { return false };
-        fields.push(field);
+        let (field, tail) = tail.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+        fields.push(field.to_vec());
         rest = tail;
     }
-    rest.is_empty() && fields.len() > 1 && fields[0] == name.as_bytes()
+    (rest.is_empty() && fields.len() > 1).then_some(fields)
+}
+
+/// Returns the fields after the type, without the zeros at their ends.
+fn numbers(word: &str) -> Option<Vec<Vec<u8>>> {
+    let trimmed = |field: Vec<u8>| {
+        let (start, end) = (field.iter().position(|byte| *byte != 0), field.iter().rposition(|byte| *byte != 0));
+        start.zip(end).map(|(start, end)| field[start..=end].to_vec()).unwrap_or_default()
+    };
+    Some(fields(&word.replace(char::is_whitespace, ""))?.into_iter().skip(1).map(trimmed).collect())
+}
+
+/// Returns true if sshd skips the line.
+pub fn is_comment(line: &str) -> bool {
+    line.trim_start_matches([' ', '\t']).chars().next().is_none_or(|first| first == '#')
 }
 
 /// Returns the data of the key in a line. `None` for comments and empty lines.
-pub fn data(line: &str) -> Option<&str> {
+fn data(line: &str) -> Option<&str> {
     name_and_data(line).map(|[_, data]| data)
 }
 
 fn name_and_data(line: &str) -> Option<[&str; 2]> {
-    if line.trim_start().starts_with('#') {
+    if is_comment(line) {
         return None;
     }
     let words = words(line);
@@ -105,6 +131,23 @@ mod tests {
         for line in ["", "# ssh-rsa AAAAx", "ssh-rsa", "AAAAx", "a b ssh-rsa AAAAx", "ssh-rsa x"] {
             assert_eq!(data(line), None, "{line:?}");
         }
+    }
+
+    #[test]
+    fn key_is_found_in_any_spelling() {
+        let blob = |name: &str, modulus: &[u8]| {
+            let field = |bytes: &[u8]| [&u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat();
+            STANDARD.encode([field(name.as_bytes()), field(&[1, 0, 1]), field(modulus)].concat())
+        };
+        let data = blob("ssh-rsa", &[7; 30]);
+        let key = Key(format!("ssh-rsa {data}"));
+        let padded = blob("RSA", &[&[0, 0][..], &[7; 30]].concat());
+        for line in
+            [format!("rsa-sha2-512 {data}"), format!("ssh-rsa {}\u{b}{}\0x", &data[..9], &data[9..]), format!("x {padded} y")]
+        {
+            assert!(key.is_in(&line), "{line:?}");
+        }
+        assert!(!key.is_in(&format!(" # ssh-rsa {data}")) && !key.is_in(&format!("ssh-rsa {}", blob("ssh-rsa", &[8; 30]))));
     }
 
     #[test]

@@ -138,6 +138,7 @@ impl Definition for SshKey {
         desired.check()?;
         let semantics = Self::file(desired).semantics(desired.parts())?;
         let Footprint { claims, effects, affected_paths } = desired.with_directory(semantics.footprint());
+        let semantics = if desired.in_home && desired.user.0 != "root" { semantics.capability("files.chown") } else { semantics };
         Ok(Semantics { claims, effects, affected_paths, ..semantics }.capability("accounts.read"))
     }
 
@@ -170,30 +171,33 @@ impl TextFileType for SshKey {
 
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         let mut lines = Lines::of(text);
-        let declared = |line: &str| desired.keys.iter().find(|key| keys::data(line) == Some(key.data()));
-        if desired.ensure == Presence::Absent {
-            lines.list.retain(|line| declared(line).is_none());
-            return Ok(lines.text(text));
-        }
-        lines.list.retain(|line| !desired.exclusive || keys::data(line).is_none() || declared(line).is_some());
-        for key in &desired.keys {
-            let is_same = |line: &&mut String| keys::data(line) == Some(key.data());
-            match lines.list.iter_mut().find(is_same) {
-                Some(line) => line.clone_from(&key.0),
-                None => lines.list.push(key.0.clone()),
+        let mut missing: Vec<&Key> = desired.keys.iter().filter(|_| desired.ensure == Presence::Present).collect();
+        // sshd takes any line that matches, so each key stays once: in its declared form, at its first place.
+        lines.list.retain_mut(|line| match missing.iter().position(|key| key.is_in(line)) {
+            Some(index) => {
+                line.clone_from(&missing.remove(index).0);
+                true
             }
-        }
+            None if desired.exclusive => keys::is_comment(line),
+            None => !desired.keys.iter().any(|key| key.is_in(line)),
+        });
+        lines.list.extend(missing.into_iter().map(|key| key.0.clone()));
         Ok(lines.text(text))
     }
 
     fn action(desired: &Desired, text: &str) -> Action {
         match desired.ensure {
             Presence::Absent => Action::Delete,
-            Presence::Present if desired.keys.iter().any(|key| text.lines().any(|line| keys::data(line) == Some(key.data()))) => {
-                Action::Update
-            }
+            Presence::Present if desired.keys.iter().any(|key| text.lines().any(|line| key.is_in(line))) => Action::Update,
             Presence::Present => Action::Create,
         }
+    }
+
+    fn check_node(desired: &Desired) -> NodeResult<()> {
+        let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
+        let Some(user) = user.filter(|user| desired.in_home && user.home != home(&desired.user)) else { return Ok(()) };
+        let hint = format!("set `path` to `{}/.ssh/authorized_keys`", user.home);
+        Err(unchanged(Diagnostic::at("path", "the user has another home directory").hint(hint)))
     }
 
     fn prepare(desired: &Desired, progress: &mut Progress) -> NodeResult<FileAttributes> {
@@ -203,10 +207,6 @@ impl TextFileType for SshKey {
         let Some(directory) = desired.directory() else {
             return Ok(FileAttributes { owner: None, group: None, mode: Some(0o644) });
         };
-        if user.home != home(&desired.user) {
-            let hint = format!("set `path` to `{}/.ssh/authorized_keys`", user.home);
-            return Err(unchanged(Diagnostic::at("path", "the user has another home directory").hint(hint)));
-        }
         let attributes = |mode| FileAttributes { owner: Some(user.id), group: Some(user.group), mode: Some(mode) };
         let object = progress.harmless(&format!("open `{directory}`"), Object::open(directory.as_bytes()))?;
         if progress.harmless(&format!("look at `{directory}`"), object.observe(Detail::empty()))?.is_none() {
@@ -256,6 +256,9 @@ mod tests {
         assert_eq!(edit(&keys(&[ALICE]), &before), format!("# team\nssh-rsa AAAAbob bob\n{ALICE}\n"));
         assert_eq!(edit(&keys(&[ALICE]).set("exclusive", true), &before), format!("# team\n{ALICE}\n"));
         assert_eq!(edit(&keys(&[ALICE]).set("ensure", "absent"), &before), "# team\nssh-rsa AAAAbob bob\n");
+        let hidden = format!("{ALICE}\nrsa-sha2-512 AAAA\u{c}x\nno-pty {ALICE}\n");
+        assert_eq!(edit(&keys(&[ALICE]).set("exclusive", true), &hidden), format!("{ALICE}\n"));
+        assert_eq!(edit(&keys(&[ALICE]), &hidden), format!("{ALICE}\nrsa-sha2-512 AAAA\u{c}x\n"));
         assert_eq!(edit(&keys(&[ALICE]), ""), format!("{ALICE}\n"));
     }
 }

@@ -43,7 +43,12 @@ pub struct Values(BTreeMap<String, String>);
 impl Values {
     fn check(&self) -> Result<(), Diagnostic> {
         let is_known = |c: char| c.is_ascii_alphanumeric() || "_-./:@".contains(c);
-        let is_name = |name: &String| name.contains('.') && name.len() <= 255 && name.chars().all(is_known);
+        // systemd-sysctl also accepts a leading `-`, and paths. Policy knows one name for each parameter.
+        let is_part = |part: &str| part.starts_with(|first: char| first != '/') && part.chars().all(is_known);
+        let is_name = |name: &String| {
+            let is_top = |(top, _): (&str, &str)| top.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+            name.len() <= 255 && name.split_once('.').is_some_and(is_top) && name.split('.').all(is_part)
+        };
         let is_value = |value: &String| *value == single_spaced(value) && !value.is_empty() && value.len() <= 4_096;
         match self.0.iter().find(|(name, value)| !is_name(name) || !is_value(value)) {
             Some(_) => Err(Diagnostic::at("values", "`values` has an invalid name, or an empty value")
@@ -243,6 +248,9 @@ mod tests {
         }
         for invalid in [json!({}), json!({ "a": 1 }), json!({ "a.b": "" }), json!({ "a.b": [1] }), json!({ "a b.c": 1 })] {
             assert!(testing::compile::<Sysctl>(&sysctl(invalid.clone()), testing::any_digest).is_err(), "{invalid}");
+        }
+        for name in ["-net.ipv4.ip_forward", "net/ipv4/./ip_forward", "net.ipv4./.ip_forward", "net..ipv4.ip_forward", ".net.a"] {
+            assert!(testing::compile::<Sysctl>(&sysctl(json!({ name: 1 })), testing::any_digest).is_err(), "{name}");
         }
     }
 

@@ -90,6 +90,7 @@ impl Desired {
         if [&self.owner, &self.group].into_iter().any(|account| matches!(account, Some(Principal::Name(_)))) {
             semantics = semantics.capability("accounts.read");
         }
+        let semantics = semantics.file_attributes(self.owner.as_ref(), self.group.as_ref(), Some(self.mode));
         let Some(program) = &self.validate else { return Ok(semantics) };
         program.check("validate")?;
         Ok(semantics.capability("processes.query").program(program.semantics(&self.path)))

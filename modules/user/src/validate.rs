@@ -72,6 +72,7 @@ fn rights(desired: &Desired) -> Vec<&'static str> {
     }
     if desired.manage_home {
         rights.extend(["files.read", "files.write"]);
+        rights.extend((desired.ensure == Presence::Present).then_some("files.chown"));
     }
     rights
 }

@@ -29,7 +29,7 @@ fn edge(prerequisite: &str, dependent: &str) -> Edge {
 fn semantics(catalog: &mut Catalog) -> &mut Semantics {
     match &mut catalog.resources[0].state {
         State::Compiled { semantics, .. } => semantics,
-        State::Deferred { .. } => panic!("it is compiled"),
+        State::Deferred { .. } | State::Skipped => panic!("it is compiled"),
     }
 }
 

@@ -10,7 +10,9 @@ use host_functions::text::truncate;
 
 use crate::model::asset::AssetRef;
 use crate::model::attribute_path::AttributePath;
-use crate::model::catalog::{Catalog, Claim, DeferredBlock, Effect, MAX_TIMEOUT_MS, ProviderOptions, Resource, Semantics, State};
+use crate::model::catalog::{
+    Catalog, Claim, Control, DeferredBlock, Effect, Footprint, MAX_TIMEOUT_MS, ProviderOptions, Resource, Semantics, State,
+};
 use crate::model::description::{LABEL_RULE, MAX_CHILD_BLOCKS, is_label};
 use crate::model::digest::AssetDigest;
 use crate::model::expression::Kind;
@@ -103,6 +105,7 @@ fn asset_digests(resource: &Resource) -> Vec<AssetDigest> {
     let own: Vec<AssetDigest> = match &resource.state {
         State::Compiled { semantics, .. } => semantics.assets.iter().filter_map(AssetRef::digest).collect(),
         State::Deferred { sources, .. } => sources.values().copied().collect(),
+        State::Skipped => Vec::new(),
     };
     let of_options = |candidate: &ProviderOptions| -> Vec<AssetDigest> {
         match candidate {
@@ -173,6 +176,13 @@ fn check_resource(resource: &Resource) -> Result<(), CatalogError> {
     match &resource.state {
         State::Compiled { semantics, .. } => check_semantics(resource, semantics),
         State::Deferred { sources, blocks, .. } => check_deferred(resource, sources, blocks),
+        State::Skipped => {
+            let is_empty = resource.footprint() == Footprint::default() && resource.providers.is_none();
+            match is_empty && resource.control.as_deref().is_some_and(Control::always_skips) {
+                true => Ok(()),
+                false => Err(refuse(resource, "a skipped state needs a constant `control`, and no claims, effects or providers")),
+            }
+        }
     }
 }
 

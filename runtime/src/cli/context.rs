@@ -212,6 +212,7 @@ fn inputs_request(manifest: &Path, inputs: &InputOptions, environment: &Environm
         variable_files: inputs.variable_files.clone(),
         age_identity: environment.age_identity(),
         hosts: inputs.hosts.clone(),
+        host: inputs.host.clone(),
         facts: TargetFacts::Unknown,
         modules: inputs.modules.clone(),
         sources: sources::settings(&inputs.sources, environment)?,

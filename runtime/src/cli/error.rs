@@ -74,6 +74,7 @@ impl CliError {
         match self {
             Self::Run(error) | Self::Bundle { source: error, .. } => error.kind().into(),
             Self::Usage { .. } | Self::UnknownFact { .. } => Exit::Usage,
+            Self::Remote(RemoteError::OtherAudience { .. } | RemoteError::SecretOfOthers(_)) => Exit::Refused,
             Self::Read { .. } | Self::Write { .. } | Self::Output(_) | Self::Password(_) | Self::Remote(_) => Exit::Io,
             Self::TooLarge { .. } => Exit::BadData,
             Self::Scaffold(error) => error.exit(),

@@ -52,9 +52,8 @@ pub fn main(arguments: &[OsString]) -> Exit {
 
 fn run(arguments: &Arguments, environment: &Environment) -> Exit {
     let speech = Speech::new(&arguments.everywhere, environment);
-    trace::start(speech);
     let output = Output::of_process(speech);
-    let result = commands::run(&arguments.command, environment, &output);
+    let result = trace::start(speech, environment).and_then(|()| commands::run(&arguments.command, environment, &output));
     output.finish(arguments.command.name(), result)
 }
 

@@ -1,4 +1,4 @@
-//! Log on stderr, enabled by `-v`.
+//! Log on stderr, enabled by `-v` or `RUNTIME_LOG`.
 
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -6,22 +6,40 @@ use tracing_subscriber::fmt::time::uptime;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::context::Speech;
+use super::context::{Environment, Speech};
+use super::error::CliError;
 
-/// Starts the log. It contains messages of this project's crates, but not of other libraries.
-pub(super) fn start(speech: Speech) {
-    let level = match speech.verbosity {
-        0 => return,
-        1 => LevelFilter::INFO,
-        _ => LevelFilter::DEBUG,
+/// Variable that enables the audit trail, and names its format.
+pub(super) const LOG_VARIABLE: &str = "RUNTIME_LOG";
+
+/// This project's crates, and the messages of modules.
+const TARGETS: [&str; 4] = ["runtime", "host_functions", "component_build", "guest"];
+
+/// Starts the log. `RUNTIME_LOG` adds every host call.
+///
+/// # Errors
+/// If `RUNTIME_LOG` names no format.
+pub(super) fn start(speech: Speech, environment: &Environment) -> Result<(), CliError> {
+    let format = environment.variable(&[LOG_VARIABLE]).filter(|format| !format.is_empty());
+    let level = match (format.as_deref(), speech.verbosity) {
+        (Some("text" | "json"), _) => LevelFilter::TRACE,
+        (Some(_), _) => {
+            let message = format!("`{LOG_VARIABLE}` names no format");
+            return Err(CliError::Usage { message, hint: "set it to `text` or `json`".to_owned() });
+        }
+        (None, 0) => return Ok(()),
+        (None, 1) => LevelFilter::INFO,
+        (None, _) => LevelFilter::DEBUG,
     };
-    let ours =
-        Targets::new().with_target("runtime", level).with_target("host_functions", level).with_target("component_build", level);
-    let lines = tracing_subscriber::fmt::layer()
-        .with_writer(std::io::stderr)
-        .with_ansi(speech.stderr_colour)
-        .with_timer(uptime())
-        .with_target(false);
+    // The report already has the messages of modules.
+    let targets = TARGETS.into_iter().filter(|target| *target != "guest" || format.is_some());
+    let log = tracing_subscriber::registry().with(Targets::new().with_targets(targets.map(|target| (target, level))));
+    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     // Fails if a log was started before, as in tests that share a process. The first log remains.
-    let _ = tracing_subscriber::registry().with(ours).with(lines).try_init();
+    let _ = match format.as_deref() {
+        Some("json") => log.with(lines.json().flatten_event(true).with_current_span(false)).try_init(),
+        Some(_) => log.with(lines.with_ansi(speech.stderr_colour)).try_init(),
+        None => log.with(lines.with_ansi(speech.stderr_colour).with_timer(uptime()).with_target(false)).try_init(),
+    };
+    Ok(())
 }

@@ -1,20 +1,37 @@
 //! Runs this program on other machines, over the system's `ssh`. Nothing has to be installed there.
 //!
-//! The program is copied once, and found again by its digest. It runs as root, or through `sudo`.
+//! The program is copied once, and found again by its digest. It and the bundle lie in a directory that only root
+//! can access, so the whole script runs as root, or through `sudo`. A host is not trusted: its answers have limits.
 
+mod answer;
+
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
 
+use host_functions::subprocess::OwnedChild;
 use serde_json::Value as Json;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
+use crate::model::ids::ResourceId;
 use crate::model::report::Report;
 
-/// Maximum size of the output of a host, in bytes. A report of 100,000 resources has 60 MB.
-const MAX_OUTPUT: u64 = 1 << 30;
+/// Maximum memory for the answer of a host, in bytes: to a query, and to a run. A report of 100,000 resources fits.
+const MAX_QUERY_ANSWER: u64 = 64 << 20;
+const MAX_RUN_ANSWER: u64 = 384 << 20;
+
+/// Bytes of a host's standard error that are kept.
+const MAX_STDERR: u64 = 64 << 10;
+
+/// Enters the directory of programs and bundles, and ends unless only root can write to it.
+const ENTER: &str = r#"umask 077; d=/var/cache/runtime/programs; mkdir -p $d && cd $d || exit 1
+safe() { [ -n "$(find "$1" -maxdepth 0 ! -type l -user 0 ! -perm -020 ! -perm -002 2>/dev/null)" ]; }
+safe . || { echo "error: other users than root can write to $d" >&2; exit 1; }
+trap 'rm -f new.$$' EXIT; trap 'exit 1' HUP INT PIPE TERM
+for old in new.*; do kill -0 "${old#new.}" 2>/dev/null || rm -f "$old"; done"#;
 
 /// Exit code of `ssh` if there is no connection.
 const NO_CONNECTION: i32 = 255;
@@ -35,6 +52,14 @@ pub enum RemoteError {
     System { found: String },
     #[error("`sudo` needs a password: pass `--ask-sudo-password`")]
     SudoPassword,
+    #[error("the answer of the host is too large")]
+    TooLarge,
+    #[error("the manifest is for `{}`, and this host has none of these names in the file of hosts", audience.join("`, `"))]
+    OtherAudience { audience: Vec<String> },
+    #[error(
+        "the bundle has a secret of `{0}`, which this host may skip: pass the manifest instead, so that each host gets only its own"
+    )]
+    SecretOfOthers(ResourceId),
     /// The program ended without a result.
     #[error("{0}")]
     Failed(String),
@@ -45,7 +70,6 @@ pub enum RemoteError {
 pub struct Program {
     path: PathBuf,
     digest: String,
-    size: usize,
     /// System that it runs on, as `uname -sm` prints it. `None` if that is not Linux.
     system: Option<&'static str>,
 }
@@ -58,7 +82,7 @@ impl Program {
     #[expect(clippy::disallowed_methods, reason = "reads this program")]
     pub fn open(path: &Path) -> Result<Self, RemoteError> {
         let bytes = std::fs::read(path).map_err(|source| RemoteError::Read { path: path.to_owned(), source })?;
-        Ok(Self { path: path.to_owned(), digest: hex::encode(Sha256::digest(&bytes)), size: bytes.len(), system: system(&bytes) })
+        Ok(Self { path: path.to_owned(), digest: hex::encode(Sha256::digest(&bytes)), system: system(&bytes) })
     }
 }
 
@@ -81,7 +105,6 @@ pub struct RemoteRun {
 }
 
 /// A machine that `ssh` connects to.
-#[derive(Debug, Clone, Copy)]
 pub struct Remote<'h> {
     /// Name for `ssh`, such as `web1` or `admin@10.0.0.5`.
     pub destination: &'h str,
@@ -90,6 +113,8 @@ pub struct Remote<'h> {
     pub program: &'h Program,
     /// Password for `sudo`, if it needs one.
     pub sudo_password: Option<&'h str>,
+    /// True once `sudo` on this host has asked for the password. Until then, it is not sent.
+    pub sends_password: Cell<bool>,
 }
 
 impl Remote<'_> {
@@ -110,54 +135,57 @@ impl Remote<'_> {
     #[expect(clippy::disallowed_methods, reason = "reads this program")]
     pub fn query(&self, arguments: &[String]) -> Result<Output, RemoteError> {
         let arguments = quoted(arguments);
-        let find = format!("if [ -x \"$f\" ]; then s \"$f\" {arguments}; exit; fi; uname -sm; exit {NO_PROGRAM}");
-        let output = self.ask(&find, None)?;
+        let Program { path, digest, .. } = self.program;
+        let is_program = |file: &str| format!("safe {file} && [ \"$(sha256sum < {file})\" = \"{digest}  -\" ]");
+        let run = format!("./program-{digest} {arguments} < /dev/null");
+        let find = format!("if {}; then {run}; exit; fi; uname -sm; exit {NO_PROGRAM}", is_program(&format!("program-{digest}")));
+        let mut output = self.ask(&find, None, MAX_QUERY_ANSWER)?;
+        if needs_password(&output) && self.sudo_password.is_some() {
+            self.sends_password.set(true);
+            output = self.ask(&find, None, MAX_QUERY_ANSWER)?;
+        }
         if output.status.code() != Some(NO_PROGRAM) {
             return checked(output);
         }
-        let found = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+        let found = String::from_utf8_lossy(&output.stdout).trim().chars().take(80).collect::<String>();
         if self.program.system != Some(&found) {
             return Err(RemoteError::System { found });
         }
-        let Program { path, size, .. } = self.program;
         let copy = format!(
-            "umask 077; mkdir -p \"${{f%/*}}\" && cat > \"$f.$$\" && [ \"$(wc -c < \"$f.$$\")\" -eq {size} ] && \
-             chmod 700 \"$f.$$\" && mv \"$f.$$\" \"$f\" && s \"$f\" {arguments} < /dev/null"
+            "cat > new.$$; {} || {{ echo 'error: the copy of the program is damaged' >&2; exit 1; }}; \
+             find . -name 'program-*' -mtime +30 -exec rm -f {{}} +; chmod 700 new.$$ && mv -f new.$$ program-{digest} && {run}",
+            is_program("new.$$")
         );
         let program = File::open(path).map_err(|source| RemoteError::Read { path: path.clone(), source })?;
-        checked(self.ask(&copy, Some(program))?)
+        checked(self.ask(&copy, Some(program), MAX_QUERY_ANSWER)?)
     }
 
-    /// Runs `command` (`plan` or `apply`) with `bundle`, from its current position, and `options`.
+    /// Runs `command` (`plan` or `apply`) with `bundle`, from its current position, and `options`. An earlier
+    /// query must have copied the program.
     ///
     /// # Errors
     /// See [`RemoteError`].
     pub fn run(&self, command: &str, bundle: File, options: &[String]) -> Result<RemoteRun, RemoteError> {
-        let run = format!(
-            "umask 077; b=\"$f.bundle.$$\"; cat > \"$b\" && s \"$f\" {command} \"$b\" --json {} < /dev/null; c=$?; rm -f \"$b\"; \
-             find \"${{f%/*}}\" -name \"program-*\" ! -name \"${{f##*/}}\" -mtime +30 -exec rm -f {{}} +; exit $c",
-            quoted(options)
-        );
-        let output = self.ask(&run, Some(bundle))?;
+        let (digest, options) = (&self.program.digest, quoted(options));
+        let run = format!("cat > new.$$ && ./program-{digest} {command} ./new.$$ --json {options} < /dev/null");
+        let output = self.ask(&run, Some(bundle), MAX_RUN_ANSWER)?;
         match result(&output.stdout) {
             Some(report) => Ok(RemoteRun { status: output.status, report }),
             None => Err(failure(&output)),
         }
     }
 
-    /// Runs a script on the host, with `input` as its standard input. `$f` is the path of the program,
-    /// and `s` runs a command as root.
+    /// Runs a script as root after [`ENTER`], with `input` as its standard input. The file `new.$$` is removed at
+    /// its end.
     #[expect(clippy::disallowed_methods, reason = "runs `ssh`")]
-    fn ask(&self, script: &str, input: Option<File>) -> Result<Output, RemoteError> {
+    fn ask(&self, script: &str, input: Option<File>, max_answer: u64) -> Result<Output, RemoteError> {
         let (program, options) = self.ssh.split_first().map_or(("ssh", &[][..]), |(program, options)| (program, options));
-        let sudo = match self.sudo_password {
-            Some(_) => "IFS= read -r p; s() { printf \"%s\\n\" \"$p\" | LC_ALL=C sudo -S -p \"\" -- \"$@\"; }",
-            None => "s() { LC_ALL=C sudo -n -- \"$@\"; }",
-        };
-        let setup = format!(
-            "f=\"${{XDG_CACHE_HOME:-$HOME/.cache}}/runtime/program-{}\"; {sudo}; [ \"$(id -u)\" != 0 ] || s() {{ \"$@\"; }}",
-            self.program.digest
-        );
+        let password = self.sudo_password.filter(|_| self.sends_password.get());
+        // `sudo -S` reads one line, and leaves the rest of the input to the script.
+        let sudo = if password.is_some() { "-k -S -p \"\"" } else { "-n" };
+        let as_root = format!("[ \"$(id -u)\" != 0 ] || exec sh -c \"$0\"; LC_ALL=C exec sudo {sudo} -- sh -c \"$0\"");
+        // The C shells take no line end in an argument.
+        let script = format!("{}; {script}", ENTER.replace('\n', "; "));
         let mut command = Command::new(program);
         command.args(options).args([
             "-T",
@@ -173,22 +201,22 @@ impl Remote<'_> {
             "ServerAliveInterval=15",
         ]);
         // The user's shell there may be any, so it only starts `sh`.
-        command.arg("--").arg(self.destination).arg(format!("sh -c {}", quoted(&[format!("{setup}; {script}")])));
+        command.arg("--").arg(self.destination).arg(format!("sh -c {}", quoted(&[as_root, script])));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let failed = |source| RemoteError::Ssh { program: program.to_owned(), source };
-        let mut child = command.spawn().map_err(failed)?;
-        let (stdin, out, err) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
-        let password = self.sudo_password.map(|password| Zeroizing::new(format!("{password}\n")));
+        let mut child = OwnedChild(command.spawn().map_err(failed)?);
+        let (stdin, out, err) = (child.0.stdin.take(), child.0.stdout.take(), child.0.stderr.take());
+        let password = password.map(|password| Zeroizing::new(format!("{password}\n")));
         // The host may stop reading early. Its output then has the reason.
         std::thread::spawn(move || {
             let mut stdin = stdin?;
             stdin.write_all(password.as_deref().map_or("", String::as_str).as_bytes()).ok()?;
             io::copy(&mut input?, &mut stdin).ok()
         });
-        let stderr = std::thread::spawn(move || read(err));
-        let stdout = read(out).map_err(failed)?;
-        let stderr = stderr.join().unwrap_or_else(|_| Ok(Vec::new())).map_err(failed)?;
-        let output = Output { status: child.wait().map_err(failed)?, stdout, stderr };
+        let stderr = std::thread::spawn(move || err.map(read_stderr));
+        let stdout = answer::read(out.expect("stdout is a pipe"), max_answer).map_err(failed)?.ok_or(RemoteError::TooLarge)?;
+        let stderr = stderr.join().ok().flatten().unwrap_or_default();
+        let output = Output { status: child.0.wait().map_err(failed)?, stdout, stderr };
         if output.status.code() == Some(NO_CONNECTION) && output.stdout.is_empty() {
             return Err(RemoteError::Connection(last_words(&output)));
         }
@@ -196,12 +224,12 @@ impl Remote<'_> {
     }
 }
 
-fn read(from: Option<impl io::Read>) -> io::Result<Vec<u8>> {
+/// Returns the start of standard error, and discards the rest.
+fn read_stderr(mut stderr: impl io::Read) -> Vec<u8> {
     let mut bytes = Vec::new();
-    match from {
-        Some(from) => from.take(MAX_OUTPUT).read_to_end(&mut bytes).map(|_| bytes),
-        None => Ok(bytes),
-    }
+    // The exit status tells if the connection broke.
+    let _ = stderr.by_ref().take(MAX_STDERR).read_to_end(&mut bytes).and_then(|_| io::copy(&mut stderr, &mut io::sink()));
+    bytes
 }
 
 /// Quotes arguments for a shell.
@@ -237,7 +265,7 @@ fn result(records: &[u8]) -> Option<Result<Report, String>> {
     let mut resources: Vec<Json> = Vec::new();
     for line in records.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
         let mut record: Json = serde_json::from_slice(line).ok()?;
-        match record["record"].as_str()? {
+        match record.get("record")?.as_str()? {
             "resource" => resources.push(record["resource"].take()),
             "result" => {
                 let mut report = record["data"].take();

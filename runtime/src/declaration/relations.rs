@@ -82,7 +82,8 @@ impl Relations {
     /// Creates the view from all resources of a catalog, in any order.
     pub fn new<'r>(resources: impl IntoIterator<Item = &'r Resource>) -> Self {
         let resources: BTreeMap<&ResourceId, &Resource> = resources.into_iter().map(|one| (&one.id, one)).collect();
-        let peers = Arc::new(Peers::new(resources.values().map(|resource| peer(resource)).collect()));
+        let managed = resources.values().filter(|resource| resource.state != State::Skipped);
+        let peers = Arc::new(Peers::new(managed.map(|resource| peer(resource)).collect()));
         Self { members: resources.into_iter().map(|(id, resource)| (id.clone(), member(resource))).collect(), peers }
     }
 
@@ -155,7 +156,7 @@ impl Relations {
 fn member(resource: &Resource) -> Member {
     let prerequisites = match &resource.state {
         State::Compiled { semantics, .. } => Some(semantics.prerequisites.clone()),
-        State::Deferred { .. } => None,
+        State::Deferred { .. } | State::Skipped => None,
     };
     Member { place: resource.source.clone(), prerequisites }
 }

@@ -334,7 +334,12 @@ impl Attempt {
         answer: wasmtime::Result<Result<R, wit::LifecycleError>>,
     ) -> Result<R, AttemptError> {
         match answer {
-            Ok(answer) => Ok(answer.map_err(translate::lifecycle_error)?),
+            Ok(answer) => answer.map_err(translate::lifecycle_error).map_err(|mut error| {
+                if self.host().has_read_secret() {
+                    (error.diagnostic.message, error.diagnostic.hint) = (host_functions::log::WITHHELD.to_owned(), None);
+                }
+                error.into()
+            }),
             Err(error) => {
                 self.over = true;
                 if let Some(of_provider) = error.downcast_ref::<CallError>() {

@@ -35,7 +35,7 @@ mod watch;
 
 #[cfg(target_os = "linux")]
 pub use attached_code::attach_code;
-pub use compiler::{CompileLimits, Compiler, compiler};
+pub use compiler::{CompileLimits, Compiler, Job, compiler};
 pub use contract::{
     AssetRequest, AssetSource, Child, Compiled, DerivedEdge, ParameterError, Parameters, Peer, RecordedState, TestedState,
     Validated,

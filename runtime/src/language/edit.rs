@@ -1,4 +1,5 @@
-//! Changes an attribute in the text of a manifest, and leaves the rest as it is.
+//! Writes values as HCL, and changes an attribute in the text of a manifest. Each text is parsed again, because it may
+//! come from a file of another user.
 
 use std::ops::Range;
 
@@ -9,6 +10,10 @@ use hcl_edit::template::Element;
 use host_functions::text::needs_escape;
 use serde_json::Value as Json;
 
+use super::lower::Lowering;
+use super::parse;
+use super::source::Source;
+use crate::model::expression::Kind;
 use crate::model::ids::ResourceId;
 
 /// Reason why an attribute cannot be changed.
@@ -73,11 +78,18 @@ fn indent(text: &str, offset: usize) -> &str {
 /// Returns a value as HCL: text of several lines as a heredoc, everything else on one line. `indent` is the
 /// white space before the attribute.
 pub fn expression(value: &Json, indent: &str) -> String {
-    match value {
-        Json::String(text) if text.trim_end_matches('\n').contains('\n') && text.ends_with('\n') && !has_controls(text) => {
-            heredoc(text, indent)
-        }
-        value => on_one_line(value),
+    let is_lines = |text: &&str| text.trim_end_matches('\n').contains('\n') && text.ends_with('\n') && !has_controls(text);
+    let heredoc = value.as_str().filter(is_lines).map(|text| heredoc(text, indent));
+    heredoc.filter(|written| parse_constant(written).as_ref() == Some(value)).unwrap_or_else(|| on_one_line(value))
+}
+
+/// Returns the value that a manifest gets from `written`. `None` if that is anything but one constant.
+fn parse_constant(written: &str) -> Option<Json> {
+    let source = Source::new("", format!("value = {written}\n"));
+    let body = parse::body(&source).ok().filter(|body| body.len() == 1)?;
+    match Lowering::of_template(&source).root(&body.get_attribute("value")?.value).kind {
+        Kind::Literal(value) => Some(value),
+        _ => None,
     }
 }
 
@@ -100,8 +112,12 @@ fn has_controls(text: &str) -> bool {
 
 fn heredoc(text: &str, indent: &str) -> String {
     let mut end = "EOT".to_owned();
-    while text.lines().any(|line| line.trim() == end) {
-        end.push('T');
+    // The parser also ends the text at a line that only begins with the word.
+    for number in 1.. {
+        if !text.contains(&end) {
+            break;
+        }
+        end = format!("EOT{number}");
     }
     let text = without_templates(text);
     // `<<-` removes the indentation that all lines share, so the text must not have any of its own.
@@ -115,18 +131,31 @@ fn heredoc(text: &str, indent: &str) -> String {
 }
 
 /// Returns `text` as an HCL string.
+///
+/// # Panics
+/// If the parser reads another text even from escapes alone.
 pub fn quoted(text: &str) -> String {
+    let is_read_back = |written: &String| match hcl_edit::parser::parse_expr(written) {
+        Ok(Expression::String(parsed)) => parsed.as_str() == text,
+        _ => false,
+    };
+    let usual = Some(without_templates(&escaped(text, needs_escape))).filter(is_read_back);
+    let strict = || Some(escaped(text, |c| !c.is_ascii_alphanumeric() && !matches!(c, ' ' | '/' | '.'))).filter(is_read_back);
+    usual.or_else(strict).expect("an escape stands for its character")
+}
+
+fn escaped(text: &str, is_special: impl Fn(char) -> bool) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {
         match c {
             '"' | '\\' => quoted.extend(['\\', c]),
             '\n' => quoted += "\\n",
-            c if needs_escape(c) => quoted += &format!("\\u{:04x}", u32::from(c)),
-            c => quoted.push(c),
+            c if !is_special(c) => quoted.push(c),
+            ..='\u{ffff}' => quoted += &format!("\\u{:04x}", u32::from(c)),
+            c => quoted += &format!("\\U{:08x}", u32::from(c)),
         }
     }
-    quoted.push('"');
-    without_templates(&quoted)
+    quoted + "\""
 }
 
 /// Doubles the characters that would start an HCL template.
@@ -165,38 +194,19 @@ resource "file" "motd" {
         assert_eq!(list, SITE.replace("\"/etc/motd\"", "[\"$${a}\", { \"b\" = 1 }]"));
     }
 
-    #[test]
-    fn written_text_has_its_value() {
-        for text in [
-            "",
-            "a",
-            "a\n",
-            "a\nb\n",
-            "a\n\n  b\n",
-            "  a\n  b\n",
-            "EOT\nx\n",
-            "a\tb\n\tc\n",
-            "%{if}\n${a}\n",
-            "a\r\nb\r\n",
-            "a\nb",
-        ] {
-            let manifest = edited("content", &json!(text)).unwrap();
-            let body = hcl_edit::parser::parse_body(&manifest).unwrap();
-            let block = body.blocks().next().unwrap();
-            let value = &block.body.get_attribute("content").unwrap().value;
-            let parsed = match value {
-                Expression::String(text) => text.to_string(),
-                Expression::HeredocTemplate(heredoc) => {
-                    let mut heredoc = heredoc.clone();
-                    if manifest.contains("<<-") {
-                        heredoc.dedent();
-                    }
-                    heredoc.template.iter().map(|element| element.as_literal().unwrap().as_str()).collect()
-                }
-                other => panic!("{other:?}"),
-            };
-            assert_eq!(parsed, text);
+    proptest::proptest! {
+        #[test]
+        fn written_text_has_its_value(text in r#"(EOT|EOT1|[ \t\r\n\n\n$%{}~#"\\a]|\u{e0001}|\$\{|%\{|\n)*"#) {
+            for text in [format!("{text}\n"), text] {
+                proptest::prop_assert_eq!(parse_constant(&expression(&json!(text), "  ")), Some(json!(text)));
+            }
         }
+    }
+
+    #[test]
+    fn text_cannot_end_its_heredoc() {
+        let written = expression(&json!("EOT # x\n}\nresource \"exec\" \"x\" {\n"), "");
+        assert_eq!(written, "<<-EOT1\n  EOT # x\n  }\n  resource \"exec\" \"x\" {\nEOT1");
     }
 
     #[test]

@@ -17,15 +17,18 @@ mod calls;
 mod limits;
 mod loops;
 mod operators;
+mod selection;
 
 use std::sync::Arc;
 
 use serde_json::Value as Json;
 
 pub use self::limits::Budget;
+use self::selection::selected;
+pub use self::selection::{has_controller_secret, selects_file, selects_secret};
 use super::diagnostic::Diagnostic;
-use super::suggest;
-use super::value::{Data, Marks, Value, ValueError, check_left_over};
+use super::value::{Data, Marks, Taint, Value, ValueError, check_left_over};
+use super::{jinja, suggest};
 use crate::model::expression::{EachPart, Expression, Kind, SourceSpan};
 use crate::model::ids::{ResourceId, SecretName, SecretSlot};
 use crate::model::node_query::NodeQuery;
@@ -91,6 +94,30 @@ pub trait Scope {
     /// # Errors
     /// If the fact does not exist.
     fn fact(&self, path: &[String], span: &SourceSpan) -> Evaluated;
+
+    /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any answer of the node.
+    fn taint(&self, path: &[String]) -> Taint {
+        let _ = path;
+        Taint::None
+    }
+
+    /// Checks that a path with this taint may select the file.
+    ///
+    /// # Errors
+    /// If it may not.
+    fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), Failure> {
+        let _ = (path, taint, span);
+        Ok(())
+    }
+
+    /// Renders a Jinja template.
+    ///
+    /// # Errors
+    /// If the template exceeds a limit.
+    fn jinja(&self, request: &jinja::Request, span: &SourceSpan) -> Result<jinja::Rendered, Failure> {
+        let _ = request;
+        Err(Failure::wrong(span, "only the controller can read templates"))
+    }
 
     /// Returns an attribute of another resource. `depth` is the current depth of evaluation.
     ///
@@ -395,6 +422,7 @@ impl Evaluator<'_> {
             (Data::Deferred(_), _) | (_, Data::Deferred(_)) => {
                 marks.join(&of.marks());
                 let kind = Kind::Index { of: Box::new(of.to_expression(span)), key: Box::new(at.to_expression(&key.span)) };
+                selected(of, at.marks().taint(), span)?;
                 return self.deferred(kind, span, marks);
             }
             (Data::List(items), Data::Number(number)) => {
@@ -407,7 +435,7 @@ impl Evaluator<'_> {
             _ => return Err(Failure::wrong(span, format!("cannot use an index on {}", of.type_name()))),
         };
         match (found, of.data()) {
-            (Ok(value), _) => Ok(value.clone().marked(&marks)),
+            (Ok(value), _) => Ok(selected(value.clone().marked(of.own_marks()), at.marks().taint(), span)?.marked(&marks)),
             (Err(_), Data::Object(members)) if let Kind::Group(group) = &written.kind => {
                 Err(no_instance(group, members.keys(), &at, &key.span))
             }

@@ -6,6 +6,7 @@
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Kwargs, Rest, Serde};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value as Item};
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::functions;
@@ -32,11 +33,32 @@ const FILTERS: [(&str, &str); 14] = [
     ("union", "setunion"),
 ];
 
-/// Renders a template with these variables. With `shows_values`, the error can quote values.
-///
-/// # Errors
-/// If the template is invalid, or reads an unknown variable.
-pub fn render(template: &str, variables: &Json, shows_values: bool) -> Result<String, String> {
+/// A template with its variables.
+#[derive(Serialize, Deserialize)]
+pub struct Request {
+    pub template: String,
+    pub variables: Json,
+    /// True if an error may quote values.
+    pub shows_values: bool,
+}
+
+/// Result of a template.
+#[derive(Serialize, Deserialize)]
+pub struct Rendered {
+    /// The text, or the reason why the template is invalid.
+    pub text: Result<String, String>,
+    /// Instructions that it took.
+    pub fuel: u64,
+}
+
+/// Renders a template. Only its instructions are limited, so it can take all memory or overflow the stack.
+pub fn render(request: &Request) -> Rendered {
+    let mut fuel = 0;
+    let text = render_counting(request, &mut fuel);
+    Rendered { text, fuel }
+}
+
+fn render_counting(Request { template, variables, shows_values }: &Request, fuel: &mut u64) -> Result<String, String> {
     let mut environment = Environment::new();
     let syntax = SyntaxConfig::builder().trim_blocks(true).keep_trailing_newline(true).build();
     environment.set_syntax(syntax.map_err(|error| error.to_string())?);
@@ -60,9 +82,16 @@ pub fn render(template: &str, variables: &Json, shows_values: bool) -> Result<St
     });
     environment.add_filter("to_nice_yaml", |item: Item, _options: Kwargs| apply("yamlencode", item, Vec::new()));
     environment.add_filter("quote", |item: Item| format!("'{}'", item.to_string().replace('\'', r"'\''")));
-    environment.render_str(template, Serde(variables)).map_err(|error| {
+    let rendered = environment.template_from_str(template).and_then(|template| {
+        let rendered = template.render_captured(Serde(variables))?;
+        *fuel = rendered.state().fuel_levels().map_or(0, |(consumed, _)| consumed);
+        Ok(rendered.output().to_owned())
+    });
+    rendered.map_err(|error| {
+        // An error does not tell how far the template came, and `try` could repeat it.
+        *fuel = if error.kind() == ErrorKind::OutOfFuel { FUEL } else { FUEL / 100 };
         let line = error.line().map(|line| format!(" at line {line}")).unwrap_or_default();
-        let detail = error.detail().filter(|_| shows_values).map(|detail| format!(": {detail}")).unwrap_or_default();
+        let detail = error.detail().filter(|_| *shows_values).map(|detail| format!(": {detail}")).unwrap_or_default();
         format!("{}{line} of the template{detail}", error.kind())
     })
 }
@@ -91,6 +120,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn render(template: &str, variables: &Json, shows_values: bool) -> Result<String, String> {
+        super::render(&Request { template: template.to_owned(), variables: variables.clone(), shows_values }).text
+    }
 
     #[test]
     fn ansible_template_renders() {

@@ -5,22 +5,63 @@ use std::sync::Arc;
 
 use crate::model::ids::{ResourceId, TypeName};
 
-/// Sensitivity of a value, and the resources that it was read from.
+/// Influence of a host on a value. Only a controller that serves several hosts tracks it, because a host can
+/// lie to get what is meant for another.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum Taint {
+    #[default]
+    None,
+    /// From facts that describe the system, each of them one plain path element.
+    System,
+    /// From any other fact or answer of the host.
+    Host,
+}
+
+/// Part that files of the controller have in a value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum FileUse {
+    #[default]
+    None,
+    /// It contains a file.
+    Read,
+    /// It contains a file that a fact has selected.
+    Selected,
+}
+
+/// Sensitivity of a value, and where it comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Marks {
     resources: Option<Arc<BTreeSet<ResourceId>>>,
     sensitive: bool,
+    taint: Taint,
+    file: FileUse,
 }
 
 impl Marks {
     /// Returns the mark of a value that was read from a resource.
     pub fn resource(id: &ResourceId) -> Self {
-        Self { resources: Some(Arc::new(BTreeSet::from([id.clone()]))), sensitive: false }
+        Self { resources: Some(Arc::new(BTreeSet::from([id.clone()]))), ..Self::default() }
     }
 
     /// Returns the mark of a sensitive value.
     pub fn sensitive() -> Self {
-        Self { resources: None, sensitive: true }
+        Self { sensitive: true, ..Self::default() }
+    }
+
+    pub fn tainted(taint: Taint) -> Self {
+        Self { taint, ..Self::default() }
+    }
+
+    pub fn of_file(file: FileUse) -> Self {
+        Self { file, ..Self::default() }
+    }
+
+    pub fn taint(&self) -> Taint {
+        self.taint
+    }
+
+    pub fn file(&self) -> FileUse {
+        self.file
     }
 
     /// Returns true if the value must not be shown.
@@ -41,6 +82,8 @@ impl Marks {
     /// Adds the marks of `other`.
     pub fn join(&mut self, other: &Marks) {
         self.sensitive |= other.sensitive;
+        self.taint = self.taint.max(other.taint);
+        self.file = self.file.max(other.file);
         match (&mut self.resources, &other.resources) {
             (_, None) => {}
             (own @ None, Some(theirs)) => *own = Some(theirs.clone()),
@@ -50,6 +93,6 @@ impl Marks {
     }
 
     pub(super) fn without_sensitivity(&self) -> Self {
-        Self { resources: self.resources.clone(), sensitive: false }
+        Self { sensitive: false, ..self.clone() }
     }
 }

@@ -16,7 +16,7 @@ pub mod source;
 pub mod suggest;
 pub mod value;
 
-mod jinja;
+pub mod jinja;
 mod lower;
 mod marks;
 mod members;

@@ -15,6 +15,14 @@ use crate::model::ids::ResourceId;
 pub const RESERVED: [&str; 12] =
     ["var", "local", "facts", "path", "self", "each", "hosts", "count", "data", "module", "output", "role"];
 
+/// Members of `host`: the entry of the file of hosts for which a manifest is compiled.
+pub const HOST_MEMBERS: [&str; 4] = ["address", "labels", "name", "variables"];
+
+/// Returns the name of the variable with the value of `host.MEMBER`. No identifier contains a dot.
+pub fn host_member(member: &str) -> String {
+    format!("host.{member}")
+}
+
 /// Returns the name of the local with the value of an output. No identifier contains a dot.
 pub fn output(name: &str) -> String {
     format!("output.{name}")
@@ -53,6 +61,8 @@ pub struct Names {
     pub refused: BTreeSet<(String, String)>,
     /// Entries of the file of hosts, for `hosts["NAME"]`.
     pub hosts: Map<String, Json>,
+    /// True for a role from git. It can read neither `host` nor `hosts`.
+    pub is_from_git: bool,
 }
 
 impl Names {

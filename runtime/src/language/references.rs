@@ -7,7 +7,7 @@ use serde_json::{Value as Json, json};
 
 use super::diagnostic::Diagnostic;
 use super::lower::{Lowering, MAX_STEPS};
-use super::names::{Names, local_of, output as output_name};
+use super::names::{HOST_MEMBERS, Names, host_member, local_of, output as output_name};
 use super::number;
 use crate::model::expression::{EachPart, Expression, Kind, SourceSpan};
 use crate::model::ids::ResourceId;
@@ -52,7 +52,20 @@ impl Lowering<'_> {
             return Ok((Kind::Iterator(name.to_owned()), 0));
         }
         let member = steps.first().and_then(attribute_step);
+        // `host` is also a resource type. A declared resource takes precedence.
+        let is_host = name == "host"
+            && !names.resources.get(name).is_some_and(|declared| member.is_none_or(|member| declared.contains(member)))
+            && (member.is_some_and(|member| HOST_MEMBERS.contains(&member)) || !names.resources.contains_key(name));
         match (name, member) {
+            _ if names.is_from_git && (is_host || name == "hosts") => {
+                let error = Diagnostic::error(at, format!("a role from git cannot read `{name}`"));
+                Err(Box::new(error.hint("declare a variable, and set it in the `role` block".to_owned())))
+            }
+            (_, Some(member)) if is_host && HOST_MEMBERS.contains(&member) => Ok((Kind::Variable(host_member(member)), 1)),
+            _ if is_host && steps.len() < 2 => {
+                let error = Diagnostic::error(whole, "`host` has the members `name`, `address`, `labels` and `variables`");
+                Err(Box::new(error.hint("write `host.name`".to_owned())))
+            }
             ("var", Some(member)) if names.variables.contains(member) => Ok((Kind::Variable(member.to_owned()), 1)),
             ("var", Some(member)) => Err(Box::new(names.unknown_variable(whole, member))),
             ("local", Some(member)) if names.locals.contains(member) => Ok((Kind::Local(member.to_owned()), 1)),

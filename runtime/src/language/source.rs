@@ -122,6 +122,11 @@ fn count_characters(bytes: &[u8]) -> u32 {
 pub struct Sources(BTreeMap<Arc<str>, Arc<Source>>);
 
 impl Sources {
+    /// Returns the size of all texts, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.0.values().map(|source| source.text().len()).sum()
+    }
+
     /// Adds a text. Replaces one with the same name.
     pub fn add(&mut self, source: Arc<Source>) {
         self.0.insert(source.name().clone(), source);

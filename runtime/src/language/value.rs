@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value as Json};
 
 use super::diagnostic::Diagnostic;
-pub use super::marks::Marks;
+pub use super::marks::{FileUse, Marks, Taint};
 use super::number;
 use crate::model::expression::{Expression, Kind, MAX_EXPRESSION_DEPTH, SourceSpan};
 use crate::model::ids::ResourceId;

@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 use super::asset::AssetRef;
 use super::canonical::CanonicalJson;
 use super::digest::{AssetDigest, ComponentDigest};
-use super::expression::{Expression, SourceSpan};
+use super::expression::{Expression, Kind, SourceSpan};
 use super::health::Health;
 use super::ids::{OwnerName, ProviderName, ResourceId, SecretName, SecretSlot, TypeName};
 use super::key::Key;
@@ -330,6 +330,8 @@ pub enum State {
         /// Child blocks, in the order of the manifest.
         blocks: Vec<DeferredBlock>,
     },
+    /// The controller knows that `control` skips the resource, so the bundle has nothing of it.
+    Skipped,
 }
 
 impl fmt::Debug for State {
@@ -344,6 +346,7 @@ impl fmt::Debug for State {
                 .field("sources", sources)
                 .field("blocks", blocks)
                 .finish(),
+            Self::Skipped => f.write_str("Skipped"),
         }
     }
 }
@@ -368,7 +371,7 @@ impl State {
     pub fn desired(&self) -> Option<&CanonicalJson> {
         match self {
             Self::Compiled { desired, .. } => Some(desired),
-            Self::Deferred { .. } => None,
+            Self::Deferred { .. } | Self::Skipped => None,
         }
     }
 
@@ -376,7 +379,7 @@ impl State {
     /// Empty for a compiled state.
     pub fn deferred_parts(&self) -> Vec<DeferredPart<'_>> {
         match self {
-            Self::Compiled { .. } => Vec::new(),
+            Self::Compiled { .. } | Self::Skipped => Vec::new(),
             Self::Deferred { attributes, blocks, .. } => {
                 let own: DeferredPart<'_> = (None, attributes);
                 std::iter::once(own).chain(blocks.iter().map(|block| (Some(block), &block.attributes))).collect()
@@ -442,6 +445,21 @@ pub struct Control {
     pub if_: Option<Expression>,
     /// The resource is managed only if this is false.
     pub unless: Option<Expression>,
+}
+
+impl Control {
+    /// Returns true if a condition is a constant that skips the resource.
+    pub fn always_skips(&self) -> bool {
+        let is = |condition: &Option<Expression>, value: bool| {
+            condition.as_ref().is_some_and(|condition| condition.kind == Kind::Literal(Json::Bool(value)))
+        };
+        is(&self.if_, false) || is(&self.unless, true)
+    }
+
+    /// Returns true if all conditions are constants.
+    pub fn is_constant(&self) -> bool {
+        self.if_.iter().chain(&self.unless).all(|condition| matches!(condition.kind, Kind::Literal(_)))
+    }
 }
 
 /// An object on the node, identified by the domain and key of its claims. Their qualifiers do not

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::admission::{required_access, secrets};
-use super::policy::{ModuleNeeds, RequiredAccess, suggest};
-use crate::model::catalog::{Catalog, Program};
+use super::policy::{ModuleNeeds, suggest};
+use super::resolve::ResolvedResource;
+use crate::model::catalog::Catalog;
 use crate::model::ids::{ResourceId, TypeName};
 use crate::model::provider::module_name;
 
@@ -12,6 +13,8 @@ use crate::model::provider::module_name;
 pub struct PolicyNeeds<'c> {
     catalog: &'c Catalog,
     modules: BTreeMap<TypeName, ModuleNeeds<'c>>,
+    /// Modes that resources declare.
+    modes: BTreeMap<ResourceId, u32>,
     /// Resources whose programs are known only during the run.
     unknown: Vec<ResourceId>,
 }
@@ -23,27 +26,33 @@ impl<'c> PolicyNeeds<'c> {
         let types = required_access::by_type(catalog).into_iter().map(|(name, required)| {
             (name.clone(), ModuleNeeds { digest: catalog.modules[name].component, required, resources: resources(name) })
         });
+        let mut modules: BTreeMap<TypeName, ModuleNeeds<'c>> = types.collect();
         let providers = catalog
             .providers
             .iter()
             .flat_map(|(type_name, providers)| providers.iter().map(move |(name, provider)| (type_name, name, provider)));
         let providers = providers.filter_map(|(type_name, name, provider)| {
-            let required = required_access::of_provider(catalog, type_name, name);
+            let mut required = required_access::of_provider(catalog, type_name, name);
+            // A built-in provider also has the rows of its type.
+            if crate::builtins::with_digest(&provider.component).is_some() {
+                required.retain(|access| !modules[type_name].required.contains(access));
+            }
             Some((
                 module_name(type_name, name).ok()?,
                 ModuleNeeds { digest: provider.component, required, resources: resources(type_name) },
             ))
         });
-        // Built-in providers do only what their resource type may do.
-        let providers = providers.filter(|(_, needs)| crate::builtins::with_digest(&needs.digest).is_none());
-        Self { catalog, modules: types.chain(providers).collect(), unknown: Vec::new() }
+        modules.extend(providers.collect::<Vec<_>>());
+        Self { catalog, modules, modes: BTreeMap::new(), unknown: Vec::new() }
     }
 
-    /// Adds programs of a resource that was compiled on this node.
-    pub fn add_programs(&mut self, id: &ResourceId, programs: &[Program]) {
-        if let Some(needs) = self.modules.get_mut(&id.type_name) {
-            needs.required.extend(programs.iter().map(RequiredAccess::of_program));
+    /// Adds the needs of a resource whose desired state is known on this node.
+    pub fn add_resolved(&mut self, resolved: &ResolvedResource) {
+        if let Some(needs) = self.modules.get_mut(&resolved.id().type_name) {
+            needs.required.extend(required_access::of_state(resolved.resource(), resolved.semantics()));
         }
+        let mode = resolved.desired.json()["mode"].as_str().and_then(|mode| u32::from_str_radix(mode, 8).ok());
+        self.modes.extend(mode.map(|mode| (resolved.id().clone(), mode)));
     }
 
     /// Adds a resource that reads outputs of others, so that its programs are not known yet.
@@ -53,6 +62,6 @@ impl<'c> PolicyNeeds<'c> {
 
     /// Returns the text of the policy.
     pub fn policy(&self) -> String {
-        suggest(self.catalog, &self.modules, &secrets::uses(self.catalog), &self.unknown)
+        suggest(self.catalog, &self.modules, &secrets::uses(self.catalog), &self.modes, &self.unknown)
     }
 }

@@ -23,6 +23,7 @@ use crate::controller::{compile, manifest};
 use crate::engine::{Engine, EngineOptions, Module, on_large_stack};
 use crate::language::diagnostic::{Diagnostic, Diagnostics};
 use crate::language::source::without_byte_order_mark;
+use crate::language::suggest;
 use crate::model::catalog::{Catalog, State};
 use crate::model::digest::{AssetDigest, BundleDigest, ComponentDigest};
 use crate::model::ids::TypeName;
@@ -88,7 +89,7 @@ impl Parsed {
             Vec::new()
         };
         let mut manifest = manifest::read_texts(&name, texts, &hosts).map_err(RunError::Manifest)?;
-        manifest::add_roles(&mut manifest, &files, &hosts);
+        manifest::add_roles(&mut manifest, &files);
         Ok(Self { manifest, directory, reads_facts })
     }
 }
@@ -127,20 +128,44 @@ impl Preparation {
             }
             .map_err(RunError::Manifest)?;
         }
+        if let Some(name) = &request.host {
+            let known = hosts(request.hosts.as_deref(), &directory)?;
+            let host = known.iter().find(|host| host.name == *name).ok_or_else(|| {
+                let hint = suggest::one_of(name, known.iter().map(|host| host.name.as_str()));
+                let hint = hint.unwrap_or_else(|| format!("describe it in `{HOSTS}`, beside the manifest"));
+                RunError::Manifest(alone(Diagnostic::general(format!("unknown host `{name}` in `--host`")).hint(hint)))
+            })?;
+            inputs.host(host, &manifest);
+        }
         let compiling = Mutex::default();
         Ok(Self { request: request.clone(), modules, manifest: Arc::new(manifest), directory, inputs, reads_facts, compiling })
     }
 
-    /// Compiles the bundle for a host with these facts. It is a temporary file without a name.
+    /// Returns the hosts that the manifest is for. Empty for any.
+    pub fn audience(&self) -> &[String] {
+        &self.manifest.audience
+    }
+
+    /// Compiles the bundle for a host that has reported these facts. Returns it as a temporary file without a
+    /// name, and the warnings.
     ///
     /// # Errors
     /// See [`RunError`].
-    pub fn compile_for(&self, host: &Host, facts: Json, progress: Arc<dyn Progress>) -> Result<File, RunError> {
+    pub fn compile_for(
+        &self,
+        host: &Host,
+        facts: Json,
+        progress: Arc<dyn Progress>,
+    ) -> Result<(File, Vec<Diagnostic>), RunError> {
         let mut inputs = self.inputs.clone();
         inputs.host(host, &self.manifest);
-        let mut file = self.pack(inputs, Some(&facts), progress)?.write_temporary(&self.request.scratch)?;
+        let CompileRequest { variable_files, hosts, age_identity, .. } = &self.request;
+        let private_files = variable_files.iter().chain(hosts).chain(age_identity).filter_map(|path| path.file_name());
+        inputs.distrust_facts(private_files.map(|name| name.to_string_lossy().into_owned()).collect());
+        let packed = self.pack(inputs, Some(&facts), progress)?;
+        let mut file = packed.write_temporary(&self.request.scratch)?;
         file.rewind().map_err(|source| RunError::Input { path: self.request.scratch.clone(), source })?;
-        Ok(file)
+        Ok((file, packed.compiled.warnings))
     }
 
     /// Compiles the manifest with the inputs of a test.

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::path::{Component, Path};
 use std::process::{Command, Stdio};
+
+use host_functions::subprocess::OwnedChild;
 
 use super::controller::Parsed;
 use super::encrypted::not_started;
@@ -22,6 +24,9 @@ const AS_COMMITTED: &str = "* -export-subst -export-ignore -text -eol -ident -fi
 
 /// Maximum size of the files in a repository, in bytes.
 const MAX_SIZE: u64 = 1 << 30;
+
+/// Maximum size of the list of files in a repository, in bytes.
+const MAX_LIST: u64 = 4 << 20;
 
 /// A repository with its current commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,9 +79,7 @@ pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<Fetched>, Run
 fn copy(repository: &Repository, locked: Option<&Locked>, directory: &Path) -> Result<(Locked, Vec<String>), String> {
     let copies = directory.join(COPIES);
     let io = |error: std::io::Error| format!("cannot write to `{}`: {error}", copies.display());
-    fs::create_dir_all(&copies).map_err(io)?;
-    // Git ignores the directory without an entry in the user's own `.gitignore`.
-    fs::write(directory.join(".runtime/.gitignore"), "*\n").map_err(io)?;
+    create_copies_directory(directory).map_err(io)?;
     let staging = tempfile::Builder::new().prefix(".new-").tempdir_in(&copies).map_err(io)?;
     let (clone, new) = (staging.path().join("git"), staging.path().join("files"));
     git(&["clone", "--quiet", "--bare", "--", &repository.url, &clone.to_string_lossy()])?;
@@ -92,7 +95,7 @@ fn copy(repository: &Repository, locked: Option<&Locked>, directory: &Path) -> R
     let commit = commit().or_else(|_| fetch().and_then(|_| commit()));
     let commit = commit.map_err(|_| format!("the repository has no branch, tag or commit `{name}`"))?;
     let commit = String::from_utf8_lossy(&commit).trim().to_owned();
-    let left_out = left_out(&git(&[&at, "ls-tree", "-r", "-z", &commit])?);
+    let left_out = left_out(&list(&at, &commit)?);
     fs::create_dir_all(clone.join("info")).and_then(|()| fs::write(clone.join("info/attributes"), AS_COMMITTED)).map_err(io)?;
     fs::create_dir(&new).map_err(io)?;
     unpack(&at, &commit, &new)?;
@@ -108,6 +111,36 @@ fn copy(repository: &Repository, locked: Option<&Locked>, directory: &Path) -> R
     }
     fs::rename(&new, &place).map_err(io)?;
     Ok((Locked { commit, digest }, left_out))
+}
+
+/// Creates the directory of the copies. A checkout of the manifest can bring links, so none is followed.
+fn create_copies_directory(directory: &Path) -> std::io::Result<()> {
+    let mut path = directory.to_owned();
+    for name in COPIES.split('/') {
+        path.push(name);
+        if path.is_symlink() {
+            return Err(std::io::Error::other(format!("`{}` is a symbolic link", path.display())));
+        }
+        fs::create_dir_all(&path)?;
+    }
+    // Git ignores the directory without an entry in the user's own `.gitignore`.
+    match fs::File::create_new(path.with_file_name(".gitignore")) {
+        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => Ok(()),
+        file => file?.write_all(b"*\n"),
+    }
+}
+
+/// Returns the entries of a commit. A few trees that contain each other have billions.
+fn list(at: &str, commit: &str) -> Result<Vec<u8>, String> {
+    let child = command().args([at, "ls-tree", "-r", "-t", "-z", commit]).stdout(Stdio::piped()).spawn();
+    let mut child = OwnedChild(child.map_err(|error| not_started(&error))?);
+    let mut list = Vec::new();
+    let output = child.0.stdout.take().ok_or("it has no output")?;
+    output.take(MAX_LIST + 1).read_to_end(&mut list).map_err(|error| error.to_string())?;
+    if list.len() as u64 > MAX_LIST {
+        return Err("the repository has too many files".to_owned());
+    }
+    if child.0.wait().is_ok_and(|status| status.success()) { Ok(list) } else { Err("`git ls-tree` failed".to_owned()) }
 }
 
 /// Returns the symbolic links and submodules in the output of `git ls-tree -z`.

@@ -29,6 +29,8 @@ pub struct CompileRequest {
     pub age_identity: Option<PathBuf>,
     /// File of hosts. Default: `hosts.hcl` beside the manifest, if it exists.
     pub hosts: Option<PathBuf>,
+    /// Entry of the file of hosts that the manifest reads as `host`.
+    pub host: Option<String>,
     pub facts: TargetFacts,
     /// Modules that are not built in, by name.
     pub modules: Vec<(String, PathBuf)>,

@@ -5,8 +5,6 @@ use std::io::{self, Read as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use serde_json::Value as Json;
-
 use super::controller::{Packed, Preparation, read_text};
 use super::error::RunError;
 use super::request::CompileRequest;
@@ -15,8 +13,8 @@ use crate::controller::manifest_tests::{self, Check, Compiled, Contents, Expecta
 use crate::controller::sources::Progress;
 use crate::language::diagnostic::Diagnostics;
 use crate::model::asset::AssetRef;
-use crate::model::catalog::{Catalog, Resource};
-use crate::model::expression::{Expression, Kind, SourceSpan};
+use crate::model::catalog::{Catalog, State};
+use crate::model::expression::SourceSpan;
 use crate::model::ids::ResourceId;
 
 /// Result of one test.
@@ -82,7 +80,8 @@ fn compare(prepared: &Preparation, packed: &Packed, run: &TestRun) -> Vec<(Sourc
     let mut failures = Vec::new();
     for expected in &run.expected {
         let id = &expected.id;
-        let is_declared = compiled.catalog.resources.iter().any(|resource| resource.id == *id && !is_skipped(resource));
+        let is_declared =
+            compiled.catalog.resources.iter().any(|resource| resource.id == *id && resource.state != State::Skipped);
         if expected.checks.is_empty() && !is_declared {
             failures.push((expected.span.clone(), format!("`{id}` is not declared")));
         }
@@ -94,14 +93,6 @@ fn compare(prepared: &Preparation, packed: &Packed, run: &TestRun) -> Vec<(Sourc
         }
     }
     failures
-}
-
-/// Returns true if `control` is known to skip the resource.
-fn is_skipped(resource: &Resource) -> bool {
-    let is = |condition: &Option<Expression>, value: bool| {
-        condition.as_ref().is_some_and(|condition| condition.kind == Kind::Literal(Json::Bool(value)))
-    };
-    resource.control.as_ref().is_some_and(|control| is(&control.if_, false) || is(&control.unless, true))
 }
 
 fn failures_of(

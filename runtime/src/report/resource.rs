@@ -163,12 +163,15 @@ fn health_words(health: &HealthReport) -> String {
     }
 }
 
+/// Maximum width to which names are padded, in characters.
+const MAX_COLUMN: usize = 80;
+
 /// Returns the changed attributes with aligned values, followed by the diffs.
 fn change_lines(resource: &ResourceReport, view: &View) -> Vec<String> {
     let shown: Vec<&Change> =
         resource.changes.iter().filter(|change| view.details || !is_implied(change, resource.action)).collect();
     let (diffs, values): (Vec<&Change>, Vec<&Change>) = shown.into_iter().partition(|change| change.diff.is_some());
-    let width = values.iter().map(|change| line(&change.attribute).chars().count()).max().unwrap_or(0);
+    let width = values.iter().map(|change| line(&change.attribute).chars().count()).max().unwrap_or(0).min(MAX_COLUMN);
     // A new object needs no reason for its values.
     let is_explained = resource.action != Action::Create;
     let values = values.into_iter().map(|change| {

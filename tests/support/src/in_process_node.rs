@@ -209,6 +209,7 @@ impl InProcessNode {
             variable_files: Vec::new(),
             age_identity: None,
             hosts: None,
+            host: None,
             facts: TargetFacts::Unknown,
             modules: self.modules.clone(),
             sources: runtime::controller::sources::Settings::default(),

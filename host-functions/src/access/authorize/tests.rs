@@ -1,6 +1,6 @@
 //! Tests that each condition of a host call is necessary, by removing one at a time.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::authorize;
@@ -286,8 +286,6 @@ fn guest_cannot_read_secret() {
     assert_eq!(rule(&permissions, &assets::size(&secret)), Err(Rule::SensitiveAsset));
     assert_eq!(rule(&permissions, &assets::read(&secret)), Err(Rule::SensitiveAsset));
     assert_eq!(rule(&permissions, &read), Err(Rule::SensitiveContent), "its file may hold it");
-    let had = Permissions { had_secrets: true, assets: BTreeMap::new(), ..permissions };
-    assert_eq!(rule(&had, &read), Err(Rule::SensitiveContent), "its file may still hold it");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{ArgumentsPattern, Domain, Inputs, Interface, NamePattern};
 
-/// Objects that a module may act on, and the allowed actions. The default only allows reading.
+/// Objects that a module may act on, and the allowed actions. The default only allows reading public state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObjectGrant {
     /// Interfaces whose requested rights are all granted.
@@ -28,15 +28,16 @@ pub struct ObjectRow {
     pub domain: Domain,
     /// Patterns of the object names.
     pub names: Vec<NamePattern>,
-    /// Granted verbs. Reading needs no grant.
+    /// Granted verbs. Each includes reading.
     pub verbs: BTreeSet<&'static str>,
 }
 
 /// Returns the files that these command lines run. A query runs its program, but reads its
 /// arguments: `nginx -t -c FILE` tests a file that the module writes.
-pub fn files_run<'c>(commands: &'c BTreeMap<&'static str, Vec<ArgumentsPattern>>) -> impl Iterator<Item = &'c NamePattern> {
+pub fn files_run(commands: &BTreeMap<&'static str, Vec<ArgumentsPattern>>) -> impl Iterator<Item = NamePattern> {
     let run = commands.get("run").into_iter().flatten().flat_map(ArgumentsPattern::files);
-    run.chain(commands.iter().filter(|(verb, _)| **verb != "run").flat_map(|(_, lines)| lines).map(ArgumentsPattern::program))
+    let others = commands.iter().filter(|(verb, _)| **verb != "run").flat_map(|(_, lines)| lines);
+    run.chain(others.map(|line| line.program().clone()))
 }
 
 impl ObjectGrant {
@@ -60,8 +61,10 @@ impl ObjectGrant {
             true => pattern.as_str() == name,
             false => pattern.matches(name),
         };
-        let row = |row: &ObjectRow| row.domain == domain && row.verbs.contains(verb) && row.names.iter().any(matches);
-        verb == "read" || self.everything.contains(&domain.interface()) || self.rows.iter().any(row)
+        let has_verb = |row: &ObjectRow| verb == "read" || row.verbs.contains(verb);
+        let row = |row: &ObjectRow| row.domain == domain && has_verb(row) && row.names.iter().any(matches);
+        let interface = domain.interface();
+        (verb == "read" && interface.is_public()) || self.everything.contains(&interface) || self.rows.iter().any(row)
     }
 
     /// Returns true if policy grants `verb` (`query`, `run` or `connect`) for this command line,

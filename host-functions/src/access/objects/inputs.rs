@@ -3,11 +3,8 @@
 //! A variable such as `LD_PRELOAD` makes any program run other code. So a policy that allows a
 //! command line allows no other input, unless it names it.
 
-use super::NamePattern;
+use super::{MAX_NAME, NamePattern};
 use crate::access::path_pattern::PathPattern;
-
-/// Environment variables that every program may get. Patterns with `*` match as in policy.
-const HARMLESS: [&str; 8] = ["LANG", "LANGUAGE", "LC_*", "TZ", "TERM", "COLUMNS", "NO_COLOR", "DEBIAN_FRONTEND"];
 
 /// Directories that `PATH` may have without a grant.
 const PROGRAMS: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
@@ -50,14 +47,16 @@ const LOADERS: [&str; 30] = [
 /// Inputs of a program that need a grant.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Inputs {
-    /// Names of environment variables.
-    pub environment: Vec<String>,
+    /// Environment variables.
+    pub environment: Vec<Variable>,
     /// Working directory, unless it is `/`.
     pub directory: Option<String>,
     /// User, unless it is that of the run. An ID, if the user has no name.
     pub user: Option<String>,
     /// Group, unless it belongs to the user. An ID, if the group has no name.
     pub group: Option<String>,
+    /// IDs of `user` and `group`, if known. Policy may name either.
+    pub ids: [Option<u32>; 2],
     /// True if the program gets text on standard input.
     pub stdin: bool,
 }
@@ -65,11 +64,11 @@ pub struct Inputs {
 /// Inputs that policy allows for a command line. The default allows none.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct InputGrant {
-    /// Names of environment variables.
+    /// Environment variables: `NAME` allows plain values, and `NAME=PATTERN` those that match.
     pub environment: Vec<NamePattern>,
     /// Working directories.
     pub directories: Vec<PathPattern>,
-    /// Names of users that the program may run as.
+    /// All users that the program may run as. If empty, only the user of the run, which `root` names otherwise.
     pub users: Vec<NamePattern>,
     /// Names of groups that the program may run as.
     pub groups: Vec<NamePattern>,
@@ -77,36 +76,76 @@ pub struct InputGrant {
     pub stdin: bool,
 }
 
-/// Returns true if a variable needs no grant. `value` is `None` if it is sensitive.
-pub fn is_harmless(name: &str, value: Option<&str>) -> bool {
-    let is_usual = |path: &str| path.split(':').all(|directory| PROGRAMS.contains(&directory));
-    matches(&HARMLESS, name) || (name == "PATH" && value.is_some_and(is_usual))
+/// Environment variable of a program.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Variable {
+    /// Name of the variable.
+    pub name: String,
+    /// `None` if the value is sensitive.
+    pub value: Option<String>,
+}
+
+impl Variable {
+    /// Returns true if every program may get the variable. The value counts too: debconf evaluates
+    /// `DEBIAN_FRONTEND` as Perl, and bash runs commands in a value that it computes with.
+    pub fn is_harmless(&self) -> bool {
+        let Some(value) = self.value.as_deref() else { return false };
+        match self.name.as_str() {
+            "PATH" => value.split(':').all(|directory| PROGRAMS.contains(&directory)),
+            "DEBIAN_FRONTEND" => value == "noninteractive",
+            "COLUMNS" => value.bytes().all(|byte| byte.is_ascii_digit()),
+            "TZ" => consists_of(value, "_+-/") && !value.starts_with('/'),
+            "LANGUAGE" => consists_of(value, "_.@+-:"),
+            name => matches(&["LANG", "LC_*", "TERM", "NO_COLOR"], name) && consists_of(value, "_.@+-"),
+        }
+    }
+
+    /// Returns the narrowest entry of `environment` in policy that allows the variable.
+    pub fn pattern(&self) -> String {
+        let value = self.value.as_deref().map(|value| NamePattern::exactly(value).replace(char::is_control, "*"));
+        let value = value.filter(|value| self.name.len() + value.len() < MAX_NAME);
+        format!("{}={}", NamePattern::exactly(&self.name), value.as_deref().unwrap_or("*"))
+    }
+
+    fn is_allowed_by(&self, pattern: &NamePattern) -> bool {
+        let is_named =
+            |names: &NamePattern| names.as_str() == self.name || (!matches(&LOADERS, &self.name) && names.matches(&self.name));
+        match (pattern.split_assignment(), &self.value) {
+            (None, value) => is_named(pattern) && value.as_ref().is_some_and(|value| consists_of(value, "_.@+-/:,")),
+            (Some((names, values)), Some(value)) => is_named(&names) && values.matches(value),
+            (Some((names, values)), None) => is_named(&names) && values.as_str() == "*",
+        }
+    }
+}
+
+/// Returns true if `value` has only ASCII letters, digits and these `signs`.
+fn consists_of(value: &str, signs: &str) -> bool {
+    value.chars().all(|c| c.is_ascii_alphanumeric() || signs.contains(c))
 }
 
 impl InputGrant {
     /// Returns the first input that is not allowed, in words.
     pub(crate) fn missing(&self, inputs: &Inputs) -> Option<String> {
-        let any = |patterns: &[NamePattern], name: &str| patterns.iter().any(|pattern| pattern.matches(name));
-        if let Some(name) = inputs.environment.iter().find(|name| !self.allows_variable(name)) {
-            return Some(format!("the environment variable `{name}`"));
+        let is_allowed = |variable: &&Variable| self.environment.iter().any(|pattern| variable.is_allowed_by(pattern));
+        if let Some(Variable { name, .. }) = inputs.environment.iter().find(|variable| !is_allowed(variable)) {
+            return Some(format!("this value of the environment variable `{name}`"));
         }
         if let Some(path) = &inputs.directory
             && !self.directories.iter().any(|pattern| pattern.matches(path.as_bytes()))
         {
             return Some(format!("the directory `{path}`"));
         }
-        if let Some(user) = inputs.user.as_ref().filter(|user| !any(&self.users, user)) {
+        let is_listed = |patterns: &[NamePattern], name: &str, id: Option<u32>| {
+            patterns.iter().any(|pattern| pattern.matches(name) || id.is_some_and(|id| pattern.as_str() == id.to_string()))
+        };
+        let user = inputs.user.as_deref().or((!self.users.is_empty()).then_some("root"));
+        if let Some(user) = user.filter(|user| !is_listed(&self.users, user, inputs.ids[0])) {
             return Some(format!("the user `{user}`"));
         }
-        if let Some(group) = inputs.group.as_ref().filter(|group| !any(&self.groups, group)) {
+        if let Some(group) = inputs.group.as_ref().filter(|group| !is_listed(&self.groups, group, inputs.ids[1])) {
             return Some(format!("the group `{group}`"));
         }
         (inputs.stdin && !self.stdin).then(|| "standard input".to_owned())
-    }
-
-    fn allows_variable(&self, name: &str) -> bool {
-        let is_loader = matches(&LOADERS, name);
-        self.environment.iter().any(|pattern| pattern.as_str() == name || (!is_loader && pattern.matches(name)))
     }
 }
 
@@ -122,21 +161,57 @@ fn matches(patterns: &[&str], name: &str) -> bool {
 mod tests {
     use super::*;
 
+    fn variable(name: &str, value: Option<&str>) -> Variable {
+        Variable { name: name.to_owned(), value: value.map(str::to_owned) }
+    }
+
+    fn allows(pattern: &str, name: &str, value: Option<&str>) -> bool {
+        variable(name, value).is_allowed_by(&pattern.parse().unwrap())
+    }
+
     #[test]
     fn loaders_need_their_full_name() {
-        let variable = |name: &str| Inputs { environment: vec![name.to_owned()], ..Inputs::default() };
-        let granted = |patterns: &[&str]| InputGrant {
-            environment: patterns.iter().map(|pattern| pattern.parse().unwrap()).collect(),
+        assert!(allows("*", "APP_MODE", Some("a")));
+        for name in ["LD_PRELOAD", "BASH_ENV", "PYTHONPATH", "GIT_SSH_COMMAND", "PATH"] {
+            assert!(!allows("*", name, Some("a")) && !allows("*=*", name, Some("a")), "{name}");
+            assert!(allows(name, name, Some("/a")), "{name}");
+        }
+    }
+
+    #[test]
+    fn harmless_names_have_a_grammar() {
+        let is_harmless = |name, value| variable(name, Some(value)).is_harmless();
+        for (name, good, bad) in [
+            ("LC_ALL", "de_DE.UTF-8@euro", "../../srv/locale"),
+            ("PATH", "/usr/bin:/bin", "/bin:"),
+            ("DEBIAN_FRONTEND", "noninteractive", "Noninteractive; BEGIN { system(q(id)) } #"),
+            ("COLUMNS", "80", "a[$(id)]"),
+            ("TZ", "Europe/Berlin", "../../etc/shadow"),
+            ("TERM", "xterm-256color", "$(id)"),
+        ] {
+            assert!(is_harmless(name, good) && !is_harmless(name, bad) && !variable(name, None).is_harmless(), "{name}");
+        }
+    }
+
+    #[test]
+    fn other_values_need_a_pattern() {
+        for value in [Some("a[$(id)]"), Some("a b\n*"), Some("="), None] {
+            assert!(!allows("MODE", "MODE", value) && !allows("MODE=a", "MODE", value), "{value:?}");
+            assert!(allows("MODE=*", "MODE", value) && allows(&variable("MODE", value).pattern(), "MODE", value), "{value:?}");
+        }
+    }
+
+    #[test]
+    fn users_is_the_whole_list() {
+        let grant = |users: &[&str]| InputGrant {
+            users: users.iter().map(|user| user.parse().unwrap()).collect(),
             ..InputGrant::default()
         };
-        assert!(granted(&["*"]).missing(&variable("APP_MODE")).is_none());
-        for name in ["LD_PRELOAD", "BASH_ENV", "PYTHONPATH", "GIT_SSH_COMMAND", "PATH"] {
-            assert!(granted(&["*"]).missing(&variable(name)).is_some(), "{name}");
-            assert!(granted(&[name]).missing(&variable(name)).is_none(), "{name}");
-        }
-        assert!(is_harmless("LC_ALL", Some("C")) && !is_harmless("LD_PRELOAD", Some("/x.so")));
-        assert!(is_harmless("PATH", Some("/usr/bin:/bin")) && !is_harmless("PATH", None));
-        assert!(!is_harmless("PATH", Some("/srv/app:/bin")) && !is_harmless("PATH", Some("/bin:")), "an empty part is `.`");
+        let as_root = Inputs::default();
+        assert_eq!(grant(&["mallory"]).missing(&as_root).as_deref(), Some("the user `root`"));
+        assert_eq!((grant(&[]).missing(&as_root), grant(&["mallory", "root"]).missing(&as_root)), (None, None));
+        let by_id = Inputs { user: Some("mallory".into()), ids: [Some(1000), None], ..Inputs::default() };
+        assert_eq!(grant(&["1000"]).missing(&by_id), None);
     }
 
     #[test]
@@ -150,7 +225,7 @@ mod tests {
         let everything = InputGrant {
             environment: Vec::new(),
             directories: vec!["/srv/*".parse().unwrap()],
-            users: vec!["postgres".parse().unwrap()],
+            users: vec!["postgres".parse().unwrap(), "root".parse().unwrap()],
             groups: vec!["a*".parse().unwrap()],
             stdin: true,
         };

@@ -12,7 +12,7 @@ pub(crate) mod policy;
 
 use super::effects::MAKE_DIRECTORY;
 pub use grant::{ObjectGrant, ObjectRow, files_run};
-pub use inputs::{InputGrant, Inputs};
+pub use inputs::{InputGrant, Inputs, Variable};
 pub use pattern::{ArgumentsPattern, NamePattern, NamePatternError};
 
 /// Maximum length of an object's name, in bytes. The name of a program is its path.
@@ -78,6 +78,11 @@ impl Interface {
             Interface::Systemd => &["daemon-reload"],
             Interface::Accounts | Interface::Processes | Interface::Kernel => &[],
         }
+    }
+
+    /// Returns true if any process can read the state of its objects, so that `read` needs no grant.
+    pub const fn is_public(self) -> bool {
+        matches!(self, Interface::Packages | Interface::Systemd | Interface::Accounts)
     }
 
     /// Returns the verb or shared action with this name.

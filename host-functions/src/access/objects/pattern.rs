@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use super::{InputGrant, MAX_NAME};
+use crate::access::PathPattern;
 
 /// Maximum number of elements in a command line pattern.
 pub const MAX_ARGUMENTS: usize = 256;
@@ -88,6 +89,11 @@ impl NamePattern {
         }
         parts.last_mut().expect("there is always a part").push_str(rest);
         parts
+    }
+
+    /// Splits a pattern of the form `NAME=VALUE`.
+    pub(super) fn split_assignment(&self) -> Option<(Self, Self)> {
+        self.0.split_once('=').map(|(name, value)| (Self(name.to_owned()), Self(value.to_owned())))
     }
 
     /// Returns the pattern that matches only `name`.
@@ -176,11 +182,14 @@ impl ArgumentsPattern {
         &self.elements[0]
     }
 
-    /// Returns the patterns of all files that may be run: the program, and each argument that is an
-    /// absolute path, since it may be a script.
-    pub fn files(&self) -> impl Iterator<Item = &NamePattern> {
-        let arguments = self.elements[1..].iter().filter(|element| element.as_str().starts_with('/'));
-        self.elements[..1].iter().chain(arguments)
+    /// Returns the patterns of all files that may be run: the program, and what its arguments and working
+    /// directories name. Each of those may be a script, or a directory of scripts.
+    pub fn files(&self) -> impl Iterator<Item = NamePattern> {
+        let arguments = self.elements[1..].iter().flat_map(|element| words(element.as_str()));
+        let directories = self.inputs.directories.iter().map(PathPattern::as_str);
+        let paths = arguments.chain(directories).filter(|path| path.starts_with('/') && *path != "/");
+        let paths = paths.flat_map(|path| [path.to_owned(), format!("{}/*", path.trim_end_matches('/'))]);
+        std::iter::once(self.program().clone()).chain(paths.map(NamePattern))
     }
 
     /// Returns true if the program may have any arguments.
@@ -203,6 +212,14 @@ impl ArgumentsPattern {
     pub fn texts(&self) -> Vec<&str> {
         self.elements.iter().map(NamePattern::as_str).chain(self.rest.then_some("**")).collect()
     }
+}
+
+/// Returns the texts that a program may take for paths: the argument itself, its words as a shell splits them, and the
+/// values of options such as `--file=PATH` and `-fPATH`.
+pub(crate) fn words(argument: &str) -> impl Iterator<Item = &str> {
+    let words = argument.split(|c: char| c.is_whitespace() || "=,:;&|<>()\"'`@".contains(c));
+    let words = words.map(|word| word.find('/').filter(|_| word.starts_with('-')).map_or(word, |slash| &word[slash..]));
+    std::iter::once(argument).chain(words.filter(move |word| !word.is_empty() && *word != argument))
 }
 
 #[cfg(test)]
@@ -246,8 +263,13 @@ mod tests {
 
     #[test]
     fn scripts_are_among_files() {
-        let pattern = ArgumentsPattern::parse(["/bin/sh", "-e", "/srv/app/*.sh", "**"]).unwrap();
-        assert_eq!(pattern.files().map(NamePattern::as_str).collect::<Vec<_>>(), ["/bin/sh", "/srv/app/*.sh"]);
+        let files = |line: &[&str]| {
+            let pattern = ArgumentsPattern::parse(line.iter().copied()).unwrap();
+            pattern.files().skip(1).map(|file| file.to_string()).collect::<Vec<_>>()
+        };
+        for argument in ["/srv/job", "--file=/srv/job", "-f/srv/job", "cd / && /srv/job"] {
+            assert_eq!(files(&["/bin/sh", "-e", argument, "**"]), ["/srv/job", "/srv/job/*"], "{argument}");
+        }
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! Checks a call on such an object against the resource's effects, then the module's requests,
 //! then the policy grant.
 
+use super::pattern::words;
 use super::{ANY, Domain, Inputs, Interface};
 use crate::access::denial::Rule;
 use crate::access::effects::Effect;
-use crate::access::grant::CapabilityRequest;
+use crate::access::grant::{CapabilityRequest, FileGrant};
+use crate::access::path::lexical_target;
 use crate::access::permissions::AuthorizationContext;
 
 /// Checks `verb` on the object `name` against effects, requested capabilities and grant.
@@ -51,9 +53,8 @@ pub(crate) fn permit_command(
     }
     // Foreign modules must not run what they write, even if `**` allows the argument.
     let files = &context.permissions.grant.files;
-    let is_written =
-        |argument: &&str| argument.starts_with('/') && files.write.iter().any(|pattern| pattern.matches(argument.as_bytes()));
-    let script = arguments.iter().skip(1).flatten().find(|argument| verb == "run" && is_written(argument));
+    let script = arguments.iter().skip(1).flatten().flat_map(|argument| words(argument)).chain(inputs.directory.as_deref());
+    let script = script.filter(|_| verb == "run").find(|word| names_written_file(files, inputs, word));
     let checked = match script.filter(|_| !context.permissions.grant.builtin) {
         Some(script) => Err(Some(format!("the file `{script}`, which the module may write"))),
         None => objects.check_command(verb, arguments, inputs),
@@ -62,6 +63,13 @@ pub(crate) fn permit_command(
         let arguments = arguments.iter().map(|argument| argument.map(str::to_owned)).collect();
         Rule::CommandNotGranted { verb, arguments, inputs: inputs.clone(), missing }
     })
+}
+
+/// Returns true if `word` is the path of a file that the module may write, or of a directory with such a file.
+fn names_written_file(files: &FileGrant, inputs: &Inputs, word: &str) -> bool {
+    let path = lexical_target(inputs.directory.as_deref().unwrap_or("/").as_bytes(), word.as_bytes());
+    // Any word could be the relative name of a directory, so only absolute ones count.
+    files.may_write(&path, word.starts_with('/'))
 }
 
 /// Checks a shared action against requested capabilities and grant. The engine has already checked

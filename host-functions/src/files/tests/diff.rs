@@ -75,9 +75,8 @@ fn diff_needs_read_access() {
 
 #[test]
 fn diff_hides_sensitive_content() {
-    let mut permissions = all_permissions("file.a");
-    permissions.had_secrets = true;
-    let mut attempt = Attempt::with_assets(permissions, &[b"plain\n"]);
+    let mut attempt = Attempt::with_assets(all_permissions("file.a"), &[b"plain\n"]);
+    attempt.mark_secret("/f");
     attempt.write("/f", b"hunter2\n");
     assert_eq!(diff(&mut attempt, "/f", b"plain\n"), Some(TextDiff::Summary("sensitive, not shown".into())));
     let secret: AssetName = "secret:file.a/content".parse().unwrap();

@@ -260,9 +260,11 @@ fn secrets_get_no_backup() {
     const NAME: &str = "secret:file.f/content";
     let mut own = permissions(1);
     own.assets.insert(NAME.parse().unwrap(), Sensitivity::Sensitive);
-    let had = Permissions { had_secrets: true, ..permissions(1) };
-    for permissions in [own, had] {
+    for (permissions, is_marked) in [(own, false), (permissions(1), true)] {
         let mut attempt = Attempt::with(permissions);
+        if is_marked {
+            attempt.mark_secret("/f");
+        }
         attempt.write("/f", b"hunter2");
         let handle = attempt.observed("/f");
         let content = Content::Inline(b"new".to_vec());

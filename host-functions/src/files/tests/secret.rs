@@ -55,12 +55,45 @@ fn explicit_mode_applies_to_secret() {
 
 #[test]
 fn secret_of_earlier_run_stays_hidden() {
-    let mut attempt = Attempt::with_assets(Permissions { had_secrets: true, ..all_permissions("file.a") }, &[b"plain"]);
+    let mut attempt = Attempt::with_assets(all_permissions("file.a"), &[b"plain"]);
+    attempt.mark_secret("/f");
     attempt.write("/f", b"hunter2");
     let handle = attempt.observed("/f");
     let seen = attempt.digest(handle).unwrap().unwrap();
     assert_eq!((seen.digest.as_deref(), seen.size), (Some("hidden"), 0));
     assert_error!(attempt.context.read(handle.borrow(), 0, 100), CallError::Denied(_));
+}
+
+#[test]
+fn mark_holds_under_other_names() {
+    let mut attempt = Attempt::new();
+    attempt.mark_secret("/srv/f");
+    for path in ["/srv/f", "/srv/.runtime-1", "/etc/f"] {
+        attempt.write(path, b"hunter2");
+    }
+    std::fs::hard_link(attempt.host("/srv/f"), attempt.host("/etc/link")).unwrap();
+    std::os::unix::fs::symlink("srv", attempt.host("/alias")).unwrap();
+    for (path, is_readable) in [("/alias/f", false), ("/etc/link", false), ("/srv/.runtime-1", false), ("/etc/f", true)] {
+        let handle = attempt.observed(path);
+        assert_eq!(attempt.context.read(handle.borrow(), 0, 100).is_ok(), is_readable, "{path}");
+    }
+}
+
+#[test]
+fn only_plain_content_removes_mark() {
+    for (reads_first, is_marked) in [(true, true), (false, false)] {
+        let mut attempt = Attempt::with(Permissions { reads_secret_files: true, ..all_permissions("line.a") });
+        attempt.mark_secret("/f");
+        attempt.write("/f", b"hunter2");
+        let handle = attempt.observed("/f");
+        if reads_first {
+            attempt.context.read(handle.borrow(), 0, 100).unwrap();
+        }
+        let staged = attempt.stage_with(handle, Content::Inline(b"new".to_vec()), attributes(None, None, None)).unwrap();
+        attempt.commit(staged).unwrap();
+        let node = attempt.context.node();
+        assert_eq!(node.secret_files().existing(node.root()).len(), usize::from(is_marked));
+    }
 }
 
 #[test]

@@ -28,7 +28,7 @@ const MAX_FAILURE: usize = 16 * 1024;
 
 /// Waits for the end of `launched` and of everything that it started.
 pub(super) fn watch(order: &Order, launched: Launched, host: BorrowedFd<'_>, deadline: Instant) -> Result<Report, Failure> {
-    let Launched { child, handle, stdout, stderr, failures, status } = launched;
+    let Launched { child, handle, stdout, stderr, failures, status, watch } = launched;
     let limit = order.output_limit as usize;
     let mut streams = [Stream::new(stdout, limit)?, Stream::new(stderr, limit)?, Stream::new(failures, MAX_FAILURE)?];
     let mut status = status.map(|status| Stream::new(status, MAX_FAILURE)).transpose()?;
@@ -61,7 +61,10 @@ pub(super) fn watch(order: &Order, launched: Launched, host: BorrowedFd<'_>, dea
     let missing = || Failure::other("watching the program", "the program ended without an exit status");
     let ConfinedStatus { ended, blocked } = ended.ok_or_else(missing)?;
     let cut = stdout.cut || stderr.cut;
-    Ok(Report { ended, stdout: stdout.kept, stderr: stderr.kept, cut, left_processes, blocked })
+    let touched_watched = watch.is_some_and(|watch| watch.has_events());
+    // The program chooses the names of sockets, so they are output too.
+    let blocked = if touched_watched { Vec::new() } else { blocked };
+    Ok(Report { ended, stdout: stdout.kept, stderr: stderr.kept, cut, left_processes, blocked, touched_watched })
 }
 
 /// Reason why the watch has ended.

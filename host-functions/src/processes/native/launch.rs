@@ -34,6 +34,8 @@ pub(super) struct Launched {
     pub(super) failures: OwnedFd,
     /// Exit status of the program, as JSON. `None` if the child is the program itself.
     pub(super) status: Option<OwnedFd>,
+    /// `None` if the view watches no file.
+    pub(super) watch: Option<confine::FileWatch>,
 }
 
 /// Pipe ends on the side of the program.
@@ -57,6 +59,8 @@ pub(super) fn launch(order: &Order) -> Result<Launched, Failure> {
         Manner::Confined(view) => Some((view, confine::UserNamespace::make())),
         Manner::Free | Manner::NoNewRights => None,
     };
+    let is_watching = confined.as_ref().is_some_and(|(view, _)| !view.watched.is_empty());
+    let watch = is_watching.then(confine::FileWatch::new).transpose()?;
     let has_namespace = match (&confined, &order.root) {
         (None, None) => false,
         (Some(_), _) => {
@@ -66,12 +70,12 @@ pub(super) fn launch(order: &Order) -> Result<Launched, Failure> {
         (None, Some(_)) => separate_processes().is_ok(),
     };
     let child = in_child(|| match confined {
-        Some((view, users)) => first_of_namespace(order, ends, view, users),
+        Some((view, users)) => first_of_namespace(order, ends, view, users, watch.as_ref()),
         None if has_namespace => first_in_root(order, ends),
         None => program(order, ends, Place::Here),
     })?;
     let handle = pidfd_open(child, PidfdFlags::empty()).map_err(|errno| Failure::other("watching the program", errno))?;
-    Ok(Launched { child, handle, stdout, stderr, failures, status: has_namespace.then_some(status) })
+    Ok(Launched { child, handle, stdout, stderr, failures, status: has_namespace.then_some(status), watch })
 }
 
 /// Gives the next children of this process their own process namespace.
@@ -141,10 +145,16 @@ pub(super) struct ConfinedStatus {
 /// Runs as the first process of the program's namespaces. Sets up the confinement, starts the
 /// program, reaps leftover processes, and reports the exit status. When this process ends, the
 /// kernel kills all others in the namespace.
-fn first_of_namespace(order: &Order, ends: Ends, view: &View, users: Option<confine::UserNamespace>) {
+fn first_of_namespace(
+    order: &Order,
+    ends: Ends,
+    view: &View,
+    users: Option<confine::UserNamespace>,
+    watch: Option<&confine::FileWatch>,
+) {
     let pair = || confine::pair().map_err(|errno| Failure::other("creating a pipe", errno));
     let prepared = follow_parent(ends.failures.as_fd())
-        .and_then(|()| confine::enclose(order.root.as_deref(), view))
+        .and_then(|()| confine::enclose(order.root.as_deref(), view, watch))
         .and_then(|enclosure| Ok((enclosure, pair()?)));
     let (enclosure, (offer, listener)) = match prepared {
         Ok(prepared) => prepared,

@@ -106,6 +106,8 @@ pub struct Report {
     pub left_processes: bool,
     /// Sockets that a confined program could not reach: paths, or addresses with a port.
     pub blocked: Vec<String>,
+    /// True if a confined program may have read a file of [`View::watched`].
+    pub touched_watched: bool,
 }
 
 /// Error of the helper.
@@ -169,6 +171,7 @@ struct ReportHead {
     cut: bool,
     left_processes: bool,
     blocked: Vec<String>,
+    touched_watched: bool,
 }
 
 impl Manner {
@@ -242,6 +245,7 @@ pub(super) fn write_report(to: &mut impl Write, report: &Result<Report, Failure>
         cut: report.cut,
         left_processes: report.left_processes,
         blocked: report.blocked.clone(),
+        touched_watched: report.touched_watched,
     });
     write_head(to, &head)?;
     if let Ok(report) = report {
@@ -261,8 +265,8 @@ pub(super) fn read_report(from: &mut impl Read) -> io::Result<Result<Report, Fai
     let mut left = MAX_PART;
     let stdout = read_bytes(from, head.stdout, &mut left)?;
     let stderr = read_bytes(from, head.stderr, &mut left)?;
-    let ReportHead { ended, cut, left_processes, blocked, .. } = head;
-    Ok(Ok(Report { ended, stdout, stderr, cut, left_processes, blocked }))
+    let ReportHead { ended, cut, left_processes, blocked, touched_watched, .. } = head;
+    Ok(Ok(Report { ended, stdout, stderr, cut, left_processes, blocked, touched_watched }))
 }
 
 fn write_head(to: &mut impl Write, head: &impl Serialize) -> io::Result<()> {

@@ -19,6 +19,8 @@ pub struct View {
     pub objects: Vec<PlannedObject>,
     /// Files and directories of the node that are empty in the copy.
     pub hidden: Vec<PathBuf>,
+    /// Files of the copy for which the report says if the program has touched one.
+    pub watched: Vec<PathBuf>,
 }
 
 impl View {

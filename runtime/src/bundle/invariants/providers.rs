@@ -6,7 +6,7 @@ use host_functions::text::truncate;
 
 use super::{check_ascends, check_claim, check_effect, check_path, check_word, refuse};
 use crate::bundle::catalog::CatalogError;
-use crate::model::catalog::{Catalog, Footprint, Module, ProviderOptions, Providers, Resource};
+use crate::model::catalog::{Catalog, Footprint, Module, ProviderOptions, Providers, Resource, State};
 use crate::model::ids::{ProviderName, TypeName};
 use crate::model::provider::module_name;
 
@@ -22,7 +22,7 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
         let type_name = &resource.id.type_name;
         let known = catalog.providers.get(type_name);
         let Some(providers) = &resource.providers else {
-            if known.is_some() {
+            if known.is_some() && resource.state != State::Skipped {
                 return Err(refuse(resource, "`providers` is missing, although its type has providers"));
             }
             continue;

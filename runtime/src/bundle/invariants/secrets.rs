@@ -55,7 +55,7 @@ impl Named {
                 secret::add_slots_of_text(desired, &mut named.slots).map_err(|error| refuse(resource, &error.to_string()))?;
                 named.slots.extend(semantics.assets.iter().filter_map(AssetRef::slot).cloned());
             }
-            State::Deferred { .. } => {}
+            State::Deferred { .. } | State::Skipped => {}
         }
         for candidate in resource.providers.iter().flat_map(|providers| providers.candidates.values()) {
             if let ProviderOptions::Compiled { options, semantics, .. } = candidate {

@@ -56,6 +56,12 @@ pub struct InputOptions {
     /// Can be an inventory of Ansible, if `ansible-inventory` is installed.
     #[arg(long, value_name = "FILE")]
     pub hosts: Option<PathBuf>,
+    /// Compile for this entry of the file of hosts, without connecting to it
+    ///
+    /// Sets `host` in the manifest, and the variables of that host. `--on` does the same for each of
+    /// its hosts.
+    #[arg(long, value_name = "NAME")]
+    pub host: Option<String>,
     /// Use this component for a resource type that is not built in
     ///
     /// NAME is the resource type, or TYPE_PROVIDER for a provider. Can be repeated.
@@ -68,8 +74,8 @@ pub struct InputOptions {
 impl InputOptions {
     /// Returns true if any of these options is set.
     pub fn has_any(&self) -> bool {
-        let Self { variables, variable_files, hosts, modules, sources } = self;
-        !(variables.is_empty() && variable_files.is_empty() && hosts.is_none() && modules.is_empty())
+        let Self { variables, variable_files, hosts, host, modules, sources } = self;
+        !(variables.is_empty() && variable_files.is_empty() && hosts.is_none() && host.is_none() && modules.is_empty())
             || *sources != SourceOptions::default()
     }
 }

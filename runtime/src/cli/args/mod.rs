@@ -165,10 +165,9 @@ impl NodeCommand {
             }
             Self::Recover(args) => (&args.hosts, args.node.arguments().collect(), Vec::new()),
             Self::Export(args) => {
-                let root = args.root.iter().map(|root| format!("--root={}", root.display()));
                 let flags = [("--manual-packages", args.manual_packages), ("--enabled-services", args.enabled_services)];
                 let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned());
-                (&args.hosts, root.chain(flags).collect(), args.objects.clone())
+                (&args.hosts, args.node.arguments().chain(flags).collect(), args.objects.clone())
             }
             _ => return None,
         };

@@ -151,14 +151,14 @@ pub struct HostOptions {
     /// A name or a label from the file of hosts, or a destination for `ssh`. Saved plans do not work
     /// with this option.
     ///
-    /// Nothing has to be installed there. This program is copied once, to ~/.cache/runtime. It runs as
+    /// Nothing has to be installed there. This program is copied once, to /var/cache/runtime. It runs as
     /// root, or with `sudo`. Policy, secrets and state are those of the host.
     ///
     /// The first host runs alone. The others follow only if it succeeds. $RUNTIME_SSH can have another
     /// program than `ssh`, and options for it.
     ///
     /// A host that has started completes its run, even after Ctrl-C or a broken connection.
-    #[arg(long, value_name = "HOST", conflicts_with_all = ["root", "state_dir", "policy", "secrets_dir"])]
+    #[arg(long, value_name = "HOST", conflicts_with_all = ["root", "state_dir", "policy", "secrets_dir", "host"])]
     pub on: Vec<String>,
     /// Number of hosts that run at the same time, after the first one
     #[arg(long, value_name = "N", requires = "on", default_value_t = 10, value_parser = parse::batch)]
@@ -331,9 +331,8 @@ pub struct ExportArgs {
     /// Add all services that start at boot
     #[arg(long)]
     pub enabled_services: bool,
-    /// Use this directory as the node's `/`
-    #[arg(long, value_name = "DIR", help_heading = "Node")]
-    pub root: Option<PathBuf>,
+    #[command(flatten)]
+    pub node: NodeOptions,
     #[command(flatten)]
     pub hosts: QueryOptions,
 }

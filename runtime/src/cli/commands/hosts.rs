@@ -2,8 +2,9 @@
 //!
 //! For `plan` and `apply`, the first host runs alone. The others follow only if it succeeds.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::process::Output as Run;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,6 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use serde_json::{Value as Json, json};
 use zeroize::Zeroizing;
 
+use crate::bundle::Bundle;
 use crate::cli::args::{ConnectionOptions, InputOptions, QueryOptions, RunArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
@@ -19,8 +21,10 @@ use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
 use crate::controller::manifest::{Host, select};
 use crate::controller::remote::{Program, Remote, RemoteError, RemoteRun};
-use crate::model::report::RunMode;
-use crate::pipeline::{self, Preparation};
+use crate::model::catalog::{Resource, State};
+use crate::model::ids::SecretSlot;
+use crate::model::report::{Note, RunMode, Severity};
+use crate::pipeline::{self, Preparation, RunError};
 use crate::report::{self, View, line, paragraph};
 
 /// Result of one host.
@@ -39,8 +43,32 @@ struct Shared<'a> {
     options: Vec<String>,
     output: &'a Output,
     connection: Connection,
-    /// The manifest. `None` for a bundle.
-    manifest: Option<Preparation>,
+    subject: Subject,
+}
+
+/// What the hosts get.
+enum Subject {
+    /// Each host gets a bundle of its own.
+    Manifest(Box<Preparation>),
+    /// All hosts get the same bundle.
+    Bundle { audience: Vec<String> },
+}
+
+impl Subject {
+    /// Reads a bundle. Refuses one with a secret that is only for some of its hosts.
+    fn of_bundle(path: &Path) -> Result<Self, CliError> {
+        let catalog = Bundle::open(path).and_then(|bundle| bundle.catalog()).map_err(RunError::from)?;
+        let holders: BTreeSet<_> = catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
+        let is_exposed = |resource: &&Resource| {
+            let is_sensitive = matches!(&resource.state, State::Compiled { semantics, .. } if semantics.sensitive);
+            resource.control.as_ref().is_some_and(|control| !control.is_constant())
+                && (is_sensitive || holders.contains(&resource.id))
+        };
+        match catalog.resources.iter().find(is_exposed) {
+            Some(resource) => Err(RemoteError::SecretOfOthers(resource.id.clone()).into()),
+            None => Ok(Self::Bundle { audience: catalog.audience }),
+        }
+    }
 }
 
 /// Settings for the connection to all hosts.
@@ -64,7 +92,7 @@ impl Connection {
 
     fn to<'h>(&'h self, host: &'h Host) -> Remote<'h> {
         let sudo_password = self.sudo_password.as_deref().map(String::as_str);
-        Remote { destination: &host.address, ssh: &self.ssh, program: &self.program, sudo_password }
+        Remote { destination: &host.address, ssh: &self.ssh, program: &self.program, sudo_password, sends_password: false.into() }
     }
 }
 
@@ -76,12 +104,12 @@ pub(super) fn run(
     environment: &Environment,
     output: &Output,
 ) -> Result<Answer, CliError> {
-    let manifest = if context::is_manifest(&args.subject) {
-        Some(Preparation::new(&context::run_inputs_request(args, environment)?)?)
+    let subject = if context::is_manifest(&args.subject) {
+        Subject::Manifest(Box::new(Preparation::new(&context::run_inputs_request(args, environment)?)?))
     } else if (InputOptions { hosts: None, ..args.inputs.clone() }).has_any() {
         return Err(context::unused_inputs(&args.subject));
     } else {
-        None
+        Subject::of_bundle(&args.subject)?
     };
     let shared = Shared {
         args,
@@ -89,7 +117,7 @@ pub(super) fn run(
         options: options.into_iter().chain(forwarded(args)).collect(),
         output,
         connection: Connection::open(&args.hosts.connection, environment)?,
-        manifest,
+        subject,
     };
     let known = pipeline::hosts(args.inputs.hosts.as_deref(), args.subject.parent().unwrap_or(Path::new("")))?;
     let hosts = select(&known, &args.hosts.on);
@@ -143,12 +171,16 @@ pub(super) fn query(
             let error = if records.is_empty() { json!(remark.trim()) } else { Json::Null };
             [("host", json!(host.name)), ("exit", json!(exit.code())), ("records", json!(records)), ("error", error)]
         });
-        let name = if hosts.len() > 1 { format!("{}:\n", line(&host.name)) } else { String::new() };
+        // The indent keeps a host from writing under the name of another.
+        let of_host = |text: &str| match hosts.len() {
+            1 => text.to_owned(),
+            _ => text.lines().fold(format!("{}:\n", line(&host.name)), |all, line| all + format!("  {line}").trim_end() + "\n"),
+        };
         if !answer.is_empty() {
-            output.text(&format!("{name}{answer}"));
+            output.text(&of_host(&answer));
         }
         if !remark.is_empty() {
-            remarks += &format!("{name}{remark}");
+            remarks += &of_host(&remark);
         }
         exits.push((&host.name, exit));
     }
@@ -183,11 +215,21 @@ fn forwarded(args: &RunArgs) -> Vec<String> {
 }
 
 impl Shared<'_> {
-    /// Runs the command on one host, and prints its report.
+    /// Runs the command on one host, and prints its report. If its answer causes a panic, only this host fails.
     fn run(&self, host: &Host) -> Ended {
+        catch_unwind(AssertUnwindSafe(|| self.run_and_print(host))).unwrap_or_else(|_| Ended {
+            host: host.name.clone(),
+            exit: Exit::Failed,
+            is_well: false,
+            summary: "cannot show the answer of the host".to_owned(),
+        })
+    }
+
+    fn run_and_print(&self, host: &Host) -> Ended {
         let (exit, report) = match self.try_run(host) {
             Ok(RemoteRun { report: Ok(report), .. }) => (Exit::of_report(&report, self.args.detailed_exitcode), Ok(report)),
             Ok(RemoteRun { status, report }) => (Exit::of_status(status), report),
+            Err(error @ CliError::Remote(RemoteError::OtherAudience { .. })) => (Exit::Refused, Err(message(&error))),
             Err(error @ CliError::Remote(_)) => (Exit::Failed, Err(message(&error))),
             Err(error) => (error.exit(), Err(message(&error))),
         };
@@ -217,20 +259,34 @@ impl Shared<'_> {
 
     #[expect(clippy::disallowed_methods, reason = "reads the bundle that the user named")]
     fn try_run(&self, target: &Host) -> Result<RemoteRun, CliError> {
+        let audience = match &self.subject {
+            Subject::Manifest(manifest) => manifest.audience(),
+            Subject::Bundle { audience } => audience,
+        };
+        if !target.is_in(audience) {
+            return Err(RemoteError::OtherAudience { audience: audience.to_vec() }.into());
+        }
         let host = self.connection.to(target);
         let facts = host.facts()?;
-        let bundle = match &self.manifest {
-            Some(manifest) => {
+        let (bundle, warnings) = match &self.subject {
+            Subject::Manifest(manifest) => {
                 let facts =
                     serde_json::from_slice(&facts).map_err(|_| RemoteError::Failed("the facts are not JSON".to_owned()))?;
                 manifest.compile_for(target, facts, Arc::new(Downloads::new(self.output.speech())))?
             }
-            None => {
+            Subject::Bundle { .. } => {
                 let path = &self.args.subject;
-                File::open(path).map_err(|source| CliError::Read { path: path.clone(), source })?
+                (File::open(path).map_err(|source| CliError::Read { path: path.clone(), source })?, Vec::new())
             }
         };
-        Ok(host.run(self.command, bundle, &self.options)?)
+        let mut run = host.run(self.command, bundle, &self.options)?;
+        if let Ok(report) = &mut run.report {
+            report.notes.extend(warnings.into_iter().map(|warning| {
+                let position = warning.span.map(|span| format!(" ({span})")).unwrap_or_default();
+                Note { severity: Severity::Warning, message: warning.summary + &position, hint: warning.hint }
+            }));
+        }
+        Ok(run)
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) fn settings(options: &SourceOptions, environment: &Environment) -> Re
 impl Environment {
     /// Returns the first of these variables that is set to valid text. As in other tools, the
     /// lower-case name takes precedence.
-    fn variable(&self, names: &[&str]) -> Option<String> {
+    pub fn variable(&self, names: &[&str]) -> Option<String> {
         let find = |name: &str| self.variables.iter().find(|(found, _)| found == name)?.1.to_str().map(str::to_owned);
         names.iter().find_map(|name| find(name).or_else(|| find(&name.to_ascii_uppercase())))
     }

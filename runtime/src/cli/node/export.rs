@@ -4,11 +4,13 @@ use serde_json::json;
 
 use super::context;
 use crate::cli::args::ExportArgs;
+use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
+use crate::model::report::RunMode;
 use crate::pipeline::{self, ExportRequest, ExportedObject};
 
-pub(super) fn run(args: &ExportArgs) -> Result<Answer, CliError> {
+pub(super) fn run(args: &ExportArgs, environment: &Environment) -> Result<Answer, CliError> {
     let hint = "run `runtime export --help` for examples";
     let usage = |message: String| CliError::Usage { message, hint: hint.to_owned() };
     let objects = args
@@ -16,7 +18,7 @@ pub(super) fn run(args: &ExportArgs) -> Result<Answer, CliError> {
         .iter()
         .map(|text| text.parse::<ExportedObject>().map_err(|why| usage(format!("invalid object `{text}`: {why}"))));
     let request = ExportRequest {
-        root: context::root(args.root.as_deref()),
+        node: context::node_request(None, &args.node, RunMode::Noop, environment)?,
         objects: objects.collect::<Result<_, _>>()?,
         manual_packages: args.manual_packages,
         enabled_services: args.enabled_services,

@@ -34,7 +34,7 @@ pub(super) fn run(command: &NodeCommand, environment: &Environment, output: &Out
         NodeCommand::Show(args) => show::run(args, environment, output),
         NodeCommand::Why(args) => why::run(args, environment, output),
         NodeCommand::Release(args) => release::run(args, environment),
-        NodeCommand::Export(args) => export::run(args),
+        NodeCommand::Export(args) => export::run(args, environment),
         NodeCommand::Facts(args) => facts::run(args),
         NodeCommand::Policy(PolicyCommand::Suggest(args)) => policy::suggest(args, environment, output),
         NodeCommand::Policy(PolicyCommand::Check(args)) => policy::check(args),

@@ -114,6 +114,7 @@ fn state_rows(state: &State) -> Vec<Vec<String>> {
             }
             rows
         }
+        State::Skipped => vec![row("skipped", "the bundle has nothing of it".to_owned())],
         State::Deferred { .. } => {
             let of_part = |(block, attributes): DeferredPart<'_>| -> Vec<String> {
                 let within = block.map_or_else(String::new, |block| match &block.label {

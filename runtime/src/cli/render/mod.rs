@@ -28,11 +28,14 @@ fn reason(reason: &EdgeReason) -> String {
     }
 }
 
+/// Maximum width to which cells are padded, in characters.
+const MAX_COLUMN: usize = 200;
+
 /// Returns the rows as lines with aligned columns.
 pub(super) fn table(rows: &[Vec<String>], indent: &str) -> Vec<String> {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..columns).map(width).collect();
+    let widths: Vec<usize> = (0..columns).map(|column| width(column).min(MAX_COLUMN)).collect();
     let padded = |row: &Vec<String>| {
         let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
         format!("{indent}{}", cells.collect::<Vec<_>>().join("  ")).trim_end().to_owned()

@@ -13,14 +13,18 @@ use super::origins::Origins;
 use crate::controller::manifest::{Declaration, EvaluationStack, Part};
 use crate::engine::{Child, ParameterError, Parameters};
 use crate::language::diagnostic::Diagnostic;
+use crate::language::evaluate::{has_controller_secret, selects_secret};
 use crate::language::slots::{RevealError, SlotPath, SlotValues};
-use crate::language::value::{Marks, Value, ValueError};
+use crate::language::value::{Data, FileUse, Marks, Taint, Value, ValueError};
 use crate::language::{address_hint, slots};
 use crate::model::attribute_path::AttributePath;
 use crate::model::description::{Attribute, BlockKind, holds_reserved_key};
 use crate::model::expression::{Expression, Kind, MAX_EXPRESSION_DEPTH, SourceSpan};
 use crate::model::ids::{ResourceId, SecretSlot};
 use crate::model::secret::{SecretValue, Secrets};
+
+/// Attribute by which a resource declares its content as sensitive.
+const SENSITIVE: &str = "sensitive";
 
 /// Attributes of a declaration or of one of its child blocks. Each is evaluated when it is read.
 pub(super) struct DeclaredAttributes {
@@ -96,7 +100,25 @@ impl DeclaredAttributes {
         if told && marks.is_sensitive() && value.is_known() {
             return Err(self.refuse(plain_only(attribute, &span)));
         }
+        self.check_selection(attribute, &value, &span).map_err(|message| self.refuse(*message))?;
         Ok(Some((value, span)))
+    }
+
+    /// Checks that the facts of a host select no file that they must not.
+    fn check_selection(&self, attribute: &Attribute, value: &Value, span: &SourceSpan) -> Result<(), Box<Diagnostic>> {
+        let marks = value.marks();
+        if let (true, Data::Text(path)) = (attribute.source, value.data()) {
+            self.scope.0.evaluation.check_path(path, marks.taint(), span)?;
+        }
+        let is_selected = marks.file() == FileUse::Selected || (attribute.source && marks.taint() != Taint::None);
+        let is_declared_sensitive = || {
+            let flag = (attribute.name != SENSITIVE).then(|| self.of(Part::Own).value(SENSITIVE));
+            matches!(flag, Some(Ok(Some((flag, _)))) if *flag.data() != Data::Bool(false))
+        };
+        if is_selected && (attribute.sensitive || has_controller_secret(value, span) || is_declared_sensitive()) {
+            return Err(Box::new(selects_secret(span)));
+        }
+        Ok(())
     }
 
     /// Converts resources in a value to their addresses. Reports an error if the attribute does

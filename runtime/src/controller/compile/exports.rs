@@ -34,7 +34,9 @@ impl Exports for Scope {
             return Err(ExportError::Reported);
         }
         let Some(canonical) = exported.map(|found| &found.name) else {
-            return Ok(Exported::Deferred(marks_of(resource, output)));
+            let mut marks = marks_of(resource, output);
+            marks.join(&Marks::tainted(compiler.evaluation.taint(&[])));
+            return Ok(Exported::Deferred(marks));
         };
         let attributes = DeclaredAttributes::new(self.clone(), resource.clone(), stack.clone());
         let mut marks = Marks::resource(resource);

@@ -49,6 +49,7 @@ impl Compiler {
         let CompiledResource { resource, only_refreshed, draft: Draft { unassigned, pending }, .. } = &mut draft;
         let mut is_changed = false;
         match &mut resource.state {
+            State::Skipped => {}
             State::Deferred { sources, .. } => *sources = digests(self.acquire(pending, false, assets)?),
             State::Compiled { desired, semantics } => {
                 let names = self.acquire(pending, semantics.sensitive, assets)?;

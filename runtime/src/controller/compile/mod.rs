@@ -33,7 +33,7 @@ use super::manifest::{Declaration, Evaluation, Files, Inputs, Manifest};
 use super::sources::Acquire;
 use crate::builtins;
 use crate::engine::{Module, Provider, of_each_on_large_stacks};
-use crate::language::diagnostic::Diagnostics;
+use crate::language::diagnostic::{Diagnostic, Diagnostics};
 use crate::model::catalog;
 use crate::model::catalog::{CATALOG_VERSION, Catalog, LANGUAGE_VERSION};
 use crate::model::description::Description;
@@ -70,6 +70,7 @@ pub struct Compiled {
     pub assets: BTreeMap<AssetDigest, Asset>,
     /// Sensitive values that the catalog refers to.
     pub secrets: Secrets,
+    pub warnings: Vec<Diagnostic>,
 }
 
 /// Compiles `manifest`. Runs modules on a separate thread with a large stack.
@@ -83,7 +84,7 @@ pub fn compile(manifest: Arc<Manifest>, sources: &Sources<'_>) -> Result<Compile
         let compiled = compiler.run();
         let diagnostics = compiler.evaluation.diagnostics();
         match compiled {
-            Some(compiled) if !diagnostics.has_errors() => Ok(compiled),
+            Some(compiled) if !diagnostics.has_errors() => Ok(Compiled { warnings: diagnostics.list, ..compiled }),
             _ => Err(diagnostics),
         }
     })
@@ -149,6 +150,7 @@ impl Compiler {
         self.evaluation.free_attributes();
         // Claims and edges of an incomplete catalog would cause misleading errors.
         let built: Vec<CompiledResource> = built.into_iter().collect::<Option<_>>()?;
+        self.check_guards(&built);
         self.check_overlaps(&built);
         self.check_subscriptions(&built);
         let (edges, ways_out) = self.edges(&built);
@@ -164,7 +166,7 @@ impl Compiler {
         let mut built: Vec<Option<CompiledResource>> = built.into_iter().map(Some).collect();
         let resources = order.into_iter().map(|index| built[index].take().expect("each index occurs once").resource).collect();
         let catalog = self.catalog(resources, edges, &assets);
-        Some(Compiled { catalog, assets, secrets: std::mem::take(&mut self.secrets()) })
+        Some(Compiled { catalog, assets, secrets: std::mem::take(&mut self.secrets()), warnings: Vec::new() })
     }
 
     /// Acquires assets and converts drafts to final states. Does nothing if there are errors.

@@ -1,6 +1,6 @@
 //! Compiles one declaration: its claims, its desired state, and the options of its providers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Compiler;
@@ -13,13 +13,14 @@ use super::origins::Origins;
 use crate::controller::manifest::Declaration;
 use crate::declaration::compile::CompileContext as _;
 use crate::engine::{Module, OneInstance};
-use crate::language::diagnostic::Diagnostic;
+use crate::language::diagnostic::{Diagnostic, Severity};
+use crate::language::names::host_member;
 use crate::language::slots;
-use crate::language::value::{Data, Value};
+use crate::language::value::{Data, Taint, Value};
 use crate::model::canonical::CanonicalJson;
 use crate::model::catalog::{Control, Footprint, Resource, Source, State};
-use crate::model::expression::Expression;
-use crate::model::ids::ProviderName;
+use crate::model::expression::{Expression, Kind};
+use crate::model::ids::{ProviderName, ResourceId, SecretSlot};
 
 pub(super) struct CompiledResource {
     /// The resource, with placeholders for assets that are not acquired yet.
@@ -28,6 +29,8 @@ pub(super) struct CompiledResource {
     pub(super) origins: Origins,
     /// True if it acts only on refresh. Also false if only the node can determine this.
     pub(super) only_refreshed: bool,
+    /// True if only the answers of a host that may lie decide whether it is skipped.
+    is_guarded_by_facts: bool,
     pub(super) draft: Draft,
     /// Drafts of provider options.
     pub(super) options: BTreeMap<ProviderName, Draft>,
@@ -57,21 +60,73 @@ impl CompiledResource {
     }
 }
 
+/// Returns true if `control` reads the file of hosts, about which a host cannot lie.
+fn reads_host(declaration: &Declaration) -> bool {
+    let mut is_found = false;
+    for condition in declaration.meta.control.iter().flat_map(|gate| gate.if_.iter().chain(&gate.unless)) {
+        condition.walk(&mut |part| is_found |= matches!(&part.kind, Kind::Variable(name) if name.starts_with(&host_member(""))));
+    }
+    is_found
+}
+
 impl Compiler {
     /// Compiles one declaration. `None` if it has errors, which are reported.
     pub(super) fn resource(self: &Arc<Self>, declaration: &Declaration) -> Option<CompiledResource> {
         let module = self.modules.get(&declaration.id.type_name)?;
         let mut origins = Origins::default();
         // Check `control` first, because its errors do not depend on the rest.
-        let control = self.control(declaration, &mut origins);
+        let mut taint = Taint::None;
+        let control = self.control(declaration, &mut origins, &mut taint);
         let is_sound = self.declared[&declaration.id].sound;
-        let Some(mut compiled) = is_sound.then(|| self.compiled(declaration, module)).flatten() else {
+        let compiled = match &control {
+            _ if !is_sound => None,
+            // Its attributes may have no value for this host, and must not reach it.
+            Some(Some(control)) if control.always_skips() => Some(self.bare(declaration, Footprint::default(), State::Skipped)),
+            _ => self.compiled(declaration, module),
+        };
+        let Some(mut compiled) = compiled else {
             self.examine(&self.attributes(declaration));
             return None;
         };
         compiled.resource.control = control?.map(Box::new);
         compiled.origins.join(&origins);
+        compiled.is_guarded_by_facts = taint != Taint::None && !reads_host(declaration);
         Some(compiled)
+    }
+
+    /// Returns a resource without assets, providers and `control`.
+    fn bare(&self, declaration: &Declaration, footprint: Footprint, state: State) -> CompiledResource {
+        let Footprint { claims, effects, affected_paths } = footprint;
+        let resource = Resource {
+            id: declaration.id.clone(),
+            source: Source::from(&declaration.span),
+            claims,
+            effects,
+            affected_paths,
+            timeout_ms: declaration.meta.timeout_ms,
+            control: None,
+            health: declaration.meta.health.clone().filter(|_| state != State::Skipped).map(Box::new),
+            state,
+            providers: None,
+            removed: declaration.meta.removed.unwrap_or(self.manifest().removed),
+            is_removal: false,
+        };
+        let (origins, draft, options) = Default::default();
+        CompiledResource { resource, origins, only_refreshed: false, is_guarded_by_facts: false, draft, options }
+    }
+
+    /// Warns of each secret that a host gets because of what it says about itself.
+    pub(super) fn check_guards(&self, built: &[CompiledResource]) {
+        let holders: BTreeSet<ResourceId> = self.secrets().keys().filter_map(SecretSlot::resource).collect();
+        for CompiledResource { resource, .. } in built.iter().filter(|built| built.is_guarded_by_facts) {
+            let is_sensitive = matches!(&resource.state, State::Compiled { semantics, .. } if semantics.sensitive);
+            if is_sensitive || holders.contains(&resource.id) {
+                let summary = format!("only a `control` on facts keeps the secret of `{}` from other hosts", resource.id);
+                let hint = "a host can lie about its facts: test `host.name` or `host.labels`".to_owned();
+                let message = Diagnostic::error(&self.declaration(&resource.id).span, summary).hint(hint);
+                self.evaluation.add(Diagnostic { severity: Severity::Warning, ..message });
+            }
+        }
     }
 
     fn compiled(self: &Arc<Self>, declaration: &Declaration, module: &Module) -> Option<CompiledResource> {
@@ -87,33 +142,18 @@ impl Compiler {
             Err(NotCompiled::Deferred) => (compilation.deferred_state(module).ok()?, None, false),
             Err(NotCompiled::Unserved(_) | NotCompiled::Reported) => return None,
         };
-        let Footprint { claims, effects, affected_paths } = footprint;
-        let resource = Resource {
-            id: declaration.id.clone(),
-            source: Source::from(&declaration.span),
-            claims,
-            effects,
-            affected_paths,
-            timeout_ms: declaration.meta.timeout_ms,
-            control: None,
-            health: declaration.meta.health.clone().map(Box::new),
-            state,
-            providers: None,
-            removed: declaration.meta.removed.unwrap_or(self.manifest().removed),
-            is_removal: false,
-        };
         let (origins, draft) = (compilation.attributes.origins(), Draft::new(unassigned.as_ref(), compilation.pending));
-        let compiled = CompiledResource { resource, origins, only_refreshed, draft, options: BTreeMap::new() };
+        let compiled = CompiledResource { origins, only_refreshed, draft, ..self.bare(declaration, footprint, state) };
         if module.description().has_providers { self.with_providers(declaration, compiled) } else { Some(compiled) }
     }
 
     /// Evaluates the `control` block. `None` if it has errors, `Some(None)` if there is no such
-    /// block.
-    fn control(self: &Arc<Self>, declaration: &Declaration, origins: &mut Origins) -> Option<Option<Control>> {
+    /// block. Raises `taint` to that of its conditions.
+    fn control(self: &Arc<Self>, declaration: &Declaration, origins: &mut Origins, taint: &mut Taint) -> Option<Option<Control>> {
         let Some(gate) = &declaration.meta.control else { return Some(None) };
         let mut condition = |word: &str, expression: &Option<Expression>| match expression {
             None => Some(None),
-            Some(expression) => self.condition(declaration, word, expression, origins).map(Some),
+            Some(expression) => self.condition(declaration, word, expression, origins, taint).map(Some),
         };
         let (if_, unless) = (condition("if", &gate.if_), condition("unless", &gate.unless));
         Some(Some(Control { if_: if_?, unless: unless? }))
@@ -125,8 +165,10 @@ impl Compiler {
         word: &str,
         expression: &Expression,
         origins: &mut Origins,
+        taint: &mut Taint,
     ) -> Option<Expression> {
         let value: Value = self.evaluation.expression(declaration, expression, &Scope(Arc::clone(self))).ok()?;
+        *taint = value.marks().taint().max(*taint);
         let message = if value.marks().is_sensitive() {
             Diagnostic::error(&expression.span, "a condition in `control` cannot be sensitive")
         } else if let Some(id) = value.resources().first() {

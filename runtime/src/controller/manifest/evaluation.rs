@@ -11,9 +11,11 @@ mod evaluation_stack;
 mod instances;
 mod roles;
 mod scope;
+mod taint;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use serde_json::Value as Json;
 
@@ -84,6 +86,10 @@ pub struct Evaluation {
     facts: Option<Value>,
     /// State of the node in a test of the manifest.
     node_state: Option<NodeState>,
+    /// Set if the facts come from a host that may lie. Holds the names of files that no fact may select.
+    private_files: Option<BTreeSet<String>>,
+    /// True if inputs may be missing, while somebody edits the manifest.
+    is_draft: bool,
     files: Arc<dyn Files>,
     budget: Budget,
     state: Mutex<State>,
@@ -98,6 +104,10 @@ struct State {
     templates: BTreeMap<String, Arc<Expression>>,
     files: BTreeMap<String, Arc<str>>,
     facts_read: BTreeMap<String, Json>,
+    /// Parts of `each` whose marks an expression cannot hold, by the name of the variable that stands for them.
+    carried: BTreeMap<String, Value>,
+    /// Time that Jinja templates have taken.
+    jinja_time: Duration,
     diagnostics: Vec<Diagnostic>,
     /// Texts of other files that messages refer to: templates and variable files.
     texts: Sources,
@@ -124,8 +134,9 @@ impl Evaluation {
         })?;
         let diagnostics = manifest.errors.iter().cloned().chain(wrong.list).collect();
         let state = Mutex::new(State { diagnostics, texts: wrong.sources, ..State::default() });
-        let node_state = inputs.node_state.clone();
-        Ok(Self { manifest, variables, facts, node_state, files, budget: Budget::new(Budget::MANIFEST), state }.expanded())
+        let (node_state, private_files, is_draft) = (inputs.node_state.clone(), inputs.private_files.clone(), inputs.is_draft);
+        let budget = Budget::new(Budget::MANIFEST);
+        Ok(Self { manifest, variables, facts, node_state, private_files, is_draft, files, budget, state }.expanded())
     }
 
     /// Returns the manifest, with the instances of each `for_each`.

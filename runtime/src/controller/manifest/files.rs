@@ -7,6 +7,8 @@ use std::path::Path;
 use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions};
 
+use super::git::split_copy;
+
 /// Maximum size of a file for `file()` and `templatefile()`, in bytes (4 MiB). Larger files must
 /// be assets.
 pub const MAX_FILE: u64 = 4 << 20;
@@ -113,9 +115,18 @@ impl Directory {
         Dir::open_ambient_dir(path, ambient_authority()).map(Self)
     }
 
-    fn refuse(path: &str) -> Result<(), FileError> {
-        let outside = Path::new(path).is_absolute() || path.starts_with(['/', '\\']);
-        if outside { Err(FileError::Outside) } else { Ok(()) }
+    /// Calls `access` with the directory that `path` must not leave, and the path in it. The copy of a git
+    /// repository is a directory of its own.
+    fn within<T>(&self, path: &str, access: impl FnOnce(&Dir, &str) -> io::Result<T>) -> Result<T, FileError> {
+        if Path::new(path).is_absolute() || path.starts_with(['/', '\\']) {
+            return Err(FileError::Outside);
+        }
+        let Some((copy, rest)) = split_copy(path) else { return access(&self.0, path).map_err(from_io) };
+        // The digest of the copy does not cover these directories.
+        if rest.split(['/', '\\']).rev().skip(1).any(|part| LEFT_OUT.iter().any(|name| part.eq_ignore_ascii_case(name))) {
+            return Err(FileError::Outside);
+        }
+        self.0.open_dir(copy).and_then(|copy| access(&copy, rest)).map_err(from_io)
     }
 
     fn add_files(directory: &Dir, above: &str, depth: usize, files: &mut Vec<String>) -> Result<(), FileError> {
@@ -138,8 +149,7 @@ impl Directory {
     }
 
     fn metadata(&self, path: &str) -> Result<cap_std::fs::Metadata, FileError> {
-        Self::refuse(path)?;
-        self.0.metadata(path).map_err(from_io)
+        self.within(path, |directory, path| directory.metadata(path))
     }
 }
 
@@ -158,7 +168,7 @@ impl Files for Directory {
         if !self.metadata(path)?.is_file() {
             return Err(FileError::NotAFile);
         }
-        let file = self.0.open_with(path, OpenOptions::new().read(true)).map_err(from_io)?;
+        let file = self.within(path, |directory, path| directory.open_with(path, OpenOptions::new().read(true)))?;
         Ok(Box::new(file))
     }
 
@@ -167,7 +177,7 @@ impl Files for Directory {
             return Err(FileError::NotADirectory);
         }
         let mut files = Vec::new();
-        Self::add_files(&self.0.open_dir(directory).map_err(from_io)?, "", 0, &mut files)?;
+        Self::add_files(&self.within(&format!("{directory}/."), |above, path| above.open_dir(path))?, "", 0, &mut files)?;
         files.sort_unstable();
         Ok(files)
     }

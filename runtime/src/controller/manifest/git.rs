@@ -20,6 +20,13 @@ pub const COPIES: &str = ".runtime/roles";
 /// Start of the source of such a role.
 const PREFIX: &str = "git::";
 
+/// Splits a path into the directory of a repository's copy and the rest. `None` if it is in no copy.
+pub(super) fn split_copy(path: &str) -> Option<(&str, &str)> {
+    let beneath = path.strip_prefix(COPIES)?.strip_prefix('/')?;
+    let (name, rest) = beneath.split_once('/').unwrap_or((beneath, "."));
+    Some((&path[..COPIES.len() + 1 + name.len()], rest))
+}
+
 /// A repository, as a manifest names it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Repository {

@@ -15,7 +15,7 @@ const HOST: Allowed =
     Allowed { block: "a `host` block", attributes: &["address", "labels", "variables"], blocks: &[], later: &[] };
 
 /// A machine that a run can reach.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Clone, PartialEq)]
 pub struct Host {
     pub name: String,
     /// Destination for `ssh`.
@@ -25,7 +25,25 @@ pub struct Host {
     pub variables: Map<String, Json>,
 }
 
+/// Omits the variables, which may be sensitive.
+impl std::fmt::Debug for Host {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Host").field("name", &self.name).field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
 impl Host {
+    /// Returns true if a manifest with this `audience` is for the host. What the host calls itself does not count.
+    pub fn is_in(&self, audience: &[String]) -> bool {
+        let names = [self.name.as_str(), self.network_address()];
+        let is_qualified = |long: &str, short: &str| {
+            long.parse::<std::net::IpAddr>().is_err() && long.split_once('.').is_some_and(|(first, _)| first == short)
+        };
+        let is_named =
+            |wanted: &String| names.iter().any(|name| name == wanted || is_qualified(name, wanted) || is_qualified(wanted, name));
+        audience.is_empty() || audience.iter().any(is_named)
+    }
+
     /// Returns a host that no file describes.
     pub fn new(address: &str) -> Self {
         Self { name: address.to_owned(), address: address.to_owned(), labels: Vec::new(), variables: Map::new() }

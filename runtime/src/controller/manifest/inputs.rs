@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use hcl_edit::Span;
 use hcl_edit::expr::Expression as Hcl;
-use serde_json::{Map, Value as Json};
+use serde_json::{Map, Value as Json, json};
 
 use super::blocks::Reader;
 use super::{Host, Manifest, Type, Variable};
 use crate::language::diagnostic::{Diagnostic, Diagnostics};
+use crate::language::names::host_member;
 use crate::language::source::{Source, Sources};
-use crate::language::value::{Marks, Value};
+use crate::language::value::{Marks, Value, ValueError};
 use crate::language::{parse, suggest};
 use crate::model::expression::SourceSpan;
 use crate::model::kind::Unshown;
@@ -46,7 +47,11 @@ pub struct Inputs {
     /// State of the node in a test. Without it, the node answers questions such as `path_exists`.
     pub(super) node_state: Option<NodeState>,
     /// True if variables may have no value, while somebody edits the manifest.
-    is_draft: bool,
+    pub(super) is_draft: bool,
+    /// Host for which the manifest is compiled.
+    host: Option<Arc<Host>>,
+    /// Set if the facts come from a host that may lie. Holds the names of files that no fact may select.
+    pub(super) private_files: Option<BTreeSet<String>>,
 }
 
 impl Inputs {
@@ -103,9 +108,16 @@ impl Inputs {
         self.given.extend(values.into_iter().map(given));
     }
 
-    /// Adds the values of a host for variables that the manifest declares. Other manifests may use the
+    /// Keeps the facts from selecting secrets and files. `private_files` are the names of files with secrets,
+    /// without their directories.
+    pub fn distrust_facts(&mut self, private_files: BTreeSet<String>) {
+        self.private_files = Some(private_files);
+    }
+
+    /// Sets `host`, and adds its values for variables that the manifest declares. Other manifests may use the
     /// others.
     pub fn host(&mut self, host: &Host, manifest: &Manifest) {
+        self.host = Some(Arc::new(host.clone()));
         let declared = host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
         let origin = format!("the host `{}`", host.name);
         let given =
@@ -191,8 +203,28 @@ impl Inputs {
                 None => errors.push(missing(name, variable)),
             }
         }
+        if let Some(host) = &self.host {
+            match host_values(host, manifest) {
+                Ok(values) => marked.extend(values.map(|(member, value)| (host_member(member), value))),
+                Err(error) => errors.push(Diagnostic::general(format!("the host `{}`: {error}", host.name))),
+            }
+        }
         (marked, Diagnostics { list: errors, sources: manifest.sources.joined(&self.sources) })
     }
+}
+
+/// Returns the members of `host`. A variable is sensitive unless the manifest declares it as not sensitive.
+fn host_values(host: &Host, manifest: &Manifest) -> Result<[(&'static str, Value); 4], ValueError> {
+    let variable = |(name, json): (&String, &Json)| {
+        let is_plain = manifest.variables.get(name).is_some_and(|variable| !variable.sensitive);
+        Ok((name.clone(), Value::from_json(json)?.marked(&if is_plain { Marks::default() } else { Marks::sensitive() })))
+    };
+    Ok([
+        ("address", Value::text(host.network_address())?),
+        ("labels", Value::from_json(&json!(host.labels))?),
+        ("name", Value::text(host.name.as_str())?),
+        ("variables", Value::object(host.variables.iter().map(variable).collect::<Result<_, ValueError>>()?)?),
+    ])
 }
 
 fn missing(name: &str, variable: &Variable) -> Diagnostic {

@@ -103,6 +103,16 @@ pub fn read_with_hosts(file: &str, text: String, hosts: &[Host]) -> Result<Manif
 /// # Errors
 /// For a syntax error, after which nothing can be checked.
 pub fn read_texts(name: &str, texts: Vec<(String, String)>, hosts: &[Host]) -> Result<Manifest, Diagnostics> {
+    read_with_names(name, texts, Names::default(), hosts)
+}
+
+/// Parses a role. `hosts` is what the top manifest can read about them, and `None` for a role from git.
+pub(super) fn read_role(texts: Vec<(String, String)>, hosts: Option<&Map<String, Json>>) -> Result<Manifest, Diagnostics> {
+    let names = Names { hosts: hosts.cloned().unwrap_or_default(), is_from_git: hosts.is_none(), ..Names::default() };
+    read_with_names("role", texts, names, &[])
+}
+
+fn read_with_names(name: &str, texts: Vec<(String, String)>, mut names: Names, hosts: &[Host]) -> Result<Manifest, Diagnostics> {
     let texts: Vec<Arc<Source>> = texts.into_iter().map(|(file, text)| Arc::new(Source::new(&file, text))).collect();
     let (mut bodies, mut sources) = (Vec::new(), Sources::default());
     for source in &texts {
@@ -112,7 +122,7 @@ pub fn read_texts(name: &str, texts: Vec<(String, String)>, hosts: &[Host]) -> R
     }
     let empty = Source::new(name, String::new());
     let mut reader = Reader { source: texts.first().map_or(&empty, AsRef::as_ref), errors: Vec::new() };
-    let (mut blocks, mut names) = (Blocks::default(), Names::default());
+    let mut blocks = Blocks::default();
     for (source, body) in texts.iter().zip(&bodies) {
         reader.source = source;
         body.iter().for_each(|structure| reader.sort(structure, &mut blocks, &mut names));
@@ -309,7 +319,7 @@ impl<'s> Reader<'s> {
             let block = self.enter(*block);
             variables.insert(name.clone(), self.variable(block));
         }
-        names.hosts = hosts.iter().map(|host| (host.name.clone(), entry(host, &variables))).collect();
+        names.hosts.extend(hosts.iter().map(|host| (host.name.clone(), entry(host, &variables))));
         let mut locals = BTreeMap::new();
         for (name, attribute) in &blocks.locals {
             let attribute = self.enter(*attribute);

@@ -3,13 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serde_json::Value as Json;
+use serde_json::{Map, Value as Json};
 
-use super::git::COPIES;
-use super::{Declaration, FileError, Files, Host, Lock, Manifest, Repository, read_texts};
+use super::git::split_copy;
+use super::read::read_role;
+use super::{Declaration, FileError, Files, Lock, Manifest, Repository};
 use crate::language::diagnostic::Diagnostic;
 use crate::language::source::Sources;
 use crate::model::expression::{Kind, SourceSpan};
+
+/// Maximum number of roles within each other.
+const MAX_NESTING: usize = 32;
 
 /// Attribute of a `role` block with its directory.
 pub const SOURCE: &str = "source";
@@ -38,11 +42,11 @@ pub fn texts_of(directory: &str, files: &dyn Files) -> Result<Vec<(String, Strin
 }
 
 /// Reads the roles that a manifest and its roles use. Adds errors to those of the manifest.
-pub fn add_roles(manifest: &mut Manifest, files: &dyn Files, hosts: &[Host]) {
+pub fn add_roles(manifest: &mut Manifest, files: &dyn Files) {
     let sources = manifest.sources.clone();
     let mut reader = Roles {
         files,
-        hosts,
+        hosts: &manifest.names.hosts,
         bodies: BTreeMap::new(),
         checked: BTreeMap::new(),
         above: Vec::new(),
@@ -60,7 +64,8 @@ pub fn add_roles(manifest: &mut Manifest, files: &dyn Files, hosts: &[Host]) {
 
 struct Roles<'f> {
     files: &'f dyn Files,
-    hosts: &'f [Host],
+    /// What the top manifest can read about the hosts. A role must not decide which values are sensitive.
+    hosts: &'f Map<String, Json>,
     bodies: BTreeMap<String, Arc<Manifest>>,
     /// Git repositories, each with the reason why its copy cannot be used.
     checked: BTreeMap<Repository, Result<(), String>>,
@@ -68,7 +73,7 @@ struct Roles<'f> {
     above: Vec<String>,
     errors: Vec<Diagnostic>,
     sources: Sources,
-    /// True if a role uses itself. Its content would have no end.
+    /// True if a role uses itself, or too many others. Its content would have no end.
     is_cyclic: bool,
 }
 
@@ -88,6 +93,10 @@ impl Roles<'_> {
             let cycle = [&self.above[start..], std::slice::from_ref(&directory)].concat().join("` -> `");
             return Err(Box::new(Diagnostic::error(&role.span, "the role uses itself").note(format!("`{cycle}`"))));
         }
+        if self.above.len() >= MAX_NESTING {
+            self.is_cyclic = true;
+            return Err(Box::new(Diagnostic::error(&role.span, format!("roles are nested more than {MAX_NESTING} levels deep"))));
+        }
         if self.bodies.contains_key(&directory) {
             return Ok(());
         }
@@ -103,7 +112,7 @@ impl Roles<'_> {
             Diagnostic::error(source_span(role), format!("cannot read the role `{directory}`")).label(error.describe())
         };
         let texts = texts_of(&directory, self.files).map_err(unreadable)?;
-        match read_texts("role", texts, self.hosts) {
+        match read_role(texts, split_copy(&directory).is_none().then_some(self.hosts)) {
             Ok(mut body) => {
                 self.errors.append(&mut body.errors);
                 self.sources = self.sources.joined(&body.sources);
@@ -176,8 +185,11 @@ pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>
 /// Returns `path` unless `file` is in the copy of a git repository, and `path` is not. The author of a role
 /// must not read the files of those who use it.
 fn confined(file: &str, path: String) -> Result<String, FileError> {
-    let copy = |path: &str| Some(path.strip_prefix(COPIES)?.strip_prefix('/')?.split('/').next()?.to_owned());
-    if copy(file).is_some_and(|own| copy(&path) != Some(own)) { Err(FileError::Outside) } else { Ok(path) }
+    let Some((own, _)) = split_copy(file) else { return Ok(path) };
+    // Without `..`, the rest of the path is resolved beneath the directory of the copy.
+    let plain = join("", &path);
+    let is_inside = !path.starts_with('/') && split_copy(&plain).is_some_and(|(copy, _)| copy == own);
+    if is_inside { Ok(plain) } else { Err(FileError::Outside) }
 }
 
 /// Joins a relative path to a directory, without `.` and, as far as possible, `..`.
@@ -216,7 +228,9 @@ mod tests {
     fn role_from_git_reads_only_its_repository() {
         let file = ".runtime/roles/a-1/web/main.hcl";
         assert!(confined(file, ".runtime/roles/a-1/shared/x".to_owned()).is_ok());
-        for outside in ["secrets/x", "/srv/secrets/x", ".runtime/roles/a-12/x", ".runtime/roles", "../x"] {
+        for outside in
+            ["secrets/x", "/srv/secrets/x", ".runtime/roles/a-12/x", ".runtime/roles", "../x", ".runtime/roles/a-1/../../../x"]
+        {
             assert!(confined(file, outside.to_owned()).is_err(), "{outside}");
         }
         assert!(confined("roles/web/main.hcl", "secrets/x".to_owned()).is_ok());

@@ -116,7 +116,7 @@ fn unknown_resource(catalog: &Catalog, id: &ResourceId) -> ExpectationError {
 fn settled(resource: &Resource) -> Result<(&CanonicalJson, &Semantics), ExpectationError> {
     match &resource.state {
         State::Compiled { desired, semantics } => Ok((desired, semantics)),
-        State::Deferred { .. } => Err(ExpectationError::Waits { id: resource.id.clone() }),
+        State::Deferred { .. } | State::Skipped => Err(ExpectationError::Waits { id: resource.id.clone() }),
     }
 }
 

@@ -23,7 +23,7 @@ use crate::builtins;
 use crate::model::digest::ComponentDigest;
 
 pub use limits::CompileLimits;
-pub use role::compiler;
+pub use role::{Job, compiler};
 
 /// True if this executable can run as the compiler, because its `main` called `compiler`.
 static CAN_BE_STARTED_AGAIN: AtomicBool = AtomicBool::new(false);
@@ -63,7 +63,7 @@ impl Compiler {
                 if wall.is_zero() {
                     return Err(EngineError::Costly { digest, limit: "the time for all components of a run".into() });
                 }
-                let code = subprocess::compile(program, CompileLimits { wall, ..self.limits }, bytes);
+                let code = subprocess::run(program, role::COMPILE, CompileLimits { wall, ..self.limits }, bytes);
                 *spent += started.elapsed();
                 drop(spent);
                 let code = code.map_err(|failure| failure.of(digest))?;

@@ -1,22 +1,30 @@
-//! The compiler process: compiles one component and exits.
+//! The limited process: does one job, such as compiling a component, and exits.
 //!
-//! It reads the component from standard input. It writes its answer to standard output: one byte
-//! for the kind, the length as 8 bytes (little endian), and the code or an error message.
+//! It reads its input from standard input. It writes its answer to standard output: one byte
+//! for the kind, the length as 8 bytes (little endian), and the result or an error message.
 
 use std::ffi::OsString;
 use std::io::{self, Read as _, Write};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
-use super::{CAN_BE_STARTED_AGAIN, limits};
+use super::subprocess::{self, Failure};
+use super::{CAN_BE_STARTED_AGAIN, CompileLimits, limits};
 use crate::engine::load::MAX_COMPONENT_BYTES;
 use crate::engine::start::configuration;
 
-/// First argument that selects the compiler. The control character keeps it apart from all
-/// commands.
-pub(super) const COMPILER_ARGUMENT: &str = "\u{1}compile";
+/// Work on untrusted input that a subprocess does within limits.
+#[derive(Debug, Clone, Copy)]
+pub struct Job {
+    /// First argument that selects the job. A control character keeps it apart from all commands.
+    pub argument: &'static str,
+    /// Maximum size of the input, in bytes.
+    pub max_input: u64,
+}
 
-/// Kind of an answer that holds machine code.
+pub(super) const COMPILE: Job = Job { argument: "\u{1}compile", max_input: MAX_COMPONENT_BYTES as u64 };
+
+/// Kind of an answer that holds the result.
 pub(super) const CODE: u8 = 1;
 
 /// Kind of an answer that holds an error message.
@@ -31,26 +39,39 @@ pub(super) const MAX_REASON: usize = 4 << 10;
 /// Otherwise returns `None`, and engines of this process compile untrusted components in
 /// subprocesses. Call this first in `main`, before any thread starts.
 pub fn compiler(arguments: &[OsString]) -> Option<ExitCode> {
-    if arguments.get(1).is_none_or(|first| first != COMPILER_ARGUMENT) {
-        CAN_BE_STARTED_AGAIN.store(true, Ordering::Relaxed);
-        return None;
-    }
-    // Errors are not reported. The parent process notices that no code arrives.
-    Some(if serve(&arguments[2..]).is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    CAN_BE_STARTED_AGAIN.store(true, Ordering::Relaxed);
+    COMPILE.serve(arguments, |component| {
+        let code = wasmtime::Engine::new(&configuration()).and_then(|engine| engine.precompile_component(component));
+        code.map_err(|error| format!("{error:#}"))
+    })
 }
 
-fn serve(arguments: &[OsString]) -> io::Result<()> {
-    limits::hold(arguments)?;
-    end_with_parent()?;
-    let mut component = Vec::new();
-    io::stdin().lock().take(MAX_COMPONENT_BYTES as u64 + 1).read_to_end(&mut component)?;
-    let engine = wasmtime::Engine::new(&configuration()).map_err(io::Error::other)?;
-    match engine.precompile_component(&component) {
-        Ok(code) => answer(CODE, &code),
-        Err(error) => {
-            let reason = format!("{error:#}");
-            answer(REASON, &reason.as_bytes()[..reason.floor_char_boundary(MAX_REASON)])
-        }
+impl Job {
+    /// Does the `work` and returns the exit code, if `arguments` select this job.
+    pub fn serve(self, arguments: &[OsString], work: impl FnOnce(&[u8]) -> Result<Vec<u8>, String>) -> Option<ExitCode> {
+        arguments.get(1).filter(|first| *first == self.argument)?;
+        let serve = || {
+            limits::hold(&arguments[2..])?;
+            end_with_parent()?;
+            let mut input = Vec::new();
+            io::stdin().lock().take(self.max_input + 1).read_to_end(&mut input)?;
+            match work(&input) {
+                Ok(result) => answer(CODE, &result),
+                Err(reason) => answer(REASON, &reason.as_bytes()[..reason.floor_char_boundary(MAX_REASON)]),
+            }
+        };
+        // Errors are not reported. The parent process notices that no answer arrives.
+        Some(if serve().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    /// Returns the result of the job, or a message. `None` if this executable serves no jobs.
+    pub fn run(self, limits: CompileLimits, input: &[u8]) -> Option<Result<Vec<u8>, String>> {
+        let program = CAN_BE_STARTED_AGAIN.load(Ordering::Relaxed).then(subprocess::this_program)?;
+        Some(subprocess::run(&program, self, limits, input).map_err(|failure| match failure {
+            Failure::Invalid(reason) => reason,
+            Failure::Limit(limit) => format!("it needs more than {limit}"),
+            Failure::Compiler(_, error) => error.to_string(),
+        }))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Runs the compiler process for one component, within a deadline.
+//! Runs the limited process for one job, within a deadline.
 use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
@@ -9,7 +9,7 @@ use host_functions::subprocess::OwnedChild;
 use host_functions::text::escape;
 
 use super::limits::{CODE_BYTES, CompileLimits};
-use super::role::{CODE, COMPILER_ARGUMENT, MAX_REASON, REASON};
+use super::role::{CODE, Job, MAX_REASON, REASON};
 use crate::engine::error::EngineError;
 use crate::model::digest::ComponentDigest;
 
@@ -37,10 +37,10 @@ impl Failure {
     }
 }
 
-/// Compiles a component to machine code in a subprocess.
-pub(super) fn compile(program: &Path, limits: CompileLimits, component: &[u8]) -> Result<Vec<u8>, Failure> {
+/// Returns the result of a job, such as the machine code of a component.
+pub(super) fn run(program: &Path, job: Job, limits: CompileLimits, bytes: &[u8]) -> Result<Vec<u8>, Failure> {
     let failed = |doing| move |error| Failure::Compiler(doing, error);
-    let child = command(program, limits).spawn().map_err(failed("starting the compiler"))?;
+    let child = command(program, job, limits).spawn().map_err(failed("starting the compiler"))?;
     let mut compiler = OwnedChild(child);
     let mut input = compiler.0.stdin.take().expect("stdin is a pipe");
     let mut output = compiler.0.stdout.take().expect("stdout is a pipe");
@@ -49,7 +49,7 @@ pub(super) fn compile(program: &Path, limits: CompileLimits, component: &[u8]) -
     thread::spawn(move || sender.send(read(&mut output)));
     // The compiler reads all input before it writes. If it has already ended, the code below
     // reports that.
-    let _ = input.write_all(component);
+    let _ = input.write_all(bytes);
     drop(input);
     let Ok(answer) = answer.recv_timeout(limits.wall) else {
         return Err(Failure::Limit(format!("{} s", limits.wall.as_secs())));
@@ -64,9 +64,9 @@ pub(super) fn compile(program: &Path, limits: CompileLimits, component: &[u8]) -
 }
 
 #[expect(clippy::disallowed_methods, reason = "this executable, started again to compile; nothing else is run")]
-fn command(program: &Path, limits: CompileLimits) -> Command {
+fn command(program: &Path, job: Job, limits: CompileLimits) -> Command {
     let mut command = Command::new(program);
-    command.arg(COMPILER_ARGUMENT).args(limits.arguments()).env_clear().current_dir("/");
+    command.arg(job.argument).args(limits.arguments()).env_clear().current_dir("/");
     // Each thread takes address space, which is limited.
     command.env("RAYON_NUM_THREADS", THREADS).env("MALLOC_ARENA_MAX", THREADS);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());

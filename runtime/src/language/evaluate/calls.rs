@@ -3,13 +3,28 @@
 use globset::GlobBuilder;
 use serde_json::Value as Json;
 
+use super::selection::{check_arguments, check_jinja, selected, selects_secret};
 use super::{Evaluated, Evaluator, Failure, whole};
 use crate::language::functions::{self, Function, Run, SLOW_STEPS, Special};
 use crate::language::jinja;
-use crate::language::value::{Data, Marks, Value};
+use crate::language::value::{Data, FileUse, Marks, Taint, Value};
 use crate::model::expression::{Expression, Kind, SourceSpan};
 use crate::model::ids::{NameError, SecretName};
 use crate::model::node_query::NodeQuery;
+
+/// Bytes of a file that one step reads or hashes.
+const FILE_BYTES_PER_STEP: u64 = 512;
+
+/// Steps that starting a Jinja template costs, and instructions of it that cost one step.
+const JINJA_START_STEPS: u64 = 200;
+const JINJA_FUEL_PER_STEP: u64 = 4;
+
+/// Returns the marks of a file's content.
+fn file_marks(path: &Value) -> Marks {
+    let mut marks = Marks::of_file(if path.marks().taint() == Taint::None { FileUse::Read } else { FileUse::Selected });
+    marks.join(&path.marks());
+    marks
+}
 
 impl Evaluator<'_> {
     pub(super) fn call(&mut self, name: &str, arguments: &[Expression], expand: bool, span: &SourceSpan) -> Evaluated {
@@ -32,7 +47,7 @@ impl Evaluator<'_> {
             Ok(values) => values,
             Err(left_over) => return Ok(left_over),
         };
-        let mut marks = Marks::default();
+        let mut marks = check_arguments(name, &values, span)?;
         values.iter().for_each(|value| marks.join(&value.marks()));
         if let Some(error) = values.iter().find_map(|value| value.failures().first().copied()) {
             return Err(Failure::Wrong(Box::new(error.clone())));
@@ -89,11 +104,15 @@ impl Evaluator<'_> {
 
     fn try_each(&mut self, arguments: &[Expression], span: &SourceSpan) -> Evaluated {
         let mut last = Failure::wrong(span, "`try` expects at least 1 argument, found 0");
+        let mut taint = Taint::None;
         for (index, argument) in arguments.iter().enumerate() {
             match self.value(argument).and_then(whole) {
-                Ok(value) if value.is_known() => return Ok(value),
-                Ok(value) => return self.deferred_try(value, argument, &arguments[index + 1..], span),
-                Err(failure @ Failure::Wrong(_)) => last = failure,
+                Ok(value) if value.is_known() => return Ok(selected(value, taint, span)?.marked(&Marks::tainted(taint))),
+                Ok(value) => return selected(self.deferred_try(value, argument, &arguments[index + 1..], span)?, taint, span),
+                Err(failure @ Failure::Wrong(_)) => {
+                    taint = taint.max(self.taint_of_failed(argument));
+                    last = failure;
+                }
                 Err(failure) => return Err(failure),
             }
         }
@@ -117,7 +136,7 @@ impl Evaluator<'_> {
                 let arguments = vec![value.to_expression(&argument.span)];
                 self.deferred(Kind::Call { name: "can".to_owned(), arguments, expand: false }, span, value.marks())
             }
-            Err(Failure::Wrong(_)) => Ok(Value::bool(false)),
+            Err(Failure::Wrong(_)) => Ok(Value::bool(false).marked(&Marks::tainted(self.taint_of_failed(argument)))),
             Err(failure) => Err(failure),
         }
     }
@@ -135,11 +154,12 @@ impl Evaluator<'_> {
             Special::Query(query) => self.query(query, first, at(0), span),
             Special::File => {
                 let text = self.scope.file(&self.path(first, at(0))?, at(0))?;
-                Ok(self.made(Value::text(text), span)?.marked(first.own_marks()))
+                Ok(self.made(Value::text(text), span)?.marked(&file_marks(first)))
             }
             Special::FileForm(form) => {
                 let bytes = self.scope.file_bytes(&self.path(first, at(0))?, at(0))?;
-                Ok(self.made(Value::text(form.of(&bytes)), span)?.marked(first.own_marks()))
+                self.spend(bytes.len() as u64 / FILE_BYTES_PER_STEP, span)?;
+                Ok(self.made(Value::text(form.of(&bytes)), span)?.marked(&file_marks(first)))
             }
             Special::FileExists => {
                 let exists = self.scope.file_exists(&self.path(first, at(0))?, at(0))?;
@@ -148,7 +168,7 @@ impl Evaluator<'_> {
             Special::FileSet => self.file_set((first, at(0)), (value(1)?, at(1)), span),
             Special::TemplateFile => {
                 let template = self.scope.template(&self.path(first, at(0))?, at(0))?;
-                self.render(&template, &first.marks(), (value(1)?, at(1)), span)
+                self.render(&template, &file_marks(first), (value(1)?, at(1)), span)
             }
             Special::TemplateString => {
                 let text = match first.data() {
@@ -156,6 +176,10 @@ impl Evaluator<'_> {
                     Data::Deferred(_) => return Err(Failure::fatal(at(0), "the template must be known on the controller")),
                     _ => return Err(Failure::wrong(at(0), format!("the template must be a string, not {}", first.type_name()))),
                 };
+                if first.marks().taint() == Taint::Host {
+                    let failure = Failure::fatal(at(0), "a fact of the host is part of a template, which can read files");
+                    return Err(failure.hint("pass the fact as a variable of the template"));
+                }
                 let is_sensitive = first.marks().is_sensitive();
                 let template = self.scope.template_string(text, is_sensitive, at(0));
                 let rendered = template.and_then(|template| self.render(&template, &first.marks(), (value(1)?, at(1)), span));
@@ -171,6 +195,9 @@ impl Evaluator<'_> {
     /// Marks a value as sensitive. The node marks a deferred value again.
     fn sensitive(&mut self, value: &Value, written: &SourceSpan, span: &SourceSpan) -> Evaluated {
         let value = &whole(value.clone())?;
+        if value.marks().file() == FileUse::Selected {
+            return Err(Failure::Fatal(Box::new(selects_secret(written))));
+        }
         if value.is_known() {
             return Ok(value.clone().marked(&Marks::sensitive()));
         }
@@ -203,7 +230,7 @@ impl Evaluator<'_> {
             _ => return Err(Failure::fatal(written, format!("the name of a secret must be a string, not {}", name.type_name()))),
         };
         let name: SecretName = constant.parse().map_err(|error: NameError| Failure::fatal(written, error.to_string()))?;
-        Ok(self.scope.secret(&name, span)?.marked(&Marks::sensitive()))
+        Ok(self.scope.secret(&name, span)?.marked(&Marks::sensitive()).marked(&Marks::tainted(self.scope.taint(&[]))))
     }
 
     fn query(&self, query: NodeQuery, subject: &Value, written: &SourceSpan, span: &SourceSpan) -> Evaluated {
@@ -221,7 +248,11 @@ impl Evaluator<'_> {
             return self.made(Value::from_json(&answer), span);
         }
         let subject = Expression::new(Kind::Literal(Json::String(subject.to_string())), written);
-        self.deferred(Kind::Call { name: name.to_owned(), arguments: vec![subject], expand: false }, span, Marks::default())
+        self.deferred(
+            Kind::Call { name: name.to_owned(), arguments: vec![subject], expand: false },
+            span,
+            Marks::tainted(self.scope.taint(&[])),
+        )
     }
 
     fn path(&self, value: &Value, span: &SourceSpan) -> Result<String, Failure> {
@@ -229,7 +260,7 @@ impl Evaluator<'_> {
             return Err(Failure::fatal(span, "the path of a file cannot be sensitive"));
         }
         match value.data() {
-            Data::Text(path) => Ok(path.to_string()),
+            Data::Text(path) => self.scope.check_path(path, value.marks().taint(), span).map(|()| path.to_string()),
             Data::Deferred(_) => {
                 let failure = Failure::fatal(span, "the path of a file must be known on the controller");
                 Err(failure.hint("call the function in each branch of a conditional, or pass the node's facts with `--target`"))
@@ -249,6 +280,7 @@ impl Evaluator<'_> {
         let glob =
             glob.map_err(|error| Failure::wrong(pattern_at, format!("invalid pattern: {}", error.kind())))?.compile_matcher();
         let files = self.scope.files(&path, directory_at)?;
+        self.spend(files.len() as u64, span)?;
         let files = files.into_iter().filter(|file| glob.is_match(file)).map(Value::text).collect::<Result<_, _>>();
         let files = self.made(files.and_then(Value::list), span)?;
         Ok(files.marked(directory.own_marks()).marked(pattern.own_marks()))
@@ -267,10 +299,14 @@ impl Evaluator<'_> {
                 Failure::fatal(given_at, "the variables of a Jinja template must be an object that the controller knows");
             return Err(failure.hint("pass the node's facts with `--target`, or use `templatefile`"));
         };
-        let mut marks = path.marks();
+        check_jinja(&template, given, given_at)?;
+        let mut marks = file_marks(path);
         marks.join(&given.marks());
-        let rendered = jinja::render(&template, &variables, !marks.is_sensitive());
-        let rendered = rendered.map_err(|message| Failure::wrong(path_at, message))?;
+        self.spend(JINJA_START_STEPS + (template.len() as u64 + given.weight()) / FILE_BYTES_PER_STEP, span)?;
+        let request = jinja::Request { template: template.to_string(), variables, shows_values: !marks.is_sensitive() };
+        let jinja::Rendered { text, fuel } = self.scope.jinja(&request, path_at)?;
+        self.spend(fuel / JINJA_FUEL_PER_STEP, span)?;
+        let rendered = text.map_err(|message| Failure::wrong(path_at, message))?;
         Ok(self.made(Value::text(rendered), span)?.marked(&marks))
     }
 

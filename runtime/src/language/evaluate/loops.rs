@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Evaluated, Evaluator, Failure};
+use super::{Evaluated, Evaluator, Failure, selected};
 use crate::language::functions::Text;
-use crate::language::value::{Data, Marks, Value};
+use crate::language::value::{Data, FileUse, Marks, Taint, Value};
 use crate::model::expression::{Expression, For, ForForm, Kind, SourceSpan};
 
 /// Results collected so far from the elements of a known collection.
@@ -38,11 +38,14 @@ impl Evaluator<'_> {
             ForForm::Object { group: false, .. } => Made::Object(BTreeMap::new()),
             ForForm::Object { group: true, .. } => Made::Groups(BTreeMap::new()),
         };
+        // A list that only combines facts and secrets does not let the host choose among them.
+        let is_combined = marks.is_sensitive() || marks.file() != FileUse::None;
+        let taint = if is_combined { Taint::None } else { marks.taint() };
         for (key, value) in elements {
             let depth = self.bound.len();
             self.bound.extend(each.key.iter().map(|name| (name.clone(), key.clone().marked(of.own_marks()))));
             self.bound.push((each.value.clone(), value.marked(of.own_marks())));
-            let done = self.element(each, &mut made, &mut marks);
+            let done = self.element(each, taint, &mut made, &mut marks);
             self.bound.truncate(depth);
             if let Err(NotKnown) = done? {
                 return self.left_over_for(each, &of, span);
@@ -51,11 +54,18 @@ impl Evaluator<'_> {
         Ok(self.finish(each, made, span)?.marked(&marks))
     }
 
-    /// Evaluates one element. Its names are already bound.
-    fn element(&mut self, each: &For, made: &mut Made, marks: &mut Marks) -> Result<Result<(), NotKnown>, Failure> {
+    /// Evaluates one element. Its names are already bound. `taint` is that of the collection.
+    fn element(
+        &mut self,
+        each: &For,
+        mut taint: Taint,
+        made: &mut Made,
+        marks: &mut Marks,
+    ) -> Result<Result<(), NotKnown>, Failure> {
         if let Some(condition) = &each.condition {
             let wanted = self.value(condition)?;
             marks.join(&wanted.marks());
+            taint = taint.max(wanted.marks().taint());
             match self.truth(&wanted, "the condition", &condition.span)? {
                 Some(true) => {}
                 Some(false) => return Ok(Ok(())),
@@ -67,7 +77,7 @@ impl Evaluator<'_> {
             let text = matches!(each.form, ForForm::Text);
             let value = if text { self.value(&each.body)? } else { self.member(&each.body)? };
             if let Made::List(items) = made {
-                items.push(value);
+                items.push(selected(value, taint, &each.of.span)?);
             }
             return Ok(Ok(()));
         };
@@ -78,7 +88,7 @@ impl Evaluator<'_> {
             Data::Deferred(_) => return Ok(Err(NotKnown)),
             _ => return Err(Failure::wrong(&written.span, format!("a key must be a string, not {}", key.type_name()))),
         };
-        let value = self.member(&each.body)?;
+        let value = selected(self.member(&each.body)?, taint.max(key.marks().taint()), &each.of.span)?;
         match made {
             Made::Groups(groups) => groups.entry(name).or_default().push(value),
             Made::Object(members) => {
@@ -140,7 +150,8 @@ impl Evaluator<'_> {
             Ok((condition, form, evaluator.speculate(&each.body, &mut marks)?))
         })?;
         let of = of.to_expression(&each.of.span);
-        self.deferred(Kind::For(Box::new(For { key, value, of, condition, form, body })), span, marks)
+        let taint = marks.taint();
+        selected(self.deferred(Kind::For(Box::new(For { key, value, of, condition, form, body })), span, marks)?, taint, span)
     }
 
     /// Evaluates with `names` bound to the fresh names that the node will bind.

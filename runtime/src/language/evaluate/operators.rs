@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
 
-use super::{Evaluated, Evaluator, Failure, whole};
+use super::{Evaluated, Evaluator, Failure, selected, whole};
 use crate::language::functions::{Text, scalar_text};
 use crate::language::value::{Data, Marks, Value, check_left_over};
 use crate::model::expression::{Expression, Kind, Operator, SourceSpan};
@@ -35,6 +35,7 @@ impl Evaluator<'_> {
     ) -> Evaluated {
         let condition = self.value(test)?;
         let mut marks = condition.marks();
+        let taint = marks.taint();
         let chosen = match self.truth(&condition, "the condition", &test.span)? {
             Some(true) => self.value(then)?,
             Some(false) => self.value(otherwise)?,
@@ -42,10 +43,10 @@ impl Evaluator<'_> {
                 let then = Box::new(self.speculate(then, &mut marks)?);
                 let otherwise = Box::new(self.speculate(otherwise, &mut marks)?);
                 let condition = Box::new(condition.to_expression(&test.span));
-                return self.deferred(Kind::If { condition, then, otherwise }, span, marks);
+                return selected(self.deferred(Kind::If { condition, then, otherwise }, span, marks)?, taint, &test.span);
             }
         };
-        Ok(chosen.marked(&marks))
+        Ok(selected(chosen, taint, &test.span)?.marked(&marks))
     }
 
     pub(super) fn not(&mut self, of: &Expression, span: &SourceSpan) -> Evaluated {
@@ -218,7 +219,9 @@ impl Evaluator<'_> {
     pub(super) fn object(&mut self, members: &[(Expression, Expression)], span: &SourceSpan) -> Evaluated {
         let mut evaluated = Vec::with_capacity(members.len());
         for (key, value) in members {
-            evaluated.push((self.value(key)?, self.member(value)?));
+            let name = self.value(key)?;
+            let value = selected(self.member(value)?, name.marks().taint(), &key.span)?;
+            evaluated.push((name, value));
         }
         let mut marks = Marks::default();
         let mut object = BTreeMap::new();

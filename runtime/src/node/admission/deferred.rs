@@ -168,7 +168,7 @@ struct Literals {
 impl Literals {
     fn expression(&self, name: &str) -> Option<&Expression> {
         match (&*self.state, self.block) {
-            (State::Compiled { .. }, _) => None,
+            (State::Compiled { .. } | State::Skipped, _) => None,
             (State::Deferred { attributes, .. }, None) => attributes.get(name),
             (State::Deferred { blocks, .. }, Some(index)) => blocks.get(index)?.attributes.get(name),
         }

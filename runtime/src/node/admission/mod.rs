@@ -11,7 +11,7 @@ mod orders;
 mod providers;
 mod recompute;
 mod record;
-pub(super) mod required_access;
+pub mod required_access;
 pub(super) mod secrets;
 mod target;
 

@@ -110,7 +110,7 @@ pub fn module_permissions(
         grant: grant.into(),
         effects: Vec::new(),
         assets: BTreeMap::new(),
-        had_secrets: false,
+        reads_secret_files: false,
         widest_mode: None,
         provider: None,
     })

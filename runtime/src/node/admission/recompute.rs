@@ -31,12 +31,13 @@ pub(super) fn check(catalog: &Catalog, modules: &Modules, of_types: &AdmittedPro
 fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionError> {
     deferred::check_gate(resource)?;
     let module = &modules[&resource.id.type_name].module;
-    if module.description().has_providers != resource.providers.is_some() {
+    if resource.state != State::Skipped && module.description().has_providers != resource.providers.is_some() {
         return Err(AdmissionError::Disagrees { resource: resource.id.clone(), what: "providers" });
     }
     let (desired, semantics) = match &resource.state {
         State::Compiled { desired, semantics } => (desired, semantics),
         State::Deferred { .. } => return deferred::check(resource, module),
+        State::Skipped => return Ok(()),
     };
     let validated = module.validate(&desired.json());
     let validated = validated.map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;

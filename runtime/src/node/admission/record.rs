@@ -49,7 +49,7 @@ pub(super) fn text(
 
 fn of_module(component: ComponentDigest, granted: &Granted, secrets: &[&SecretName]) -> Json {
     let Grant { builtin: _, files, accounts, objects: granted_objects, facts, limits } = &granted.grant;
-    let FileGrant { read, write, deny, setuid, chown, links, code } = files;
+    let FileGrant { read, write, deny, secrets: secret_files, setuid, chown, links, code } = files;
     let Limits { memory, deadline } = limits;
     json!({
         "component": component,
@@ -58,6 +58,7 @@ fn of_module(component: ComponentDigest, granted: &Granted, secrets: &[&SecretNa
             "read": patterns(read),
             "write": patterns(write),
             "deny": patterns(deny),
+            "secrets": patterns(secret_files),
             "setuid": setuid,
             "chown": chown,
             "links": links,

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_functions::access::PATH;
+use host_functions::access::{Domain, PATH};
 
-use crate::model::catalog::{Catalog, Claim, Effect, Footprint, Resource, State};
+use crate::model::catalog::{Catalog, Claim, Effect, Footprint, Resource, Semantics, State};
 use crate::model::ids::{ProviderName, TypeName};
 use crate::node::policy::RequiredAccess;
 
@@ -34,13 +34,36 @@ pub fn of_provider(catalog: &Catalog, type_name: &TypeName, provider: &ProviderN
     required
 }
 
-fn of_resource(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
-    let programs = match &resource.state {
-        State::Compiled { semantics, .. } => semantics.programs.as_slice(),
-        // Checked when the resource is compiled on this node.
-        State::Deferred { .. } => &[],
+/// Returns the access that one resource requires. What depends on a deferred state is checked once that is compiled.
+pub fn of_resource(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
+    let semantics = match &resource.state {
+        State::Compiled { semantics, .. } => Some(semantics),
+        State::Deferred { .. } | State::Skipped => None,
     };
-    of(&resource.effects, &resource.claims).chain(programs.iter().map(RequiredAccess::of_program))
+    let is_program =
+        |access: &RequiredAccess| matches!(access, RequiredAccess::Object { domain: Domain::Process, verb: "run" | "query", .. });
+    let objects = of(&resource.effects, &resource.claims).filter(move |access| !is_program(access));
+    objects.chain(own_group(resource)).chain(semantics.into_iter().flat_map(|semantics| of_state(resource, semantics)))
+}
+
+/// Returns the access that the desired state of a resource adds. Effects name every program that any state may run.
+pub fn of_state<'r>(resource: &'r Resource, semantics: &'r Semantics) -> impl Iterator<Item = RequiredAccess> + use<'r> {
+    let is_run = |access: &RequiredAccess| match access {
+        RequiredAccess::Object { domain: Domain::Process, verb, .. } => {
+            semantics.programs.is_empty()
+                && semantics.capabilities.iter().any(|name| name.strip_prefix("processes.") == Some(verb))
+        }
+        _ => false,
+    };
+    resource.effects.iter().flat_map(RequiredAccess::of_effect).filter(is_run).chain(RequiredAccess::of_semantics(semantics))
+}
+
+/// A new user joins the group of its name, if that exists and no other is declared.
+fn own_group(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
+    resource.effects.iter().flat_map(RequiredAccess::of_effect).filter_map(|access| match access {
+        RequiredAccess::Object { domain: Domain::User, verb: "create", name } => Some(RequiredAccess::OwnGroup(name)),
+        _ => None,
+    })
 }
 
 fn of<'c>(effects: &'c [Effect], claims: &'c [Claim]) -> impl Iterator<Item = RequiredAccess> + use<'c> {

@@ -125,7 +125,7 @@ fn admit_rejects_changed_catalog() {
     fn semantics(catalog: &mut Catalog) -> &mut crate::model::catalog::Semantics {
         match &mut catalog.resources[1].state {
             State::Compiled { semantics, .. } => semantics,
-            State::Deferred { .. } => panic!("it is compiled"),
+            State::Deferred { .. } | State::Skipped => panic!("it is compiled"),
         }
     }
     type Change = fn(&mut Catalog);

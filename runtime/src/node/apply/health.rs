@@ -100,7 +100,15 @@ mod tests {
 
     fn report(ended: Ended, stdout: &str, stderr: &str) -> Report {
         let bytes = |text: &str| zeroize::Zeroizing::new(text.as_bytes().to_vec());
-        Report { ended, stdout: bytes(stdout), stderr: bytes(stderr), cut: false, left_processes: false, blocked: Vec::new() }
+        Report {
+            touched_watched: false,
+            ended,
+            stdout: bytes(stdout),
+            stderr: bytes(stderr),
+            cut: false,
+            left_processes: false,
+            blocked: Vec::new(),
+        }
     }
 
     #[test]

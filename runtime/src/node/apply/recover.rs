@@ -149,7 +149,6 @@ async fn make_safe(
         None => None,
         Some(recorded) => Some(provider(intent, recorded, desired, &validated, providers, limits)?),
     };
-    permissions.had_secrets = intent.may_hold_secrets;
     permissions.provider = provider.as_ref().map(|provider| provider.name().to_string());
     let assets: Arc<dyn AssetSource> = Arc::new(NoAssets);
     let mut host = HostContext::new(Arc::clone(node), permissions, Arc::clone(&assets), Instant::now() + limits.deadline);

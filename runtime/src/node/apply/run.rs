@@ -41,8 +41,6 @@ pub struct Run {
     pub recorded: BTreeMap<ResourceId, Recorded>,
     /// Parts of files that any resource of the owner has added, such as SSH keys. Empty in a dry run.
     pub created_parts: BTreeSet<Claim>,
-    /// Resources whose objects may contain a sensitive value of an earlier run.
-    pub may_hold_secrets: BTreeSet<ResourceId>,
     /// Resources whose interrupted change is not recovered yet, and the reason.
     pub unresolved: BTreeMap<ResourceId, Unresolved>,
     /// Resources whose record this version of their module cannot read, and the reason.
@@ -114,9 +112,7 @@ impl Run {
 
     /// Returns the host context of a new instance, for an attempt that began at `started`.
     pub(super) fn host(&self, ready: &ResolvedResource, started: Instant) -> HostContext {
-        // The object may still contain secrets of the last run. They stay sensitive even if this
-        // run replaces them.
-        ready.host(&self.node, &self.assets, started, self.may_hold_secrets.contains(ready.id()))
+        ready.host(&self.node, &self.assets, started)
     }
 
     /// Returns the journal. Panics in a dry run (noop), which has none.

@@ -2,14 +2,15 @@
 use std::collections::BTreeSet;
 
 use host_functions::access::{
-    Access, Domain, FileGrant, Grant, Inputs, Interface, Limits, MAKE_DIRECTORY, NEVER, ObjectGrant, PATH, PathPattern, is_code,
-    is_harmless, is_read_only,
+    Access, Domain, FILE_FLAGS, FileGrant, Grant, Inputs, Interface, JOIN, Limits, MAKE_DIRECTORY, NEVER, ObjectGrant, PATH,
+    PathPattern, Variable, is_read_only, needs_code,
 };
 use host_functions::text::{escape, truncate};
 
 use super::row::row_that_would_allow;
 use super::{Line, ModuleRow, Policy, executable};
-use crate::model::catalog::{Claim, Effect, Program};
+use crate::builtins;
+use crate::model::catalog::{Claim, Effect, Program, Semantics};
 use crate::model::digest::ComponentDigest;
 use crate::model::ids::TypeName;
 use crate::model::key::Key;
@@ -52,6 +53,12 @@ pub enum RequiredAccess {
         line: Vec<Option<String>>,
         inputs: Inputs,
     },
+    /// A flag of `files`, such as `chown`.
+    Flag(&'static str),
+    /// A shared action, such as `daemon-reload`.
+    Maintenance { interface: Interface, verb: &'static str },
+    /// Joining the group that has the name of a new user.
+    OwnGroup(String),
 }
 
 impl RequiredAccess {
@@ -86,21 +93,41 @@ impl RequiredAccess {
         }
     }
 
-    /// Returns the access that a program requires.
-    pub fn of_program(program: &Program) -> Self {
+    /// Returns the access that a desired state requires, besides its effects.
+    pub fn of_semantics(semantics: &Semantics) -> impl Iterator<Item = Self> {
+        let is_listed = |flag: &&str| semantics.capabilities.iter().any(|name| name.strip_prefix("files.") == Some(flag));
+        let flags = FILE_FLAGS.into_iter().filter(is_listed).map(Self::Flag);
+        // The key of a shared action has the form `systemd.daemon_reload.v1`.
+        let is_requested =
+            |verb: &str| semantics.prerequisites.iter().any(|key| key.split('.').nth(1) == Some(&verb.replace('-', "_")));
+        let actions =
+            Interface::ALL.into_iter().flat_map(|interface| interface.maintenance().iter().map(move |verb| (interface, *verb)));
+        let actions =
+            actions.filter(move |(_, verb)| is_requested(verb)).map(|(interface, verb)| Self::Maintenance { interface, verb });
+        semantics.programs.iter().map(Self::of_program).chain(flags).chain(actions)
+    }
+
+    fn of_program(program: &Program) -> Self {
         let Program { changes, line, environment, directory, user, group, stdin } = program;
-        let needs_grant = |(name, value): &&(String, Option<String>)| !is_harmless(name, value.as_deref());
-        // The run usually belongs to root. An id may have a name, which only the node knows.
-        let account =
-            |account: &Option<String>| account.clone().filter(|account| account != "root" && account.parse::<u32>().is_err());
+        let variables = environment.iter().cloned().map(|(name, value)| Variable { name, value });
+        // The run usually belongs to root.
+        let is_other = |account: &String| !matches!(account.as_str(), "root" | "0");
+        let user = user.clone().filter(is_other);
         let inputs = Inputs {
-            environment: environment.iter().filter(needs_grant).map(|(name, _)| name.clone()).collect(),
+            environment: variables.filter(|variable| !variable.is_harmless()).collect(),
             directory: directory.clone().filter(|path| path != "/"),
-            user: account(user),
-            group: account(group),
+            group: group.clone().filter(|group| is_other(group) || user.is_some()),
+            user,
+            ids: [None; 2],
             stdin: *stdin,
         };
         Self::Program { verb: if *changes { "run" } else { "query" }, line: line.clone(), inputs }
+    }
+
+    /// Returns false if only the state of the node shows whether the access is needed. Its absence then refuses the host
+    /// call, and not the bundle.
+    fn is_certain(&self) -> bool {
+        !matches!(self, Self::Flag(_) | Self::Maintenance { .. } | Self::OwnGroup(_))
     }
 
     /// Describes the access for people: "to read `/etc/motd`".
@@ -109,6 +136,9 @@ impl RequiredAccess {
             Self::Path { access, path } => format!("to {} `{path}`", access.as_str()),
             Self::Object { domain, verb, name } => format!("to {verb} the {} `{}`", domain.as_str(), escape(name)),
             Self::Hold { domain, name } => format!("to claim the {} `{}`", domain.as_str(), escape(name)),
+            Self::Flag(flag) => format!("to use `{flag}`"),
+            Self::Maintenance { verb, .. } => format!("to {verb}"),
+            Self::OwnGroup(name) => format!("to join the group `{}`", escape(name)),
             Self::Program { verb, line, .. } => {
                 let words = line.iter().map(|word| word.as_deref().unwrap_or("(sensitive)")).collect::<Vec<_>>().join(" ");
                 format!("to {verb} `{}`", escape(&truncate(words, 200)))
@@ -127,6 +157,13 @@ pub struct ModuleIdentity<'a> {
     pub builtin: Option<Builtin>,
     /// Access that its resources declare.
     pub required: &'a BTreeSet<RequiredAccess>,
+}
+
+impl ModuleIdentity<'_> {
+    /// Returns the type of a built-in provider.
+    fn served_type(&self) -> Option<&'static str> {
+        self.builtin.and_then(|_| builtins::type_of_provider(self.name.as_str()))
+    }
 }
 
 /// Decision of the policy on a component.
@@ -173,7 +210,8 @@ impl Policy {
     /// Decides if `module` may run, and what it may do.
     ///
     /// - A `deny` rule overrides all others.
-    /// - A built-in module gets all permissions, unless a row for its name restricts them.
+    /// - A built-in module gets what the rows for its name grant, and a built-in provider also those for its type.
+    /// - Without a policy file, or in `builtins { allow }`, it gets all permissions that no row restricts.
     /// - Another version of a built-in module gets the same if `builtins` lists its digest.
     /// - Any other module gets what the rows for its name and digest grant.
     ///
@@ -204,7 +242,7 @@ impl Policy {
 
     pub(super) fn grant(&self, module: &ModuleIdentity<'_>) -> Result<(Grant, String), Refusal> {
         self.check_denied(module)?;
-        let rows: Vec<&ModuleRow> = self.modules.iter().filter(|row| row.is_for(module.name, module.digest)).collect();
+        let (rows, is_open) = (self.rows(module), self.is_open(module));
         let mut by = match module.builtin {
             Some(Builtin::Same) => "built in".to_owned(),
             Some(Builtin::Other { ours }) => match self.builtins.get(&module.digest) {
@@ -214,9 +252,9 @@ impl Policy {
             None if rows.is_empty() => return Err(self.no_row(module)),
             None => String::new(),
         };
-        let mut grant = if module.builtin.is_some() { Grant::requested(true) } else { Grant::none() };
-        grant.files = self.files(grant.files, module.builtin.is_some(), &rows);
-        grant.objects = self.objects(module.builtin.is_some(), &rows);
+        let mut grant = Grant::requested(module.builtin.is_some());
+        grant.files = self.files(grant.files, is_open, &rows);
+        grant.objects = self.objects(is_open, &rows);
         grant.accounts &= rows.iter().all(|row| row.accounts != Some(false));
         grant.facts &= rows.iter().all(|row| row.facts != Some(false));
         grant.limits = limits(&rows);
@@ -227,6 +265,17 @@ impl Policy {
         Ok((grant, by))
     }
 
+    pub(super) fn rows(&self, module: &ModuleIdentity<'_>) -> Vec<&ModuleRow> {
+        let served = module.served_type();
+        self.modules.iter().filter(|row| row.is_for(module.name, module.digest) || served == Some(row.name.as_str())).collect()
+    }
+
+    /// Returns true if the module may do whatever no row limits.
+    pub(super) fn is_open(&self, module: &ModuleIdentity<'_>) -> bool {
+        let is_named = |name: &TypeName| name == module.name || module.served_type() == Some(name.as_str());
+        module.builtin.is_some() && self.open_builtins.as_ref().is_none_or(|names| names.iter().any(is_named))
+    }
+
     fn check_denied(&self, module: &ModuleIdentity<'_>) -> Result<(), Refusal> {
         let by_name = self.deny.modules.get(module.name);
         let Some(line) = by_name.or_else(|| self.deny.digests.get(&module.digest)) else { return Ok(()) };
@@ -235,11 +284,11 @@ impl Policy {
     }
 
     /// Combines the file permissions of several rows. A path is granted if any row lists it. A
-    /// flag is granted if a row sets it to `true` and none to `false`. A built-in module has all
-    /// permissions by default, unless a row lists paths.
-    fn files(&self, requested: FileGrant, builtin: bool, rows: &[&ModuleRow]) -> FileGrant {
+    /// flag is granted if a row sets it to `true` and none to `false`. An open module has all
+    /// permissions, unless a row lists paths.
+    fn files(&self, requested: FileGrant, is_open: bool, rows: &[&ModuleRow]) -> FileGrant {
         let lists_paths = rows.iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
-        let everything = builtin && !lists_paths;
+        let everything = is_open && !lists_paths;
         let paths = |of: fn(&ModuleRow) -> &Option<Vec<PathPattern>>| {
             rows.iter().filter_map(|row| of(row).as_ref()).flatten().cloned().collect()
         };
@@ -252,6 +301,7 @@ impl Policy {
             read: if everything { requested.read } else { paths(|row| &row.files.read) },
             write: if everything { requested.write } else { paths(|row| &row.files.write) },
             deny: denied.cloned().collect(),
+            secrets: rows.iter().flat_map(|row| &row.files.secrets).cloned().collect(),
             setuid: word(|row| row.files.setuid),
             chown: word(|row| row.files.chown),
             links: word(|row| row.files.links),
@@ -259,11 +309,11 @@ impl Policy {
         }
     }
 
-    /// Combines the object permissions of several rows. A built-in module gets full access to each
+    /// Combines the object permissions of several rows. An open module gets full access to each
     /// interface that no row mentions.
-    fn objects(&self, builtin: bool, rows: &[&ModuleRow]) -> ObjectGrant {
+    fn objects(&self, is_open: bool, rows: &[&ModuleRow]) -> ObjectGrant {
         let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
-        if builtin {
+        if is_open {
             let unsaid = |interface: &Interface| !rows.iter().any(|row| row.objects.said.contains(interface));
             grant.everything = Interface::ALL.into_iter().filter(unsaid).collect();
         }
@@ -315,11 +365,12 @@ pub fn outside(name: &TypeName, digest: ComponentDigest, required: &BTreeSet<Req
         return Some(Refusal { reason, row: None });
     }
     let missing: BTreeSet<RequiredAccess> = required.iter().filter(|access| !is_granted(grant, access)).cloned().collect();
-    let first = missing.first()?;
+    let mut certain = missing.iter().filter(|access| access.is_certain());
+    let (first, more) = (certain.next()?, certain.count());
     if let Some(refusal) = never_together(name, grant, &missing) {
         return Some(refusal);
     }
-    let and_more = if missing.len() > 1 { format!(" and {} more", missing.len() - 1) } else { String::new() };
+    let and_more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let input = missing_input(grant, first).map_or_else(String::new, |input| format!(" with {input}"));
     let reason = format!("`{name}` requires permission {}{input}{and_more}, which the policy does not grant", first.words());
     Some(Refusal { reason, row: Some(row_that_would_allow(name, (!grant.builtin).then_some(digest), &missing)) })
@@ -340,10 +391,7 @@ fn never_together(name: &TypeName, grant: &Grant, required: &BTreeSet<RequiredAc
 }
 
 fn is_never(access: &RequiredAccess) -> bool {
-    match access {
-        RequiredAccess::Path { path, .. } => NEVER.iter().any(|directory| lies_in(&path.0, directory)),
-        RequiredAccess::Object { .. } | RequiredAccess::Hold { .. } | RequiredAccess::Program { .. } => false,
-    }
+    matches!(access, RequiredAccess::Path { path, .. } if NEVER.iter().any(|directory| lies_in(&path.0, directory)))
 }
 
 /// Returns true if the policy has a `deny` row for the access.
@@ -364,6 +412,7 @@ fn denied_by(grant: &Grant, access: &RequiredAccess) -> Option<String> {
             let program = line.first()?.as_deref()?;
             grant.objects.denies(Domain::Process, program).map(|pattern| pattern.as_str().to_owned())
         }
+        RequiredAccess::Flag(_) | RequiredAccess::Maintenance { .. } | RequiredAccess::OwnGroup(_) => None,
     }
 }
 
@@ -404,6 +453,11 @@ fn is_granted(grant: &Grant, access: &RequiredAccess) -> bool {
             let line: Vec<Option<&str>> = line.iter().map(Option::as_deref).collect();
             grant.objects.check_command(verb, &line, inputs).is_ok()
         }
+        RequiredAccess::Flag("chown") => grant.files.chown,
+        RequiredAccess::Flag("links") => grant.files.links,
+        RequiredAccess::Flag(_) => grant.files.setuid,
+        RequiredAccess::Maintenance { interface, verb } => grant.objects.grants_maintenance(*interface, verb),
+        RequiredAccess::OwnGroup(name) => grant.objects.grants(Domain::Group, JOIN, name),
     }
 }
 
@@ -417,7 +471,7 @@ fn is_path_granted(files: &FileGrant, access: Access, path: &[u8]) -> bool {
         Access::Read => &files.read,
         Access::Write => &files.write,
     };
-    covers(patterns, path) && (access == Access::Read || files.code || !changes_code(path))
+    covers(patterns, path) && (access == Access::Read || files.code || !changes_code(patterns, path))
 }
 
 /// Returns true if one of `patterns` matches `path`, or everything below it if it ends in `/**`.
@@ -428,10 +482,9 @@ pub(super) fn covers(patterns: &[PathPattern], path: &[u8]) -> bool {
     })
 }
 
-/// Returns true if writing to `path`, or to everything below it if it ends in `/**`, can change what
-/// runs as root.
-pub(super) fn changes_code(path: &[u8]) -> bool {
-    tree(path).map_or_else(|| is_code(path, false), |directory| is_code(directory, true))
+/// Returns true if the patterns in `write` need `code` for `path`, or for everything below it if it ends in `/**`.
+pub(super) fn changes_code(write: &[PathPattern], path: &[u8]) -> bool {
+    needs_code(write, tree(path).unwrap_or(path), tree(path).is_some())
 }
 
 fn touches(pattern: &PathPattern, path: &[u8]) -> bool {

@@ -41,7 +41,7 @@ pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<Problem> {
         let denied = policy.modules.iter().filter(is_same).flat_map(|row| &row.files.deny);
         let deny: Vec<&PathPattern> = denied.chain(&policy.deny.files).collect();
         let before: Vec<&ModuleRow> = policy.modules[..index].iter().filter(is_same).collect();
-        let programs_so_far: Vec<&NamePattern> = before.iter().chain([&row]).flat_map(|row| programs(row)).collect();
+        let programs_so_far: Vec<NamePattern> = before.iter().chain([&row]).flat_map(|row| programs(row)).collect();
         let writes_before: Vec<&PathPattern> = before.iter().flat_map(|row| writes(row)).collect();
         let (own_writes, own_programs): (Vec<_>, Vec<_>) = (writes(row).collect(), programs(row).collect());
         let met = first(&own_writes, &programs_so_far, &deny).or_else(|| first(&writes_before, &own_programs, &deny))?;
@@ -67,12 +67,12 @@ pub(super) fn would_meet(grant: &Grant, missing: &BTreeSet<RequiredAccess>) -> O
             RequiredAccess::Program { line, .. } => {
                 new_programs.extend(line.first().and_then(|program| program.as_ref()?.parse::<NamePattern>().ok()));
             }
-            RequiredAccess::Path { .. } | RequiredAccess::Object { .. } | RequiredAccess::Hold { .. } => {}
+            _ => {}
         }
     }
     let granted = files_run(&grant.objects.commands);
     let writes: Vec<&PathPattern> = new_writes.iter().chain(&grant.files.write).collect();
-    let programs: Vec<&NamePattern> = new_programs.iter().chain(granted).collect();
+    let programs: Vec<NamePattern> = new_programs.into_iter().chain(granted).collect();
     let deny: Vec<&PathPattern> = grant.files.deny.iter().collect();
     first(&writes, &programs, &deny).map(|met| met.words())
 }
@@ -81,13 +81,13 @@ fn writes(row: &ModuleRow) -> impl Iterator<Item = &PathPattern> {
     row.files.write.iter().flatten()
 }
 
-fn programs(row: &ModuleRow) -> impl Iterator<Item = &NamePattern> {
+fn programs(row: &ModuleRow) -> impl Iterator<Item = NamePattern> {
     files_run(&row.objects.commands)
 }
 
-fn first<'p>(writes: &[&'p PathPattern], programs: &[&'p NamePattern], deny: &[&PathPattern]) -> Option<Met<'p>> {
+fn first<'p>(writes: &[&'p PathPattern], programs: &'p [NamePattern], deny: &[&PathPattern]) -> Option<Met<'p>> {
     writes.iter().find_map(|&write| {
-        let program = programs.iter().find(|program| may_meet(write, program, deny)).copied()?;
+        let program = programs.iter().find(|program| may_meet(write, program, deny))?;
         Some(Met { write, program })
     })
 }
@@ -156,6 +156,13 @@ mod tests {
         let script = "files { write = [\"/srv/**\"] }\n processes { run = [[\"/bin/sh\", \"/srv/x.sh\"]] }";
         assert_eq!(told(&row(script)).len(), 1, "a shell runs its argument");
         assert_eq!(told(&row(&script.replace("run =", "query ="))), [""; 0], "a query tests it");
+        for run in [
+            r#"run = [["/bin/run-parts", "/srv"]]"#,
+            r#"run = [["/bin/sed", "--file=/srv/x"]]"#,
+            "run = [[\"/bin/sh\", \"x\"]]\n directories = [\"/srv\"]",
+        ] {
+            assert_eq!(told(&row(&format!("files {{ write = [\"/srv/**\"] }}\n processes {{\n{run}\n}}"))).len(), 1, "{run}");
+        }
         let queried = "files { write = [\"/srv/x\"] }\n processes { query = [[\"/srv/x\"]] }";
         assert_eq!(told(&row(queried)).len(), 1, "a query runs it too");
         assert_eq!(

@@ -13,11 +13,17 @@ use crate::model::ids::TypeName;
 impl Policy {
     /// Returns what the policy allows, as text for the owner of the node.
     pub fn explain(&self) -> String {
-        let mut parts = vec![
-            "Built-in resource types may do what manifests declare, within the limits listed here.\n\
-             Other modules may do only what is listed.\n"
-                .to_owned(),
-        ];
+        let head = match &self.open_builtins {
+            None => {
+                "Built-in resource types may do what manifests declare, within the limits listed here.\nOther modules".to_owned()
+            }
+            Some(names) if names.is_empty() => "All modules, built in or not,".to_owned(),
+            Some(names) => {
+                let names = quoted(names.iter().map(ToString::to_string));
+                format!("The built-in types {names} may do what manifests declare, within the limits listed here.\nOther modules")
+            }
+        };
+        let mut parts = vec![format!("{head} may do only what is listed.\n")];
         let modules: BTreeSet<_> = self.modules.iter().map(|row| (&row.name, row.digest)).collect();
         parts.extend(modules.into_iter().map(|(name, digest)| self.explain_module(name, digest)));
         parts.extend(self.secrets.iter().map(explain_secret));
@@ -36,17 +42,15 @@ impl Policy {
         let builtin = is_builtin.then_some(Builtin::Same);
         let head = if is_builtin { format!("`{name}` (built in)") } else { format!("`{name}` ({digest})") };
         let identity = ModuleIdentity { name, digest, builtin, required: &BTreeSet::new() };
-        let sentences = match self.grant(&identity) {
-            Ok((grant, _)) => self.sentences(&grant, is_builtin && !self.lists_paths(name, digest)),
+        let lists_paths = self.rows(&identity).iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
+        let mut sentences = match self.grant(&identity) {
+            Ok((grant, _)) => self.sentences(&grant, self.is_open(&identity) && !lists_paths),
             Err(_) => vec!["must not run".to_owned()],
         };
+        if sentences.is_empty() {
+            sentences.push(if self.is_open(&identity) { "has no limits" } else { "may change nothing" }.to_owned());
+        }
         format!("{head}\n{}", listed(&sentences))
-    }
-
-    /// Returns true if a row lists the files of the module.
-    fn lists_paths(&self, name: &TypeName, digest: ComponentDigest) -> bool {
-        let mut rows = self.modules.iter().filter(|row| row.name == *name && row.digest.is_none_or(|of_row| of_row == digest));
-        rows.any(|row| row.files.read.is_some() || row.files.write.is_some())
     }
 
     fn explain_health(&self) -> Option<String> {
@@ -90,6 +94,9 @@ impl Policy {
         if !denied.is_empty() {
             sentences.push(format!("must not read or change {}", paths(&denied)));
         }
+        if !grant.files.secrets.is_empty() {
+            sentences.push(format!("may read the secrets in {}", paths(&grant.files.secrets)));
+        }
         sentences.extend(objects(grant));
         sentences
     }
@@ -104,12 +111,13 @@ fn objects(grant: &Grant) -> Vec<String> {
     }
     for (verb, commands) in &objects.commands {
         let verb = match *verb {
-            "query" => "may run, without changing anything:",
-            "connect" => "may connect to",
+            "query" => "may run in a private copy of the node, also in a plan:",
+            "connect" => "may make the server do whatever it accepts from those programs, also in a plan, through",
             _ => "may run",
         };
         sentences.extend(commands.iter().map(|command| format!("{verb} {}{}", line(command), inputs(command.inputs()))));
     }
+    sentences.extend(objects.maintenance.iter().map(|(_, verb)| format!("may {verb}")));
     if objects.unconfined_queries {
         sentences.push("may run queries outside the sandbox, if the node has none".to_owned());
     }
@@ -163,14 +171,15 @@ fn explain_secret(row: &SecretRow) -> String {
     if let Some(mode) = row.mode {
         sentences.push(format!("only in files with at most mode {mode:04o}"));
     }
+    if row.modules.iter().any(|name| builtins::all().iter().all(|builtin| builtin.name != name.as_str())) {
+        sentences.push("a module that may pass it to a program can learn it from the exit codes".to_owned());
+    }
     format!("The secret `{}`\n{}", row.name, listed(&sentences))
 }
 
 fn inputs(inputs: &InputGrant) -> String {
     let mut with = Vec::new();
-    for (what, patterns) in
-        [("the environment variable", &inputs.environment), ("the user", &inputs.users), ("the group", &inputs.groups)]
-    {
+    for (what, patterns) in [("the environment variable", &inputs.environment), ("the group", &inputs.groups)] {
         if !patterns.is_empty() {
             with.push(format!("{what} {}", names(patterns)));
         }
@@ -181,7 +190,8 @@ fn inputs(inputs: &InputGrant) -> String {
     if inputs.stdin {
         with.push("standard input".to_owned());
     }
-    if with.is_empty() { String::new() } else { format!(", also with {}", with.join(", ")) }
+    let users = if inputs.users.is_empty() { String::new() } else { format!(", only as the user {}", names(&inputs.users)) };
+    if with.is_empty() { users } else { format!("{users}, also with {}", with.join(", ")) }
 }
 
 fn listed(sentences: &[String]) -> String {

@@ -2,7 +2,7 @@
 
 use host_functions::access::Domain;
 
-use super::row::quoted_list;
+use super::row::command_line;
 use super::{Policy, Refusal};
 use crate::model::catalog::Catalog;
 use crate::model::health::Health;
@@ -28,10 +28,8 @@ impl Policy {
         if granted {
             return None;
         }
-        // A `*` in a word would be a pattern.
-        let plain = !health.command.iter().any(|word| word.contains('*'));
-        let words = || quoted_list(health.command.iter().map(String::as_str));
-        let row = plain.then(|| format!("health {{\n  run = [[{}]]\n}}", words()));
+        let words: Vec<Option<String>> = health.command.iter().cloned().map(Some).collect();
+        let row = Some(format!("health {{\n  run = [{}]\n}}", command_line(&words)));
         Some(Refusal { reason: format!("the policy does not allow the command of the health check of `{id}`"), row })
     }
 }

@@ -20,7 +20,7 @@ impl Policy {
         let reserved = reserved();
         let mut policy = parse(text, &reserved).unwrap_or_default();
         policy.modules.retain(|row| !reserved.contains(&row.name));
-        policy
+        Self { open_builtins: None, ..policy }
     }
 
     /// Parses the policy at `path`.
@@ -114,7 +114,7 @@ mod tests {
         let (_directory, path) = file(b"# nothing\n", 0o644);
         assert_eq!(
             Policy::load(&path).unwrap(),
-            Policy { health: Some(Vec::new()), queries: Some(Vec::new()), ..Policy::default() }
+            Policy { health: Some(Vec::new()), queries: Some(Vec::new()), open_builtins: Some([].into()), ..Policy::default() }
         );
     }
 

@@ -35,7 +35,7 @@ pub use error::PolicyError;
 pub use load::MAX_POLICY;
 pub use parse::parse;
 pub use row::row_that_would_allow;
-pub use secrets::{SecretReaders, SecretUses};
+pub use secrets::{SecretReaders, SecretUses, secret_paths};
 pub use suggest::{ModuleNeeds, suggest};
 
 /// Policy of a node. The default, for a node without a policy file, allows the built-in modules
@@ -44,6 +44,8 @@ pub use suggest::{ModuleNeeds, suggest};
 pub struct Policy {
     modules: Vec<ModuleRow>,
     builtins: BTreeMap<ComponentDigest, Line>,
+    /// `builtins { allow }`: the built-in types that may do whatever no row limits. `None` is all.
+    open_builtins: Option<BTreeSet<TypeName>>,
     secrets: Vec<SecretRow>,
     providers: BTreeMap<TypeName, ProviderRow>,
     /// Command lines that health checks may run. `None` without a policy file: all may run.
@@ -59,6 +61,11 @@ impl Policy {
     /// Returns true if every run reads all files, as with `--full`.
     pub fn reads_all_files(&self) -> bool {
         self.full == Some(true)
+    }
+
+    /// Returns the paths that no module may read or change.
+    pub fn denied_files(&self) -> &[PathPattern] {
+        &self.deny.files
     }
 }
 
@@ -112,6 +119,7 @@ struct FileRow {
     read: Option<Vec<PathPattern>>,
     write: Option<Vec<PathPattern>>,
     deny: Vec<PathPattern>,
+    secrets: Vec<PathPattern>,
     setuid: Option<bool>,
     chown: Option<bool>,
     links: Option<bool>,
@@ -126,7 +134,7 @@ struct ObjectRows {
     /// Command lines by verb.
     commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
     unconfined_queries: Option<bool>,
-    /// Interfaces that a row mentions. For these, a built-in module gets only what the rows grant.
+    /// Interfaces that a row mentions. For these, even a type in `builtins { allow }` gets only what the rows grant.
     said: BTreeSet<Interface>,
 }
 

@@ -16,7 +16,7 @@ use host_functions::text::{escape, truncate};
 use super::decide::lies_in;
 use super::{Deny, FileRow, LimitRow, ModuleRow, ObjectRows, Policy, ProviderRow, SecretRow, executable, units};
 use crate::language::diagnostic::Problem;
-use crate::model::digest::{BundleDigest, ComponentDigest};
+use crate::model::digest::BundleDigest;
 use crate::model::ids::TypeName;
 
 /// Words that later versions may support. Ignoring one would allow more than the author wants.
@@ -49,7 +49,8 @@ const ROWS: [&str; 8] = ["module", "secret", "provider", "health", "manifest", "
 /// Returns all errors, in the order of the text.
 pub fn parse(text: &str, reserved: &[TypeName]) -> Result<Policy, Vec<Problem>> {
     let mut parser = Parser { text, reserved, problems: Vec::new() };
-    let mut policy = Policy { health: Some(Vec::new()), queries: Some(Vec::new()), ..Policy::default() };
+    let mut policy =
+        Policy { health: Some(Vec::new()), queries: Some(Vec::new()), open_builtins: Some(BTreeSet::new()), ..Policy::default() };
     match parser.body() {
         Some(body) => parser.policy(&body, &mut policy),
         None => return Err(parser.problems),
@@ -113,7 +114,7 @@ impl Parser<'_> {
                     self.word(attribute, &mut policy.full);
                 }
             }
-            "builtins" => self.builtins(block, &mut policy.builtins),
+            "builtins" => self.builtins(block, policy),
             "deny" => self.deny(block, &mut policy.deny),
             other => self.unknown(block.ident.span(), "row", other, &ROWS),
         }
@@ -173,12 +174,13 @@ impl Parser<'_> {
     fn files(&mut self, block: &Block, files: &mut FileRow) {
         self.no_labels(block);
         for attribute in
-            self.attributes(block, "`files` attribute", &["read", "write", "deny", "setuid", "chown", "links", "code"])
+            self.attributes(block, "`files` attribute", &["read", "write", "deny", "secrets", "setuid", "chown", "links", "code"])
         {
             match attribute.key.as_str() {
                 "read" => files.read.get_or_insert_default().extend(self.allowed_paths(attribute)),
                 "write" => files.write.get_or_insert_default().extend(self.allowed_paths(attribute)),
                 "deny" => files.deny.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern)),
+                "secrets" => files.secrets.extend(self.allowed_paths(attribute)),
                 "setuid" => self.word(attribute, &mut files.setuid),
                 "chown" => self.word(attribute, &mut files.chown),
                 "links" => self.word(attribute, &mut files.links),
@@ -215,10 +217,24 @@ impl Parser<'_> {
         }
     }
 
-    fn builtins(&mut self, block: &Block, builtins: &mut BTreeMap<ComponentDigest, usize>) {
+    fn builtins(&mut self, block: &Block, policy: &mut Policy) {
         self.no_labels(block);
-        for attribute in self.attributes(block, "`builtins` attribute", &["digests"]) {
-            self.lines(attribute, builtins);
+        for attribute in self.attributes(block, "`builtins` attribute", &["allow", "digests"]) {
+            if attribute.has_key("digests") {
+                self.lines(attribute, &mut policy.builtins);
+                continue;
+            }
+            for (text, span) in self.texts(attribute) {
+                match self.reserved.iter().find(|name| name.as_str() == text) {
+                    Some(name) => policy.open_builtins.iter_mut().for_each(|names| names.extend([name.clone()])),
+                    None if text == "*" => policy.open_builtins = None,
+                    None => self.problem(
+                        span,
+                        "`allow` lists built-in types, or is `[\"*\"]`",
+                        Some("`runtime module list` prints them"),
+                    ),
+                }
+            }
         }
     }
 

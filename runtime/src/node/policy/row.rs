@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_functions::access::{ANY, Access, CONNECT, Domain, Inputs, NamePattern, PathPattern, is_read_only};
+use host_functions::access::{ANY, Access, CONNECT, Domain, Inputs, JOIN, NamePattern, Variable};
 
 use super::decide::{RequiredAccess, changes_code, changing};
 use crate::language::edit::quoted;
@@ -16,25 +16,8 @@ const PATHS_ON_LINE: usize = 4;
 /// need their `digest`. The row can be added to existing rows, because all rows for one module are
 /// combined.
 pub fn row_that_would_allow(name: &TypeName, digest: Option<ComponentDigest>, required: &BTreeSet<RequiredAccess>) -> String {
-    row_with(name, digest, required, &[])
-}
-
-/// Returns the row that limits a built-in module to the access in `required`. Its files may have
-/// any owner, and its links any target.
-pub(super) fn row_of_builtin(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> String {
-    let writes = required.iter().any(|access| matches!(access, RequiredAccess::Path { access: Access::Write, .. }));
-    row_with(name, None, required, if writes { &["chown", "links"] } else { &[] })
-}
-
-fn row_with(
-    name: &TypeName,
-    digest: Option<ComponentDigest>,
-    required: &BTreeSet<RequiredAccess>,
-    flags: &[&'static str],
-) -> String {
     let digest = digest.map(|digest| format!("  digest = \"{digest}\"\n")).unwrap_or_default();
-    let mut settings = file_settings(required);
-    settings.extend(flags.iter().map(|flag| (*flag, "true".to_owned())));
+    let settings = file_settings(required);
     format!("module \"{name}\" {{\n{digest}{}{}{}}}", files(&settings), objects(required), commands(required))
 }
 
@@ -50,11 +33,13 @@ fn file_settings(required: &BTreeSet<RequiredAccess>) -> Vec<(&'static str, Stri
     let lists = [("read", list(Access::Read)), ("write", list(Access::Write))];
     let lists = lists.into_iter().filter(|(_, paths)| !paths.is_empty());
     let mut settings: Vec<_> = lists.map(|(name, paths)| (name, list_of_paths(&paths))).collect();
-    let is_code =
-        |access: &RequiredAccess| matches!(access, RequiredAccess::Path { access: Access::Write, path } if changes_code(&path.0));
-    if required.iter().any(is_code) {
-        settings.push(("code", "true".to_owned()));
-    }
+    let is_code = |access: &RequiredAccess| match access {
+        RequiredAccess::Path { access: Access::Write, path } => changes_code(pattern(&path.0).parse().ok().as_slice(), &path.0),
+        _ => false,
+    };
+    let flags = required.iter().filter_map(|access| if let RequiredAccess::Flag(flag) = access { Some(*flag) } else { None });
+    settings
+        .extend(required.iter().any(is_code).then_some("code").into_iter().chain(flags).map(|flag| (flag, "true".to_owned())));
     settings
 }
 
@@ -77,22 +62,34 @@ fn objects(required: &BTreeSet<RequiredAccess>) -> String {
     let lines =
         || required.iter().filter_map(|access| if let RequiredAccess::Program { line, .. } = access { Some(line) } else { None });
     let has_line = |name: &str| lines().any(|line| line.first().is_some_and(|program| program.as_deref() == Some(name)));
+    let mut maintenance = String::new();
     for access in required {
         match access {
             // Exact command lines are listed instead, or a refusal names them.
             RequiredAccess::Object { domain: Domain::Process, name, .. } if name == ANY || has_line(name) => {}
-            RequiredAccess::Object { domain, verb, name } if !is_read_only(verb) || *domain == Domain::Process => {
+            RequiredAccess::Object { domain, verb, name } if *verb != "read" || !domain.interface().is_public() => {
                 verbs.entry((*domain, name)).or_default().insert(verb);
             }
             RequiredAccess::Hold { domain, name } => verbs.entry((*domain, name)).or_default().extend(changing(*domain)),
-            RequiredAccess::Path { .. } | RequiredAccess::Object { .. } | RequiredAccess::Program { .. } => {}
+            RequiredAccess::OwnGroup(name) => verbs.entry((Domain::Group, name)).or_default().extend([JOIN]),
+            RequiredAccess::Maintenance { interface, verb } => {
+                maintenance += &format!("  {} {{ verbs = [\"{verb}\"] }}\n", interface.as_str());
+            }
+            RequiredAccess::Path { .. }
+            | RequiredAccess::Object { .. }
+            | RequiredAccess::Program { .. }
+            | RequiredAccess::Flag(_) => {}
         }
     }
     let mut names: BTreeMap<(Domain, BTreeSet<&str>), BTreeSet<&str>> = BTreeMap::new();
-    for ((domain, name), verbs) in verbs {
+    for ((domain, name), mut verbs) in verbs {
+        if verbs.len() > 1 {
+            // Every other verb includes it.
+            verbs.remove("read");
+        }
         names.entry((domain, verbs)).or_default().insert(name);
     }
-    names.into_iter().map(|((domain, verbs), names)| block(domain, &verbs, &names)).collect()
+    names.into_iter().map(|((domain, verbs), names)| block(domain, &verbs, &names)).chain([maintenance]).collect()
 }
 
 fn block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
@@ -112,7 +109,7 @@ fn block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> Stri
 /// Returns the `processes` block. It allows all arguments, because they are unknown until the
 /// programs run.
 fn programs(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
-    let command = |name: &&str| format!("[{}, \"**\"]", quoted(name));
+    let command = |name: &&str| format!("[{}, \"**\"]", quoted(&NamePattern::exactly(name)));
     let commands = names.iter().map(command).collect::<Vec<_>>().join(", ");
     let line = |verb: &&str| match *verb {
         CONNECT => format!("    {verb} = [{}]\n", quoted_list(names.iter().copied())),
@@ -143,11 +140,12 @@ fn command_block(inputs: &Inputs, verbs: &BTreeMap<&str, BTreeSet<String>>) -> S
         };
         settings.push((verb, list));
     }
-    let lists = [
-        ("environment", inputs.environment.as_slice()),
-        ("directories", inputs.directory.as_slice()),
-        ("users", inputs.user.as_slice()),
-        ("groups", inputs.group.as_slice()),
+    let exactly = |name: &Option<String>| name.iter().map(|name| NamePattern::exactly(name)).collect();
+    let lists: [(&str, Vec<String>); 4] = [
+        ("environment", inputs.environment.iter().map(Variable::pattern).collect()),
+        ("directories", inputs.directory.iter().map(|path| exact_pattern(path.as_bytes())).collect()),
+        ("users", exactly(&inputs.user)),
+        ("groups", exactly(&inputs.group)),
     ];
     let lists = lists.into_iter().filter(|(_, values)| !values.is_empty());
     settings.extend(lists.map(|(name, values)| (name, format!("[{}]", quoted_list(values.iter().map(String::as_str))))));
@@ -183,22 +181,21 @@ pub(super) fn patterns<'w>(paths: impl Iterator<Item = &'w [u8]>) -> BTreeSet<St
     paths.map(pattern).collect()
 }
 
-/// Returns `path` as a pattern. If no pattern can express it, the result covers everything below
-/// the nearest parent that has a pattern.
+/// Returns the pattern of `path`, or of everything below it if it ends in `/**`.
 pub(super) fn pattern(path: &[u8]) -> String {
-    let plain = |bytes: &[u8]| {
-        let text = std::str::from_utf8(bytes).ok()?;
-        PathPattern::parse(text).ok().map(|_| text.to_owned())
-    };
-    if let Some(text) = plain(path) {
-        return text;
-    }
-    let mut parent = path;
-    while let Some(slash) = parent.iter().rposition(|byte| *byte == b'/') {
-        parent = &parent[..slash];
-        if let Some(text) = plain(parent) {
-            return format!("{text}/**");
+    path.strip_suffix(b"/**").map_or_else(|| exact_pattern(path), |directory| exact_pattern(directory) + "/**")
+}
+
+/// Returns the narrowest pattern that matches `path`. A wildcard stands for bytes that no pattern can contain.
+fn exact_pattern(path: &[u8]) -> String {
+    let mut pattern = String::new();
+    for c in String::from_utf8_lossy(path).chars() {
+        match c {
+            '*' => pattern += "[*]",
+            c if !c.is_control() && c != char::REPLACEMENT_CHARACTER => pattern.push(c),
+            _ if pattern.ends_with('*') => {}
+            _ => pattern.push('*'),
         }
     }
-    "/**".to_owned()
+    pattern
 }

@@ -3,14 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_functions::access::{Access, PATH};
+use host_functions::access::{Access, Domain, PATH};
 
 use super::decide::covers;
 use super::row::{patterns, quoted_list};
 use super::{Policy, Refusal, SecretRow, Unused};
-use crate::model::catalog::{Catalog, Resource};
+use crate::model::catalog::{Catalog, Resource, State};
 use crate::model::digest::BundleDigest;
-use crate::model::ids::{OwnerName, ResourceId, SecretName, TypeName};
+use crate::model::expression::Kind;
+use crate::model::ids::{OwnerName, ResourceId, SecretName};
 
 /// Resources that may use each secret. The number is the widest mode of a file that may hold it.
 pub type SecretReaders = BTreeMap<SecretName, BTreeMap<ResourceId, Option<u32>>>;
@@ -41,7 +42,7 @@ impl Policy {
             let missing: Vec<&Resource> = resources.iter().filter(is_refused).copied().collect();
             let first = &missing.first()?.id;
             let reason = format!("no policy row allows the manifest `{owner}` to use the secret `{name}` in `{first}`");
-            Some(Refusal { reason, row: Some(secret_row(owner, name, &missing)) })
+            Some(Refusal { reason, row: Some(secret_row(owner, name, &missing, &BTreeMap::new())) })
         };
         uses.iter().filter_map(refuse).collect()
     }
@@ -64,17 +65,17 @@ impl Policy {
             row.name == *name && row.owners.contains(owner) && row.modules.contains(&resource.id.type_name) && is_bundle
         };
         let holds = |row: &&SecretRow| {
-            row.paths.as_ref().is_none_or(|patterns| written(resource).all(|path| covers(patterns, without_backup(path))))
+            row.paths.as_ref().is_none_or(|patterns| secret_paths(resource).all(|path| covers(patterns, path)))
         };
         self.secrets.iter().filter(is_for).filter(holds)
     }
 }
 
-/// Returns the paths that a resource may write.
-fn written(resource: &Resource) -> impl Iterator<Item = &[u8]> {
+/// Returns the paths that a resource may write a secret to. No backup of such a file is kept.
+pub fn secret_paths(resource: &Resource) -> impl Iterator<Item = &[u8]> {
     let write = |action: &String| action == Access::Write.as_str();
     let effects = resource.effects.iter().filter(move |effect| effect.domain == PATH && effect.actions.iter().any(write));
-    effects.map(|effect| effect.key.0.as_slice())
+    effects.map(|effect| without_backup(&effect.key.0))
 }
 
 /// Returns the path of the file if `path` is one of its backups (`FILE.~0~`).
@@ -87,17 +88,40 @@ fn without_backup(path: &[u8]) -> &[u8] {
 }
 
 /// Returns the row that would allow exactly this use. It can be added to existing rows, because
-/// each row allows its own uses.
-pub(super) fn secret_row(owner: &OwnerName, name: &SecretName, resources: &[&Resource]) -> String {
-    // These names have no characters with a special meaning in HCL.
-    let types: BTreeSet<&TypeName> = resources.iter().map(|resource| &resource.id.type_name).collect();
-    let types: Vec<String> = types.iter().map(|name| format!("\"{name}\"")).collect();
-    let paths = patterns(resources.iter().flat_map(|resource| written(resource)).map(without_backup));
-    let paths = match paths.is_empty() {
-        true => String::new(),
-        false => format!("  paths   = [{}]\n", quoted_list(paths.iter().map(String::as_str))),
+/// each row allows its own uses. `modes` are declared modes that only the node knows.
+pub(super) fn secret_row(
+    owner: &OwnerName,
+    name: &SecretName,
+    resources: &[&Resource],
+    modes: &BTreeMap<ResourceId, u32>,
+) -> String {
+    // A row allows each of its modes for each of its paths, so every mode gets its own.
+    let mut by_mode: BTreeMap<Option<u32>, Vec<&Resource>> = BTreeMap::new();
+    for resource in resources {
+        let mode = modes.get(&resource.id).copied().or_else(|| literal_mode(resource)).unwrap_or(0o600);
+        by_mode.entry(writes_files(resource).then_some(mode & 0o777)).or_default().push(resource);
+    }
+    let row = |(mode, resources): (Option<u32>, Vec<&Resource>)| {
+        let types: BTreeSet<&str> = resources.iter().map(|resource| resource.id.type_name.as_str()).collect();
+        let paths = patterns(resources.iter().flat_map(|resource| secret_paths(resource)));
+        let (types, paths) = (quoted_list(types.into_iter()), quoted_list(paths.iter().map(String::as_str)));
+        let mode = mode.map(|mode| format!("  mode    = \"{mode:04o}\"\n")).unwrap_or_default();
+        // These names have no characters with a special meaning in HCL.
+        format!("secret \"{name}\" {{\n  owners  = [\"{owner}\"]\n  modules = [{types}]\n  paths   = [{paths}]\n{mode}}}")
     };
-    format!("secret \"{name}\" {{\n  owners  = [\"{owner}\"]\n  modules = [{}]\n{paths}}}", types.join(", "))
+    by_mode.into_iter().map(row).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns false for a resource that writes no path, or only the home of the account whose password is the secret.
+fn writes_files(resource: &Resource) -> bool {
+    secret_paths(resource).next().is_some() && resource.effects.iter().all(|effect| effect.domain != Domain::User.as_str())
+}
+
+/// Returns the attribute `mode`, if the manifest has it as octal digits.
+fn literal_mode(resource: &Resource) -> Option<u32> {
+    let State::Deferred { attributes, .. } = &resource.state else { return None };
+    let Kind::Literal(mode) = &attributes.get("mode")?.kind else { return None };
+    u32::from_str_radix(mode.as_str()?, 8).ok()
 }
 
 #[cfg(test)]

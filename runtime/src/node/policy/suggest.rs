@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use host_functions::text::escape;
+
 use super::queries::row_of_queries;
-use super::row::{command_line, quoted_list, row_of_builtin, row_that_would_allow};
+use super::row::{command_line, row_that_would_allow};
 use super::secrets::secret_row;
 use super::{RequiredAccess, SecretUses};
 use crate::builtins;
@@ -24,25 +26,26 @@ pub struct ModuleNeeds<'c> {
 }
 
 /// Returns a policy that allows what the bundle of `catalog` needs, and little else. Each row has a
-/// comment with the resources that need it. `unknown` are resources whose programs depend on
-/// results of others.
+/// comment with the resources that need it. `modes` are the modes of files that resources declare. `unknown` are
+/// resources that depend on results of others.
 pub fn suggest(
     catalog: &Catalog,
     modules: &BTreeMap<TypeName, ModuleNeeds<'_>>,
     secrets: &SecretUses<'_>,
+    modes: &BTreeMap<ResourceId, u32>,
     unknown: &[ResourceId],
 ) -> String {
     let mut rows = vec![format!("# Allows what the manifest `{}` needs, and little else.", catalog.owner)];
     if !unknown.is_empty() {
         rows[0] += &format!(
-            "\n# The programs of {} depend on results of other resources. If the policy refuses one, the run prints the missing row.",
+            "\n# The needs of {} depend on results of other resources. If the policy refuses one, the run prints the missing row.",
             named(unknown.iter())
         );
     }
     for (name, ModuleNeeds { digest, required, resources }) in modules {
         let row = match builtins::with_digest(digest) {
             Some(_) if required.is_empty() => continue,
-            Some(_) => row_of_builtin(name, required),
+            Some(_) => row_that_would_allow(name, None, required),
             None => row_that_would_allow(name, Some(*digest), required),
         };
         let is_sensitive =
@@ -54,27 +57,14 @@ pub fn suggest(
         rows.push(format!(
             "{}\n{}",
             comment(resources.iter().map(|resource| &resource.id)),
-            secret_row(&catalog.owner, name, resources)
+            secret_row(&catalog.owner, name, resources, modes)
         ));
     }
     rows.extend(health(&catalog.resources));
     let queries = node_queries(catalog);
     let asking: BTreeSet<&ResourceId> = queries.values().flatten().copied().collect();
     rows.extend(row_of_queries(&queries).map(|row| format!("{}\n{row}", comment(asking.into_iter()))));
-    rows.extend(unused_builtins(catalog));
     rows.join("\n\n") + "\n"
-}
-
-/// Returns a row that denies the built-in types that the catalog does not use. Their providers need no
-/// row, because only their type calls them.
-fn unused_builtins(catalog: &Catalog) -> Option<String> {
-    let is_provider =
-        |name: &str| builtins::all().iter().any(|other| name.strip_prefix(other.name).is_some_and(|rest| rest.starts_with('_')));
-    let names = builtins::all().iter().map(|builtin| builtin.name).filter(|name| !is_provider(name));
-    let unused: Vec<&str> = names.filter(|name| !catalog.modules.keys().any(|used| used.as_str() == *name)).collect();
-    let list = quoted_list(unused.iter().copied());
-    let row = format!("# Built-in types that the manifest does not use.\ndeny {{\n  modules = [{list}]\n}}");
-    (!unused.is_empty()).then_some(row)
 }
 
 fn health(resources: &[Resource]) -> Option<String> {
@@ -91,7 +81,7 @@ fn comment<'c>(resources: impl Iterator<Item = &'c ResourceId>) -> String {
 }
 
 fn named<'c>(resources: impl Iterator<Item = &'c ResourceId>) -> String {
-    let names: Vec<String> = resources.map(ToString::to_string).collect();
+    let names: Vec<String> = resources.map(|id| escape(&id.to_string())).collect();
     let more = names.len().saturating_sub(MAX_NAMED);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     format!("{}{more}", names[..names.len().min(MAX_NAMED)].join(", "))

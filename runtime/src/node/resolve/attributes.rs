@@ -210,7 +210,7 @@ impl DeferredAttributes {
         }
         let State::Deferred { attributes, blocks, .. } = &resource.state else {
             return Err(self.fail(format!(
-                "the bundle does not contain the attributes of `{}`, which was compiled on the controller",
+                "the bundle does not contain the attributes of `{}`, which was compiled or skipped on the controller",
                 self.id
             )));
         };

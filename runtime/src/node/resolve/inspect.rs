@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Instant;
 
 use host_functions::Node;
+use host_functions::access::is_file_qualifier;
 use host_functions::text::escape;
 use host_functions::trace::Trace;
 use tokio::runtime::Handle;
@@ -116,7 +117,11 @@ impl<'a> Inspection<'a> {
                 self.groups.note_offered(type_name, self.finish(ready, offered, &mut attempt)?)
             }
         };
-        match ready.capabilities().iter().find(|needed| !offered.is_empty() && !offered.contains(needed)) {
+        match ready
+            .capabilities()
+            .iter()
+            .find(|needed| !offered.is_empty() && !offered.contains(needed) && !is_file_qualifier(needed))
+        {
             Some(needed) => Err(Failed::lacking(needed)),
             None => Ok(()),
         }
@@ -153,7 +158,7 @@ impl<'a> Inspection<'a> {
 
     async fn attempt(&self, ready: &ResolvedResource) -> Result<Attempt, Failed> {
         let assets = Arc::clone(self.assets) as Arc<dyn host_functions::assets::AssetSource>;
-        let mut host = ready.host(self.node, &assets, Instant::now(), false);
+        let mut host = ready.host(self.node, &assets, Instant::now());
         host.start_trace();
         Ok(Attempt::start(ready.module(), host, ready.limits()).await?)
     }

@@ -115,10 +115,15 @@ pub fn resolve(
         Err(Unresolved::Deferred(_)) => NodeResource::Deferred(DeferredResource::new(&resolver, index)),
     };
     let mut resources: Vec<NodeResource> = resolved.into_iter().enumerate().map(resource).collect();
-    groups.fill(resources.iter().filter_map(|resource| match resource {
-        NodeResource::Resolved(resolved) => Some(resolved.as_ref()),
-        NodeResource::Ended(_) | NodeResource::Deferred(_) => None,
-    }));
+    let known = || {
+        resources.iter().filter_map(|resource| match resource {
+            NodeResource::Resolved(resolved) => Some(resolved.as_ref()),
+            NodeResource::Ended(_) | NodeResource::Deferred(_) => None,
+        })
+    };
+    groups.fill(known());
+    // Before any module runs, so that none reads a secret that an earlier run has written without a mark.
+    node.secret_files().add(known().flat_map(ResolvedResource::secret_files)).expect("a run saves marks only after this step");
     node.set_path_claims(Arc::new(claims::CatalogClaims::new(admitted, &resources)));
     let inspection = inspect::Inspection::new(node, &assets, &groups);
     let (conflicts, inspections) = inspection.run(&mut resources, parallelism, runtime);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use host_functions::access::{AssetName, Effect, Module, Permissions, Sensitivity};
+use host_functions::access::{AssetName, Effect, Module, Permissions, READ_SECRET_FILES, Sensitivity};
 use host_functions::digest::Digest;
 
 use crate::engine::AttemptLimits;
@@ -37,7 +37,7 @@ pub(crate) fn for_effects(
         grant: Arc::clone(&admitted.grant),
         effects: effects.iter().map(host_effect).collect(),
         assets: semantics.assets.iter().map(|asset| asset_right(asset, sensitivity)).collect(),
-        had_secrets: false,
+        reads_secret_files: admitted.grant.builtin && semantics.capabilities.iter().any(|name| name == READ_SECRET_FILES),
         widest_mode: None,
         provider: None,
     }
@@ -72,7 +72,7 @@ pub(super) fn of_provider(
         grant: Arc::clone(&admitted.grant),
         effects: effects.iter().map(host_effect).collect(),
         assets: named,
-        had_secrets: false,
+        reads_secret_files: false,
         widest_mode: None,
         provider: None,
     }

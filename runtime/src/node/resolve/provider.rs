@@ -96,8 +96,7 @@ impl SelectedProvider {
 
     /// Attaches this provider to an attempt at the resource, with a separate host context.
     pub fn attach(&self, host: &mut HostContext, node: &Arc<Node>, assets: &Arc<dyn AssetSource>) {
-        let mut permissions = self.permissions.clone();
-        permissions.had_secrets |= host.permissions().had_secrets;
+        let permissions = self.permissions.clone();
         let own = HostContext::new(Arc::clone(node), permissions, Arc::clone(assets), Instant::now() + self.limits.deadline);
         host.set_provider(selected_provider(ProviderSetup {
             provider: self.provider.clone(),

@@ -15,9 +15,10 @@ use crate::model::catalog::{Claim, Effect, Footprint, ProviderOptions, Providers
 use crate::model::description::{ABSENT, Attribute, CONFIGURATION, Description};
 use crate::model::desired_state::DesiredState;
 use crate::model::ids::{ProviderName, ResourceId};
+use crate::node::admission::required_access;
 use crate::node::admission::{AdmittedModule, AdmittedProvider};
 use crate::node::journal::Recorded;
-use crate::node::policy::{self, RequiredAccess};
+use crate::node::policy;
 
 /// Modules that serve a resource type.
 #[derive(Clone, Copy)]
@@ -125,8 +126,8 @@ fn with_provider(id: &ResourceId, provider: &Provider, base: &Footprint, desired
 
 /// Returns the reason why policy does not let `resource` delete its object.
 pub fn denial(admitted: &AdmittedModule, resource: &Resource) -> Option<String> {
-    let effects = resource.effects.iter().flat_map(RequiredAccess::of_effect).collect();
-    policy::outside(&resource.id.type_name, admitted.module.digest(), &effects, &admitted.grant).map(|refusal| refusal.reason)
+    let required = required_access::of_resource(resource).collect();
+    policy::outside(&resource.id.type_name, admitted.module.digest(), &required, &admitted.grant).map(|refusal| refusal.reason)
 }
 
 impl ResolvedResource {

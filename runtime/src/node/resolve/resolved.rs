@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use host_functions::access::Permissions;
 use host_functions::assets::AssetSource;
+use host_functions::files::SecretFile;
 use host_functions::{HostContext, Node};
 use serde_json::Value as Json;
 
@@ -18,7 +19,7 @@ use super::sources::Sources;
 use crate::engine::{AttemptLimits, Module, Safety, canonical_json};
 use crate::model::asset::AssetRef;
 use crate::model::canonical::CanonicalJson;
-use crate::model::catalog::{Catalog, Claim, Effect, Footprint, OptionsSemantics, Program, Removed, Resource, Semantics, State};
+use crate::model::catalog::{Catalog, Claim, Effect, Footprint, OptionsSemantics, Removed, Resource, Semantics, State};
 use crate::model::desired_state::DesiredState;
 use crate::model::health::Health;
 use crate::model::ids::{ResourceId, SecretSlot};
@@ -53,7 +54,7 @@ pub struct ResolvedResource {
 }
 
 impl ResolvedResource {
-    fn resource(&self) -> &Resource {
+    pub fn resource(&self) -> &Resource {
         self.removal.as_deref().unwrap_or_else(|| &self.catalog.resources[self.index])
     }
 
@@ -79,10 +80,12 @@ impl ResolvedResource {
         }
     }
 
-    fn semantics(&self) -> &Semantics {
+    pub fn semantics(&self) -> &Semantics {
         match (self.semantics.as_deref(), &self.resource().state) {
             (Some(semantics), _) | (None, State::Compiled { semantics, .. }) => semantics,
-            (None, State::Deferred { .. }) => unreachable!("a state that was compiled on the node has semantics"),
+            (None, State::Deferred { .. } | State::Skipped) => {
+                unreachable!("a state that was compiled on the node has semantics")
+            }
         }
     }
 
@@ -139,9 +142,11 @@ impl ResolvedResource {
         (!self.is_removal()).then(|| format!("{}:{}", source.file, source.line))
     }
 
-    /// Returns the programs that the resource may run.
-    pub fn programs(&self) -> &[Program] {
-        &self.semantics().programs
+    /// Returns the files that the resource may write its secrets to.
+    pub(super) fn secret_files(&self) -> impl Iterator<Item = SecretFile> {
+        let has_secret = self.semantics().assets.iter().any(|asset| asset.slot().is_some());
+        let paths = policy::secret_paths(self.resource()).filter(move |path| has_secret && !path.ends_with(b"/**"));
+        paths.map(|path| SecretFile { path: path.to_vec(), widest_mode: self.widest_mode })
     }
 
     pub fn health(&self) -> Option<&Health> {
@@ -248,9 +253,8 @@ impl ResolvedResource {
 
     /// Returns the host context of a new instance and its provider, for an attempt that began at
     /// `started`.
-    pub fn host(&self, node: &Arc<Node>, assets: &Arc<dyn AssetSource>, started: Instant, had_secrets: bool) -> HostContext {
-        let mut permissions = self.permissions();
-        permissions.had_secrets |= had_secrets;
+    pub fn host(&self, node: &Arc<Node>, assets: &Arc<dyn AssetSource>, started: Instant) -> HostContext {
+        let permissions = self.permissions();
         let mut host = HostContext::new(Arc::clone(node), permissions, Arc::clone(assets), started + self.limits().deadline);
         if let Some(provider) = &self.provider {
             provider.attach(&mut host, node, assets);

@@ -18,7 +18,8 @@ use crate::model::canonical::CanonicalJson;
 use crate::model::catalog::{Resource, Semantics, State};
 use crate::model::digest::AssetDigest;
 use crate::model::report::ResourceReport;
-use crate::node::policy::{self, RequiredAccess};
+use crate::node::admission::required_access;
+use crate::node::policy;
 
 /// Reason why a resource is not resolved.
 pub(super) enum Unresolved {
@@ -49,6 +50,7 @@ fn resolve_with(node: &Rc<NodeValues>, index: usize, made: &mut Made) -> Result<
     *node.resolving.borrow_mut() = Some(resource.id.clone());
     let (desired, semantics) = match &resource.state {
         State::Compiled { desired, .. } => (desired.clone(), None),
+        State::Skipped => unreachable!("the catalog is checked: a skipped state has a closed gate"),
         State::Deferred { sources, .. } => {
             let (desired, semantics) = compiled(node, resource, sources, made).map_err(|error| error.report(resource))?;
             (desired, Some(Box::new(semantics)))
@@ -72,8 +74,8 @@ fn compiled(
     let compiled = compile_here(node.module(&resource.id), &resource.id, &attributes, sources, made)?;
     check_state(&node.sources, resource, &compiled).map_err(ResolveError::refused)?;
     let admitted = node.sources.module(&resource.id);
-    let programs = compiled.validated.semantics.programs.iter().map(RequiredAccess::of_program).collect();
-    if let Some(refusal) = policy::outside(&resource.id.type_name, admitted.module.digest(), &programs, &admitted.grant) {
+    let required = required_access::of_state(resource, &compiled.validated.semantics).collect();
+    if let Some(refusal) = policy::outside(&resource.id.type_name, admitted.module.digest(), &required, &admitted.grant) {
         return Err(ResolveError::of_policy(&refusal));
     }
     node.sources.secrets.keep(&attributes.slots());

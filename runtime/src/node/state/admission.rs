@@ -101,7 +101,9 @@ impl Store {
         }
         replace_claims(batch.connection(), &receipt.owner, resources, kept).map_err(&failed)?;
         batch.log(run, None, Event::Admitted, None)?;
-        batch.commit()
+        batch.commit()?;
+        drop(failed);
+        self.running.name(run)
     }
 
     /// Adds claims to a resource of an admitted bundle. If any of them conflicts with a claim of

@@ -32,18 +32,7 @@ pub struct OpenIntent {
     /// Control group of its processes, if any.
     pub cgroup: Option<String>,
     pub status: Status,
-    /// True if the object may contain a sensitive value, of this change or an earlier one.
-    pub may_hold_secrets: bool,
 }
-
-/// Owner and resource of the objects that may contain a sensitive value. The last converged run
-/// recorded one, or a later change with one did not end as planned. Modules name sensitive values
-/// as `{"$secret":"SLOT"}` or `secret:SLOT`.
-const MAY_HOLD_SECRETS: &str = "SELECT owner, resource FROM recorded WHERE secrets IS NOT NULL \
-     UNION SELECT owner, resource FROM intents AS late WHERE status NOT IN ('done', 'not_started') \
-         AND (instr(desired, '$secret') OR instr(desired, 'secret:')) \
-         AND NOT EXISTS (SELECT 1 FROM intents AS next WHERE next.owner = late.owner AND next.resource = late.resource \
-             AND next.intent > late.intent AND next.status = 'done' AND next.reason = 'converge')";
 
 /// Owner and resource of the objects that a run may have created without recording them: it was
 /// killed, or the creation failed.
@@ -69,23 +58,14 @@ impl View {
         let failed = self.failed("read open intents");
         let mut statement = self
             .connection
-            .prepare(&format!(
-                "SELECT *, (owner, resource) IN ({MAY_HOLD_SECRETS}) AS may_hold_secrets \
-                     FROM intents INDEXED BY one_open_intent \
+            .prepare(
+                "SELECT * FROM intents INDEXED BY one_open_intent \
                      WHERE status IN ('intended', 'partial', 'unknown', 'partial_unknown') \
-                     AND (?1 IS NULL OR owner = ?1) ORDER BY intent"
-            ))
+                     AND (?1 IS NULL OR owner = ?1) ORDER BY intent",
+            )
             .map_err(&failed)?;
         let rows = statement.query_map([owner.map(OwnerName::as_str)], open_intent).map_err(&failed)?;
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
-    }
-
-    /// Returns the resources whose objects may still contain a sensitive value of an earlier run.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
-    pub fn may_hold_secrets(&self, owner: &OwnerName) -> Result<BTreeSet<ResourceId>, StoreError> {
-        self.resources_in(MAY_HOLD_SECRETS, owner)
     }
 
     /// Returns the resources whose last creation was interrupted or failed.
@@ -93,12 +73,8 @@ impl View {
     /// # Errors
     /// If the database cannot be read.
     pub fn interrupted_creations(&self, owner: &OwnerName) -> Result<BTreeSet<ResourceId>, StoreError> {
-        self.resources_in(INTERRUPTED_CREATIONS, owner)
-    }
-
-    fn resources_in(&self, objects: &str, owner: &OwnerName) -> Result<BTreeSet<ResourceId>, StoreError> {
         let failed = self.failed("read the journal");
-        let query = format!("SELECT resource FROM ({objects}) WHERE owner = ?1");
+        let query = format!("SELECT resource FROM ({INTERRUPTED_CREATIONS}) WHERE owner = ?1");
         let mut statement = self.connection.prepare(&query).map_err(&failed)?;
         let rows = statement.query_map([owner.as_str()], |row| parsed(row, "resource")).map_err(&failed)?;
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
@@ -230,7 +206,6 @@ fn open_intent(row: &Row<'_>) -> rusqlite::Result<OpenIntent> {
         operation,
         cgroup: row.get("cgroup")?,
         status: word(row, "status", Status::parse)?,
-        may_hold_secrets: row.get("may_hold_secrets")?,
     })
 }
 

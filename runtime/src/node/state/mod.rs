@@ -41,6 +41,7 @@ mod runs;
 /// Tables, format version, and identity of the root.
 #[allow(clippy::disallowed_methods, reason = "reads the identity of the root")]
 mod schema;
+pub mod secret_files;
 /// The open database.
 mod store;
 

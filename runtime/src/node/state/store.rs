@@ -38,7 +38,7 @@ impl View {
 /// Exclusive access to the state, for a run that may change something. Every commit is on disk
 /// before it returns.
 pub struct Store {
-    running: marks::Running,
+    pub(super) running: marks::Running,
     pub(super) view: View,
     observer: Option<Observer>,
     commits: u64,
@@ -63,8 +63,14 @@ impl Store {
         let path = directory.join(database::FILE_NAME);
         marks::check(&directory, lock.file())?;
         let connection = database::open_exclusive(&directory, &path, &root)?;
+        let view = View { connection, path };
+        if let Err(error) = marks::check_run(&directory, &view) {
+            // The log stays as it is, for whoever repairs the state.
+            let _ = view.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
+            return Err(error);
+        }
         let running = marks::Running::begin(&directory, lock.file())?;
-        Ok(Self { running, view: View { connection, path }, observer: None, commits: 0, _lock: lock })
+        Ok(Self { running, view, observer: None, commits: 0, _lock: lock })
     }
 
     /// Opens an existing state like [`Store::open`]. Returns `None` if there was never a run.
@@ -155,10 +161,11 @@ impl Snapshot {
         };
         marks::check(&directory, lock.file())?;
         let path = directory.join(database::FILE_NAME);
-        match database::open_to_read(&directory, &path, &root, scratch)? {
-            Some(connection) => Ok(Self { view: View { connection, path }, _lock: Some(lock) }),
-            None => Self::empty(&directory),
-        }
+        let snapshot = match database::open_to_read(&directory, &path, &root, scratch)? {
+            Some(connection) => Self { view: View { connection, path }, _lock: Some(lock) },
+            None => Self::empty(&directory)?,
+        };
+        marks::check_run(&directory, &snapshot.view).map(|()| snapshot)
     }
 
     fn empty(directory: &Path) -> Result<Self, StoreError> {

@@ -1,20 +1,16 @@
 //! Reads the values on the node that differ from a manifest, so that the manifest can take them over.
 
-use std::fs::File;
-use std::io::Read as _;
-use std::path::Path;
-
 use serde_json::Value as Json;
 
+use super::context::RunContext;
+use super::error::NodeError;
+use super::export::ExportError;
 use super::request::NodeRequest;
 use super::undeclared::own_claim;
 use crate::model::ids::ResourceId;
 use crate::model::report::{Action, Change, Outcome, ResourceReport};
 use crate::node::apply::Observer;
 use crate::pipeline::error::RunError;
-
-/// Maximum size of a file whose content a manifest can take over, in bytes.
-const MAX_CONTENT: u64 = 1 << 20;
 
 /// State of an object, compared with its declaration.
 #[derive(Debug, Clone, PartialEq)]
@@ -38,9 +34,11 @@ pub fn observe(request: &NodeRequest, id: &ResourceId) -> Result<Option<Observed
     }
     let catalog = request.open_bundle()?.catalog()?;
     let declared = catalog.resources.iter().find(|resource| resource.id == *id);
-    let path = declared.and_then(|resource| own_claim(id, &resource.claims)).map(|claim| claim.key.to_string());
-    let value = |change: &Change| match (&change.diff, &path) {
-        (Some(diff), Some(path)) => content(diff, &request.root.join(path.trim_start_matches('/'))),
+    // A resource that manages a part of a file must not take over the rest.
+    let claim = declared.and_then(|resource| own_claim(id, &resource.claims)).filter(|claim| claim.qualifier.is_empty());
+    let value = |change: &Change| match (&change.diff, claim) {
+        (Some(diff), Some(claim)) => content(request, diff, &claim.key.0),
+        (Some(_), None) => Ok(Json::Null),
         _ => Ok(change.before.clone().filter(|value| !is_masked(&value.to_string())).unwrap_or_default()),
     };
     let values = resource.changes.iter().map(|change| Ok((change.attribute.clone(), value(change)?)));
@@ -49,15 +47,12 @@ pub fn observe(request: &NodeRequest, id: &ResourceId) -> Result<Option<Observed
 }
 
 /// Returns the text of the file at `path`, if its difference can be shown.
-#[expect(clippy::disallowed_methods, reason = "reads a file for the user, who may read it")]
-fn content(diff: &str, path: &Path) -> Result<Json, RunError> {
+fn content(request: &NodeRequest, diff: &str, path: &[u8]) -> Result<Json, RunError> {
     if !diff.starts_with("@@") || is_masked(diff) {
         return Ok(Json::Null);
     }
-    let mut text = String::new();
-    let read = File::open(path).and_then(|file| file.take(MAX_CONTENT).read_to_string(&mut text));
-    read.map_err(|source| RunError::Input { path: path.to_owned(), source })?;
-    Ok(Json::String(text))
+    let found = RunContext::open(request)?.inspect(request, path).map_err(|error| NodeError::from(ExportError::from(error)))?;
+    Ok(found.and_then(|found| String::from_utf8(found.content?).ok()).into())
 }
 
 fn is_masked(text: &str) -> bool {

@@ -6,7 +6,8 @@ use std::time::SystemTime;
 
 use host_functions::Node;
 use host_functions::digest::Digest;
-use host_functions::files::KnownContent;
+use host_functions::error::CallError;
+use host_functions::files::{self, Inspected, KnownContent};
 use host_functions::packages::MAX_WAITING;
 use host_functions::processes::native::Runner;
 
@@ -17,7 +18,8 @@ use crate::engine::{Engine, EngineOptions};
 use crate::model::report::RunMode;
 use crate::node::admission::{self, Admitted};
 use crate::node::policy::Policy;
-use crate::node::state::{RunRecord, StoreError, View};
+use crate::node::secrets;
+use crate::node::state::{RunRecord, StoreError, View, secret_files};
 use crate::pipeline::error::RunError;
 use crate::pipeline::request::BundleFile;
 
@@ -39,7 +41,16 @@ impl RunContext {
             Some(path) => Policy::load(path)?,
             None => Policy::default(),
         };
-        Self::with_policy(request, policy)
+        let context = Self::with_policy(request, policy)?;
+        let marked = context.node.secret_files().add(secret_files::read(&request.state_dir)?);
+        marked.expect("nothing saves marks yet");
+        Ok(context)
+    }
+
+    /// Returns an object of the node for the operator. Refuses what no module may read, and files that hold a secret.
+    pub(super) fn inspect(&self, request: &NodeRequest, path: &[u8]) -> Result<Option<Inspected>, CallError> {
+        self.node.known_secrets().add(secrets::texts(&request.secrets_dir));
+        files::inspect(&self.node, self.policy.denied_files(), path)
     }
 
     pub(super) fn with_policy(request: &NodeRequest, policy: Policy) -> Result<Self, RunError> {
@@ -62,13 +73,20 @@ impl RunContext {
         // Programs of manifests may run this program, but read none of its files.
         let readable = request.program.as_deref();
         let hidden = protected.iter().filter(|path| Some(**path) != readable);
-        node.hide(hidden.filter_map(|path| Some(Path::new("/").join(path.strip_prefix(&request.root).ok()?))).collect());
+        let root = real_path(&request.root);
+        node.hide(hidden.filter_map(|path| Some(Path::new("/").join(real_path(path).strip_prefix(&root).ok()?))).collect());
         Ok(Self { node: Arc::new(node), engine: Engine::new(options)?, policy, runtime: tokio_runtime()? })
     }
 
     pub(super) fn admit(&self, bundle: Bundle) -> Result<Admitted, RunError> {
         Ok(admission::admit(bundle, &self.policy, &self.engine, self.node.facts())?)
     }
+}
+
+/// Returns the absolute path, without symbolic links if the object exists.
+#[expect(clippy::disallowed_methods, reason = "resolves the program's own paths")]
+fn real_path(path: &Path) -> PathBuf {
+    std::fs::canonicalize(path).or_else(|_| std::path::absolute(path)).unwrap_or_else(|_| path.to_owned())
 }
 
 /// A bundle with valid structure and digests.

@@ -2,22 +2,23 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use host_functions::Node;
 use host_functions::error::CallError;
+use host_functions::files::{Inspected, Kind};
 use host_functions::systemd::{SystemdError, UnitName};
 use serde_json::{Value as Json, json};
 
+use super::context::RunContext;
 use super::error::NodeError;
+use super::request::NodeRequest;
 use crate::language::edit::expression;
 use crate::pipeline::error::RunError;
 
 /// Maximum size of a file whose content a manifest can contain, in bytes.
-const MAX_CONTENT: u64 = 256 << 10;
+const MAX_CONTENT: usize = 256 << 10;
 
 /// Time limit for package managers and systemd.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -48,7 +49,7 @@ impl FromStr for ExportedObject {
 /// Objects to export from a node.
 #[derive(Debug, Clone)]
 pub struct ExportRequest {
-    pub root: PathBuf,
+    pub node: NodeRequest,
     pub objects: Vec<ExportedObject>,
     /// True to add all packages that are no dependency of others.
     pub manual_packages: bool,
@@ -65,12 +66,6 @@ pub enum ExportError {
     NoText(String),
     #[error("`{0}` is neither a file, a directory nor a symbolic link")]
     Special(String),
-    #[error("cannot read `{path}`")]
-    Read {
-        path: String,
-        #[source]
-        source: std::io::Error,
-    },
     #[error(transparent)]
     Call(#[from] CallError),
     #[error(transparent)]
@@ -81,6 +76,7 @@ impl ExportError {
     /// Returns true if the object does not exist, or a manifest cannot contain it.
     pub fn is_about_object(&self) -> bool {
         matches!(self, Self::Missing { .. } | Self::NoText(_) | Self::Special(_))
+            || matches!(self, Self::Call(CallError::Denied(_) | CallError::UnsafePath(_) | CallError::InvalidArgument(_)))
     }
 
     /// Returns advice for the user.
@@ -99,15 +95,14 @@ impl ExportError {
 /// # Errors
 /// If an object does not exist, or cannot be read.
 pub fn export(request: &ExportRequest) -> Result<String, RunError> {
-    let node = Node::open(&request.root, &[])?;
-    manifest(&node, request).map_err(|error| NodeError::from(error).into())
+    manifest(&RunContext::open(&request.node)?, request).map_err(|error| NodeError::from(error).into())
 }
 
-fn manifest(node: &Node, request: &ExportRequest) -> Result<String, ExportError> {
-    let deadline = Instant::now() + TIMEOUT;
+fn manifest(context: &RunContext, request: &ExportRequest) -> Result<String, ExportError> {
+    let (node, deadline) = (&context.node, Instant::now() + TIMEOUT);
     let mut manifest = Manifest::default();
     for object in &request.objects {
-        add(&mut manifest, node, object, deadline)?;
+        add(&mut manifest, context, &request.node, object, deadline)?;
     }
     if request.manual_packages {
         let packages = node.installed_packages(deadline)?;
@@ -117,17 +112,23 @@ fn manifest(node: &Node, request: &ExportRequest) -> Result<String, ExportError>
     }
     if request.enabled_services {
         for name in node.systemd().enabled_services(deadline)? {
-            add(&mut manifest, node, &ExportedObject { type_name: "service", name }, deadline)?;
+            add(&mut manifest, context, &request.node, &ExportedObject { type_name: "service", name }, deadline)?;
         }
     }
     Ok(manifest.text)
 }
 
-fn add(manifest: &mut Manifest, node: &Node, object: &ExportedObject, deadline: Instant) -> Result<(), ExportError> {
-    let ExportedObject { type_name, name } = object;
+fn add(
+    manifest: &mut Manifest,
+    context: &RunContext,
+    request: &NodeRequest,
+    object: &ExportedObject,
+    deadline: Instant,
+) -> Result<(), ExportError> {
+    let (node, ExportedObject { type_name, name }) = (&context.node, object);
     let missing = || ExportError::Missing { type_name, name: name.clone() };
     let attributes = match *type_name {
-        "file" => file(node, name)?,
+        "file" => file(node, name, context.inspect(request, name.as_bytes())?.ok_or_else(missing)?)?,
         "user" => user(node, name)?.ok_or_else(missing)?,
         "group" => {
             let group = node.group(name)?.ok_or_else(missing)?;
@@ -183,47 +184,23 @@ fn service(node: &Node, name: &str, deadline: Instant) -> Result<Option<Attribut
     Ok(Some(vec![("name", json!(short)), ("ensure", ensure), ("enabled", is_enabled)]))
 }
 
-#[expect(clippy::disallowed_methods, reason = "reads a file for the user, who may read it")]
-fn file(node: &Node, path: &str) -> Result<Attributes, ExportError> {
-    let place = node.root().path().join(path.trim_start_matches('/'));
-    let read = |source: std::io::Error| match source.kind() {
-        std::io::ErrorKind::NotFound => ExportError::Missing { type_name: "file", name: path.to_owned() },
-        _ => ExportError::Read { path: path.to_owned(), source },
+fn file(node: &Node, path: &str, Inspected { observation: found, content }: Inspected) -> Result<Attributes, ExportError> {
+    let (owner, group) = node.owner_names(found.owner, found.group)?;
+    let owner = owner.map_or_else(|| json!(found.owner), Json::from);
+    let group = group.map_or_else(|| json!(found.group), Json::from);
+    let text = |bytes: Option<Vec<u8>>| {
+        let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+        let text = text.filter(|text| text.len() <= MAX_CONTENT && !text.contains('\0'));
+        text.map(Json::from).ok_or_else(|| ExportError::NoText(path.to_owned()))
     };
-    let found = std::fs::symlink_metadata(&place).map_err(read)?;
-    let (owner, group) = node.owner_names(found.uid(), found.gid())?;
-    let owner = owner.map_or_else(|| json!(found.uid()), Json::from);
-    let group = group.map_or_else(|| json!(found.gid()), Json::from);
-    let mut attributes = vec![("path", json!(path)), ("ensure", Json::Null), ("owner", owner), ("group", group)];
-    if found.is_symlink() {
-        let target = std::fs::read_link(&place).map_err(read)?;
-        let target = target.to_str().ok_or_else(|| ExportError::NoText(path.to_owned()))?;
-        attributes[1].1 = json!("symlink");
-        attributes.push(("target", json!(target)));
-        return Ok(attributes);
-    }
-    attributes.push(("mode", json!(format!("{:04o}", found.mode() & 0o7777))));
-    if found.is_dir() {
-        attributes[1].1 = json!("directory");
-        return Ok(attributes);
-    }
-    if !found.is_file() {
-        return Err(ExportError::Special(path.to_owned()));
-    }
-    attributes.push((
-        "content",
-        json!(content(&place, found.len()).map_err(read)?.ok_or_else(|| ExportError::NoText(path.to_owned()))?),
-    ));
-    Ok(attributes)
-}
-
-/// Returns the text of a file, or `None` if it is not text or too large.
-#[expect(clippy::disallowed_methods, reason = "reads a file for the user, who may read it")]
-fn content(path: &Path, size: u64) -> std::io::Result<Option<String>> {
-    if size > MAX_CONTENT {
-        return Ok(None);
-    }
-    Ok(String::from_utf8(std::fs::read(path)?).ok().filter(|text| !text.contains('\0')))
+    let mode = ("mode", json!(format!("{:04o}", found.mode)));
+    let (ensure, rest) = match found.kind {
+        Kind::Symlink => (json!("symlink"), vec![("target", text(found.target)?)]),
+        Kind::Directory => (json!("directory"), vec![mode]),
+        Kind::File => (Json::Null, vec![mode, ("content", text(content)?)]),
+        _ => return Err(ExportError::Special(path.to_owned())),
+    };
+    Ok([vec![("path", json!(path)), ("ensure", ensure), ("owner", owner), ("group", group)], rest].concat())
 }
 
 /// Text of a manifest, with the names of its resources.

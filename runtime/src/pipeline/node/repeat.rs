@@ -97,6 +97,7 @@ fn unchanged(request: &NodeRequest, opened: &mut Opened) -> Option<Unchanged> {
     let known = traces.run.as_ref()?.bundle;
     opened.newest = view.runs(None, 1).ok()?;
     let RunContext { node, policy, .. } = opened.context.insert(RunContext::open(request)).as_ref().ok()?;
+    node.audit().name_run(receipt.owner.as_str(), None);
     let full = request.full || policy.reads_all_files();
     let known = known.filter(|known| !full && is_same_file(request, known));
     let repetition = Repetition { receipt: &receipt, policy, node, mode: request.mode, parallelism: request.parallelism, full };

@@ -26,7 +26,7 @@ use crate::node::journal::{self, Journal, JournalHandle, OpenObligation, random_
 use crate::node::resolve::{ResolvedCatalog, RunSecrets, resolve};
 use crate::node::secrets;
 use crate::node::state::{
-    Admission, FingerprintKey, Location, Origin, Receipt, RunEnding, RunKind, RunStart, Snapshot, Store, View,
+    Admission, FingerprintKey, Location, Origin, Receipt, RunEnding, RunKind, RunStart, Snapshot, Store, View, secret_files,
 };
 use crate::node::traces::{RunTrace, TraceFile, Traces};
 use crate::pipeline::error::RunError;
@@ -47,7 +47,6 @@ struct EarlierRuns {
     records: Records,
     created_parts: BTreeSet<Claim>,
     interrupted_creations: BTreeSet<ResourceId>,
-    may_hold_secrets: BTreeSet<ResourceId>,
     unresolved: BTreeMap<ResourceId, Unresolved>,
     obligations: Vec<OpenObligation>,
     spent: BTreeMap<ResourceId, Duration>,
@@ -64,6 +63,7 @@ pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
     let mut run = NodeRun::admit(request, observer, bundle, context)?;
     run.check_release(view)?;
     run.check_origin(view)?;
+    run.context.node.audit().name_run(run.owner().as_str(), None);
     let secrets = run.secrets()?;
     let unresolved = recovery::lost(&view.open_intents(Some(run.owner()))?);
     let kept = removals::add(&mut run.admitted, view, &run.context, &unresolved, false)?;
@@ -81,12 +81,10 @@ pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
     }
     drop(claims);
     let obligations = view.open_obligations(run.owner())?;
-    let may_hold_secrets = view.may_hold_secrets(run.owner())?;
     let earlier = EarlierRuns {
         records,
         created_parts: BTreeSet::new(),
         interrupted_creations: view.interrupted_creations(run.owner())?,
-        may_hold_secrets,
         unresolved,
         obligations,
         spent: BTreeMap::new(),
@@ -121,6 +119,7 @@ pub(super) fn apply(
     store.set_origin(&request.root, request.policy.is_some() && is_system(request))?;
     let secrets = run.secrets()?;
     let id = random_run_id();
+    run.context.node.audit().name_run(run.owner().as_str(), Some(id.as_str()));
     store.begin_run(&RunStart { run: id.clone(), kind: RunKind::Apply, owner: Some(run.owner().clone()), at: milliseconds() })?;
     last_run::mark(store.view(), request, &id)?;
     let (mut store, recovery) = recovery::settle_open(store, &id, Some(run.owner()), Some(&run.admitted), &run.context)?;
@@ -256,6 +255,7 @@ impl<'r> NodeRun<'r> {
         let renamed = removals::renamed(store.view(), &self.admitted)?;
         let keeps_claims = claims.kept.into_iter().chain(kept.denied.iter().cloned()).collect();
         store.admit(&Admission { run: id.clone(), receipt, resources: claims.taken, kept: keeps_claims, old: kept.old })?;
+        secret_files::save_from_now(state_dir, node.secret_files())?;
         store.move_records(self.owner(), &renamed)?;
         store.hand_over(&kept.shared)?;
         let mut records = migration::records(store.view(), &self.admitted)?;
@@ -263,18 +263,8 @@ impl<'r> NodeRun<'r> {
         undeclared::forget(store, &self.admitted, &mut records.recorded, &kept.denied)?;
         let obligations = undeclared::open_obligations(store, &self.admitted)?;
         let Recovery { unresolved, spent, .. } = recovery;
-        let may_hold_secrets = store.view().may_hold_secrets(self.owner())?;
         let interrupted_creations = store.view().interrupted_creations(self.owner())?;
-        let earlier = EarlierRuns {
-            records,
-            created_parts,
-            interrupted_creations,
-            may_hold_secrets,
-            unresolved,
-            obligations,
-            spent,
-            fingerprints,
-        };
+        let earlier = EarlierRuns { records, created_parts, interrupted_creations, unresolved, obligations, spent, fingerprints };
         Ok((resolved, earlier, trace))
     }
 
@@ -285,16 +275,7 @@ impl<'r> NodeRun<'r> {
         earlier: EarlierRuns,
         journal: Option<JournalHandle>,
     ) -> Result<Vec<ResourceReport>, RunError> {
-        let EarlierRuns {
-            records,
-            created_parts,
-            interrupted_creations,
-            may_hold_secrets,
-            unresolved,
-            obligations,
-            spent,
-            fingerprints,
-        } = earlier;
+        let EarlierRuns { records, created_parts, interrupted_creations, unresolved, obligations, spent, fingerprints } = earlier;
         let (request, catalog, runtime) = (self.request, &self.admitted.catalog, self.context.runtime.handle());
         let mut run = Run {
             mode: request.mode,
@@ -306,7 +287,6 @@ impl<'r> NodeRun<'r> {
             journal,
             recorded: records.recorded,
             created_parts,
-            may_hold_secrets,
             unresolved,
             incompatible: records.incompatible,
             interrupted_creations,
@@ -322,6 +302,9 @@ impl<'r> NodeRun<'r> {
             full: request.full || request.approved.is_some() || self.context.policy.reads_all_files(),
             spent,
         };
+        if run.full {
+            run.node.read_all_files();
+        }
         run.preview = Preview::new(&run, catalog, &resolved, runtime);
         let left_over = undeclared::unresolved(&self.admitted, &run.unresolved);
         self.observer.begun(resolved.resources.len() + left_over.len());

@@ -35,7 +35,7 @@ pub(super) fn suggest(request: &NodeRequest) -> Result<String, RunError> {
     let resolved = resolve(&admitted, secrets, &context.node, request.parallelism, context.runtime.handle());
     for resource in &resolved.resources {
         match resource {
-            NodeResource::Resolved(resolved) => needs.add_programs(resolved.id(), resolved.programs()),
+            NodeResource::Resolved(resolved) => needs.add_resolved(resolved),
             NodeResource::Deferred(deferred) => needs.add_unknown(&deferred.id),
             NodeResource::Ended(_) => {}
         }

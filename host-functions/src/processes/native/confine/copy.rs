@@ -16,7 +16,8 @@ use rustix::mount::{
 
 use super::super::order::Failure;
 use super::super::view::{Network, View};
-use super::{connections, planned};
+use super::aliases::with_aliases;
+use super::{FileWatch, connections, planned};
 
 const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
 
@@ -77,7 +78,8 @@ impl Enclosure {
 
 /// Moves this process into a private copy of the node. It must be the first process of a process
 /// namespace.
-pub(in super::super) fn enclose(root: Option<&Path>, view: &View) -> Result<Enclosure, Failure> {
+#[allow(clippy::disallowed_methods, reason = "reads the kernel's list of mounts")]
+pub(in super::super) fn enclose(root: Option<&Path>, view: &View, watch: Option<&FileWatch>) -> Result<Enclosure, Failure> {
     let network = match view.network {
         Network::Node => CloneFlags::empty(),
         Network::Own => CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWIPC,
@@ -93,11 +95,16 @@ pub(in super::super) fn enclose(root: Option<&Path>, view: &View) -> Result<Encl
     let devices = DEVICES.map(|name| (name, clone_mount(Path::new("/dev").join(name).as_path())));
     let sockets =
         view.sockets.iter().filter_map(|path| Some((path, clone_mount(&beneath(root, path)).ok()?))).collect::<Vec<_>>();
-    let hides_sockets = build(root).map_err(|errno| Failure::confine("copying the node's mounts", errno))?;
+    let mountinfo = std::fs::read("/proc/self/mountinfo").map_err(|error| Failure::confine("listing the mounts", error))?;
+    let [hidden, watched] = [&view.hidden, &view.watched].map(|paths| with_aliases(paths, root, &mountinfo));
+    let hides_sockets = build(root, &mountinfo).map_err(|errno| Failure::confine("copying the node's mounts", errno))?;
     enter().map_err(|errno| Failure::confine("entering the copy of the node's mounts", errno))?;
     furnish(devices).map_err(|errno| Failure::confine("mounting `/dev` and `/proc`", errno))?;
     planned::make(view);
-    for path in &view.hidden {
+    for (watch, path) in watch.into_iter().flat_map(|watch| watched.iter().map(move |path| (watch, path))) {
+        watch.add(path).map_err(|errno| Failure::other(format!("watching `{}`", path.display()), errno))?;
+    }
+    for path in &hidden {
         hide(path).map_err(|errno| Failure::confine(format!("hiding `{}`", path.display()), errno))?;
     }
     for (path, socket) in sockets {
@@ -123,7 +130,7 @@ fn hide(path: &Path) -> Result<(), Errno> {
 }
 
 /// Converts an absolute path of the node to a path of this process.
-fn beneath(root: &Path, path: &Path) -> PathBuf {
+pub(super) fn beneath(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
 }
 
@@ -160,7 +167,7 @@ fn mounts(text: &[u8], root: &Path) -> Vec<Mounted> {
 }
 
 /// Replaces escapes such as `\040` with their byte.
-fn unescape(field: &[u8]) -> Vec<u8> {
+pub(super) fn unescape(field: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(field.len());
     let mut rest = field;
     while let Some((first, tail)) = rest.split_first() {
@@ -175,14 +182,10 @@ fn unescape(field: &[u8]) -> Vec<u8> {
 
 /// Builds the copy at [`STAGE`]`/root`. Returns true if every mount that may contain sockets is
 /// under an overlay.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "reads the kernel's list of mounts, and creates directories that only this process sees"
-)]
-fn build(root: &Path) -> Result<bool, Errno> {
-    let text = std::fs::read("/proc/self/mountinfo").map_err(|_| Errno::IO)?;
+#[allow(clippy::disallowed_methods, reason = "creates directories that only this process sees")]
+fn build(root: &Path, mountinfo: &[u8]) -> Result<bool, Errno> {
     // Clone all mounts before the stage hides some of them.
-    let mounted = mounts(&text, root).into_iter().map(|mounted| (clone_mount(&root.join(&mounted.path)), mounted));
+    let mounted = mounts(mountinfo, root).into_iter().map(|mounted| (clone_mount(&root.join(&mounted.path)), mounted));
     let mounted = mounted.collect::<Vec<_>>();
     mount("tmpfs", STAGE, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, Some(STAGE_OPTIONS))?;
     std::fs::create_dir(format!("{STAGE}/root")).map_err(|_| Errno::IO)?;

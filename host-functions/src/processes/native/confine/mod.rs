@@ -13,11 +13,13 @@
 //!
 //! [`View::network`]: super::view::View::network
 
+mod aliases;
 mod calls;
 mod connections;
 mod copy;
 mod planned;
 mod rights;
+mod watch;
 
 use super::order::Failure;
 use super::view::View;
@@ -25,6 +27,7 @@ use super::view::View;
 pub(super) use connections::{Offer, pair};
 pub(super) use copy::{Enclosure, enclose};
 pub(super) use rights::{UserNamespace, enter};
+pub(super) use watch::FileWatch;
 
 /// Drops every right outside the copy, in the process that becomes the program. Call it after all
 /// steps that need such rights.

@@ -141,11 +141,12 @@ impl Evaluation {
                 if !is_label(&member.0) {
                     return Err(wrong(&expression.span, "a key of `for_each` cannot be the label of a block", LABEL_RULE));
                 }
+                let member = self.member(member, &expression.span);
                 let attribute = |it: &Attribute| {
                     Box::new(Attribute { name_span: it.name_span.clone(), value: with_member(&it.value, Some(&member)) })
                 };
                 let attributes = block.attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect();
-                blocks.push(ChildBlock { labels: vec![(member.0, expression.span.clone())], attributes, ..block.clone() });
+                blocks.push(ChildBlock { labels: vec![(member.name, expression.span.clone())], attributes, ..block.clone() });
             }
         }
         declaration.blocks = Arc::new(blocks);
@@ -221,8 +222,11 @@ pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<Strin
     if value.own_marks().is_sensitive() {
         return Err(sensitive(span));
     }
+    let tainted = |member: &Value| {
+        member.clone().marked(&Marks::tainted(value.own_marks().taint())).marked(&Marks::of_file(value.own_marks().file()))
+    };
     let items = match value.data() {
-        Data::Object(members) => return Ok(members.as_ref().clone()),
+        Data::Object(members) => return Ok(members.iter().map(|(key, member)| (key.clone(), tainted(member))).collect()),
         Data::List(items) => items,
         Data::Deferred(expression) => return Err(unknown("for_each", expression)),
         Data::Null => return Err(wrong(span, "`for_each` is null", "write `[]` to declare no resources")),
@@ -240,12 +244,17 @@ pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<Strin
             Data::Failed(error) => return Err(Failure::Fatal(Box::new(error.as_ref().clone()))),
             _ => return Err(no_key(item, span)),
         };
-        if members.insert(key.clone(), item.clone()).is_some() {
+        if members.insert(key.clone(), tainted(item)).is_some() {
             let summary = format!("duplicate key `{key}` in `for_each`");
             return Err(wrong(span, &summary, "remove duplicates with `distinct(LIST)`"));
         }
     }
     Ok(members)
+}
+
+/// Returns `each.key`. A host that has a say in the member may have one in its key.
+pub(super) fn key_of(key: &str, member: &Value) -> Value {
+    Value::text(key).unwrap_or_else(|_| Value::null()).marked(&Marks::tainted(member.own_marks().taint()))
 }
 
 fn wrong(span: &SourceSpan, summary: &str, hint: &str) -> Failure {

@@ -10,43 +10,77 @@ use serde_json::Value as Json;
 
 use super::Evaluation;
 use super::evaluation_stack::EvaluationStack;
-use super::instances::{Later, members};
+use super::instances::{Later, key_of, members};
 use super::scope::Reader;
 use crate::controller::manifest::roles::{SOURCE, directory_of};
 use crate::controller::manifest::{Attribute, AttributeMap, ChildBlock, Declaration, Gate, Manifest, Meta, Repetition};
 use crate::language::diagnostic::Diagnostic;
 use crate::language::evaluate::{Failure, evaluate};
 use crate::language::names::{local_of, output, parameter};
-use crate::language::slots::travelling;
 use crate::language::suggest;
 use crate::language::value::Value;
 use crate::model::expression::{EachPart, Expression, Kind, Operator, SourceSpan};
 use crate::model::ids::ResourceId;
 use crate::model::instance_key::FOR_EACH;
 
-/// Key and value of a member of `for_each`.
-pub(super) type Member = (String, Value);
+/// Maximum number of roles in a manifest, and of the resources and values that they add.
+const MAX_ROLES: usize = 10_000;
+const MAX_ADDED: usize = 200_000;
+
+/// Bytes of a role's text that cost one step for each instance.
+const BYTES_PER_STEP: usize = 2;
+
+/// A member of `for_each`.
+pub(super) struct Member {
+    pub(super) name: String,
+    /// Replacement for `each.key`.
+    key: Kind,
+    /// Replacement for `each.value`.
+    value: Kind,
+}
+
+/// What roles have added to a manifest so far. Each role can use others twice, so the numbers can explode.
+#[derive(Default)]
+struct Added {
+    roles: usize,
+    items: usize,
+    is_over_limit: bool,
+}
 
 impl Evaluation {
     /// Adds the resources and values of all roles to the manifest.
     pub(super) fn add_roles(&mut self) {
         let mut roles: VecDeque<Declaration> = self.manifest.roles.iter().cloned().collect();
-        while let Some(role) = roles.pop_front() {
-            if let Err(failure) = self.add_role(&role, &mut roles) {
+        let mut added = Added::default();
+        while let Some(role) = roles.pop_front().filter(|_| !added.is_over_limit) {
+            if let Err(failure) = self.add_role(&role, &mut roles, &mut added) {
                 self.report(failure);
             }
         }
     }
 
+    pub(super) fn member(&self, (name, value): (String, Value), span: &SourceSpan) -> Member {
+        Member { key: self.carried(&key_of(&name, &value), span).kind, value: self.carried(&value, span).kind, name }
+    }
+
     /// Adds one role. Roles in it are added to `rest`.
-    fn add_role(&mut self, role: &Declaration, rest: &mut VecDeque<Declaration>) -> Result<(), Failure> {
+    fn add_role(&mut self, role: &Declaration, rest: &mut VecDeque<Declaration>, added: &mut Added) -> Result<(), Failure> {
         // If there is no content, reading the role has already reported why.
         let body = directory_of(role).ok().and_then(|directory| self.manifest.bodies.get(&directory).cloned());
         let Some(body) = body else { return Ok(()) };
         self.check_role(role, &body);
         let instances = self.instances_of(role)?;
         for (id, member) in &instances {
-            self.spend(1 + body.resources.len() + body.locals.len(), &role.span)?;
+            added.roles += 1;
+            added.items += body.resources.len() + body.roles.len() + body.locals.len() + body.variables.len();
+            // Each instance copies the expressions of the role.
+            let spent = self.spend(1 + body.sources.bytes() / BYTES_PER_STEP, &role.span);
+            added.is_over_limit = spent.is_err() || added.roles > MAX_ROLES || added.items > MAX_ADDED;
+            spent?;
+            if added.is_over_limit {
+                let limits = format!("{MAX_ROLES} roles, or {MAX_ADDED} resources and values in them");
+                return Err(Failure::fatal(&role.span, format!("the manifest has more than {limits}")));
+            }
             self.inline(role, id, member.as_ref(), &body, rest);
         }
         if let Repetition::Group(expression) = &role.repetition {
@@ -56,7 +90,7 @@ impl Evaluation {
                 let value = |name| Expression::new(Kind::Local(local_of(id, &output(name))), &expression.span);
                 Expression::new(Kind::Object(names.map(|name| (text(name), value(name))).collect()), &expression.span)
             };
-            let all = instances.iter().filter_map(|(id, member)| Some((text(&member.as_ref()?.0), outputs(id)))).collect();
+            let all = instances.iter().filter_map(|(id, member)| Some((text(&member.as_ref()?.name), outputs(id)))).collect();
             let all = Expression::new(Kind::Object(all), &expression.span);
             Arc::make_mut(&mut self.manifest).locals.insert(local_of(&role.id, &output("")), all);
         }
@@ -97,8 +131,8 @@ impl Evaluation {
         let reader =
             Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
         let members = evaluate(expression, &reader, 0).and_then(|value| members(&value, &expression.span))?;
-        let instance = |(key, value): Member| match role.id.instance(&key) {
-            Ok(id) => Ok((id, Some((key, value)))),
+        let instance = |(key, value): (String, Value)| match role.id.instance(&key) {
+            Ok(id) => Ok((id, Some(self.member((key, value), &expression.span)))),
             Err(_) => Err(Failure::fatal(&expression.span, "a key of `for_each` is empty or too long")),
         };
         members.into_iter().map(instance).collect()
@@ -243,7 +277,8 @@ fn joined(left: Option<Expression>, right: Option<Expression>, operator: Operato
 fn renamed(expression: &Expression, role: &ResourceId) -> Expression {
     let within = |id: ResourceId| id.within(role).unwrap_or(id);
     expression.clone().map_leaves(&mut |leaf| match leaf {
-        Kind::Variable(name) => Kind::Local(local_of(role, &parameter(&name))),
+        // Names with a dot, such as `host.name`, mean the same everywhere.
+        Kind::Variable(name) if !name.contains('.') => Kind::Local(local_of(role, &parameter(&name))),
         Kind::Local(name) => Kind::Local(local_of(role, &name)),
         Kind::Export { resource, attribute } => Kind::Export { resource: within(resource), attribute },
         Kind::Address(id) => Kind::Address(within(id)),
@@ -254,10 +289,10 @@ fn renamed(expression: &Expression, role: &ResourceId) -> Expression {
 
 /// Replaces `each` in an expression of a block with `for_each`.
 pub(super) fn with_member(expression: &Expression, member: Option<&Member>) -> Expression {
-    let Some((key, value)) = member else { return expression.clone() };
+    let Some(Member { key, value, .. }) = member else { return expression.clone() };
     expression.clone().map_leaves(&mut |leaf| match leaf {
-        Kind::Each(EachPart::Key) => Kind::Literal(Json::String(key.clone())),
-        Kind::Each(EachPart::Value) => travelling(value, false, &expression.span).kind,
+        Kind::Each(EachPart::Key) => key.clone(),
+        Kind::Each(EachPart::Value) => value.clone(),
         leaf => leaf,
     })
 }

@@ -1,18 +1,20 @@
 //! Names that expressions of a manifest can read: variables, locals, facts, exports and files.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use serde_json::Value as Json;
 
 use super::evaluation_stack::{MAX_EXPORTS, Step};
+use super::instances::key_of;
 use super::{Evaluation, EvaluationStack, ExportError, Exported, Exports};
 use crate::controller::manifest::{FileError, Manifest, Repetition, Variable};
 use crate::language::diagnostic::Diagnostic;
 use crate::language::evaluate::{Budget, Evaluated, Failure, Scope, evaluate};
-use crate::language::names::{local_of, output, split_local};
+use crate::language::names::{host_member, local_of, output, split_local};
 use crate::language::source::Source;
-use crate::language::value::{Data, Marks, Value};
-use crate::language::{Lowering, parse, slots, suggest};
+use crate::language::value::{Data, Marks, Taint, Value};
+use crate::language::{Lowering, jinja, parse, suggest};
 use crate::model::expression::{EachPart, Expression, Kind, SourceSpan};
 use crate::model::ids::ResourceId;
 use crate::model::node_query::NodeQuery;
@@ -62,8 +64,31 @@ impl Scope for Reader<'_> {
             Some(value) => Ok(value.clone()),
             // The variable has no valid value. Its error is already reported.
             None if self.evaluation.manifest.variables.contains_key(name) => Err(Failure::Reported),
-            None => Err(Failure::wrong(span, format!("unknown variable `{name}`"))),
+            None if name.starts_with(&host_member("")) && self.evaluation.is_draft => Err(Failure::Reported),
+            None if name.starts_with(&host_member("")) => {
+                let failure = Failure::fatal(span, format!("`{name}` has no value, because no host is given"));
+                Err(failure.map(|message| message.hint("pass `--on NAME` or `--host NAME`".to_owned())))
+            }
+            None => {
+                let carried = self.evaluation.state().carried.get(name).cloned();
+                carried.ok_or_else(|| Failure::wrong(span, format!("unknown variable `{name}`")))
+            }
         }
+    }
+
+    fn taint(&self, path: &[String]) -> Taint {
+        self.evaluation.taint(path)
+    }
+
+    fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), Failure> {
+        self.evaluation.check_path(path, taint, span).map_err(Failure::Fatal)
+    }
+
+    fn jinja(&self, request: &jinja::Request, span: &SourceSpan) -> Result<jinja::Rendered, Failure> {
+        let (spent, started) = (self.evaluation.state().jinja_time, Instant::now());
+        let rendered = crate::controller::jinja::render(request, spent);
+        self.evaluation.state().jinja_time += started.elapsed();
+        rendered.map_err(|reason| Failure::fatal(span, format!("cannot render the template: {reason}")))
     }
 
     fn local(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
@@ -109,7 +134,7 @@ impl Scope for Reader<'_> {
         let json = found.and_then(Value::json).unwrap_or(Json::Null);
         self.evaluation.state().facts_read.insert(dotted.clone(), json);
         let last = path.last().map(String::as_str).unwrap_or_default();
-        found.cloned().ok_or_else(|| {
+        found.map(|fact| self.evaluation.tainted(path, fact)).ok_or_else(|| {
             let failure = Failure::wrong(span, format!("the target has no fact `{dotted}`"));
             failure.map(|message| message.hint(suggest::did_you_mean(last, siblings.iter().copied())))
         })
@@ -155,10 +180,10 @@ impl Scope for Reader<'_> {
             return Err(Failure::fatal(span, "`each` is not available here"));
         };
         match part {
-            EachPart::Key => Value::text(key.as_str()).map_err(|error| Failure::fatal(span, error.to_string())),
+            EachPart::Key => Ok(key_of(key, value)),
             EachPart::Value if value.is_known() => Ok(value.clone()),
             // Exports of other resources can be read by now.
-            EachPart::Value => evaluate(&slots::travelling(value, false, span), self, depth),
+            EachPart::Value => evaluate(&self.evaluation.carried(value, span), self, depth),
         }
     }
 

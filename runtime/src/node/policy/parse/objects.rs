@@ -71,11 +71,13 @@ impl Parser<'_> {
         let mut verbs = Vec::new();
         for (text, span) in self.texts(attribute) {
             match interface.verb(&text) {
-                Some("read") => self.problem(span, "`read` needs no grant: remove it from the list", None),
+                Some("read") if interface.is_public() => {
+                    self.problem(span, "`read` needs no grant: remove it from the list", None)
+                }
                 Some(verb) => verbs.push(verb),
                 None => {
                     let known = [interface.verbs(), interface.maintenance()].concat();
-                    let known: Vec<&str> = known.into_iter().filter(|verb| *verb != "read").collect();
+                    let known: Vec<&str> = known.into_iter().filter(|verb| *verb != "read" || !interface.is_public()).collect();
                     self.unknown(span, "verb", &text, &known);
                 }
             }

@@ -1,0 +1,65 @@
+//! Reads a file for the operator, with the checks of a guest's call. `export` and `accept` use it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::object::{Detail, Kind, Observation, Sameness};
+use super::{MAX_READ, requests};
+use crate::access::{Access, CapabilityRequest, Effect, Grant, Module, PATH, PathPattern, Permissions, Phase, Rule};
+use crate::assets::NoAssets;
+use crate::context::HostContext;
+use crate::error::CallError;
+use crate::node::Node;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Object at a path.
+#[derive(Debug)]
+pub struct Inspected {
+    /// Kind and attributes.
+    pub observation: Observation,
+    /// Content of a regular file. `None` for other objects, and for more than [`MAX_READ`] bytes.
+    pub content: Option<Vec<u8>>,
+}
+
+/// Returns the object at `path`, or `None` if there is none. `deny` are the paths that policy denies.
+///
+/// # Errors
+/// If the path is protected or denied, if another user could have redirected it, or if the file holds a secret.
+pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Option<Inspected>, CallError> {
+    let mut context = HostContext::new(Arc::clone(node), permissions(deny, path), Arc::new(NoAssets), Instant::now() + TIMEOUT);
+    context.set_phase(Phase::Display);
+    let object = context.open_traced(path.to_vec())?;
+    let Some(observation) = context.observe_traced(&object, Detail::default())? else { return Ok(None) };
+    if observation.kind != Kind::File || observation.size > MAX_READ.into() {
+        return Ok(Some(Inspected { observation, content: None }));
+    }
+    let (content, request) = (context.read_traced(&object, 0, MAX_READ)?, requests::read(&object.path));
+    if node.known_secrets().are_in(&content) {
+        return Err(context.deny(&request, Rule::SecretFile { path: path.to_vec() }));
+    }
+    let resolved = context.locate(&request, &object.path)?.needed()?;
+    let stat = resolved.stat()?.ok_or(CallError::NotFound)?;
+    object.seen.get().expect(Some(&stat), Sameness::State, &resolved.shown)?;
+    context.refuse_hard_links(&resolved, Kind::File, &stat)?;
+    Ok(Some(Inspected { observation, content: Some(content) }))
+}
+
+fn permissions(deny: &[PathPattern], path: &[u8]) -> Permissions {
+    let mut grant = Grant::requested(true);
+    grant.files.deny = deny.to_vec();
+    let requested = grant.files.read.iter().map(|pattern| CapabilityRequest::Files(Access::Read, pattern.clone())).collect();
+    let actions = vec![Access::Read.as_str().to_owned()];
+    Permissions {
+        resource: String::new(),
+        slots: String::new(),
+        module: Module { name: String::new(), digest: String::new() },
+        requested: Arc::new(requested),
+        grant: Arc::new(grant),
+        effects: vec![Effect { domain: PATH.into(), key: path.to_vec(), actions, qualifier: None }],
+        assets: [].into(),
+        reads_secret_files: false,
+        widest_mode: None,
+        provider: None,
+    }
+}

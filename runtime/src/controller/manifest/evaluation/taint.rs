@@ -1,0 +1,99 @@
+//! Marks what a host reports, so that it cannot select secrets and files.
+
+use serde_json::Value as Json;
+
+use super::Evaluation;
+use crate::language::diagnostic::Diagnostic;
+use crate::language::evaluate::selects_file;
+use crate::language::slots::travelling;
+use crate::language::value::{Data, FileUse, Marks, Taint, Value};
+use crate::model::expression::{Expression, Kind, SourceSpan};
+
+/// Facts that describe the system. Hosts of one kind share them, so they identify no host.
+const SYSTEM_FACTS: [&str; 2] = ["os", "architecture"];
+
+impl Evaluation {
+    /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any answer of the host.
+    pub fn taint(&self, path: &[String]) -> Taint {
+        match (&self.private_files, path.first()) {
+            (None, _) => Taint::None,
+            (Some(_), Some(first)) if SYSTEM_FACTS.contains(&first.as_str()) => Taint::System,
+            (Some(_), _) => Taint::Host,
+        }
+    }
+
+    /// Returns the value of the fact at `path` with its taint.
+    pub(super) fn tainted(&self, path: &[String], fact: &Value) -> Value {
+        match self.taint(path) {
+            Taint::System => system_fact(fact),
+            taint => fact.clone().marked(&Marks::tainted(taint)),
+        }
+    }
+
+    /// Checks that a path with this taint may select the file.
+    ///
+    /// # Errors
+    /// If it may not.
+    pub fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), Box<Diagnostic>> {
+        let name = path.rsplit('/').next().unwrap_or(path).to_lowercase();
+        let is_private = || {
+            let mut private_files = self.private_files.iter().flatten();
+            name.rsplit('.').next() == Some("hcl") || private_files.any(|private| private.to_lowercase() == name)
+        };
+        match taint {
+            Taint::Host => Err(Box::new(selects_file(span))),
+            Taint::System if is_private() => {
+                Err(Box::new(selects_file(span).note("no fact may select a manifest, hosts or variables")))
+            }
+            Taint::System | Taint::None => Ok(()),
+        }
+    }
+
+    /// Returns an expression that gives `value` with all of its marks.
+    pub(super) fn carried(&self, value: &Value, span: &SourceSpan) -> Expression {
+        let marks = value.marks();
+        let member = |member: &Value| self.carried(&member.clone().marked(value.own_marks()), span);
+        let kind = match value.data() {
+            _ if self.private_files.is_none() || (marks.taint() == Taint::None && marks.file() == FileUse::None) => {
+                return travelling(value, false, span);
+            }
+            _ if value.is_known() => {
+                let carried = &mut self.state().carried;
+                let name = format!("each.{}", carried.len());
+                carried.insert(name.clone(), value.clone());
+                Kind::Variable(name)
+            }
+            Data::List(items) => Kind::List(items.iter().map(member).collect()),
+            Data::Object(members) => {
+                let key = |name: &String| Expression::new(Kind::Literal(Json::String(name.clone())), span);
+                Kind::Object(members.iter().map(|(name, value)| (key(name), member(value))).collect())
+            }
+            // The marks of a condition pass to the result.
+            _ => {
+                let condition = self.carried(&Value::bool(true).marked(&Marks::tainted(marks.taint())), span);
+                let [condition, then, otherwise] =
+                    [condition, travelling(value, false, span), Expression::new(Kind::Literal(Json::Null), span)].map(Box::new);
+                Kind::If { condition, then, otherwise }
+            }
+        };
+        Expression::new(kind, span)
+    }
+}
+
+/// Taints a fact that describes the system. A text that is not one plain name counts as any other fact.
+fn system_fact(fact: &Value) -> Value {
+    let is_plain = |text: &str| {
+        text.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && text.chars().all(|c| c.is_ascii_alphanumeric() || "._+- ".contains(c))
+    };
+    let plain = match fact.data() {
+        Data::Null | Data::Bool(_) | Data::Number(_) => Some(fact.clone()),
+        Data::Text(text) if is_plain(text) => Some(fact.clone()),
+        Data::List(items) => Value::list(items.iter().map(system_fact).collect()).ok(),
+        Data::Object(members) if members.keys().all(|key| is_plain(key)) => {
+            Value::object(members.iter().map(|(key, member)| (key.clone(), system_fact(member))).collect()).ok()
+        }
+        _ => None,
+    };
+    plain.map_or_else(|| fact.clone().marked(&Marks::tainted(Taint::Host)), |plain| plain.marked(&Marks::tainted(Taint::System)))
+}

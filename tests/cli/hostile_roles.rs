@@ -1,0 +1,78 @@
+//! Roles whose author wants the secrets of their user, or all of the memory.
+
+use crate::cli::fetch::{commit, git, run, with_repository};
+use crate::cli::node;
+
+fn file(content: &str) -> String {
+    format!("variable \"name\" {{}}\nresource \"file\" \"it\" {{\n  path    = \"/etc/a\"\n  content = {content}\n}}\n")
+}
+
+#[test]
+fn role_from_git_sees_only_what_it_is_given() {
+    let node = with_repository();
+    node.write("secret.txt", "hunter2");
+    node.write("hosts.hcl", "host \"db1\" { variables = { name = \"hunter2\" } }");
+    run(&node, &["fetch", "site.hcl"]);
+    let copy =
+        std::fs::read_dir(node.path(".runtime/roles")).unwrap().next().unwrap().unwrap().file_name().into_string().unwrap();
+    node.write("repository/shared/t", format!("${{file(\".runtime/roles/{copy}/../../../secret.txt\")}}"));
+    node.write("repository/site/.runtime/unpinned", "hunter2");
+    for (content, error) in [
+        ("templatefile(\"../shared/t\", {})", "leads outside"),
+        ("file(\".runtime/unpinned\")", "leads outside"),
+        ("jsonencode(hosts)", "a role from git cannot read `hosts`"),
+        ("host.variables.name", "a role from git cannot read `host`"),
+    ] {
+        node.write("repository/site/main.hcl", file(content));
+        commit(&node);
+        run(&node, &["fetch", "site.hcl", "--update"]);
+        let plan = run(&node, &["plan", "site.hcl", "--host", "db1"]);
+        assert!(plan.starts_with("exit 65") && plan.contains(error) && !plan.contains("hunter2"), "{content}: {plan}");
+    }
+}
+
+#[test]
+fn fetch_follows_no_link_and_lists_no_bomb() {
+    let node = with_repository();
+    node.write("victim", "kept");
+    std::fs::create_dir(node.path(".runtime")).unwrap();
+    std::os::unix::fs::symlink("../victim", node.path(".runtime/.gitignore")).unwrap();
+    assert!(run(&node, &["fetch", "site.hcl"]).starts_with("exit 0"));
+    assert_eq!(node.read("victim"), "kept");
+
+    // Each tree contains the one before it ten times.
+    let bomb = "!t=$(git rev-parse HEAD^{tree}); for i in 1 2 3 4 5 6 7 8 9; do \
+                t=$(for n in 0 1 2 3 4 5 6 7 8 9; do printf '040000 tree %s\\t%s\\n' $t $n; done | git mktree); done; \
+                git update-ref HEAD $(git commit-tree -m bomb $t)";
+    git(&node, &["-c", &format!("alias.bomb={bomb}"), "bomb"]);
+    let fetched = run(&node, &["fetch", "site.hcl", "--update"]);
+    assert!(fetched.contains("the repository has too many files"), "{fetched}");
+}
+
+#[test]
+fn costly_manifests_are_refused() {
+    let node = node();
+    let grow = |step: &str| {
+        format!("{{% set n = namespace(v=[1]) %}}{{% for i in range({step} %}}{{% endfor %}}{{{{ n.v | to_json }}}}")
+    };
+    node.write("deep.j2", grow("99999) %}{% set n.v = [n.v]"));
+    node.write("wide.j2", grow("40) %}{% set n.v = [n.v, n.v]"));
+    node.write("slow.j2", "{% for i in range(9999) %}{% for j in range(9999) %}{% endfor %}{% endfor %}");
+    node.write("large", vec![b'x'; 4 << 20]);
+    for (content, error) in [
+        ("jinjafile(\"deep.j2\", {})", "template"),
+        ("jinjafile(\"wide.j2\", {})", "it needs more than 512 MiB of memory"),
+        ("join(\"\", [for i in range(1000) : try(jinjafile(\"slow.j2\", {}), \"\")])", "evaluation exceeds the limit"),
+        ("join(\"\", flatten([for i in range(1000) : [for j in range(1000) : filebase64(\"large\")]]))", "exceeds the limit"),
+    ] {
+        node.write("site.hcl", file(content));
+        let output = node.run(&["validate", "site.hcl", "--var", "name=a"]).to_string();
+        assert!(output.starts_with("exit 65") && output.contains(error), "{content}: {output}");
+    }
+    let twice = |next: &str| format!("role \"a\" {{ source = \"{next}\" }}\nrole \"b\" {{ source = \"{next}\" }}\n");
+    (0..30).for_each(|level| node.write(&format!("r{level}/main.hcl"), twice(&format!("../r{}", level + 1))));
+    node.write("r30/main.hcl", "");
+    node.write("site.hcl", twice("./r0"));
+    let output = node.run(&["validate", "site.hcl"]).to_string();
+    assert!(output.starts_with("exit 65") && output.contains("more than 10000 roles"), "{output}");
+}

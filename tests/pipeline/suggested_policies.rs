@@ -1,0 +1,56 @@
+//! A policy that is suggested for one sample refuses all others, unless it names their objects.
+
+use runtime::builtins;
+use runtime::bundle::Bundle;
+use runtime::model::catalog::{Catalog, State};
+use runtime::model::ids::TypeName;
+use runtime::node::admission::required_access;
+use runtime::node::policy::{Builtin, Decision, ModuleIdentity, Policy, parse};
+use runtime::node::policy_needs::PolicyNeeds;
+use testkit::InProcessNode;
+
+/// Returns a catalog for each sample of the built-in modules, except those that need a download or a refresh.
+fn samples() -> Vec<Catalog> {
+    let node = InProcessNode::new();
+    for name in ["tool.tar.gz", "app.zip", "banner.txt"] {
+        node.write(&format!("site/files/{name}"), "content");
+    }
+    let blocks = builtins::all().iter().flat_map(|builtin| builtin.samples.split("\nresource ").skip(1));
+    let blocks = blocks.filter(|block| !block.contains("\"https://example.com/tool\"") && !block.contains("refresh_only"));
+    blocks.map(|block| Bundle::open(&node.compile("site", &format!("resource {block}\n"))).unwrap().catalog().unwrap()).collect()
+}
+
+fn is_allowed(policy: &Policy, catalog: &Catalog) -> bool {
+    required_access::by_type(catalog).into_iter().all(|(name, required)| {
+        let module =
+            ModuleIdentity { name, digest: catalog.modules[name].component, builtin: Some(Builtin::Same), required: &required };
+        matches!(policy.decide(&module), Decision::Granted { .. })
+    })
+}
+
+/// Returns the names of all objects that the sample changes, and all words of its commands.
+fn objects(catalog: &Catalog) -> Vec<String> {
+    let resource = &catalog.resources[0];
+    let changed = resource.effects.iter().filter(|effect| effect.domain != "process" && effect.actions != ["read"]);
+    let State::Compiled { semantics, .. } = &resource.state else { panic!("`{}` reads facts", resource.id) };
+    let words = semantics.programs.iter().flat_map(|program| program.line.iter().flatten());
+    changed.map(|effect| effect.key.to_string()).chain(words.cloned()).collect()
+}
+
+#[test]
+fn suggested_policy_refuses_other_samples() {
+    let samples = samples();
+    let reserved: Vec<TypeName> = builtins::all().iter().map(|builtin| builtin.name.parse().unwrap()).collect();
+    assert!(samples.len() > 80, "{}", samples.len());
+    for sample in &samples {
+        let text = PolicyNeeds::of(sample).policy();
+        let policy = parse(&text, &reserved).unwrap();
+        assert!(is_allowed(&policy, sample) && !text.contains("\"**\"]"), "{text}");
+        for other in samples.iter().filter(|other| *other != sample && is_allowed(&policy, other)) {
+            let (id, objects) = (&other.resources[0].id, objects(other));
+            let is_named = |object: &String| text.contains(&format!("\"{object}\""));
+            assert!(id.type_name == sample.resources[0].id.type_name, "`{id}` is allowed by\n{text}");
+            assert!(!objects.is_empty() && objects.iter().all(is_named), "`{id}` with {objects:?} is allowed by\n{text}");
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Attacks by `mallory`, a user of the node without rights. She owns `/srv/site`.
+
+use testkit::machine::repositories;
+
+use crate::services::on::{On, resource, says};
+
+fn with_mallory(on: On) -> On {
+    on.machine.shell("useradd --create-home mallory; install -d -o mallory -g mallory /srv/site");
+    on
+}
+
+/// Runs a script as `mallory`, and returns its output whether it fails or not.
+fn mallory(on: &On, script: &str) -> String {
+    on.machine.run(&["runuser", "-u", "mallory", "--", "sh", "-c", script]).stdout
+}
+
+#[test]
+fn new_owner_clears_set_id_bits() {
+    let on = with_mallory(On::without_init());
+    on.machine.shell("cp /usr/bin/id /root/site/id");
+    for manifest in [
+        resource("permissions", "a", r#"path = "/srv/site"; owner = "root""#),
+        resource("permissions", "a", r#"path = "/srv/site"; owner = "root"; mode = "u+rwX,go-w""#),
+        resource("permissions", "a", r#"path = "/srv/site"; group = "shadow""#),
+        resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root""#),
+        resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root"; mode = "go-w""#),
+        resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root"; source = "id""#),
+    ] {
+        on.machine.shell("rm -f /srv/site/x; chown mallory: /srv/site");
+        assert_eq!(mallory(&on, "cp /usr/bin/id /srv/site/x; chmod 6755 /srv/site/x; stat -c %a /srv/site/x"), "6755\n");
+        let applied = on.manifest("apply", &manifest).success();
+        assert_eq!(on.machine.shell("stat -c %a /srv/site/x"), "755\n", "{manifest}{applied}");
+        says(&on.manifest("plan", &manifest), "no changes");
+    }
+    let _ = on.manifest("apply", &resource("file", "a", r#"path = "/srv/site/x"; owner = "mallory"; mode = "4755""#)).success();
+    assert_eq!(on.machine.shell("stat -c %a /srv/site/x"), "4755\n", "a declared bit is set");
+}
+
+#[test]
+fn exported_text_cannot_add_resources() {
+    let on = with_mallory(On::without_init());
+    let text = "a\nEOT # x\n}\nresource \"exec\" \"x\" {\n  command = [\"/bin/touch\", \"/root/owned\"]\n  always = true\n  stdin = <<-EOT\nb\n";
+    on.machine.write("/srv/site/x", text);
+    let exported = on.run(&["export", "file:/srv/site/x"]).success().stdout;
+    says(&on.manifest("apply", &exported).success(), "no changes, 1 unchanged");
+
+    let _ = on.manifest("apply", &resource("file", "a", r#"path = "/srv/site/y"; content = "a\nb\n""#)).success();
+    on.machine.write("/srv/site/y", text);
+    let _ = on.run(&["accept", "/root/site/site.hcl", "file.a", "--write"]).success();
+    says(&on.run(&["apply", "/root/site/site.hcl"]).success(), "no changes, 1 unchanged");
+    assert!(!on.machine.has("/root/owned"));
+}
+
+#[test]
+fn export_follows_no_link_of_others() {
+    let on = with_mallory(On::without_init());
+    on.machine.shell(
+        "mkdir -m 700 -p /etc/runtime/secrets /root/private; echo hunter2 | tee /etc/runtime/secrets/db /root/private/key",
+    );
+    on.machine.shell(
+        "mkdir -p /srv/image/etc; cp /etc/os-release /etc/passwd /etc/group /srv/image/etc; ln -s /root/private /srv/image/link",
+    );
+    mallory(&on, "ln -s /root/private /srv/site/link");
+    for arguments in
+        [&["file:/etc/runtime/secrets/db"][..], &["file:/srv/site/link/key"], &["file:/link/key", "--root", "/srv/image"]]
+    {
+        let exported = on.run(&[&["export"], arguments].concat()).to_string();
+        assert!(!exported.contains("hunter2"), "{exported}");
+    }
+}
+
+#[test]
+fn mount_refuses_paths_of_others() {
+    let on = with_mallory(On::without_init());
+    on.machine.shell("mkdir -m 700 /root/private; echo hunter2 > /root/private/key; mkdir /data; mount -t tmpfs none /data");
+    mallory(&on, "mkdir /srv/site/mnt; ln -s /root/private /srv/site/source; ln -s /data /srv/site/old");
+    let fstab = || on.machine.shell("cat /etc/fstab /proc/mounts 2> /dev/null || true");
+    let before = fstab();
+    for attributes in [
+        r#"path = "/srv/site/mnt"; device = "none"; fstype = "tmpfs""#,
+        r#"path = "/srv/site/mnt"; device = "none"; fstype = "tmpfs"; live = false"#,
+        r#"path = "/mnt"; device = "/srv/site/source"; fstype = "none"; options = ["bind"]"#,
+        r#"path = "/srv/site/old"; ensure = "absent""#,
+    ] {
+        says(&on.manifest("apply", &resource("mount", "a", attributes)).exits_with(1), "/srv/site");
+        assert_eq!(fstab(), before, "{attributes}");
+    }
+}
+
+#[test]
+fn planted_file_gives_secret_nothing() {
+    let on = with_mallory(On::without_init());
+    // An access list that lets the user 1000 read, in the form of the kernel.
+    let list = "python3 -c \"import os,struct,sys; os.setxattr(sys.argv[1], 'system.posix_acl_' + sys.argv[2], struct.pack('<I' + \
+                'HHi' * 5, 2, 1,7,-1, 2,4,os.getuid(), 4,0,-1, 16,4,-1, 32,0,-1))\"";
+    repositories::offer_servers(&on.machine);
+    on.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null");
+    assert_eq!(
+        mallory(&on, &format!("touch /tmp/a /tmp/b && {list} /tmp/b access && {list} /srv/site default && echo ok")),
+        "ok\n"
+    );
+    let secret = r#"content = sensitive("hunter2")"#;
+    let of_root = r#"owner = "root"; group = "root"; mode = "0640""#;
+    for (path, attributes) in [("/tmp/a", r#"mode = "0600""#), ("/tmp/b", of_root), ("/srv/site/c", of_root)] {
+        let applied =
+            on.manifest("apply", &resource("file", "a", &format!("path = \"{path}\"; {secret}; {attributes}"))).success();
+        assert_eq!((on.machine.read(path), mallory(&on, &format!("cat {path}"))), ("hunter2".into(), String::new()), "{applied}");
+    }
+}
+
+#[test]
+fn change_through_memory_map_is_found() {
+    let on = with_mallory(On::without_init());
+    repositories::offer_servers(&on.machine);
+    on.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null; mount -t tmpfs none /srv/site");
+    let manifest = resource("file", "a", r#"path = "/srv/site/a"; content = "declared"; owner = "mallory""#);
+    for _ in 0..3 {
+        let _ = on.manifest("apply", &manifest).success();
+        // Files that changed a moment ago are read in any case.
+        on.machine.shell("sleep 1");
+    }
+    mallory(&on, "python3 -c \"import mmap; f = open('/srv/site/a', 'r+b'); m = mmap.mmap(f.fileno(), 0); m[0]; m[0] = 88\"");
+    assert_eq!(on.machine.read("/srv/site/a"), "Xeclared");
+    says(&on.manifest("plan", &manifest), "1 to update");
+}
+
+#[test]
+fn revoked_key_cannot_log_in() {
+    let on = with_mallory(On::without_init());
+    repositories::offer_servers(&on.machine);
+    on.machine.shell(
+        "apt-get install -qq -y openssh-server > /dev/null; mkdir -p /run/sshd; useradd --create-home --home-dir /srv/carol carol
+         ssh-keygen -q -t rsa -b 1024 -N '' -f /root/old; ssh-keygen -q -t ed25519 -N '' -f /root/new",
+    );
+    let [old, new] = ["old", "new"].map(|name| on.machine.read(&format!("/root/{name}.pub")).trim().to_owned());
+    let logs_in = |user: &str| {
+        let options = "-o BatchMode=yes -o StrictHostKeyChecking=no -o 'ProxyCommand=/usr/sbin/sshd -i' -i /root/old";
+        on.machine.shell(&format!("ssh {options} {user}@localhost echo in 2> /dev/null || true")) == "in\n"
+    };
+    let plant = |home: &str, lines: &str| {
+        on.machine.write(&format!("{home}/.ssh/authorized_keys"), format!("{lines}\n"));
+        on.machine.shell(&format!("chown -R --reference {home} {home}/.ssh"));
+    };
+    let exclusive = format!("keys = [\"{new}\"]; exclusive = true");
+    let absent = format!("keys = [\"{old}\"]; ensure = \"absent\"");
+    let restricted = format!("keys = [\"from=\\\"10.9.9.9\\\" {old}\"]");
+    for (lines, attributes) in [
+        (old.replace("ssh-rsa", "rsa-sha2-512"), &exclusive),
+        (old.replacen("AAAA", "AA\x0cAA", 1), &exclusive),
+        (old.replacen("AAAA", "AA\x0bAA", 1), &absent),
+        (old.replace("ssh-rsa", "rsa-sha2-256"), &absent),
+        (format!("{old}\n{old}"), &restricted),
+    ] {
+        plant("/home/mallory", &lines);
+        assert!(logs_in("mallory"), "sshd accepts {lines:?}");
+        let applied = on.manifest("apply", &resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}"))).success();
+        assert!(!logs_in("mallory"), "{lines:?}\n{applied}");
+    }
+    plant("/srv/carol", &old);
+    says(&on.manifest("apply", &resource("ssh_key", "b", &format!("user = \"carol\"; {absent}"))).exits_with(1), "/srv/carol");
+}

@@ -1,0 +1,91 @@
+//! A secret stays one after it is written to a file.
+
+use crate::services::on::{On, resource, says};
+
+/// Prints `/srv/db.conf` in a form that no search for the secret finds, and fails.
+const DUMP: &str = r#"["/bin/sh", "-c", "od -An -tx1 /srv/db.conf /srv/alias/db.conf >&2 && true || exit 2", "{}"]"#;
+
+/// `hunter2`, as [`DUMP`] prints it.
+const DUMPED: &str = "68 75 6e 74";
+
+fn secret_file() -> String {
+    resource("file", "db", r#"path = "/srv/db.conf"; content = "password = ${sensitive("hunter2")}\n""#)
+}
+
+#[test]
+fn other_resources_do_not_show_secret_file() {
+    let on = On::without_init();
+    on.machine.shell("mkdir /srv/alias");
+    let validated = resource("file", "other", &format!("path = \"/srv/other\"; content = \"a\"; validate = {DUMP}"));
+    let guarded = resource("exec", "other", &format!("command = [\"/bin/true\"]; unless = {DUMP}"));
+    let is_hidden = |output: String| assert!(!output.contains("hunter2") && !output.contains(DUMPED), "{output}");
+    is_hidden(on.manifest("plan", &(secret_file() + &validated)).to_string());
+
+    let _ = on.manifest("apply", &secret_file()).success();
+    on.machine.shell("mount --bind /srv /srv/alias");
+    let overwrites = resource("file", "renamed", r#"path = "/srv/db.conf"; content = "plain\n""#);
+    for manifest in [&validated, &guarded, &overwrites] {
+        is_hidden(on.manifest("plan", manifest).to_string());
+    }
+    is_hidden(on.run(&["accept", "/root/site/site.hcl", "file.renamed"]).to_string());
+    is_hidden(on.run(&["export", "file:/srv/db.conf", "file:/srv/alias/db.conf"]).to_string());
+
+    for (type_name, attributes) in [("line", r#"line = "port = 1""#), ("block", r#"name = "a"; content = "b\n""#)] {
+        let edit = resource(type_name, "a", &format!("path = \"/srv/db.conf\"; {attributes}"));
+        is_hidden(on.manifest("apply", &edit).success().to_string());
+    }
+    assert!(on.machine.read("/srv/db.conf").starts_with("password = hunter2\nport = 1\n"));
+    is_hidden(on.manifest("plan", &overwrites).to_string());
+
+    // With plain content, the file is an ordinary one again.
+    let _ = on.manifest("apply", &overwrites).success();
+    says(&on.manifest("plan", &overwrites.replace("plain", "other")), "-plain");
+    assert_eq!(on.machine.shell("grep -rl hunter2 /var/lib/runtime || true"), "");
+}
+
+#[test]
+fn queries_see_nothing_under_other_names() {
+    let on = On::without_init();
+    on.machine.shell(
+        "mkdir -m 700 /root/site/secrets /srv/alias /srv/mounted; printf hunter2 > /root/site/secrets/db; chmod 600 /root/site/secrets/db
+         mkdir /srv/vault; printf hunter2 > /srv/vault/key; mount --bind /srv/vault /srv/alias; mount --bind /root/site /srv/mounted",
+    );
+    on.machine.write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\ndeny { files = [\"/srv/vault/key\"] }\n");
+    let files = "/root/site/site.wasm.tar /root/site/secrets/db /srv/mounted/secrets/db /srv/alias/key /etc/os-release";
+    on.compile(&resource(
+        "file",
+        "a",
+        &format!(r#"path = "/srv/a"; validate = ["/bin/sh", "-c", "wc -c {files} >&2 && false", "{{}}"]"#),
+    ));
+    let plan = on.machine.shell("cd /root/site; runtime plan site.wasm.tar --secrets-dir secrets -v 2>&1 || true");
+    let is_read = |file: &&str| plan.lines().any(|line| line.ends_with(file) && !line.contains(&format!(" 0 {file}")));
+    assert_eq!(files.split(' ').filter(is_read).collect::<Vec<_>>(), ["/etc/os-release"], "{plan}");
+}
+
+#[test]
+fn accept_takes_no_other_part_of_file() {
+    let on = On::without_init();
+    on.machine.write("/srv/app.conf", "password = hunter2\n");
+    let _ = on.manifest("apply", &resource("block", "a", r#"path = "/srv/app.conf"; name = "a"; content = "one\n""#)).success();
+    on.machine.shell("sed -i s/one/two/ /srv/app.conf");
+    let accepted = on.run(&["accept", "/root/site/site.hcl", "block.a", "--write"]);
+    assert!(!on.machine.read("/root/site/site.hcl").contains("hunter2"), "{accepted}");
+}
+
+#[test]
+fn audit_trail_has_every_call_and_no_secret() {
+    let on = On::without_init();
+    let command = resource("exec", "a", r#"command = ["/bin/echo", sensitive("hunter2")]; always = true"#);
+    on.machine.write("/root/site/site.hcl", secret_file() + &command);
+    let log = on.machine.shell("RUNTIME_LOG=json runtime apply /root/site/site.hcl 2>&1 > /dev/null");
+    assert!(!log.contains("hunter2"), "{log}");
+    let events: Vec<serde_json::Value> = log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let change = events.iter().find(|event| event["subject"] == "/srv/db.conf" && event["spans"][2]["phase"] == "apply");
+    let spans = &change.unwrap_or_else(|| panic!("{log}"))["spans"];
+    assert!(spans[0]["manifest"] == "site" && spans[0]["id"].is_string() && spans[1]["address"] == "file.db", "{spans}");
+
+    on.machine.write("/root/site/site.hcl", resource("file", "a", r#"path = "/var/lib/runtime/state.db"; content = "a""#));
+    let log = on.machine.shell("RUNTIME_LOG=text runtime plan /root/site/site.hcl 2>&1 > /dev/null || true");
+    assert!(log.contains("resource{address=file.a") && log.contains("host call denied"), "{log}");
+    says(&on.machine.run(&["env", "RUNTIME_LOG=yes", "runtime", "facts"]).exits_with(64), "`text` or `json`");
+}
