@@ -72,7 +72,7 @@ fn prepared() -> TestNode {
     node.write("site.hcl", SITE);
     node.write("db1-facts.json", node.run(&["facts"]).success().stdout);
     node.write("image/etc/os-release", "ID=image\n");
-    node.write("image-policy.hcl", "");
+    node.write("image-policy.hcl", testkit::ALLOW_BUILTINS);
     for directory in ["etc/bash_completion.d", "usr/local/share/man"] {
         std::fs::create_dir_all(node.path(directory)).unwrap();
     }

@@ -37,7 +37,7 @@ fn queries_decide_on_node() {
 fn policy_decides_about_paths() {
     let node = node();
     node.write("site.hcl", SITE);
-    node.write("policy.hcl", "module \"file\" {\n  files {\n    read = [\"/**\"]\n    write = [\"/etc/**\"]\n  }\n}\n");
+    node.write("policy.hcl", "module \"file\" {\n  files {\n    read = [\"/**\"]\n    write = [\"/etc/**\"]\n    code = true\n  }\n}\n");
     assert_snapshot!(node.run(&["plan", "site.hcl", "--policy", "policy.hcl"]), @r#"
     exit 4
     --- stderr

@@ -183,7 +183,7 @@ fn replaceable_policy_is_refused() {
     as_each_user(|desk| {
         desk.make_directory("open", 0o777);
         desk.make_directory("open/closed", 0o700);
-        desk.node.write("open/closed/policy.hcl", "");
+        desk.node.write("open/closed/policy.hcl", testkit::ALLOW_BUILTINS);
         desk.give("open/closed/policy.hcl");
         assert_snapshot!(desk.run(&["apply", "site.wasm.tar", "--policy", "open/closed/policy.hcl"]), @r#"
         exit 65

@@ -18,7 +18,7 @@ fn node(attempt: &str) -> On {
         "module \"package_rogue\" {{\n  digest = \"{digest}\"\n  packages {{\n    names = [\"*\"]\n    verbs = [{verbs}]\n  }}\n  \
          files {{\n    read  = [\"/etc/**\"]\n    write = [\"/etc/**\"]\n  }}\n}}\n"
     );
-    on.machine.write("/etc/runtime/policy.hcl", policy);
+    on.machine.write("/etc/runtime/policy.hcl", policy + testkit::ALLOW_BUILTINS);
     let manifest = format!(
         "resource \"package\" \"demo\" {{\n  name = \"demo\"\n  rogue {{\n    attempt = \"{attempt}\"\n  }}\n  meta {{\n    provider = \"rogue\"\n  }}\n}}\n"
     );

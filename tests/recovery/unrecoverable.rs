@@ -99,3 +99,14 @@ fn undeclared_open_change_is_reported() {
     assert_eq!(node.read("/srv/apart"), "apart\n");
     assert!(node.ledger().claims_of("site").contains_key("/srv/it"), "what is open keeps its claim");
 }
+
+#[test]
+fn state_that_forgot_lost_run_is_refused() {
+    for (name, length) in [("state.db", 0), ("state.db-wal", 0), ("state.db-wal", 32)] {
+        let node = lost("trap@recover");
+        std::fs::File::options().write(true).open(node.path("state").join(name)).unwrap().set_len(length).unwrap();
+        node.compile("other", "resource \"file\" \"it\" { path = \"/srv/it\" }\n");
+        let error = tell(&node.try_apply("other").expect_err("the claims of the lost run are gone"));
+        assert!(error.contains(name) && !node.rooted("/srv/it").exists(), "{error}");
+    }
+}

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use testkit::ALLOW_BUILTINS;
+
 use crate::services::on::{On, says};
 
 /// Allows one harmless command, and files of an application.
@@ -55,7 +57,7 @@ fn copy_compiled(on: &On, name: &str, code: &str, options: &[&str]) {
 }
 
 fn apply(on: &On, policy: &str, exec: &str) -> testkit::machine::Finished {
-    on.machine.write("/etc/runtime/policy.hcl", policy);
+    on.machine.write("/etc/runtime/policy.hcl", format!("{policy}{ALLOW_BUILTINS}"));
     on.machine.write("/root/site.hcl", format!("resource \"exec\" \"attack\" {{\n  always  = true\n  {exec}\n}}\n"));
     on.run(&["apply", "/root/site.hcl"])
 }
@@ -67,7 +69,7 @@ fn allowed_program_cannot_load_library() {
     let attack = "command = [\"/usr/bin/true\"]\n  environment = { LD_PRELOAD = \"/srv/x.so\" }";
     let refused = apply(&on, POLICY, attack).exits_with(4);
     says(&refused, "to run `/usr/bin/true` with the environment variable `LD_PRELOAD`, which the policy does not grant");
-    says(&refused, "environment = [\"LD_PRELOAD\"]");
+    says(&refused, "environment = [\"LD_PRELOAD");
     assert!(!on.machine.has("/root/owned"));
 
     // A pattern does not allow it, but its name does. So the attack works where it is allowed.
@@ -101,7 +103,8 @@ fn queries_cannot_read_secrets() {
     on.machine
         .shell("mkdir -m 700 -p /etc/runtime/secrets; printf hunter2 > /etc/runtime/secrets/db; printf hunter2 > /srv/denied");
     on.machine.shell("chmod 600 /etc/runtime/secrets/db; mkdir -p /srv/deep/er; printf hunter2 > /srv/deep/er/x");
-    on.machine.write("/etc/runtime/policy.hcl", "deny {\n  files = [\"/srv/denied\", \"/srv/deep/**\"]\n}\n");
+    let deny = "deny {\n  files = [\"/srv/denied\", \"/srv/deep/**\"]\n}\n";
+    on.machine.write("/etc/runtime/policy.hcl", format!("{deny}{ALLOW_BUILTINS}"));
     let read =
         "cat /etc/runtime/secrets/db /etc/runtime/policy.hcl /srv/denied /srv/deep/er/x /var/lib/runtime/state.db /srv/plain";
     on.machine.write("/srv/plain", "readable");
@@ -200,7 +203,7 @@ fn secret_row_limits_files_and_modes() {
     );
     let row =
         "secret \"db\" {\n  owners = [\"site\"]\n  modules = [\"file\"]\n  paths = [\"/srv/app/*\"]\n  mode = \"0640\"\n}\n";
-    on.machine.write("/etc/runtime/policy.hcl", row);
+    on.machine.write("/etc/runtime/policy.hcl", format!("{row}{ALLOW_BUILTINS}"));
     let site = |path: &str, mode: &str| {
         let file = format!("path = \"{path}\"\n  mode = \"{mode}\"\n  parents = true\n  content = secret(\"db\")");
         on.machine.write("/root/site.hcl", format!("resource \"file\" \"a\" {{\n  {file}\n}}\n"));

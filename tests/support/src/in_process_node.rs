@@ -90,18 +90,18 @@ impl InProcessNode {
     pub fn allowing(mut self, name: &str) -> Self {
         let (_, path) = self.modules.iter().find(|(given, _)| given == name).expect("the module was given");
         let digest = ComponentDigest::of(&fs::read(path).expect("it was written there"));
-        let files = "files {\n    read  = [\"/**\"]\n    write = [\"/**\"]\n  }";
+        let files = "files {\n    read  = [\"/**\"]\n    write = [\"/**\"]\n    code = true\n  }";
         let row = format!("module \"{name}\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n");
         self.set_policy(&format!("{}{row}", self.policy().unwrap_or_default()));
         self
     }
 
-    /// Replaces the policy of the node.
+    /// Replaces the rows of the node's policy. Built-in types keep all permissions that no row restricts.
     ///
     /// # Panics
     /// If the policy cannot be written.
     pub fn set_policy(&mut self, text: &str) {
-        self.write("policy.hcl", text);
+        self.write("policy.hcl", format!("{text}\n{}", crate::ALLOW_BUILTINS));
         self.policy = Some(text.to_owned());
     }
 

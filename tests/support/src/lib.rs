@@ -29,3 +29,6 @@ pub mod tree;
 mod command_output;
 mod tamper;
 mod test_node;
+
+/// The row of a policy that gives built-in types all permissions that no other row restricts.
+pub const ALLOW_BUILTINS: &str = "builtins { allow = [\"*\"] }\n";

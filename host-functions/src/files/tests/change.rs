@@ -4,9 +4,9 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::sync::atomic::Ordering;
 
 use crate::access::Rule;
-use crate::bindings::runtime::host::files::{Content, HostObject as _};
+use crate::bindings::runtime::host::files::{self, Content, HostObject as _};
 use crate::error::CallError;
-use crate::testing::{Attempt, Mount, STAGING, all_permissions, assert_error, attributes, digest_of, run};
+use crate::testing::{Attempt, Mount, STAGING, all_permissions, assert_error, attributes, digest_of, run, stranger};
 
 fn mode(attempt: &Attempt, path: &str) -> u32 {
     std::fs::symlink_metadata(attempt.host(path)).unwrap().permissions().mode() & 0o7777
@@ -53,7 +53,7 @@ fn replaced_file_keeps_unset_attributes() {
     let handle = attempt.observed("/f");
     let staged = attempt.stage_with(handle, Content::Inline(b"x".to_vec()), attributes(None, Some(56), None)).unwrap();
     attempt.commit(staged).unwrap();
-    assert_eq!((mode(&attempt, "/f"), owner(&attempt, "/f")), (0o2750, (12, 56)));
+    assert_eq!((mode(&attempt, "/f"), owner(&attempt, "/f")), (0o750, (12, 56)));
     assert_eq!(attempt.names("/"), ["f"]);
 }
 
@@ -223,13 +223,27 @@ fn attributes_apply_to_observed_object() {
 }
 
 #[test]
-fn changing_the_owner_keeps_the_mode() {
+fn foreign_module_needs_setuid_to_change_such_program() {
+    let mut attempt = Attempt::with(stranger(|grant| {
+        grant.files.read = vec!["/srv/**".parse().unwrap()];
+        grant.files.write = grant.files.read.clone();
+    }));
+    attempt.write("/srv/app/program", b"x");
+    std::fs::set_permissions(attempt.host("/srv/app/program"), std::fs::Permissions::from_mode(0o4750)).unwrap();
+    let for_all = files::Permissions { owner: None, group: None, remove: 0, add: 0o005, add_execute: 0 };
+    let result = files::Host::set_permissions(&mut attempt.context, "/srv/app".into(), for_all);
+    assert!(matches!(result, Err(CallError::Denied(_))), "{result:?}");
+    assert_eq!(mode(&attempt, "/srv/app/program"), 0o4750);
+}
+
+#[test]
+fn new_owner_clears_set_id_bits() {
     let mut attempt = Attempt::new();
     attempt.write("/f", b"x");
     std::fs::set_permissions(attempt.host("/f"), std::fs::Permissions::from_mode(0o6755)).unwrap();
     let handle = attempt.observed("/f");
     attempt.context.set_attributes(handle.borrow(), attributes(Some(12), None, None)).unwrap();
-    assert_eq!((mode(&attempt, "/f"), owner(&attempt, "/f")), (0o6755, (12, 0)));
+    assert_eq!((mode(&attempt, "/f"), owner(&attempt, "/f")), (0o755, (12, 0)));
 }
 
 #[test]

@@ -118,18 +118,20 @@ fn replaced_file_keeps_capabilities() {
 }
 
 #[test]
-fn change_of_owner_keeps_capabilities() {
+fn only_new_owner_clears_capabilities() {
     let mut attempt = Attempt::new();
     attempt.write("/f", b"x");
     set(&attempt, "/f", "security.capability", &CAPABILITY);
     let handle = attempt.observed("/f");
-    for given in [crate::testing::attributes(None, Some(7), None), crate::testing::attributes(Some(12), None, Some(0o750))] {
-        attempt.context.set_attributes(handle.borrow(), given).unwrap();
-        assert_eq!(get(&attempt, "/f", "security.capability").as_deref(), Some(&CAPABILITY[..]));
-    }
-    attempt.observe(handle).unwrap();
     attempt.write_in_place(handle, b"new").unwrap();
+    attempt.context.set_attributes(handle.borrow(), crate::testing::attributes(None, None, Some(0o750))).unwrap();
     assert_eq!(get(&attempt, "/f", "security.capability").as_deref(), Some(&CAPABILITY[..]));
+    for given in [crate::testing::attributes(None, Some(7), None), crate::testing::attributes(Some(12), None, Some(0o750))] {
+        set(&attempt, "/f", "security.capability", &CAPABILITY);
+        attempt.observe(handle).unwrap();
+        attempt.context.set_attributes(handle.borrow(), given).unwrap();
+        assert_eq!(get(&attempt, "/f", "security.capability"), None);
+    }
 }
 
 /// Runs without the right to set capabilities, as in some containers.

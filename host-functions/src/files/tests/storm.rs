@@ -264,6 +264,7 @@ fn storm(owner: u32, min_calls: usize) {
     let mut attempt = Attempt::with(stranger(|grant| {
         grant.files.read = vec![PathPattern::parse("/m/x/**").unwrap()];
         grant.files.write = grant.files.read.clone();
+        grant.files.code = true;
     }));
     std::fs::create_dir(attempt.host("/m")).unwrap();
     let _mount = Mount::new(&["-t", "tmpfs", "-o", "size=16m,mode=755", "tmpfs"], &attempt.host("/m"));

@@ -301,7 +301,8 @@ fn admit_rejects_different_facts() {
 #[test]
 fn unused_rows_are_noted() {
     let policy = policy::parse(
-        "builtins { digests = [\"sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824\"] }",
+        "builtins { digests = [\"sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824\"] }\n\
+         builtins { allow = [\"*\"] }",
         &[],
     )
     .unwrap();

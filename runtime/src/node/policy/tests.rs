@@ -64,6 +64,7 @@ module "nginx_vhost" {
   files {
     write = ["/etc/nginx/sites-enabled/*"]
     chown = true
+    code  = true
   }
   limits {
     memory   = "64MiB"
@@ -120,21 +121,22 @@ fn refusal_suggests_additional_row() {
 }
 
 #[test]
-fn builtin_is_unrestricted_by_default() {
+fn rows_restrict_allowed_builtin() {
     let builtin = Some(Builtin::Same);
     let required = [access(Access::Write, "/etc/shadow"), access(Access::Write, "/srv/**")];
     let grant = granted(decide(&Policy::default(), "file", DIGEST, builtin, &required));
     assert_eq!(grant, Grant::requested(true));
 
+    let open = |rows: &str| policy(&format!("builtins {{ allow = [\"file\"] }}\n{rows}"));
     let limited =
-        policy("module \"file\" {\n limits { deadline = \"1s\" }\n files {\n deny = [\"/root/**\"]\n setuid = false\n }\n}");
+        open("module \"file\" {\n limits { deadline = \"1s\" }\n files {\n deny = [\"/root/**\"]\n setuid = false\n }\n}");
     let grant = granted(decide(&limited, "file", DIGEST, builtin, &required));
     assert_eq!(grant.limits.deadline, Some(Duration::from_secs(1)));
     assert_eq!(texts(&grant.files.deny), ["/root/**"]);
     assert_eq!((grant.files.setuid, grant.files.chown, grant.files.links), (false, true, true));
     assert_eq!(grant.files.write, Grant::requested(true).files.write);
 
-    let restricted = policy("module \"file\" {\n files { write = [\"/srv/**\"] }\n}");
+    let restricted = open("module \"file\" {\n files { write = [\"/srv/**\"] }\n}");
     let grant = granted(decide(&restricted, "file", DIGEST, builtin, &required[1..]));
     assert_eq!((texts(&grant.files.write), texts(&grant.files.read)), (vec!["/srv/**"], vec![]));
     assert_eq!((grant.builtin, grant.files.setuid, grant.files.chown, grant.files.links), (true, false, false, false));
@@ -150,7 +152,7 @@ fn other_builtin_version_requires_digest() {
         assert!(refusal.reason.contains(DIGEST) && refusal.reason.contains(OTHER), "{refusal}");
         let row = refusal.row.unwrap();
         assert_eq!(row, format!("builtins {{\n  digests = [\"{DIGEST}\"]\n}}"));
-        let allowed = self::policy(&row);
+        let allowed = self::policy(&format!("{row}\nbuiltins {{ allow = [\"file\"] }}"));
         assert_eq!(granted(decide(&allowed, "file", DIGEST, builtin, &[])), Grant::requested(true));
     }
 }
@@ -260,7 +262,7 @@ default = true
     7:1: `other` is not built in, so its row needs a `digest` (`runtime module inspect FILE` prints the digest)
     8:30: a path pattern must start with `/`
     11:3: a `files` block cannot have a name
-    12:5: unknown `files` attribute `execute` (known here: `read`, `write`, `deny`, `setuid`, `chown`, `links`, `code`)
+    12:5: unknown `files` attribute `execute` (known here: `read`, `write`, `deny`, `secrets`, `setuid`, `chown`, `links`, `code`)
     13:16: paths in `/proc`, `/sys` and `/dev` cannot be granted
     13:30: paths in `/proc`, `/sys` and `/dev` cannot be granted
     13:45: `**` in a path pattern must be a whole part, as in `/srv/**`
