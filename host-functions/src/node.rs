@@ -12,7 +12,6 @@ use crate::access::{AuditTrail, Permissions};
 use crate::accounts::Accounts;
 use crate::error::CallError;
 use crate::facts::{Facts, FactsError};
-use crate::files::SecretFiles;
 use crate::known_secrets::KnownSecrets;
 use crate::openrc::Openrc;
 use crate::packages::cache::PackageCache;
@@ -24,6 +23,7 @@ use crate::tree::protected::Protected;
 use crate::tree::registry::{PathClaims, Registry};
 use crate::tree::resolve::{self, Target, open_directory};
 use crate::tree::root::{Root, RootError};
+use crate::tree::secret_files::SecretFiles;
 
 /// State that all attempts of a run share. Each run creates a new one, also within a long-lived
 /// process.

@@ -94,7 +94,7 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
         effects: vec![effect("/**", &["read", "write"]), effect("/", &["read", "write"]), programs, package_effect("demo")],
         assets: BTreeMap::new(),
         reads_secret_files: false,
-        widest_mode: None,
+        secret_limit: None,
         provider: None,
     }
 }

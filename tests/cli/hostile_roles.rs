@@ -61,7 +61,7 @@ fn costly_manifests_are_refused() {
     node.write("large", vec![b'x'; 4 << 20]);
     for (content, error) in [
         ("jinjafile(\"deep.j2\", {})", "template"),
-        ("jinjafile(\"wide.j2\", {})", "it needs more than 512 MiB of memory"),
+        ("jinjafile(\"wide.j2\", {})", "it needs more than [size] of memory"),
         ("join(\"\", [for i in range(1000) : try(jinjafile(\"slow.j2\", {}), \"\")])", "evaluation exceeds the limit"),
         ("join(\"\", flatten([for i in range(1000) : [for j in range(1000) : filebase64(\"large\")]]))", "exceeds the limit"),
     ] {

@@ -79,7 +79,7 @@ fn facts_select_no_secret_and_no_file() {
     let role = |attributes: &str| format!("role \"a\" {{\nsource = \"./role\"\nkeys = var.keys\n{attributes}\n}}\n");
     let others = [
         (file("source = \"conf/${facts.hostname}\""), FILE),
-        (file("source = \"conf/${facts.os.family}\"; sensitive = true"), SECRET),
+        (file("source = sensitive(\"conf/${facts.os.family}\")"), SECRET),
         (file("for_each = facts.names; content = var.keys[each.key]"), SECRET),
         (file("for_each = facts.by_name; content = var.keys[each.key]"), SECRET),
         (role("name = facts.hostname"), SECRET),

@@ -37,7 +37,10 @@ fn queries_decide_on_node() {
 fn policy_decides_about_paths() {
     let node = node();
     node.write("site.hcl", SITE);
-    node.write("policy.hcl", "module \"file\" {\n  files {\n    read = [\"/**\"]\n    write = [\"/etc/**\"]\n    code = true\n  }\n}\n");
+    node.write(
+        "policy.hcl",
+        "module \"file\" {\n  files {\n    read = [\"/**\"]\n    write = [\"/etc/**\"]\n    code = true\n  }\n}\n",
+    );
     assert_snapshot!(node.run(&["plan", "site.hcl", "--policy", "policy.hcl"]), @r#"
     exit 4
     --- stderr
@@ -49,7 +52,10 @@ fn policy_decides_about_paths() {
     "#);
     let suggested = node.run(&["policy", "suggest", "site.hcl"]).success().to_string();
     assert!(suggested.contains("manifest {\n  read = [\"/etc/old\"]\n}"), "{suggested}");
-    node.write("policy.hcl", "manifest {\n  read = [\"/etc/**\"]\n}\ndeny {\n  files = [\"/etc/old\"]\n}\n");
+    node.write(
+        "policy.hcl",
+        "manifest { read = [\"/etc/**\"] }\ndeny { files = [\"/etc/old\"] }\nbuiltins { allow = [\"file\"] }\n",
+    );
     assert_snapshot!(node.run(&["plan", "site.hcl", "--policy", "policy.hcl"]), @"
     exit 4
     --- stderr

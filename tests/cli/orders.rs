@@ -32,7 +32,10 @@ fn compiled(manifest: &str) -> TestNode {
     node.run(&COMPILE).success();
     let digest = runtime::model::digest::ComponentDigest::of(guests::HOSTILE);
     let files = "files {\n  read = [\"/srv/**\"]\n  write = [\"/srv/**\"]\n  }";
-    node.write("policy.hcl", format!("module \"hostile\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n{}", testkit::ALLOW_BUILTINS));
+    node.write(
+        "policy.hcl",
+        format!("module \"hostile\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n{}", testkit::ALLOW_BUILTINS),
+    );
     node
 }
 

@@ -15,7 +15,7 @@ use runtime::controller::manifest::{
     Directory, Evaluation, EvaluationStack, ExportError, Exported, Exports, Inputs, Manifest, Part, read,
 };
 use runtime::language::diagnostic::Diagnostics;
-use runtime::language::value::{Marks, Value};
+use runtime::language::value::Value;
 use runtime::model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 
@@ -103,7 +103,7 @@ fn resource(evaluation: &Evaluation, id: &ResourceId) -> Json {
 /// from.
 fn show(value: &Value, span: &runtime::model::expression::SourceSpan) -> Json {
     let marks = value.marks();
-    let plain = value.json().filter(|_| marks == Marks::default());
+    let plain = value.json().filter(|_| !marks.is_sensitive() && marks.resources().next().is_none());
     if let Some(plain) = plain {
         return plain;
     }

@@ -212,7 +212,7 @@ fn permissions(granted: Granted) -> Permissions {
         effects: effects(paths),
         assets: std::collections::BTreeMap::new(),
         reads_secret_files: false,
-        widest_mode: None,
+        secret_limit: None,
         provider: None,
     }
 }

@@ -145,7 +145,7 @@ fn special_mode_bits_survive_owner_change() {
         (metadata.mode() & 0o7777, metadata.uid(), metadata.gid())
     };
     assert_eq!(of("tool"), (0o6755, 33, 0));
-    assert_eq!(of("kept"), (0o2755, 33, 7), "a new owner clears the bits, and a mode that is not declared stays");
+    assert_eq!(of("kept"), (0o755, 33, 7), "a new owner clears bits that are not declared");
     assert_eq!((of("shared"), of("team"), of("plain")), ((0o1777, 0, 0), (0o2770, 0, 33), (0o755, 0, 0)));
     assert_all(&node.apply("site"), Outcome::Unchanged);
     fs::set_permissions(node.rooted("/srv/plain"), fs::Permissions::from_mode(0o4755)).unwrap();

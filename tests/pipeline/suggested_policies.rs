@@ -12,6 +12,7 @@ use testkit::InProcessNode;
 /// Returns a catalog for each sample of the built-in modules, except those that need a download or a refresh.
 fn samples() -> Vec<Catalog> {
     let node = InProcessNode::new();
+    std::fs::create_dir_all(node.path("site/files")).unwrap();
     for name in ["tool.tar.gz", "app.zip", "banner.txt"] {
         node.write(&format!("site/files/{name}"), "content");
     }

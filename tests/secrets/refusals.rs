@@ -34,6 +34,7 @@ fn secret_needs_policy_row() {
       owners  = ["site"]
       modules = ["file"]
       paths   = ["/srv/a"]
+      mode    = "0600"
     }
     "#);
     assert_eq!(error_code(&error), 4);

@@ -68,7 +68,10 @@ fn allowed_program_cannot_load_library() {
     copy_compiled(&on, "x.so", LIBRARY, &["-shared", "-fPIC"]);
     let attack = "command = [\"/usr/bin/true\"]\n  environment = { LD_PRELOAD = \"/srv/x.so\" }";
     let refused = apply(&on, POLICY, attack).exits_with(4);
-    says(&refused, "to run `/usr/bin/true` with the environment variable `LD_PRELOAD`, which the policy does not grant");
+    says(
+        &refused,
+        "to run `/usr/bin/true` with this value of the environment variable `LD_PRELOAD`, which the policy does not grant",
+    );
     says(&refused, "environment = [\"LD_PRELOAD");
     assert!(!on.machine.has("/root/owned"));
 
@@ -85,6 +88,7 @@ fn allowed_program_gets_no_other_inputs() {
     let policy = POLICY.replace("/usr/bin/true\"", "/bin/sh\"");
     let inputs = [
         ("stdin = \"touch /root/owned\"", "standard input"),
+        ("umask = \"000\"", "a umask that lets everybody write"),
         ("directory = \"/srv\"", "the directory `/srv`"),
         ("user = \"daemon\"", "the user `daemon`"),
         ("group = \"adm\"", "the group `adm`"),

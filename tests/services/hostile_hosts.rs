@@ -89,7 +89,7 @@ fn host_gets_only_its_own_secrets() {
     write(&hosts, "site.hcl", VARIABLES.to_owned() + &site[6]);
     let mut compile = Command::new(env!("CARGO_BIN_EXE_runtime"));
     compile.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).current_dir(hosts.path(""));
-    assert_eq!(text_of(compile.args(["compile", "site.hcl", "--var", "password=x"])).0, Some(0));
+    assert_eq!(text_of(compile.args(["compile", "site.hcl", "-o", "site.wasm.tar", "--var", "password=x"])).0, Some(0));
     let (code, output) =
         text_of(hosts.query(&["plan", "site.wasm.tar"], &["web1"]).env("RUNTIME_SSH", hosts.path("recording-ssh")));
     assert!(code == Some(4) && output.contains("pass the manifest instead"), "{output}");

@@ -23,7 +23,6 @@ fn new_owner_clears_set_id_bits() {
         resource("permissions", "a", r#"path = "/srv/site"; owner = "root"; mode = "u+rwX,go-w""#),
         resource("permissions", "a", r#"path = "/srv/site"; group = "shadow""#),
         resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root""#),
-        resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root"; mode = "go-w""#),
         resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root"; source = "id""#),
     ] {
         on.machine.shell("rm -f /srv/site/x; chown mallory: /srv/site");
@@ -106,6 +105,25 @@ fn planted_file_gives_secret_nothing() {
             on.manifest("apply", &resource("file", "a", &format!("path = \"{path}\"; {secret}; {attributes}"))).success();
         assert_eq!((on.machine.read(path), mallory(&on, &format!("cat {path}"))), ("hunter2".into(), String::new()), "{applied}");
     }
+
+    // Root takes over the directory, with what she has prepared in it.
+    mallory(&on, &format!("cd /srv/site; touch d e f; {list} e access; {list} f access"));
+    let directory = resource("file", "site", r#"path = "/srv/site"; ensure = "directory"; mode = "0755"; owner = "root""#);
+    let file = |name: &str, attributes: &str| resource("file", name, &format!("path = \"/srv/site/{name}\"; {attributes}"));
+    let plain = format!("content = \"a\"; {of_root}");
+    let site = [directory, file("d", secret), file("e", of_root), file("f", &plain), file("g", &plain)].concat();
+    let _ = on.converges(&site);
+    assert_eq!(mallory(&on, "for name in d e f g; do test -r /srv/site/$name && echo $name; done"), "");
+}
+
+#[test]
+fn planted_keys_are_not_adopted() {
+    let on = with_mallory(On::without_init());
+    mallory(&on, "openssl genpkey -algorithm ed25519 > /tmp/a.key; touch /tmp/keys");
+    let certificate = resource("certificate", "a", r#"path = "/srv/a.pem"; key = "/tmp/a.key"; names = ["a"]; owner = "root""#);
+    says(&on.manifest("apply", &certificate).exits_with(1), "who knows this key");
+    let keys = resource("ssh_key", "a", r#"user = "root"; path = "/tmp/keys"; keys = []; exclusive = true"#);
+    says(&on.manifest("apply", &keys).exits_with(1), "who can add keys");
 }
 
 #[test]
@@ -155,6 +173,12 @@ fn revoked_key_cannot_log_in() {
         assert!(logs_in("mallory"), "sshd accepts {lines:?}");
         let applied = on.manifest("apply", &resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}"))).success();
         assert!(!logs_in("mallory"), "{lines:?}\n{applied}");
+    }
+    for attributes in [&exclusive, &absent, &restricted] {
+        plant("/home/mallory", &old);
+        mallory(&on, "cd ~/.ssh; printf '# \\377\\n' >> authorized_keys; cp authorized_keys authorized_keys2");
+        let applied = on.converges(&resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}")));
+        assert!(!logs_in("mallory"), "{applied}");
     }
     plant("/srv/carol", &old);
     says(&on.manifest("apply", &resource("ssh_key", "b", &format!("user = \"carol\"; {absent}"))).exits_with(1), "/srv/carol");

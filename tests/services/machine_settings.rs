@@ -254,6 +254,9 @@ fn unconfirmed_firewall_is_restored() {
     says(&on.converges(&changed), "log in over SSH within 300 seconds");
     on.machine
         .shell("cp /usr/bin/logger /tmp/sshd; runuser -u mallory -- /tmp/sshd -t sshd 'Accepted nothing'; journalctl --sync");
+    on.machine.shell(
+        "ip link set lo up; systemctl start ssh; ssh -o BatchMode=yes -o StrictHostKeyChecking=no -i /root/key 127.0.0.1 journalctl --sync",
+    );
     end_wait();
     let (rules, file) = (on.machine.shell("nft list ruleset"), on.machine.read("/etc/nftables.d/filter.nft"));
     assert!(rules.contains("{ 22, 23 }") && file.contains("{ 22, 23 }"), "{rules}{file}");

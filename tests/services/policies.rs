@@ -20,6 +20,8 @@ fn suggested_policy_allows_nothing_else() {
     let exec = |attributes: &str| resource("exec", "a", &format!("always = true; {attributes}"));
     let file = |attributes: &str| resource("file", "a", &format!("path = \"/srv/a\"; {attributes}"));
     let user = |attributes: &str| resource("user", "app", &format!("name = \"app\"; {attributes}"));
+    let given_away = |attributes: &str| file(attributes) + &resource("file", "b", r#"path = "/srv/b"; owner = "mallory""#);
+    let mount = |attributes: &str| resource("mount", "a", &format!("path = \"/mnt\"; live = false; {attributes}"));
     let debconf = r#"command = ["/bin/true"]; environment = { DEBIAN_FRONTEND = "Noninteractive BEGIN { system(q(id)) } #" }"#;
     let source = resource("exec", "first", r#"command = ["/bin/true"]; always = true"#);
     for (allowed, attack) in [
@@ -30,6 +32,9 @@ fn suggested_policy_allows_nothing_else() {
         (file(r#"content = "a""#), file(r#"ensure = "symlink"; target = "/etc/shadow"; force = true"#)),
         (file(r#"content = "a""#), resource("line", "b", r#"path = "/etc/passwd"; line = "owned:x:0:0::/:/bin/sh""#)),
         (file(r#"content = secret("db")"#), file(r#"content = "${secret("db")}\n"; mode = "0644""#)),
+        (given_away(r#"content = secret("db")"#), given_away(r#"content = secret("db"); owner = "mallory""#)),
+        (given_away(r#"content = secret("db"); owner = "daemon""#), given_away(r#"owner = "mallory""#)),
+        (mount(r#"device = "none"; fstype = "tmpfs""#), mount(r#"device = "/root"; fstype = "none"; options = ["bind"]"#)),
         (resource("file", "a", r#"path = "/srv/*""#), resource("file", "a", r#"path = "/srv/other""#)),
         (exec(r#"command = ["/bin/true"]"#), exec(debconf)),
         (exec(r#"command = ["/bin/true"]"#), exec(r#"command = ["/bin/true"]; environment = { COLUMNS = "a[$(id)]" }"#)),
@@ -48,8 +53,7 @@ fn suggested_policy_allows_nothing_else() {
 #[test]
 fn suggested_policy_has_no_open_commands() {
     let on = On::without_init();
-    let mount = resource("mount", "a", r#"path = "/mnt"; device = "none"; fstype = "tmpfs"; live = false"#);
-    let policy = suggest(&on, &(mount + &resource("firewall", "a", r#"name = "a"; rules = "chain a {}""#)));
+    let policy = suggest(&on, &resource("firewall", "a", r#"name = "a"; rules = "chain a {}""#));
     assert!(!policy.contains("processes") && !policy.contains("chown") && !policy.contains("links"), "{policy}");
 }
 
@@ -58,14 +62,55 @@ fn files_for_next_boot_are_checked() {
     let on = On::without_init();
     on.machine
         .write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\ndeny { parameters = [\"net.ipv4.ip_forward\"] }\n");
-    for name in
-        ["net.ipv4.ip_forward", "-net.ipv4.ip_forward", "net/ipv4/./ip_forward", "net/ipv4/ip_forward", "net.ipv4.ip_forwar*"]
-    {
-        let refused = on.manifest("apply", &resource("sysctl", "a", &format!("name = \"{name}\"; value = \"1\"; live = false")));
+    for name in [
+        "net.ipv4.ip_forward",
+        "net.ipv4.conf.all.forwarding",
+        "-net.ipv4.ip_forward",
+        "net/ipv4/./ip_forward",
+        "net/ipv4/ip_forward",
+        "net.ipv4.ip_forwar*",
+    ] {
+        let refused =
+            on.manifest("apply", &resource("sysctl", "a", &format!("name = \"a\"; values = {{ \"{name}\" = 1 }}; live = false")));
         assert!(matches!(refused.code, Some(4 | 65)), "{refused}");
     }
     assert_eq!(on.machine.shell("grep -rlE '^[^#]*ip_forw' /etc/sysctl.d || true"), "");
     on.machine
         .write("/root/site/site.hcl", resource("firewall", "a", r#"name = "a"; rules = "}\nflush ruleset\ntable inet b {""#));
-    says(&on.run(&["validate", "/root/site/site.hcl"]).exits_with(65), "`}`");
+    says(&on.run(&["apply", "/root/site/site.hcl"]).exits_with(1), "`}`");
+    assert!(!on.machine.has("/etc/nftables.d/a.nft"));
+}
+
+#[test]
+fn mount_exposes_and_hides_nothing_guarded() {
+    let on = On::without_init();
+    on.machine.write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\ndeny { files = [\"/srv/vault/*\"] }\n");
+    on.machine.shell("mkdir -p /srv/vault /opt/empty; : > /etc/fstab");
+    let mount = |attributes: &str| on.manifest("apply", &resource("mount", "a", &format!("live = false; {attributes}")));
+    for attributes in [
+        r#"path = "/mnt"; device = "none"; fstype = "overlay"; options = ["lowerdir=/srv:/opt/empty"]"#,
+        r#"path = "/mnt"; device = "none"; fstype = "overlay"; options = ["lowerdir=/opt/empty", "upperdir=/etc/runtime"]"#,
+        r#"path = "/mnt"; device = "etc"; fstype = "none"; options = ["bind"]"#,
+        r#"path = "/etc/runtime"; device = "none"; fstype = "tmpfs""#,
+        r#"path = "/etc/runtime"; device = "/dev/sdb1"; fstype = "tmpfs""#,
+    ] {
+        says(&mount(attributes).exits_with(1), "denied");
+        assert_eq!(on.machine.read("/etc/fstab"), "", "{attributes}");
+    }
+    for attributes in [
+        r#"path = "/var"; device = "/dev/mapper/var"; fstype = "ext4""#,
+        r#"path = "/dev/shm"; device = "tmpfs"; fstype = "tmpfs"; options = ["noexec"]"#,
+        r#"path = "/proc"; device = "proc"; fstype = "proc"; options = ["hidepid=2"]"#,
+    ] {
+        let _ = suggest(&on, &resource("mount", "a", &format!("live = false; {attributes}")));
+        let _ = mount(attributes).success();
+    }
+}
+
+#[test]
+fn suggested_policy_allows_certificate() {
+    let on = On::without_init();
+    let certificate = resource("certificate", "a", r#"path = "/srv/a.pem"; key = "/srv/a.key"; names = ["a.example"]"#);
+    let _ = suggest(&on, &certificate);
+    let _ = on.converges(&certificate);
 }

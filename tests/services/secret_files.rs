@@ -44,6 +44,29 @@ fn other_resources_do_not_show_secret_file() {
 }
 
 #[test]
+fn renamed_file_stays_secret() {
+    let on = On::without_init();
+    let _ = on.manifest("apply", &secret_file()).success();
+    on.machine.shell("mkdir /srv/moved; mv /srv/db.conf /srv/moved/old");
+    let overwrites = resource("file", "a", r#"path = "/srv/moved/old"; content = "plain\n""#);
+    let output = format!("{}{}", on.manifest("plan", &overwrites), on.run(&["export", "file:/srv/moved/old"]));
+    assert!(output.contains("sensitive, not shown") && !output.contains("hunter2"), "{output}");
+}
+
+#[test]
+fn keys_and_password_hashes_are_secrets() {
+    let on = On::without_init();
+    on.machine
+        .shell("usermod -p '$6$hunter2' root; usermod -p '$6$hunter2b' root; openssl genpkey -algorithm ed25519 > /srv/own.key");
+    let _ = on.converges(&resource("certificate", "a", r#"path = "/srv/a.pem"; key = "/srv/a.key"; names = ["a.example"]"#));
+    for path in ["/srv/a.key", "/srv/own.key", "/etc/shadow", "/etc/shadow-"] {
+        let plan = on.manifest("plan", &resource("file", "a", &format!("path = \"{path}\"; content = \"a\"")));
+        let output = format!("{plan}{}", on.run(&["export", &format!("file:{path}")]));
+        assert!(!output.contains("hunter2") && !output.contains("PRIVATE KEY"), "{output}");
+    }
+}
+
+#[test]
 fn queries_see_nothing_under_other_names() {
     let on = On::without_init();
     on.machine.shell(

@@ -66,10 +66,12 @@ impl AuditTrail {
     /// Logs a call of the attempt that has these permissions.
     pub(crate) fn add(&self, span: &Span, permissions: &Permissions, phase: Phase, call: &str, subject: &str, verdict: Verdict) {
         let (resource, module) = (&permissions.resource, &permissions.module.name);
+        // The format JSON lists the entered spans, not the parent of an event.
+        let _entered = span.enter();
         match &verdict {
-            Verdict::Allowed => tracing::trace!(parent: span, %call, %subject, "host call allowed"),
-            Verdict::Denied(rule) => tracing::warn!(parent: span, %call, %subject, %rule, "host call denied"),
-            Verdict::TooLate => tracing::warn!(parent: span, %call, %subject, "host call after the deadline"),
+            Verdict::Allowed => tracing::trace!(%call, %subject, "host call allowed"),
+            Verdict::Denied(rule) => tracing::warn!(%call, %subject, %rule, "host call denied"),
+            Verdict::TooLate => tracing::warn!(%call, %subject, "host call after the deadline"),
         }
         if let Some(kept) = self.kept.get() {
             let [resource, module, call, subject] = [resource, module, call, subject].map(str::to_owned);

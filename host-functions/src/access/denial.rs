@@ -124,6 +124,11 @@ pub enum Rule {
         /// Widest allowed mode.
         widest: u32,
     },
+    /// A file with a secret would belong to a user or group that policy does not name.
+    SecretAccount {
+        /// Name of the user or group.
+        name: String,
+    },
     /// The slot belongs to another resource.
     ForeignSecret,
     /// The name differs from the staging name recorded for this operation.
@@ -217,7 +222,7 @@ fn input_lines(inputs: &Inputs) -> Option<String> {
         let quoted = values.iter().map(|value| literal(value.as_bytes()).map(|value| format!("\"{value}\"")));
         lines += &format!("    {name} = [{}]\n", quoted.collect::<Option<Vec<_>>>()?.join(", "));
     }
-    Some(if inputs.stdin { lines + "    stdin = true\n" } else { lines })
+    Some(inputs.flags().fold(lines, |lines, flag| format!("{lines}    {flag} = true\n")))
 }
 
 /// Returns true if lifting `rule` would let a module run a program that it can write. Policy files
@@ -309,6 +314,7 @@ impl fmt::Display for Rule {
             Rule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),
             Rule::SecretFile { .. } => f.write_str("the file holds a secret"),
             Rule::SecretMode { widest } => write!(f, "policy allows at most mode {widest:04o} for a file with this secret"),
+            Rule::SecretAccount { name } => write!(f, "the `secret` row of the policy does not list `{name}` in `accounts`"),
             Rule::ForeignSecret => f.write_str("the sensitive value belongs to another resource"),
             Rule::StagingName => f.write_str("the staging name differs from the one recorded for this operation"),
             Rule::NoProvider => f.write_str("no provider was selected for the resource"),

@@ -37,7 +37,7 @@ pub use objects::{
 pub use path::{MAX_NAME, MAX_PATH, NodePath, is_beneath, join, split};
 pub use path_pattern::{PathPattern, PatternError};
 pub use paths::{NEVER, PathOperation};
-pub use permissions::{AuthorizationContext, Module, Permissions, Sensitivity};
+pub use permissions::{AuthorizationContext, Module, Permissions, SecretLimit, Sensitivity};
 pub use phase::{Operation, Phase};
 pub use request::{AccessRequest, AssetUse, Attributes, Permission};
 

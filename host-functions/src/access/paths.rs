@@ -13,6 +13,11 @@ use super::request::Attributes;
 /// devices.
 pub const NEVER: [&[u8]; 3] = [b"/proc", b"/sys", b"/dev"];
 
+/// Returns true if `path` is one of [`NEVER`], or lies beneath it.
+pub(crate) fn is_kernel_path(path: &[u8]) -> bool {
+    NEVER.iter().any(|never| *never == path || is_beneath(path, never))
+}
+
 /// Set-user-ID, set-group-ID and sticky bits.
 const SPECIAL_BITS: u32 = 0o7000;
 
@@ -127,7 +132,7 @@ fn by_asks(context: &AuthorizationContext<'_>, access: Access, path: &[u8], bene
 }
 
 fn by_grant(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), Rule> {
-    if NEVER.iter().any(|never| *never == path || is_beneath(path, never)) {
+    if is_kernel_path(path) {
         return Err(Rule::Protected { what: "`/proc`, `/sys` or `/dev`".to_owned() });
     }
     let files = &context.permissions.grant.files;

@@ -1,6 +1,6 @@
 //! Permissions of one attempt at one resource. They are fixed when the attempt begins.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::asset_name::AssetName;
@@ -27,11 +27,41 @@ pub struct Permissions {
     pub assets: BTreeMap<AssetName, Sensitivity>,
     /// True if the resource may read files that hold a secret. Only resources of built-in types can ask for that.
     pub reads_secret_files: bool,
-    /// Widest mode of the resource's files, because of the secrets in them.
-    pub widest_mode: Option<u32>,
+    /// Limit for the resource's files. `None` if it has read no secret of the node.
+    pub secret_limit: Option<SecretLimit>,
     /// Selected provider, which the resource type may call. `None` for types without providers,
     /// and for the providers themselves.
     pub provider: Option<String>,
+}
+
+/// Who may read a file that holds a secret of the node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SecretLimit {
+    /// Widest mode.
+    pub mode: u32,
+    /// Names or IDs of the users and groups that may own the file, besides those of the run. `None` allows all.
+    pub accounts: Option<BTreeSet<String>>,
+}
+
+impl SecretLimit {
+    /// Widest mode if policy names none.
+    pub const ANY_MODE: u32 = 0o777;
+
+    /// Returns the limit of a file that holds the secrets of both limits.
+    #[must_use]
+    pub fn intersection(self, other: Self) -> Self {
+        let accounts = match (self.accounts, other.accounts) {
+            (Some(own), Some(other)) => Some(&own & &other),
+            (own, other) => own.or(other),
+        };
+        Self { mode: self.mode & other.mode, accounts }
+    }
+
+    /// Returns the limit of a file for which policy has both rows.
+    #[must_use]
+    pub fn union(self, other: Self) -> Self {
+        Self { mode: self.mode | other.mode, accounts: self.accounts.zip(other.accounts).map(|(own, other)| &own | &other) }
+    }
 }
 
 /// All data that a request is checked against: the permissions and the current state of the

@@ -5,9 +5,11 @@ use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
 use super::extended::Extended;
+use super::labels::Label;
 use super::object::{Kind, Object, SET_ID_BITS, Sameness, Seen};
 use super::proc_link::ProcLink;
 use super::resolved_path::ResolvedPath;
+use super::takeover::{clear_access_lists, is_takeover, label_closed_directory};
 use crate::access::{AccessRequest, Attributes, Rule};
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -56,11 +58,12 @@ impl HostContext {
         let kind = Kind::of(&stat)?;
         if kind != Kind::Symlink {
             self.allow_mode(request, wanted.or(&stat).mode)?;
+            self.allow_secret_readers(request, wanted.or(&stat))?;
         }
         if kind == Kind::File && ownership(&stat, wanted).is_some() {
             self.allow_capabilities(request, &resolved, handle.as_fd())?;
         }
-        self.allow_exposing(request, &resolved, &stat, wanted.mode)?;
+        self.allow_exposing(request, &resolved, &stat, wanted)?;
         self.refuse_hard_links(&resolved, kind, &stat)?;
         let set = set_on_handle(&resolved, handle.as_fd(), &stat, wanted);
         if set.is_err() && rustix::fs::fstat(&handle).is_ok_and(|now| Fingerprint::of(&now) == Fingerprint::of(&stat)) {
@@ -74,15 +77,9 @@ impl HostContext {
         Ok(())
     }
 
-    /// Fails if policy does not allow the mode that the object would have after the change. A file
-    /// with a secret may have a widest mode. Set-ID bits need the `setuid` flag, because the module
-    /// could otherwise choose what runs with those rights.
+    /// Fails if policy does not allow the mode that the object would have after the change. Set-ID bits need the
+    /// `setuid` flag, because the module could otherwise choose what runs with those rights.
     pub(super) fn allow_mode(&mut self, request: &AccessRequest, mode: Option<u32>) -> Result<(), CallError> {
-        if let Some(widest) = self.permissions().widest_mode
-            && mode.is_some_and(|mode| mode & 0o777 & !widest != 0)
-        {
-            return Err(self.deny(request, Rule::SecretMode { widest }));
-        }
         let allowed = self.permissions().grant.files.setuid || mode.is_none_or(|mode| mode & SET_ID_BITS == 0);
         if allowed {
             return Ok(());
@@ -120,8 +117,13 @@ impl HostContext {
         Err(CallError::UnsafePath(format!("`{}` has other hard links, so it may be any file", resolved.shown)))
     }
 
-    /// Returns true if no other user can have put the object there.
-    pub(super) fn is_in_trusted_directory(&self, resolved: &ResolvedPath) -> Result<bool, CallError> {
+    /// Returns true if another user could have created the object, now or before a run closed its directory.
+    pub(super) fn may_be_planted(&self, resolved: &ResolvedPath) -> Result<bool, CallError> {
+        Ok(!self.is_in_trusted_directory(resolved)? || Label::TakenOver.read(resolved, b".").is_some())
+    }
+
+    /// Returns true if no other user can write to the directory of the object.
+    fn is_in_trusted_directory(&self, resolved: &ResolvedPath) -> Result<bool, CallError> {
         let failed = |errno| resolved.failed("accessing the parent directory of", errno);
         Ok(is_trusted_directory(self.node().root(), &rustix::fs::fstat(&resolved.parent).map_err(failed)?))
     }
@@ -172,13 +174,15 @@ pub(super) fn set_on_open(resolved: &ResolvedPath, open: BorrowedFd<'_>, wanted:
     if let Some((owner, group)) = ownership(&before, wanted) {
         rustix::fs::fchown(open, owner, group).map_err(|errno| resolved.failed("changing the owner of", errno))?;
     }
-    let after = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
-    match wanted.or(&before).mode {
-        Some(mode) if mode != after.st_mode & 0o7777 => {
-            rustix::fs::fchmod(open, Mode::from_raw_mode(mode)).map_err(|errno| resolved.failed("changing the mode of", errno))
-        }
-        _ => Ok(()),
+    if is_takeover(&before, wanted.owner) {
+        clear_access_lists(resolved, open)?;
     }
+    let after = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
+    if let Some(mode) = wanted.or(&before).mode.filter(|mode| *mode != after.st_mode & 0o7777) {
+        rustix::fs::fchmod(open, Mode::from_raw_mode(mode)).map_err(|errno| resolved.failed("changing the mode of", errno))?;
+    }
+    label_closed_directory(open, &before);
+    Ok(())
 }
 
 /// Returns the ids that have to change, or `None` if there are none.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use similar::TextDiff as Difference;
 use wasmtime::component::Resource;
 
+use super::secret_files::has_private_key;
 use super::{Content, MAX_READ, Object, requests};
 use crate::access::{Phase, Sensitivity};
 use crate::bindings::runtime::host::assets;
@@ -64,11 +65,11 @@ fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Resu
     let permissions = context.permissions();
     let is_sensitive = match content {
         Content::Asset(asset) => permissions.assets.get(asset) == Some(&Sensitivity::Sensitive),
-        Content::Inline(_) => context.has_read_secret,
+        Content::Inline(_) => context.is_secret(content),
     };
     // The current content may be sensitive too, not only the new one.
     if is_sensitive || permissions.conceals_content() || holds_secret(context, path)? {
-        return Ok(TextDiff::Summary("sensitive, not shown".to_owned()));
+        return Ok(concealed());
     }
     let after_size = match content {
         Content::Asset(asset) => assets::Host::size(context, asset.to_string())?,
@@ -86,6 +87,9 @@ fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Resu
         Content::Asset(asset) => Some(assets::Host::read(context, asset.to_string(), 0, MAX_READ)?),
         Content::Inline(bytes) => Some(bytes.to_vec()),
     };
+    if before.iter().chain(&after).any(|content| has_private_key(content)) {
+        return Ok(concealed());
+    }
     Ok(match (before.as_deref().and_then(as_text), after.as_deref().and_then(as_text)) {
         (Some(before), Some(after)) => TextDiff::Unified(unified(before, after, context.deadline())),
         _ => {
@@ -93,6 +97,10 @@ fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Resu
             TextDiff::Summary(format!("{what}, {before_size} → {after_size} bytes"))
         }
     })
+}
+
+fn concealed() -> TextDiff {
+    TextDiff::Summary("sensitive, not shown".to_owned())
 }
 
 fn holds_secret(context: &mut HostContext, path: &[u8]) -> Result<bool, CallError> {

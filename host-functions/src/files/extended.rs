@@ -17,8 +17,8 @@ use crate::text::escape_bytes;
 pub(super) const MAX_BYTES: usize = 64 * 1024;
 
 /// Attributes that are not copied. They are wrong for other content, or belong to an underlying
-/// file system.
-const NEVER: [&[u8]; 3] = [b"security.ima", b"security.evm", b"trusted.overlay."];
+/// file system or to the host.
+const NEVER: [&[u8]; 5] = [b"security.ima", b"security.evm", b"trusted.overlay.", b"trusted.runtime.", b"user.runtime."];
 
 /// File capabilities, which let a program do some things that only root may do. Setting them needs
 /// the same permission as set-ID bits.
@@ -26,6 +26,9 @@ pub(super) const CAPABILITY: &[u8] = b"security.capability";
 
 /// POSIX access list. It includes the permission bits.
 pub(super) const ACCESS_LIST: &[u8] = b"system.posix_acl_access";
+
+/// Access list that a directory passes on to new objects in it.
+pub(super) const DEFAULT_ACCESS_LIST: &[u8] = b"system.posix_acl_default";
 
 /// Extended attributes of one file.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -13,9 +13,10 @@ use super::Content;
 use super::attributes::{ownership, set_on_open};
 use super::copy::{copy_content, each_chunk};
 use super::extended::Capabilities;
+use super::labels::Label;
 use super::object::{Kind, Object, SET_ID_BITS, Sameness, Seen};
 use super::resolved_path::ResolvedPath;
-use crate::access::{AccessRequest, AssetName, Attributes, Rule};
+use crate::access::{AccessRequest, Attributes, Rule};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::Identity;
@@ -58,6 +59,7 @@ impl HostContext {
         let now = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("accessing", errno))?;
         object.seen.set(Seen::from(Some(&now)));
         if !self.is_secret(content) {
+            Label::Secret.remove(file.as_fd());
             self.unmark(&resolved, Some(&now));
         }
         Ok(())
@@ -82,11 +84,12 @@ impl HostContext {
         }
         object.seen.get().expect(Some(&stat), Sameness::State, &resolved.shown)?;
         self.allow_mode(request, wanted.or(&stat).mode)?;
+        self.allow_secret_readers(request, wanted.or(&stat))?;
         self.allow_capabilities(request, &resolved, handle.as_fd())?;
         self.refuse_hard_links(&resolved, kind, &stat)?;
         // The old content is still there while the attributes change.
-        self.allow_exposing(request, &resolved, &stat, None)?;
-        if matches!(content, Content::Asset(AssetName::Secret(_))) {
+        self.allow_exposing(request, &resolved, &stat, Attributes { mode: None, ..wanted })?;
+        if self.is_new_secret(content) {
             self.refuse_planted(&resolved, &stat, wanted)?;
         }
         if protected::is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
@@ -104,7 +107,7 @@ impl HostContext {
             make_room(&resolved, file.as_fd(), length)?;
         }
         self.keep_copy(&object.path, &resolved, &stat)?;
-        self.mark_if_secret(&object.path, &resolved, content)?;
+        self.mark_if_secret(&object.path, &resolved, file.as_fd(), content)?;
         Ok(Target { resolved, file, stat, capabilities, length })
     }
 
@@ -113,7 +116,7 @@ impl HostContext {
         let Attributes { owner, group, mode } = self.attributes_of_secret(wanted);
         let is_own_group = group == Some(stat.st_gid) || stat.st_mode & 0o070 == 0;
         let is_private = owner == Some(stat.st_uid) && is_own_group && mode.is_some_and(|mode| stat.st_mode & 0o077 & !mode == 0);
-        if is_private || self.is_in_trusted_directory(resolved)? {
+        if is_private || !self.may_be_planted(resolved)? {
             return Ok(());
         }
         Err(CallError::UnsafePath(format!(

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::object::{Detail, Kind, Observation, Sameness};
+use super::secret_files::has_private_key;
 use super::{MAX_READ, requests};
 use crate::access::{Access, CapabilityRequest, Effect, Grant, Module, PATH, PathPattern, Permissions, Phase, Rule};
 use crate::assets::NoAssets;
@@ -35,7 +36,7 @@ pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Op
         return Ok(Some(Inspected { observation, content: None }));
     }
     let (content, request) = (context.read_traced(&object, 0, MAX_READ)?, requests::read(&object.path));
-    if node.known_secrets().are_in(&content) {
+    if node.known_secrets().are_in(&content) || has_private_key(&content) {
         return Err(context.deny(&request, Rule::SecretFile { path: path.to_vec() }));
     }
     let resolved = context.locate(&request, &object.path)?.needed()?;
@@ -59,7 +60,7 @@ fn permissions(deny: &[PathPattern], path: &[u8]) -> Permissions {
         effects: vec![Effect { domain: PATH.into(), key: path.to_vec(), actions, qualifier: None }],
         assets: [].into(),
         reads_secret_files: false,
-        widest_mode: None,
+        secret_limit: None,
         provider: None,
     }
 }

@@ -20,6 +20,7 @@ mod host;
 mod in_place;
 mod inspect;
 mod known_content;
+pub(crate) mod labels;
 pub(crate) mod locate;
 mod new_mode;
 pub(crate) mod object;
@@ -33,17 +34,18 @@ mod secret_files;
 mod stage;
 pub(crate) mod staged;
 mod symlink;
+mod takeover;
 mod tree;
 
 #[cfg(test)]
 mod tests;
 
+pub use crate::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
 pub(crate) use denied_objects::DeniedObjects;
 pub use inspect::{Inspected, inspect};
 pub use known_content::KnownContent;
 pub(crate) use known_content::is_reliable;
 pub use object::{Content, ContentName, Detail, Kind, Object, Observation, Obstacles};
-pub use secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
 pub use staged::Staged;
 
 /// Number of bytes read or written between two checks of the deadline.

@@ -3,16 +3,13 @@
 use rustix::fd::AsFd as _;
 use rustix::io::Errno;
 
-use super::extended::MAX_BYTES;
+use super::extended::{DEFAULT_ACCESS_LIST, MAX_BYTES};
 use super::proc_link::ProcLink;
 use super::resolved_path::ResolvedPath;
 use crate::error::CallError;
 
 /// Usual umask. The umask of this process is ignored.
 const UMASK: u32 = 0o022;
-
-/// Access list that a directory passes on to new objects in it.
-const DEFAULT_ACCESS_LIST: &str = "system.posix_acl_default";
 
 /// Returns the mode of a new object at `resolved`, based on the mode `asked`. The default access
 /// list of the directory limits it. Without such a list, the umask does.

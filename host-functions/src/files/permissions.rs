@@ -113,7 +113,7 @@ impl HostContext {
             }
             self.allow_mode(request, Some(stat.st_mode & SET_ID_BITS))?;
             self.allow_capabilities(request, &resolved, fd.as_fd())?;
-            self.allow_exposing(request, &resolved, &stat, mode)?;
+            self.allow_exposing(request, &resolved, &stat, Attributes { mode, ..ownership })?;
         }
         set_on_open(&resolved, fd.as_fd(), Attributes { mode, ..ownership })
     }

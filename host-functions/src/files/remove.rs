@@ -35,7 +35,7 @@ impl HostContext {
         }
         removed?;
         self.unmark(&resolved, None);
-        self.unmark_beneath(&object.path);
+        self.node().secret_files().unmark_beneath(object.path.as_bytes());
         object.seen.set(Seen::Nothing);
         Ok(())
     }

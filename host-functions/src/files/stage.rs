@@ -14,6 +14,7 @@ use super::new_mode::mode_of_new;
 use super::object::{Kind, Object, Sameness};
 use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
+use super::takeover::{clear_access_lists, is_takeover};
 use crate::access::{AccessRequest, AssetName, Attributes};
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -104,24 +105,29 @@ impl HostContext {
     ) -> Result<Staged, CallError> {
         let resolved = self.locate(request, &object.path)?.needed()?;
         let now = resolved.stat()?;
-        let is_new_secret = matches!(content, Content::Asset(AssetName::Secret(_)));
-        let may_be_planted = is_new_secret && !self.is_in_trusted_directory(&resolved)?;
+        let is_new_secret = self.is_new_secret(content);
+        let may_be_planted = is_new_secret && self.may_be_planted(&resolved)?;
         let attributes = if may_be_planted { self.attributes_of_secret(attributes) } else { attributes };
         let changes_owner = now.as_ref().is_some_and(|stat| ownership(stat, attributes).is_some());
+        let is_takeover = now.as_ref().is_some_and(|stat| is_takeover(stat, attributes.owner));
         let attributes = self.attributes_of_new(request, &resolved, now.as_ref(), attributes, content)?;
         object.seen.get().expect(now.as_ref(), Sameness::State, &resolved.shown)?;
         let extended = match self.extended_of_replaced(request, &resolved)? {
             _ if may_be_planted => Some(Extended::default()),
+            None if is_new_secret => Some(Extended::default()),
             Some(extended) if changes_owner && is_new_secret => Some(extended.without(&[CAPABILITY, ACCESS_LIST])),
             Some(extended) if changes_owner => Some(extended.without(&[CAPABILITY])),
             extended => extended,
         };
-        self.mark_if_secret(&object.path, &resolved, content)?;
         let (file, staging) = self.create_staged(resolved)?;
+        self.mark_if_secret(&object.path, &staging.resolved, file.as_fd(), content)?;
         copy_content(&staging.resolved, file.as_fd(), content, self.assets().as_ref(), self.deadline())?;
         if let Some(extended) = extended {
             set_on_open(&staging.resolved, file.as_fd(), Attributes { mode: None, ..attributes })?;
             extended.give(&staging.resolved, file.as_fd())?;
+        }
+        if is_takeover {
+            clear_access_lists(&staging.resolved, file.as_fd())?;
         }
         set_on_open(&staging.resolved, file.as_fd(), attributes)?;
         rustix::fs::fsync(&file).map_err(|errno| staging.resolved.failed("syncing the new content of", errno))?;
@@ -146,21 +152,25 @@ impl HostContext {
         attributes: Attributes,
         content: &Content,
     ) -> Result<Attributes, CallError> {
-        let kind = now.map(Kind::of).transpose()?;
+        let (kind, has_mode) = (now.map(Kind::of).transpose()?, attributes.mode.is_some());
         let attributes = match (kind, now) {
             (Some(Kind::Directory), _) => {
                 return Err(CallError::WrongKind(format!("`{}` is a directory, which a file cannot replace", resolved.shown)));
             }
             (Some(Kind::File), Some(stat)) => {
                 if matches!(content, Content::Inline(_)) && self.has_read_secret {
-                    self.allow_exposing(request, resolved, stat, attributes.mode)?;
+                    self.allow_exposing(request, resolved, stat, attributes)?;
                 }
-                attributes.or(stat)
+                let attributes = attributes.or(stat);
+                // A mode that the file happens to have yields to the limit of policy.
+                let widest = self.permissions().secret_limit.as_ref().filter(|_| !has_mode).map(|limit| limit.mode | 0o7000);
+                Attributes { mode: attributes.mode.map(|mode| mode & widest.unwrap_or(mode)), ..attributes }
             }
             _ if attributes.mode.is_some() => attributes,
             _ => Attributes { mode: Some(usual_mode(resolved, content)?), ..attributes },
         };
         self.allow_mode(request, attributes.mode)?;
+        self.allow_secret_readers(request, attributes)?;
         Ok(attributes)
     }
 

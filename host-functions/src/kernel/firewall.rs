@@ -83,6 +83,7 @@ impl HostContext {
         let finished = self.nft(&order)?;
         match finished.code {
             Some(0) => Ok(rules_of(&finished)),
+            Some(127) => Err(CallError::Unsupported("`nft` is not installed".to_owned())),
             // The output quotes only the rules themselves.
             _ => Err(CallError::invalid(crate::text::with_output("nft rejects the rules", &finished.stderr))),
         }

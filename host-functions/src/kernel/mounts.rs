@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
-use crate::access::{AccessRequest, NodePath, Rule, join};
+use crate::access::paths::is_kernel_path;
+use crate::access::{AccessRequest, NodePath, Rule, is_beneath, join};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::facts::mounts::{Mount, read};
@@ -25,25 +26,35 @@ impl HostContext {
     /// Checks a mount point and its source like the paths of file functions. mount(8) takes both by name, now and at each
     /// boot, so no other user may be able to redirect them.
     pub(super) fn check_mount_paths(&mut self, request: &AccessRequest, path: &NodePath, source: &str) -> Result<(), CallError> {
-        self.locate(request, path)?;
-        self.resolve_fixed(path.as_bytes())?;
+        if !is_kernel_path(path.as_bytes()) {
+            self.locate(request, path)?;
+        }
+        let real_path = self.resolve_fixed(path.as_bytes())?;
         let names = source.split('/').filter(|name| !matches!(*name, "" | "."));
         if names.clone().any(|name| name == "..") {
             return Err(CallError::invalid("the source of a mount must not contain `..`"));
         }
-        // A source that is no path, such as `tmpfs`, names nothing beneath the root.
-        let source = NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
-        let source = self.resolve_fixed(source.as_bytes())?;
-        if let Some(what) = self.node().protected().find_path(&source, Touch::InPlace) {
+        // mount(8) starts in `/`, so `etc` may be a directory. `tmpfs` names nothing there.
+        let source_path = NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
+        let real_source = self.resolve_fixed(source_path.as_bytes())?;
+        let exists = matches!(resolve::open(self.node().root(), &real_source, OFlags::PATH)?, Target::Opened { .. });
+        // The files of the kernel are recognized under any path.
+        if !source.is_empty() && !is_kernel_path(&real_source) && (exists || source.starts_with('/')) {
+            self.refuse_guarded_tree(request, &real_source)?;
+        }
+        // A partition such as `/var` holds the host's own files. Anything else would hide or replace them.
+        let is_disk = is_beneath(&real_source, b"/dev") || tagged_device(source).is_some();
+        let is_mounted = self.node().root().is_system() && find(path, source).is_some_and(|(_, is_from_source)| is_from_source);
+        if is_disk || is_mounted || is_kernel_path(&real_path) { Ok(()) } else { self.refuse_guarded_tree(request, &real_path) }
+    }
+
+    /// Fails if `path` is protected or denied, or contains such a path. Under an overlay, they would have another identity.
+    fn refuse_guarded_tree(&mut self, request: &AccessRequest, path: &[u8]) -> Result<(), CallError> {
+        if let Some(what) = self.node().protected().find_path(path, Touch::Displace) {
             return Err(self.deny(request, Rule::Protected { what }));
         }
-        let denied = self
-            .permissions()
-            .grant
-            .files
-            .deny
-            .iter()
-            .find(|pattern| pattern.matches(&source) || pattern.covers_beneath(&source));
+        let denied =
+            self.permissions().grant.files.deny.iter().find(|pattern| pattern.matches(path) || pattern.touches_beneath(path));
         denied.map(ToString::to_string).map_or(Ok(()), |pattern| Err(self.deny(request, Rule::PolicyDenies { pattern })))
     }
 
@@ -65,12 +76,15 @@ pub(super) fn find(path: &NodePath, source: &str) -> Option<(Mount, bool)> {
     Some((mount, is_from_source))
 }
 
+/// Returns the link to the device of a source such as `UUID=…`.
+fn tagged_device(source: &str) -> Option<PathBuf> {
+    let (tag, value) = source.split_once('=')?;
+    let (_, directory) = TAGS.iter().find(|(name, _)| *name == tag)?;
+    Some(Path::new(directory).join(value.trim_matches('"')))
+}
+
 fn is_source(declared: &str, mount: &Mount, path: &Path) -> bool {
-    let tagged = declared.split_once('=').and_then(|(tag, value)| {
-        let (_, directory) = TAGS.iter().find(|(name, _)| *name == tag)?;
-        Some(Path::new(directory).join(value.trim_matches('"')))
-    });
-    let Some(device) = tagged.or_else(|| declared.starts_with('/').then(|| declared.into())) else {
+    let Some(device) = tagged_device(declared).or_else(|| declared.starts_with('/').then(|| declared.into())) else {
         // A remote directory, or the name of a file system without a device.
         return declared.trim_end_matches('/') == mount.source.trim_end_matches('/');
     };

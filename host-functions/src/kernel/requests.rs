@@ -1,6 +1,7 @@
 //! Permissions for the functions of `kernel`.
 
 use super::ParameterName;
+use crate::access::paths::is_kernel_path;
 use crate::access::{AccessRequest, Domain, NodePath, Operation, PathOperation, Permission};
 
 pub(crate) fn read(name: &ParameterName) -> AccessRequest {
@@ -24,9 +25,13 @@ pub(crate) fn set_firewall(table: &str) -> AccessRequest {
     AccessRequest::new("kernel.set-firewall", Operation::Change, table).needs_object(Domain::Firewall, "write", table)
 }
 
+/// Every program can read the mounts of `/proc` and `/dev/shm`, for which no policy has a grant.
 pub(crate) fn read_mount(path: &NodePath) -> AccessRequest {
-    let permission = Permission::Path { path: path.clone(), operation: PathOperation::Read };
-    AccessRequest::new("kernel.read-mount", Operation::Metadata, path).needs(permission)
+    let request = AccessRequest::new("kernel.read-mount", Operation::Metadata, path);
+    match is_kernel_path(path.as_bytes()) {
+        true => request,
+        false => request.needs(Permission::Path { path: path.clone(), operation: PathOperation::Read }),
+    }
 }
 
 /// Every program can read the clock, so it needs no permission.

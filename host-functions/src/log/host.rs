@@ -16,13 +16,13 @@ impl log::Host for HostContext {
         }
         let mut message = if self.has_read_secret { WITHHELD.to_owned() } else { message };
         self.node().known_secrets().mask(&mut message);
-        let span = self.span.clone();
+        let _entered = self.span.clone().entered();
         if let Some(line) = self.log.add(level, &message) {
             let text = &line.text;
             match line.level {
-                Level::Debug => tracing::debug!(target: "guest", parent: &span, "{text}"),
-                Level::Info => tracing::info!(target: "guest", parent: &span, "{text}"),
-                Level::Warning => tracing::warn!(target: "guest", parent: &span, "{text}"),
+                Level::Debug => tracing::debug!(target: "guest", "{text}"),
+                Level::Info => tracing::info!(target: "guest", "{text}"),
+                Level::Warning => tracing::warn!(target: "guest", "{text}"),
             }
         }
         Ok(())

@@ -93,6 +93,7 @@ impl HostContext {
             group: group.map(|group| name(Kind::Group, group)).transpose()?,
             ids: [user, group],
             stdin: command.stdin.is_some(),
+            open_umask: command.umask.is_some_and(|umask| umask & 0o002 == 0),
         })
     }
 

@@ -6,6 +6,7 @@ pub(crate) mod protected;
 pub(crate) mod registry;
 pub(crate) mod resolve;
 pub mod root;
+pub(crate) mod secret_files;
 pub mod staging;
 
 pub use registry::{Holder, PathClaims};

@@ -63,7 +63,7 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
         effects: vec![Effect { domain: "process".into(), key: b"*".to_vec(), actions, qualifier: None }],
         assets: [].into(),
         reads_secret_files: false,
-        widest_mode: None,
+        secret_limit: None,
     };
     let node = Node::open_with(Path::new("/"), &[], runner()).unwrap();
     node.audit().keep();

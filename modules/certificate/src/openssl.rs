@@ -19,7 +19,7 @@ const SECONDS_A_DAY: u64 = 86_400;
 
 /// Returns every command that a resource may run.
 pub fn all(desired: &Desired) -> Vec<Command> {
-    let mut all = vec![show(&desired.path, desired.renew_before), public_key(&desired.key)];
+    let mut all = vec![show(&desired.path, desired.renew_before), show(&desired.path, 0), public_key(&desired.key)];
     if desired.ensure == Presence::Present {
         all.extend([new_key(desired.key_type), issue(desired)]);
     }

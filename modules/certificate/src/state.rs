@@ -98,16 +98,24 @@ pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
         is_of_key: false,
         is_signed: true,
     };
+    let mut is_known = false;
     if let Some(found) = state.certificate.as_ref().filter(|_| state.has_key) {
         let key = openssl::run(&openssl::public_key(&desired.key), "read the private key")?;
         state.is_of_key = key.trim().starts_with(&found.shown.public_key);
         // Somebody may have replaced both files since.
         let recorded = prior.map(recorded_outputs).transpose()?.unwrap_or_default();
-        let is_recorded = recorded["fingerprint"] == found.fingerprint.as_str() && recorded["created_key"] == Value::Bool(true);
-        state.created_key = state.is_of_key && is_recorded;
+        is_known = state.is_of_key && recorded["fingerprint"] == found.fingerprint.as_str();
+        state.created_key = is_known && recorded["created_key"] == Value::Bool(true);
     }
     if desired.ensure == Presence::Absent {
         return Ok(state);
+    }
+    let declared_owner = desired.owner.as_ref().map(|owner| owner.look_up_user("owner")).transpose()?.flatten();
+    if let Some(key) = key.as_ref().filter(|key| !is_known && key.owner != 0 && Some(key.owner) != declared_owner) {
+        let message = format!("`{}` belongs to the user {}, who knows this key", desired.key, key.owner);
+        return Err(unchanged(
+            Diagnostic::at("key", message).hint("remove the file to get a new key, or name its user in `owner`"),
+        ));
     }
     let files = [(observe(&desired.path)?, "path"), (key, "key")];
     for (index, (found, attribute)) in files.into_iter().enumerate() {

@@ -104,11 +104,12 @@ impl Desired {
     pub fn restore_later(&self, seconds: u32) -> Command {
         let [table, _, old] = paths(&self.name);
         // Any user can log under the name of sshd, but not with these fields of the journal. With a match on them,
-        // journalctl 252 misses the first login.
+        // journalctl 252 misses the first login. A login from the node itself passes no rule.
         let script = format!(
-            "cursor=$(journalctl --lines=0 --show-cursor | sed -n 's/^-- cursor: //p'); sleep {seconds}; \
+            "cursor=$(journalctl --lines=0 --show-cursor | sed -n 's/^-- cursor: //p'); sleep {seconds}; own=$(hostname -I | tr ' ' '|'); \
              journalctl --quiet --output=json --output-fields=MESSAGE,_UID,_COMM --after-cursor=\"$cursor\" \
-             | grep -F '\"_UID\":\"0\"' | grep -E '\"_COMM\":\"sshd(-session)?\"' | grep -Fq '\"MESSAGE\":\"Accepted ' || {{ cp {old} {table}; nft --file {old}; }}; rm -f {old}"
+             | grep -F '\"_UID\":\"0\"' | grep -E '\"_COMM\":\"sshd(-session)?\"' | grep -F '\"MESSAGE\":\"Accepted ' \
+             | grep -Evq \" from ($own\"'127[.0-9]*|::1) port ' || {{ cp {old} {table}; nft --file {old}; }}; rm -f {old}"
         );
         let unit = format!("--unit={}", confirmation(&self.name));
         let command = Command::new(SYSTEMD_RUN).argument("--quiet").argument("--collect").argument(unit.as_str());

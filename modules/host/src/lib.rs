@@ -4,7 +4,7 @@ mod desired;
 
 use std::collections::BTreeMap;
 
-use runtime_sdk::files::{Content, Detail, Object};
+use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::{
@@ -160,7 +160,7 @@ impl StateType for Host {
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let change = |text: &Text| {
             let change = Change::new(text.part.attribute(), None, None, format!("`{}` differs", text.path))?;
-            Ok(change.content(text.path.as_bytes(), Content::Inline(text.after.clone().into_bytes())))
+            Ok(change.content(text.path.as_bytes(), runtime_sdk::text_file::content(&text.after)))
         };
         let texts = state.texts.iter().filter(|text| !text.is_desired).map(change);
         let zone = desired.timezone.as_ref().filter(|_| !state.timezone);

@@ -69,10 +69,13 @@ impl Entry {
         if self.options.is_empty() { "defaults".to_owned() } else { self.options.join(",") }
     }
 
-    /// Returns the directories that the options of an overlay name.
-    pub fn layers(&self) -> impl Iterator<Item = &str> {
+    /// Returns the sources besides the device: the directories of an overlay, and `tmpfs`, which ignores its device.
+    pub fn other_sources(&self) -> impl Iterator<Item = &str> {
         let options = self.options.iter().filter_map(|option| option.split_once('='));
-        options.filter(|(name, _)| name.trim_end_matches('+').ends_with("dir")).flat_map(|(_, paths)| paths.split(':'))
+        let layers =
+            options.filter(|(name, _)| name.trim_end_matches('+').ends_with("dir")).flat_map(|(_, paths)| paths.split(':'));
+        let is_in_memory = matches!(self.fstype.as_str(), "tmpfs" | "ramfs") && self.device.contains(['/', '=']);
+        layers.chain(is_in_memory.then_some("tmpfs"))
     }
 
     /// Returns the fields of the entry, in their order.
@@ -118,13 +121,16 @@ pub fn unmount(path: &str) -> Command {
     Command::new(UNMOUNT).argument(path)
 }
 
+/// Returns true for a mount point of the kernel, such as `/dev/shm`. It exists, and no module can look into it.
+pub fn is_of_kernel(path: &str) -> bool {
+    matches!(path.split('/').nth(1), Some("dev" | "proc" | "sys"))
+}
+
 pub fn footprint(path: &str) -> Footprint {
-    TextFile::footprint(TABLE, None, [format!("mount {path}")])
-        .effect(Effect::make_directory(path))
-        .effect(Effect::read_path(format!("{path}/**")))
-        .effect(Effect::program(MOUNT, &["run"]))
-        .effect(Effect::program(UNMOUNT, &["run"]))
-        .affects(path)
+    let directory = [Effect::make_directory(path), Effect::read_path(format!("{path}/**"))];
+    let effects = directory.into_iter().filter(|_| !is_of_kernel(path));
+    let effects = effects.chain([MOUNT, UNMOUNT].map(|program| Effect::program(program, &["run"])));
+    effects.fold(TextFile::footprint(TABLE, None, [format!("mount {path}")]), Footprint::effect).affects(path)
 }
 
 impl Desired {
@@ -148,7 +154,9 @@ impl Desired {
 
     fn is_own(&self, line: &str) -> bool {
         let mut fields = line.split_whitespace();
-        fields.next().is_some_and(|device| !device.starts_with('#')) && fields.next() == Some(&self.path)
+        let names = |path| str::split(path, '/').filter(|name| !matches!(*name, "" | "."));
+        fields.next().is_some_and(|device| !device.starts_with('#'))
+            && fields.next().is_some_and(|path| path.starts_with('/') && names(path).eq(names(&self.path)))
     }
 
     /// Returns true if the table has an entry with other options.
@@ -169,6 +177,9 @@ impl Desired {
             lines.list.push(fields.join(" "));
             return lines.text(text);
         };
+        let mut later = lines.list.split_off(at + 1);
+        later.retain(|line| !self.is_own(line));
+        lines.list.extend(later);
         // The last two fields are optional.
         let found = lines.list[at].split_whitespace().chain(["0", "0"]).take(6);
         if !found.eq(fields.iter().map(String::as_str)) {
@@ -180,9 +191,7 @@ impl Desired {
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
         self.check()?;
         let semantics = Semantics::new(footprint(&self.path), TIMEOUT).capability("files.read").capability("files.write");
-        if !self.live {
-            return Ok(semantics);
-        }
+        // The next boot runs the same commands, so policy decides on them without `live` too.
         let commands = match &self.entry {
             Some(entry) => vec![entry.mount(&self.path), entry.remount(&self.path), unmount(&self.path)],
             None => vec![unmount(&self.path)],
@@ -223,6 +232,7 @@ mod tests {
         assert_eq!(desired.edit("/dev/sdc1 /srv xfs defaults\n"), "/dev/sdb1 /srv ext4 noatime 0 2\n");
         assert_eq!(desired.edit(""), "/dev/sdb1 /srv ext4 noatime 0 2\n");
         assert!(desired.changes_options("/dev/sdb1 /srv ext4 nodev\n") && !desired.changes_options(&text));
+        assert_eq!(desired.edit("a /srv/ xfs ro\nb //srv xfs ro\n"), "/dev/sdb1 /srv ext4 noatime 0 2\n");
         let absent = Desired { entry: None, ..desired };
         assert_eq!(absent.edit(&text), text.replace(own, ""));
     }

@@ -2,9 +2,9 @@
 
 mod desired;
 
-use runtime_sdk::files::{Content, Object};
+use runtime_sdk::files::Object;
 use runtime_sdk::path::AbsolutePath;
-use runtime_sdk::text_file::UNCHANGED;
+use runtime_sdk::text_file::{self, UNCHANGED};
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Footprint,
     HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId, Semantics,
@@ -166,10 +166,10 @@ impl StateType for Mount {
         let (path, table) = (desired.path.as_bytes(), table().read()?);
         let device = desired.entry.as_ref().map_or("", |entry| &entry.device);
         // The host refuses paths that another user could redirect. Removing an entry from the table follows none.
-        for layer in desired.entry.iter().flat_map(Entry::layers) {
-            match kernel::read_mount(path, layer) {
+        for source in desired.entry.iter().flat_map(Entry::other_sources) {
+            match kernel::read_mount(path, source) {
                 Err(HostError::Unsupported(_)) => {}
-                checked => checked.before_change("check the directories of the overlay").map(drop)?,
+                checked => checked.before_change("check the sources of the file system").map(drop)?,
             }
         }
         let is_followed = desired.entry.is_some() || desired.live;
@@ -179,7 +179,7 @@ impl StateType for Mount {
         };
         let mounted = mounted.map(|mount| Mounted { is_declared: mount.is_from_source, options: mount.options });
         let entry = desired.edit(table.as_deref().unwrap_or_default()) == table.as_deref().unwrap_or_default();
-        let has_files = mounted.is_none() && desired.mounted().is_some() && {
+        let has_files = mounted.is_none() && desired.mounted().is_some() && !desired::is_of_kernel(&desired.path) && {
             let object = Object::open(path).before_change("open the mount point")?;
             match object.read_directory() {
                 Err(HostError::NotFound) => false,
@@ -194,7 +194,7 @@ impl StateType for Mount {
         if !state.entry {
             let text = desired.edit(state.table.as_deref().unwrap_or_default());
             let change = Change::new("device", None, None, format!("`{TABLE}` differs"))?;
-            changes.push(change.content(TABLE.as_bytes(), Content::Inline(text.into_bytes())));
+            changes.push(change.content(TABLE.as_bytes(), text_file::content(&text)));
         }
         let change = match Step::needed(desired, state) {
             None => return Ok(changes),
@@ -232,7 +232,9 @@ impl StateType for Mount {
         if let Some(entry) = desired.mounted() {
             match step {
                 Some(Step::Mount | Step::Replace) => {
-                    owned_files::make_directory(path, UNCHANGED, &mut progress)?;
+                    if !desired::is_of_kernel(path) {
+                        owned_files::make_directory(path, UNCHANGED, &mut progress)?;
+                    }
                     progress.run("mount the file system", &entry.mount(path))?;
                 }
                 Some(Step::Remount(_)) => progress.run("change the options of the file system", &entry.remount(path))?,

@@ -1,6 +1,5 @@
 //! Repositories of pacman: a marked section of `/etc/pacman.conf`, and keys in pacman's keyring.
 
-use runtime_sdk::files::Content;
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::Command;
 use runtime_sdk::text_file::{Lines, UNCHANGED};
@@ -51,7 +50,7 @@ impl Configuration {
 
     pub fn change(&self) -> NodeResult<Option<Change>> {
         let change = Change::new("url", None, None, "`/etc/pacman.conf` differs")?;
-        let content = Content::Inline(self.after.clone().into_bytes());
+        let content = runtime_sdk::text_file::content(&self.after);
         Ok((self.before != self.after).then(|| change.content(CONFIGURATION.path.as_bytes(), content)))
     }
 

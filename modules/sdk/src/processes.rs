@@ -64,6 +64,7 @@ impl Program {
             user: None,
             group: None,
             stdin: command.stdin.is_some(),
+            open_umask: command.umask.is_some_and(|umask| umask & 0o002 == 0),
         }
     }
 }

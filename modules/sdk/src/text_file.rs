@@ -112,7 +112,8 @@ impl TextFile<'_> {
         Ok(semantics.capability("processes.query").program(program.semantics(path)))
     }
 
-    /// Returns the text, or `None` if the file does not exist.
+    /// Returns the text, or `None` if the file does not exist. Bytes that are not UTF-8 become private characters, which
+    /// [`content`] turns back.
     ///
     /// # Errors
     /// If it is no text file of at most [`MAX_BYTES`].
@@ -133,7 +134,10 @@ impl TextFile<'_> {
         if found.size > MAX_BYTES as u64 {
             return Err(at(format!("`{path}` exceeds the limit of {MAX_BYTES} bytes for text files")));
         }
-        String::from_utf8(bytes).map(Some).map_err(|_| at(format!("`{path}` is not UTF-8 text")))
+        if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
+            return Err(at(format!("`{path}` is UTF-16 text, which cannot be edited")));
+        }
+        Ok(Some(decode(&bytes)))
     }
 
     /// Replaces the text `before`, which [`read`](Self::read) has returned. Does nothing if both are equal.
@@ -147,13 +151,47 @@ impl TextFile<'_> {
         }
         let object = progress.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
         progress.harmless(&format!("look at `{path}`"), object.observe(Detail::empty()))?;
-        let staged = object.stage(&Content::Inline(text.into_bytes()), attributes);
+        let staged = object.stage(&content(&text), attributes);
         let staged = progress.harmless(&format!("write `{path}`"), staged)?;
         if self.read()?.unwrap_or_default() != before {
             return Err(progress.failed(Diagnostic::new(format!("another process is changing `{path}`")).hint("run again")));
         }
         progress.whole(&format!("replace `{path}`"), staged.commit())
     }
+}
+
+/// Character that stands for the byte 0. Those for the other bytes follow it.
+const FIRST_ESCAPE: u32 = 0x10_fe00;
+
+fn escaped_byte(c: char) -> Option<u8> {
+    u32::from(c).checked_sub(FIRST_ESCAPE)?.try_into().ok()
+}
+
+fn decode(bytes: &[u8]) -> String {
+    let escape = |byte: u8| char::from_u32(FIRST_ESCAPE + u32::from(byte));
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for c in chunk.valid().chars() {
+            match escaped_byte(c) {
+                Some(_) => text.extend(c.to_string().bytes().filter_map(escape)),
+                None => text.push(c),
+            }
+        }
+        text.extend(chunk.invalid().iter().copied().filter_map(escape));
+    }
+    text
+}
+
+/// Returns the content of a file with a text that comes from [`TextFile::read`].
+pub fn content(text: &str) -> Content {
+    let mut bytes = Vec::with_capacity(text.len());
+    for c in text.chars() {
+        match escaped_byte(c) {
+            Some(byte) => bytes.push(byte),
+            None => bytes.extend(c.encode_utf8(&mut [0; 4]).bytes()),
+        }
+    }
+    Content::Inline(bytes)
 }
 
 /// Text of the file on the node.
@@ -183,7 +221,7 @@ impl<T: TextFileType> StateType for T {
             return Ok(Vec::new());
         }
         let change = Change::new(T::ATTRIBUTE, None, None, "the file differs")?;
-        Ok(vec![change.content(file.path.as_bytes(), Content::Inline(text.into_bytes()))])
+        Ok(vec![change.content(file.path.as_bytes(), content(&text))])
     }
 
     fn obstacle(desired: &T::Desired, state: &TextState) -> Option<String> {
@@ -197,7 +235,7 @@ impl<T: TextFileType> StateType for T {
 
     fn planned(desired: &T::Desired, state: &TextState) -> Vec<PlannedObject> {
         let Ok(text) = edited::<T>(desired, state) else { return Vec::new() };
-        let kind = PlannedKind::File(Some(Content::Inline(text.into_bytes())));
+        let kind = PlannedKind::File(Some(content(&text)));
         vec![PlannedObject { path: T::file(desired).path.as_bytes().to_vec(), kind, owner: None, group: None, mode: None }]
     }
 
@@ -272,6 +310,13 @@ mod tests {
     fn unchanged_lines_keep_text() {
         for text in ["", "a", "a\n", "a\r\nb", "a\n\n"] {
             assert_eq!(Lines::of(text).text(text), text);
+        }
+    }
+
+    #[test]
+    fn any_bytes_stay_as_they_are() {
+        for bytes in [&b"caf\xe9\n"[..], b"\xf4\x8f", "\u{10fe41}é".as_bytes()] {
+            assert!(matches!(content(&decode(bytes)), Content::Inline(written) if written == bytes), "{bytes:?}");
         }
     }
 

@@ -5,11 +5,11 @@ mod keys;
 use runtime_sdk::files::{Attributes as FileAttributes, Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::path::AbsolutePath;
-use runtime_sdk::text_file::Lines;
+use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::{
-    AccountName, Action, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic, Edge, Effect, Footprint,
-    HostCall as _, HostError, NodeResult, Parameters, Presence, Progress, ResourceId, Semantics, TestedState, TextFile,
-    TextFileType, accounts,
+    AccountName, Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Effect,
+    Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId,
+    Semantics, StateType, TestedState, TextFile, accounts, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +36,8 @@ pub struct Attributes {
     /// `absent` removes the keys.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
-    /// Path of the file. The default is `.ssh/authorized_keys` in `/home/USER`, or in `/root`.
+    /// Path of the file. The default is `.ssh/authorized_keys` in `/home/USER`, or in `/root`. Keys then also
+    /// leave `authorized_keys2`, which sshd reads too.
     #[attribute(identity)]
     pub path: Option<AbsolutePath>,
 }
@@ -100,11 +101,38 @@ impl Desired {
         self.path.rsplit_once('/').map(|(directory, _)| directory).filter(|_| self.in_home)
     }
 
-    /// Adds the directory of the file, which several resources may have to create.
-    fn with_directory(&self, footprint: Footprint) -> Footprint {
-        let Some(directory) = self.directory() else { return footprint };
-        self.parts().iter().fold(footprint, |footprint, part| footprint.effect(Effect::edit_path(directory, part)))
+    /// Returns the file with the declared keys. In a home, sshd also reads `authorized_keys2`, which follows it.
+    fn paths(&self) -> Vec<String> {
+        [self.path.clone()].into_iter().chain(self.in_home.then(|| format!("{}2", self.path))).collect()
     }
+
+    /// Returns the footprint. Several resources may have to create the directory.
+    fn footprint(&self) -> Footprint {
+        let others = self.paths().into_iter().skip(1).chain(self.directory().map(str::to_owned));
+        let effects = others.flat_map(|path| self.parts().into_iter().map(move |part| Effect::edit_path(&*path, &part)));
+        effects.fold(TextFile::footprint(&self.path, None, self.parts()), Footprint::effect)
+    }
+
+    /// Returns the text of the file at `path` with the declared keys, or without them.
+    fn edit(&self, path: &str, text: &str) -> String {
+        let mut lines = Lines::of(text);
+        let mut missing: Vec<&Key> = self.keys.iter().filter(|_| self.ensure == Presence::Present && path == self.path).collect();
+        // sshd takes any line that matches, so each key stays once: in its declared form, at its first place.
+        lines.list.retain_mut(|line| match missing.iter().position(|key| key.is_in(line)) {
+            Some(index) => {
+                line.clone_from(&missing.remove(index).0);
+                true
+            }
+            None if self.exclusive => keys::is_comment(line),
+            None => !self.keys.iter().any(|key| key.is_in(line)),
+        });
+        lines.list.extend(missing.into_iter().map(|key| key.0.clone()));
+        lines.text(text)
+    }
+}
+
+fn key_file(path: &str) -> TextFile<'_> {
+    TextFile { path, create: true, validate: None }
 }
 
 impl Definition for SshKey {
@@ -124,8 +152,7 @@ impl Definition for SshKey {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let desired = Desired::new(parameters)?;
-        Ok(desired.with_directory(TextFile::footprint(&desired.path, None, desired.parts())))
+        Ok(Desired::new(parameters)?.footprint())
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
@@ -136,8 +163,8 @@ impl Definition for SshKey {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.check()?;
-        let semantics = Self::file(desired).semantics(desired.parts())?;
-        let Footprint { claims, effects, affected_paths } = desired.with_directory(semantics.footprint());
+        let semantics = key_file(&desired.path).semantics(desired.parts())?;
+        let Footprint { claims, effects, affected_paths } = desired.footprint();
         let semantics = if desired.in_home && desired.user.0 != "root" { semantics.capability("files.chown") } else { semantics };
         Ok(Semantics { claims, effects, affected_paths, ..semantics }.capability("accounts.read"))
     }
@@ -162,63 +189,99 @@ impl Definition for SshKey {
     }
 }
 
-impl TextFileType for SshKey {
-    const ATTRIBUTE: &'static str = "keys";
+/// A file with keys on the node.
+#[derive(Debug, Clone, Serialize)]
+pub struct KeyFile {
+    path: String,
+    exists: bool,
+    #[serde(skip)]
+    before: String,
+    #[serde(skip)]
+    after: String,
+}
 
-    fn file(desired: &Desired) -> TextFile<'_> {
-        TextFile { path: &desired.path, create: true, validate: None }
+impl StateType for SshKey {
+    type State = Vec<KeyFile>;
+
+    fn read(desired: &Desired, _context: &Context) -> NodeResult<Vec<KeyFile>> {
+        check_place(desired)?;
+        let read = |path: String| {
+            let text = key_file(&path).read()?;
+            let (exists, before) = (text.is_some(), text.unwrap_or_default());
+            Ok(KeyFile { after: desired.edit(&path, &before), path, exists, before })
+        };
+        desired.paths().into_iter().map(read).collect()
     }
 
-    fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
-        let mut lines = Lines::of(text);
-        let mut missing: Vec<&Key> = desired.keys.iter().filter(|_| desired.ensure == Presence::Present).collect();
-        // sshd takes any line that matches, so each key stays once: in its declared form, at its first place.
-        lines.list.retain_mut(|line| match missing.iter().position(|key| key.is_in(line)) {
-            Some(index) => {
-                line.clone_from(&missing.remove(index).0);
-                true
-            }
-            None if desired.exclusive => keys::is_comment(line),
-            None => !desired.keys.iter().any(|key| key.is_in(line)),
-        });
-        lines.list.extend(missing.into_iter().map(|key| key.0.clone()));
-        Ok(lines.text(text))
+    fn expected_changes(_desired: &Desired, files: &Vec<KeyFile>) -> NodeResult<Vec<Change>> {
+        let change = |file: &KeyFile| {
+            Ok(Change::new("keys", None, None, "the file differs")?
+                .content(file.path.as_bytes(), text_file::content(&file.after)))
+        };
+        files.iter().filter(|file| file.after != file.before).map(change).collect()
     }
 
-    fn action(desired: &Desired, text: &str) -> Action {
+    fn action(desired: &Desired, files: &Vec<KeyFile>) -> Action {
+        let is_known = |key: &Key| files.iter().flat_map(|file| file.before.lines()).any(|line| key.is_in(line));
         match desired.ensure {
             Presence::Absent => Action::Delete,
-            Presence::Present if desired.keys.iter().any(|key| text.lines().any(|line| key.is_in(line))) => Action::Update,
+            Presence::Present if desired.keys.iter().any(is_known) => Action::Update,
             Presence::Present => Action::Create,
         }
     }
 
-    fn check_node(desired: &Desired) -> NodeResult<()> {
-        let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
-        let Some(user) = user.filter(|user| desired.in_home && user.home != home(&desired.user)) else { return Ok(()) };
-        let hint = format!("set `path` to `{}/.ssh/authorized_keys`", user.home);
-        Err(unchanged(Diagnostic::at("path", "the user has another home directory").hint(hint)))
+    fn apply(desired: &Desired, files: &Vec<KeyFile>, _context: &Context) -> NodeResult<Outcome> {
+        let mut progress = Progress::new();
+        for file in files.iter().filter(|file| file.after != file.before) {
+            let attributes = if file.exists { UNCHANGED } else { prepare(desired, &mut progress)? };
+            key_file(&file.path).write(&file.before, file.after.clone(), attributes, &mut progress)?;
+        }
+        Ok(Outcome::changed())
     }
 
-    fn prepare(desired: &Desired, progress: &mut Progress) -> NodeResult<FileAttributes> {
-        let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
-        let missing = || Diagnostic::at("user", "the user does not exist on this node").hint("declare the user in the manifest");
-        let user = user.ok_or_else(|| unchanged(missing()))?;
-        let Some(directory) = desired.directory() else {
-            return Ok(FileAttributes { owner: None, group: None, mode: Some(0o644) });
-        };
-        let attributes = |mode| FileAttributes { owner: Some(user.id), group: Some(user.group), mode: Some(mode) };
-        let object = progress.harmless(&format!("open `{directory}`"), Object::open(directory.as_bytes()))?;
-        if progress.harmless(&format!("look at `{directory}`"), object.observe(Detail::empty()))?.is_none() {
-            let made = object.make_directory(attributes(0o700));
-            if made == Err(HostError::NotFound) {
-                let error = Diagnostic::at("user", "the user has no home directory");
-                return Err(unchanged(error.hint("declare the user with `home` and `manage_home = true`")));
-            }
-            progress.whole(&format!("create `{directory}`"), made)?;
-        }
-        Ok(attributes(0o600))
+    fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+        owned_files::recover(&desired.paths(), operation)
     }
+}
+
+/// Fails if the file is not in the home of the user, or if a third user could add keys to it.
+fn check_place(desired: &Desired) -> NodeResult<()> {
+    let (path, user) = (&desired.path, accounts::read_user(&desired.user.0).before_change("look up the user")?);
+    let Some(user) = user else { return Ok(()) };
+    if desired.in_home && user.home != home(&desired.user) {
+        let hint = format!("set `path` to `{}/.ssh/authorized_keys`", user.home);
+        return Err(unchanged(Diagnostic::at("path", "the user has another home directory").hint(hint)));
+    }
+    let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
+    let found = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?;
+    match found.filter(|found| desired.ensure == Presence::Present && ![0, user.id].contains(&found.owner)) {
+        Some(found) => {
+            let message = format!("`{path}` belongs to the user {}, who can add keys to it", found.owner);
+            Err(unchanged(Diagnostic::at("path", message).hint("remove the file, or give it to root")))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Creates the directory of a missing file, and returns the attributes of that file.
+fn prepare(desired: &Desired, progress: &mut Progress) -> NodeResult<FileAttributes> {
+    let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
+    let missing = || Diagnostic::at("user", "the user does not exist on this node").hint("declare the user in the manifest");
+    let user = user.ok_or_else(|| unchanged(missing()))?;
+    let Some(directory) = desired.directory() else {
+        return Ok(FileAttributes { owner: None, group: None, mode: Some(0o644) });
+    };
+    let attributes = |mode| FileAttributes { owner: Some(user.id), group: Some(user.group), mode: Some(mode) };
+    let object = progress.harmless(&format!("open `{directory}`"), Object::open(directory.as_bytes()))?;
+    if progress.harmless(&format!("look at `{directory}`"), object.observe(Detail::empty()))?.is_none() {
+        let made = object.make_directory(attributes(0o700));
+        if made == Err(HostError::NotFound) {
+            let error = Diagnostic::at("user", "the user has no home directory");
+            return Err(unchanged(error.hint("declare the user with `home` and `manage_home = true`")));
+        }
+        progress.whole(&format!("create `{directory}`"), made)?;
+    }
+    Ok(attributes(0o600))
 }
 
 #[cfg(test)]
@@ -235,7 +298,7 @@ mod tests {
 
     fn edit(declaration: &Declaration, text: &str) -> String {
         let desired = testing::compile::<SshKey>(declaration, testing::any_digest).unwrap();
-        SshKey::edit(&desired, text).unwrap()
+        desired.edit(&desired.path, text)
     }
 
     #[test]

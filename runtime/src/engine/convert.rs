@@ -210,9 +210,11 @@ fn program(from: wit::Program) -> Result<Program, String> {
         return Err(format!("a program with {} arguments exceeds the limit of {MAX_ARGUMENTS}", from.line.len() - 1));
     }
     check_count("environment variables of a program", from.environment.len())?;
-    let wit::Program { changes, line, environment, directory, user, group, stdin } = from;
+    let wit::Program { changes, line, environment, directory, user, group, stdin, open_umask } = from;
     match line.first() {
-        Some(Some(path)) if path.starts_with('/') => Ok(Program { changes, line, environment, directory, user, group, stdin }),
+        Some(Some(path)) if path.starts_with('/') => {
+            Ok(Program { changes, line, environment, directory, user, group, stdin, open_umask })
+        }
         _ => Err("a program does not start with an absolute path".to_owned()),
     }
 }

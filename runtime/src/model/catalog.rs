@@ -433,6 +433,9 @@ pub struct Program {
     pub group: Option<String>,
     /// True if the program gets text on standard input.
     pub stdin: bool,
+    /// True if its umask lets everybody write new files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub open_umask: bool,
 }
 
 /// `control { if, unless }`: conditions under which the resource is managed. Otherwise it is

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::admission::{required_access, secrets};
-use super::policy::{ModuleNeeds, suggest};
+use super::policy::{FileAttributes, ModuleNeeds, suggest};
 use super::resolve::ResolvedResource;
 use crate::model::catalog::Catalog;
 use crate::model::ids::{ResourceId, TypeName};
@@ -13,8 +13,7 @@ use crate::model::provider::module_name;
 pub struct PolicyNeeds<'c> {
     catalog: &'c Catalog,
     modules: BTreeMap<TypeName, ModuleNeeds<'c>>,
-    /// Modes that resources declare.
-    modes: BTreeMap<ResourceId, u32>,
+    compiled: FileAttributes,
     /// Resources whose programs are known only during the run.
     unknown: Vec<ResourceId>,
 }
@@ -43,7 +42,7 @@ impl<'c> PolicyNeeds<'c> {
             ))
         });
         modules.extend(providers.collect::<Vec<_>>());
-        Self { catalog, modules, modes: BTreeMap::new(), unknown: Vec::new() }
+        Self { catalog, modules, compiled: BTreeMap::new(), unknown: Vec::new() }
     }
 
     /// Adds the needs of a resource whose desired state is known on this node.
@@ -51,8 +50,9 @@ impl<'c> PolicyNeeds<'c> {
         if let Some(needs) = self.modules.get_mut(&resolved.id().type_name) {
             needs.required.extend(required_access::of_state(resolved.resource(), resolved.semantics()));
         }
-        let mode = resolved.desired.json()["mode"].as_str().and_then(|mode| u32::from_str_radix(mode, 8).ok());
-        self.modes.extend(mode.map(|mode| (resolved.id().clone(), mode)));
+        if !resolved.secrets.is_empty() {
+            self.compiled.insert(resolved.id().clone(), resolved.desired.json());
+        }
     }
 
     /// Adds a resource that reads outputs of others, so that its programs are not known yet.
@@ -62,6 +62,6 @@ impl<'c> PolicyNeeds<'c> {
 
     /// Returns the text of the policy.
     pub fn policy(&self) -> String {
-        suggest(self.catalog, &self.modules, &secrets::uses(self.catalog), &self.modes, &self.unknown)
+        suggest(self.catalog, &self.modules, &secrets::uses(self.catalog), &self.compiled, &self.unknown)
     }
 }

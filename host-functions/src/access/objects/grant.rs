@@ -4,6 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{ArgumentsPattern, Domain, Inputs, Interface, NamePattern};
 
+/// Names under which the kernel has the same parameter.
+const PARAMETER_ALIASES: [[&str; 2]; 2] =
+    [["net.ipv4.ip_forward", "net.ipv4.conf.all.forwarding"], ["net.nf_conntrack_max", "net.netfilter.nf_conntrack_max"]];
+
 /// Objects that a module may act on, and the allowed actions. The default only allows reading public state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObjectGrant {
@@ -48,7 +52,11 @@ impl ObjectGrant {
 
     /// Returns the pattern in `deny` that matches `name`.
     pub fn denies(&self, domain: Domain, name: &str) -> Option<&NamePattern> {
-        self.deny.get(&domain)?.iter().find(|pattern| pattern.matches(name))
+        let aliases = PARAMETER_ALIASES.iter().filter(|names| domain == Domain::Parameter && names.contains(&name)).flatten();
+        self.deny
+            .get(&domain)?
+            .iter()
+            .find(|pattern| pattern.matches(name) || aliases.clone().any(|alias| pattern.matches(alias)))
     }
 
     /// Returns true if `verb` is granted on the object `name`. For programs use

@@ -59,6 +59,15 @@ pub struct Inputs {
     pub ids: [Option<u32>; 2],
     /// True if the program gets text on standard input.
     pub stdin: bool,
+    /// True if its umask lets everybody write new files.
+    pub open_umask: bool,
+}
+
+impl Inputs {
+    /// Returns the attributes of policy that must be true.
+    pub fn flags(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.stdin.then_some("stdin").into_iter().chain(self.open_umask.then_some("open_umask"))
+    }
 }
 
 /// Inputs that policy allows for a command line. The default allows none.
@@ -74,6 +83,8 @@ pub struct InputGrant {
     pub groups: Vec<NamePattern>,
     /// Allows text on standard input.
     pub stdin: bool,
+    /// Allows a umask that lets everybody write new files.
+    pub open_umask: bool,
 }
 
 /// Environment variable of a program.
@@ -144,6 +155,9 @@ impl InputGrant {
         }
         if let Some(group) = inputs.group.as_ref().filter(|group| !is_listed(&self.groups, group, inputs.ids[1])) {
             return Some(format!("the group `{group}`"));
+        }
+        if inputs.open_umask && !self.open_umask {
+            return Some("a umask that lets everybody write".to_owned());
         }
         (inputs.stdin && !self.stdin).then(|| "standard input".to_owned())
     }
@@ -221,6 +235,7 @@ mod tests {
             (Inputs { user: Some("postgres".into()), ..Inputs::default() }, "the user `postgres`"),
             (Inputs { group: Some("adm".into()), ..Inputs::default() }, "the group `adm`"),
             (Inputs { stdin: true, ..Inputs::default() }, "standard input"),
+            (Inputs { open_umask: true, ..Inputs::default() }, "a umask that lets everybody write"),
         ];
         let everything = InputGrant {
             environment: Vec::new(),
@@ -228,6 +243,7 @@ mod tests {
             users: vec!["postgres".parse().unwrap(), "root".parse().unwrap()],
             groups: vec!["a*".parse().unwrap()],
             stdin: true,
+            open_umask: true,
         };
         for (inputs, told) in inputs {
             assert_eq!(InputGrant::default().missing(&inputs).as_deref(), Some(told));

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use super::{InputGrant, MAX_NAME};
-use crate::access::PathPattern;
+use crate::access::path_pattern::PathPattern;
 
 /// Maximum number of elements in a command line pattern.
 pub const MAX_ARGUMENTS: usize = 256;

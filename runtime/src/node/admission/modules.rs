@@ -111,7 +111,7 @@ pub fn module_permissions(
         effects: Vec::new(),
         assets: BTreeMap::new(),
         reads_secret_files: false,
-        widest_mode: None,
+        secret_limit: None,
         provider: None,
     })
 }

@@ -108,7 +108,7 @@ impl RequiredAccess {
     }
 
     fn of_program(program: &Program) -> Self {
-        let Program { changes, line, environment, directory, user, group, stdin } = program;
+        let Program { changes, line, environment, directory, user, group, stdin, open_umask } = program;
         let variables = environment.iter().cloned().map(|(name, value)| Variable { name, value });
         // The run usually belongs to root.
         let is_other = |account: &String| !matches!(account.as_str(), "root" | "0");
@@ -120,6 +120,7 @@ impl RequiredAccess {
             user,
             ids: [None; 2],
             stdin: *stdin,
+            open_umask: *open_umask,
         };
         Self::Program { verb: if *changes { "run" } else { "query" }, line: line.clone(), inputs }
     }

@@ -171,6 +171,9 @@ fn explain_secret(row: &SecretRow) -> String {
     if let Some(mode) = row.mode {
         sentences.push(format!("only in files with at most mode {mode:04o}"));
     }
+    if !row.accounts.is_empty() {
+        sentences.push(format!("only in files of root or {}", quoted(row.accounts.iter().cloned())));
+    }
     if row.modules.iter().any(|name| builtins::all().iter().all(|builtin| builtin.name != name.as_str())) {
         sentences.push("a module that may pass it to a program can learn it from the exit codes".to_owned());
     }
@@ -186,6 +189,9 @@ fn inputs(inputs: &InputGrant) -> String {
     }
     if !inputs.directories.is_empty() {
         with.push(format!("the directory {}", paths(&inputs.directories)));
+    }
+    if inputs.open_umask {
+        with.push("any umask".to_owned());
     }
     if inputs.stdin {
         with.push("standard input".to_owned());

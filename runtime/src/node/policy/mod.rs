@@ -35,7 +35,7 @@ pub use error::PolicyError;
 pub use load::MAX_POLICY;
 pub use parse::parse;
 pub use row::row_that_would_allow;
-pub use secrets::{SecretReaders, SecretUses, secret_paths};
+pub use secrets::{FileAttributes, SecretReaders, SecretUses, secret_paths};
 pub use suggest::{ModuleNeeds, suggest};
 
 /// Policy of a node. The default, for a node without a policy file, allows the built-in modules
@@ -92,6 +92,8 @@ struct SecretRow {
     paths: Option<Vec<PathPattern>>,
     /// Widest mode of such a file. `None` allows all.
     mode: Option<u32>,
+    /// Users and groups that may own such a file.
+    accounts: BTreeSet<String>,
     line: Line,
 }
 

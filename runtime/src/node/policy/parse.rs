@@ -246,13 +246,16 @@ impl Parser<'_> {
         };
         let name = self.parsed(label.as_str(), label.span());
         let (mut owners, mut modules, mut bundles) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        let (mut paths, mut mode) = (None::<Vec<PathPattern>>, None);
-        for attribute in self.attributes(block, "`secret` attribute", &["owners", "modules", "bundles", "paths", "mode"]) {
+        let (mut paths, mut mode, mut accounts) = (None::<Vec<PathPattern>>, None, BTreeSet::new());
+        for attribute in
+            self.attributes(block, "`secret` attribute", &["owners", "modules", "bundles", "paths", "mode", "accounts"])
+        {
             match attribute.key.as_str() {
                 "owners" => owners.extend(self.names(attribute)),
                 "modules" => modules.extend(self.names(attribute)),
                 "bundles" => bundles.extend(self.names::<BundleDigest>(attribute)),
                 "paths" => paths.get_or_insert_default().extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern)),
+                "accounts" => accounts.extend(self.names::<String>(attribute)),
                 _ => mode = self.mode(attribute),
             }
         }
@@ -261,7 +264,7 @@ impl Parser<'_> {
                 self.problem(block.ident.span(), &format!("`secret` needs `{word}`"), Some(SECRET_HINT));
             }
         }
-        Some(SecretRow { name: name?, owners, modules, bundles, paths, mode, line: self.line(block.ident.span()) })
+        Some(SecretRow { name: name?, owners, modules, bundles, paths, mode, accounts, line: self.line(block.ident.span()) })
     }
 
     /// Parses the permission bits of a file.

@@ -33,14 +33,16 @@ fn file_settings(required: &BTreeSet<RequiredAccess>) -> Vec<(&'static str, Stri
     let lists = [("read", list(Access::Read)), ("write", list(Access::Write))];
     let lists = lists.into_iter().filter(|(_, paths)| !paths.is_empty());
     let mut settings: Vec<_> = lists.map(|(name, paths)| (name, list_of_paths(&paths))).collect();
-    let is_code = |access: &RequiredAccess| match access {
-        RequiredAccess::Path { access: Access::Write, path } => changes_code(pattern(&path.0).parse().ok().as_slice(), &path.0),
-        _ => false,
-    };
     let flags = required.iter().filter_map(|access| if let RequiredAccess::Flag(flag) = access { Some(*flag) } else { None });
     settings
         .extend(required.iter().any(is_code).then_some("code").into_iter().chain(flags).map(|flag| (flag, "true".to_owned())));
     settings
+}
+
+/// Returns true if the access needs the flag `code`.
+pub(super) fn is_code(access: &RequiredAccess) -> bool {
+    let RequiredAccess::Path { access: Access::Write, path } = access else { return false };
+    changes_code(pattern(&path.0).parse().ok().as_slice(), &path.0)
 }
 
 /// Returns the `files` block with these settings, on one line if there is only one.
@@ -149,9 +151,7 @@ fn command_block(inputs: &Inputs, verbs: &BTreeMap<&str, BTreeSet<String>>) -> S
     ];
     let lists = lists.into_iter().filter(|(_, values)| !values.is_empty());
     settings.extend(lists.map(|(name, values)| (name, format!("[{}]", quoted_list(values.iter().map(String::as_str))))));
-    if inputs.stdin {
-        settings.push(("stdin", "true".to_owned()));
-    }
+    settings.extend(inputs.flags().map(|flag| (flag, "true".to_owned())));
     let width = settings.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
     let lines: String = settings.iter().map(|(name, value)| format!("    {name:width$} = {value}\n")).collect();
     format!("  processes {{\n{lines}  }}\n")

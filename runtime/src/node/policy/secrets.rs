@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_functions::access::{Access, Domain, PATH};
+use host_functions::access::{Access, Domain, PATH, SecretLimit};
+
+use serde_json::Value as Json;
 
 use super::decide::covers;
 use super::row::{patterns, quoted_list};
@@ -13,8 +15,11 @@ use crate::model::digest::BundleDigest;
 use crate::model::expression::Kind;
 use crate::model::ids::{OwnerName, ResourceId, SecretName};
 
-/// Resources that may use each secret. The number is the widest mode of a file that may hold it.
-pub type SecretReaders = BTreeMap<SecretName, BTreeMap<ResourceId, Option<u32>>>;
+/// Resources that may use each secret, with the limit for the files that hold it.
+pub type SecretReaders = BTreeMap<SecretName, BTreeMap<ResourceId, SecretLimit>>;
+
+/// Desired states of resources with secrets, for their `mode`, `owner` and `group`.
+pub type FileAttributes = BTreeMap<ResourceId, Json>;
 
 /// Resources that read each secret.
 pub type SecretUses<'c> = BTreeMap<SecretName, Vec<&'c Resource>>;
@@ -24,10 +29,8 @@ impl Policy {
     pub fn secret_readers(&self, catalog: &Catalog, bundle: BundleDigest) -> SecretReaders {
         let readers = |name: &SecretName| {
             let readers = catalog.resources.iter().filter_map(|resource| {
-                let modes: Vec<Option<u32>> =
-                    self.secret_rows(name, &catalog.owner, bundle, resource).map(|row| row.mode).collect();
-                let widest = modes.iter().copied().reduce(|widest, mode| Some(widest? | mode?))?;
-                Some((resource.id.clone(), widest))
+                let limits = self.secret_rows(name, &catalog.owner, bundle, resource).map(SecretRow::limit);
+                Some((resource.id.clone(), limits.reduce(SecretLimit::union)?))
             });
             (name.clone(), readers.collect())
         };
@@ -71,6 +74,14 @@ impl Policy {
     }
 }
 
+impl SecretRow {
+    /// A mode protects nothing if the file may have any owner, so a row with one names all accounts.
+    fn limit(&self) -> SecretLimit {
+        let accounts = (self.mode.is_some() || !self.accounts.is_empty()).then(|| self.accounts.clone());
+        SecretLimit { mode: self.mode.unwrap_or(SecretLimit::ANY_MODE), accounts }
+    }
+}
+
 /// Returns the paths that a resource may write a secret to. No backup of such a file is kept.
 pub fn secret_paths(resource: &Resource) -> impl Iterator<Item = &[u8]> {
     let write = |action: &String| action == Access::Write.as_str();
@@ -88,28 +99,25 @@ fn without_backup(path: &[u8]) -> &[u8] {
 }
 
 /// Returns the row that would allow exactly this use. It can be added to existing rows, because
-/// each row allows its own uses. `modes` are declared modes that only the node knows.
-pub(super) fn secret_row(
-    owner: &OwnerName,
-    name: &SecretName,
-    resources: &[&Resource],
-    modes: &BTreeMap<ResourceId, u32>,
-) -> String {
-    // A row allows each of its modes for each of its paths, so every mode gets its own.
-    let mut by_mode: BTreeMap<Option<u32>, Vec<&Resource>> = BTreeMap::new();
+/// each row allows its own uses.
+pub(super) fn secret_row(owner: &OwnerName, name: &SecretName, resources: &[&Resource], compiled: &FileAttributes) -> String {
+    // A row allows its mode and accounts for each of its paths, so other values get another row.
+    let mut by_limit: BTreeMap<String, Vec<&Resource>> = BTreeMap::new();
     for resource in resources {
-        let mode = modes.get(&resource.id).copied().or_else(|| literal_mode(resource)).unwrap_or(0o600);
-        by_mode.entry(writes_files(resource).then_some(mode & 0o777)).or_default().push(resource);
+        let lines = if writes_files(resource) { limit_lines(resource, compiled) } else { String::new() };
+        by_limit.entry(lines).or_default().push(resource);
     }
-    let row = |(mode, resources): (Option<u32>, Vec<&Resource>)| {
+    let row = |(limit, resources): (String, Vec<&Resource>)| {
         let types: BTreeSet<&str> = resources.iter().map(|resource| resource.id.type_name.as_str()).collect();
         let paths = patterns(resources.iter().flat_map(|resource| secret_paths(resource)));
         let (types, paths) = (quoted_list(types.into_iter()), quoted_list(paths.iter().map(String::as_str)));
-        let mode = mode.map(|mode| format!("  mode    = \"{mode:04o}\"\n")).unwrap_or_default();
         // These names have no characters with a special meaning in HCL.
-        format!("secret \"{name}\" {{\n  owners  = [\"{owner}\"]\n  modules = [{types}]\n  paths   = [{paths}]\n{mode}}}")
+        let pad = if limit.contains("accounts") { " " } else { "" };
+        format!(
+            "secret \"{name}\" {{\n  owners  {pad}= [\"{owner}\"]\n  modules {pad}= [{types}]\n  paths   {pad}= [{paths}]\n{limit}}}"
+        )
     };
-    by_mode.into_iter().map(row).collect::<Vec<_>>().join("\n")
+    by_limit.into_iter().map(row).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns false for a resource that writes no path, or only the home of the account whose password is the secret.
@@ -117,11 +125,26 @@ fn writes_files(resource: &Resource) -> bool {
     secret_paths(resource).next().is_some() && resource.effects.iter().all(|effect| effect.domain != Domain::User.as_str())
 }
 
-/// Returns the attribute `mode`, if the manifest has it as octal digits.
-fn literal_mode(resource: &Resource) -> Option<u32> {
+/// Returns the lines `mode` and `accounts` that the files of a resource need.
+fn limit_lines(resource: &Resource, compiled: &FileAttributes) -> String {
+    let attribute = |name: &str| {
+        let value = compiled.get(&resource.id).map(|attributes| &attributes[name]).or_else(|| literal(resource, name))?;
+        value.as_str().map(str::to_owned).or_else(|| value.as_u64().map(|id| id.to_string()))
+    };
+    let mode = attribute("mode").and_then(|mode| u32::from_str_radix(&mode, 8).ok()).unwrap_or(0o600) & 0o777;
+    let accounts = [attribute("owner"), attribute("group").filter(|_| mode & 0o070 != 0)];
+    let accounts: BTreeSet<&str> =
+        accounts.iter().flatten().map(String::as_str).filter(|name| !matches!(*name, "root" | "0")).collect();
+    match accounts.is_empty() {
+        true => format!("  mode    = \"{mode:04o}\"\n"),
+        false => format!("  mode     = \"{mode:04o}\"\n  accounts = [{}]\n", quoted_list(accounts.into_iter())),
+    }
+}
+
+/// Returns an attribute that the manifest has as a literal.
+fn literal<'r>(resource: &'r Resource, name: &str) -> Option<&'r Json> {
     let State::Deferred { attributes, .. } = &resource.state else { return None };
-    let Kind::Literal(mode) = &attributes.get("mode")?.kind else { return None };
-    u32::from_str_radix(mode.as_str()?, 8).ok()
+    if let Kind::Literal(value) = &attributes.get(name)?.kind { Some(value) } else { None }
 }
 
 #[cfg(test)]

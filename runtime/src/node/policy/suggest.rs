@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use host_functions::text::escape;
 
 use super::queries::row_of_queries;
-use super::row::{command_line, row_that_would_allow};
+use super::row::{command_line, is_code, row_that_would_allow};
 use super::secrets::secret_row;
-use super::{RequiredAccess, SecretUses};
+use super::{FileAttributes, RequiredAccess, SecretUses};
 use crate::builtins;
 use crate::model::catalog::{Catalog, Resource};
 use crate::model::digest::ComponentDigest;
@@ -26,13 +26,12 @@ pub struct ModuleNeeds<'c> {
 }
 
 /// Returns a policy that allows what the bundle of `catalog` needs, and little else. Each row has a
-/// comment with the resources that need it. `modes` are the modes of files that resources declare. `unknown` are
-/// resources that depend on results of others.
+/// comment with the resources that need it. `unknown` are resources that depend on results of others.
 pub fn suggest(
     catalog: &Catalog,
     modules: &BTreeMap<TypeName, ModuleNeeds<'_>>,
     secrets: &SecretUses<'_>,
-    modes: &BTreeMap<ResourceId, u32>,
+    compiled: &FileAttributes,
     unknown: &[ResourceId],
 ) -> String {
     let mut rows = vec![format!("# Allows what the manifest `{}` needs, and little else.", catalog.owner)];
@@ -50,14 +49,21 @@ pub fn suggest(
         };
         let is_sensitive =
             |access: &RequiredAccess| matches!(access, RequiredAccess::Program { line, .. } if line.iter().any(Option::is_none));
-        let note = if required.iter().any(is_sensitive) { "\n# `*` stands for a sensitive argument." } else { "" };
+        let notes = [
+            (
+                required.iter().any(is_sensitive),
+                "`*` stands for a sensitive argument, and allows any text there. A shell would run it.",
+            ),
+            (required.iter().any(is_code), "With `code`, the manifest can make root run any command."),
+        ];
+        let note: String = notes.iter().filter(|(applies, _)| *applies).map(|(_, note)| format!("\n# {note}")).collect();
         rows.push(format!("{}{note}\n{row}", comment(resources.iter().copied())));
     }
     for (name, resources) in secrets {
         rows.push(format!(
             "{}\n{}",
             comment(resources.iter().map(|resource| &resource.id)),
-            secret_row(&catalog.owner, name, resources, modes)
+            secret_row(&catalog.owner, name, resources, compiled)
         ));
     }
     rows.extend(health(&catalog.resources));

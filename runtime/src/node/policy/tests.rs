@@ -171,7 +171,7 @@ fn deny_beats_allow() {
     let builtin = Some(Builtin::Same);
     refused(decide(&policy, "file", DIGEST, builtin, &[access(Access::Write, "/etc/nginx/secret")]));
     let refusal = refused(decide(&policy, "exec", DIGEST, builtin, &[]));
-    assert!(refusal.reason.ends_with("in line 16"), "{refusal}");
+    assert!(refusal.reason.ends_with("in line 17"), "{refusal}");
     refused(decide(&policy, "file", OTHER, builtin, &[]));
 }
 
@@ -225,7 +225,7 @@ fn unused_rows_are_listed() {
     };
     assert_eq!(unused(&[("nginx_vhost", DIGEST), ("file", OTHER)]), []);
     let rows = unused(&[("nginx_vhost", OTHER)]);
-    assert_eq!(rows, [(2, "module \"nginx_vhost\"".to_owned()), (16, format!("builtins: {DIGEST}"))]);
+    assert_eq!(rows, [(2, "module \"nginx_vhost\"".to_owned()), (17, format!("builtins: {DIGEST}"))]);
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub(crate) fn for_effects(
         effects: effects.iter().map(host_effect).collect(),
         assets: semantics.assets.iter().map(|asset| asset_right(asset, sensitivity)).collect(),
         reads_secret_files: admitted.grant.builtin && semantics.capabilities.iter().any(|name| name == READ_SECRET_FILES),
-        widest_mode: None,
+        secret_limit: None,
         provider: None,
     }
 }
@@ -73,7 +73,7 @@ pub(super) fn of_provider(
         effects: effects.iter().map(host_effect).collect(),
         assets: named,
         reads_secret_files: false,
-        widest_mode: None,
+        secret_limit: None,
         provider: None,
     }
 }

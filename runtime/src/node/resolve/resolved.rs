@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-use host_functions::access::Permissions;
+use host_functions::access::{Permissions, SecretLimit};
 use host_functions::assets::AssetSource;
 use host_functions::files::SecretFile;
 use host_functions::{HostContext, Node};
@@ -47,8 +47,8 @@ pub struct ResolvedResource {
     pub provider: Option<Box<SelectedProvider>>,
     /// Result of the safety inspection; `None` for most resources.
     safety: Option<Box<Safety>>,
-    /// Widest mode that policy allows for its files, because of the secrets in them.
-    pub(super) widest_mode: Option<u32>,
+    /// Limit for its files, because of the secrets in them.
+    pub(super) secret_limit: Option<Box<SecretLimit>>,
     /// Secret slots that the desired state and the provider's options name.
     pub secrets: BTreeSet<SecretSlot>,
 }
@@ -76,7 +76,7 @@ impl ResolvedResource {
             provider: None,
             safety: None,
             secrets: BTreeSet::new(),
-            widest_mode: None,
+            secret_limit: None,
         }
     }
 
@@ -146,7 +146,7 @@ impl ResolvedResource {
     pub(super) fn secret_files(&self) -> impl Iterator<Item = SecretFile> {
         let has_secret = self.semantics().assets.iter().any(|asset| asset.slot().is_some());
         let paths = policy::secret_paths(self.resource()).filter(move |path| has_secret && !path.ends_with(b"/**"));
-        paths.map(|path| SecretFile { path: path.to_vec(), widest_mode: self.widest_mode })
+        paths.map(|path| SecretFile { path: path.to_vec(), widest_mode: self.secret_limit.as_ref().map(|limit| limit.mode) })
     }
 
     pub fn health(&self) -> Option<&Health> {
@@ -169,7 +169,7 @@ impl ResolvedResource {
     pub fn permissions(&self) -> Permissions {
         let permissions = permissions::of(&self.admitted, self.resource(), self.semantics());
         let provider = self.provider.as_ref().map(|provider| provider.name().to_string());
-        Permissions { provider, widest_mode: self.widest_mode, ..permissions }
+        Permissions { provider, secret_limit: self.secret_limit.as_deref().cloned(), ..permissions }
     }
 
     /// Returns those of `claims` that the resource does not hold yet.
@@ -205,7 +205,7 @@ impl ResolvedResource {
             provider: None,
             safety: None,
             secrets: BTreeSet::new(),
-            widest_mode: None,
+            secret_limit: None,
         }
     }
 

@@ -59,7 +59,7 @@ fn resolve_with(node: &Rc<NodeValues>, index: usize, made: &mut Made) -> Result<
     let mut resolved = Box::new(ResolvedResource::new(&node.sources, index, desired, semantics));
     provider::resolve(node, resource, &mut resolved, made)?;
     resolved.note_slots();
-    resolved.widest_mode = node.sources.secrets.widest_mode(&resource.id);
+    resolved.secret_limit = node.sources.secrets.limit(&resource.id).map(Box::new);
     Ok(resolved)
 }
 

@@ -6,6 +6,7 @@ use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use host_functions::KnownSecrets;
+use host_functions::access::SecretLimit;
 use zeroize::Zeroizing;
 
 use crate::language::slots::SlotValues;
@@ -19,8 +20,8 @@ pub struct RunSecrets {
     values: RwLock<Secrets>,
     node: NodeSecrets,
     readers: SecretReaders,
-    /// Widest mode of the files of each resource that has read a secret with such a limit.
-    modes: RwLock<BTreeMap<ResourceId, u32>>,
+    /// Limit for the files of each resource that has read a secret of the node.
+    limits: RwLock<BTreeMap<ResourceId, SecretLimit>>,
     /// Values that no output may repeat.
     known: Arc<KnownSecrets>,
 }
@@ -30,7 +31,7 @@ impl RunSecrets {
     pub fn new(admitted: &Admitted, node: NodeSecrets, known: Arc<KnownSecrets>) -> Self {
         let values = admitted.bundle.secrets().clone();
         known.add(values.values().flat_map(SecretValue::texts));
-        Self { values: RwLock::new(values), node, readers: admitted.secret_readers.clone(), modes: RwLock::default(), known }
+        Self { values: RwLock::new(values), node, readers: admitted.secret_readers.clone(), limits: RwLock::default(), known }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -56,24 +57,23 @@ impl RunSecrets {
     /// Returns a message if policy does not allow the resource to read the secret, or if the secret
     /// was not loaded.
     pub(super) fn of_node(&self, name: &SecretName, reader: Option<&ResourceId>) -> Result<SecretValue, String> {
-        let Some((reader, mode)) = self.readers.get(name).zip(reader).and_then(|(readers, reader)| readers.get_key_value(reader))
+        let Some((reader, limit)) =
+            self.readers.get(name).zip(reader).and_then(|(readers, reader)| readers.get_key_value(reader))
         else {
             let reader = reader.map_or_else(|| "a condition".to_owned(), |reader| format!("`{reader}`"));
             return Err(format!(
                 "no policy row allows {reader} to use the secret `{name}`, which it reads through another resource"
             ));
         };
-        if let Some(mode) = mode {
-            let mut modes = self.modes.write().unwrap_or_else(PoisonError::into_inner);
-            *modes.entry(reader.clone()).or_insert(*mode) &= mode;
-        }
+        let mut limits = self.limits.write().unwrap_or_else(PoisonError::into_inner);
+        let limit = limits.remove(reader).into_iter().fold(limit.clone(), SecretLimit::intersection);
+        limits.insert(reader.clone(), limit);
         self.node.get(name).cloned().ok_or_else(|| format!("the secret `{name}` was not loaded"))
     }
 
-    /// Returns the widest mode that policy allows for the files of a resource, because of the secrets
-    /// that it has read.
-    pub(super) fn widest_mode(&self, id: &ResourceId) -> Option<u32> {
-        self.modes.read().unwrap_or_else(PoisonError::into_inner).get(id).copied()
+    /// Returns the limit for the files of a resource, or `None` if it has read no secret of the node.
+    pub(super) fn limit(&self, id: &ResourceId) -> Option<SecretLimit> {
+        self.limits.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
     }
 
     /// Returns the value of a slot in the form that is written to files.

@@ -11,8 +11,8 @@ use super::Parser;
 use crate::node::policy::ObjectRows;
 
 /// Attributes of `processes`.
-const PROCESSES: [&str; 9] =
-    ["run", "query", CONNECT, "environment", "directories", "users", "groups", "stdin", "unconfined_queries"];
+const PROCESSES: [&str; 10] =
+    ["run", "query", CONNECT, "environment", "directories", "users", "groups", "stdin", "open_umask", "unconfined_queries"];
 
 impl Parser<'_> {
     pub(super) fn packages(&mut self, block: &Block, rows: &mut ObjectRows) {
@@ -89,7 +89,7 @@ impl Parser<'_> {
     pub(super) fn processes(&mut self, block: &Block, rows: &mut ObjectRows) {
         self.no_labels(block);
         rows.said.insert(Interface::Processes);
-        let (mut inputs, mut stdin, mut commands) = (InputGrant::default(), None, Vec::new());
+        let (mut inputs, mut stdin, mut open_umask, mut commands) = (InputGrant::default(), None, None, Vec::new());
         for attribute in self.attributes(block, "`processes` attribute", &PROCESSES) {
             match attribute.key.as_str() {
                 CONNECT => {
@@ -103,10 +103,11 @@ impl Parser<'_> {
                 "users" => inputs.users.extend(self.names::<NamePattern>(attribute)),
                 "groups" => inputs.groups.extend(self.names::<NamePattern>(attribute)),
                 "stdin" => self.word(attribute, &mut stdin),
+                "open_umask" => self.word(attribute, &mut open_umask),
                 _ => self.word(attribute, &mut rows.unconfined_queries),
             }
         }
-        inputs.stdin = stdin == Some(true);
+        (inputs.stdin, inputs.open_umask) = (stdin == Some(true), open_umask == Some(true));
         let inputs = Arc::new(inputs);
         for (verb, command) in commands {
             rows.commands.entry(verb).or_default().push(command.with_inputs(Arc::clone(&inputs)));

@@ -1,0 +1,48 @@
+//! Objects that pass from other users to root. What those users have prepared must not outlast that.
+
+use rustix::fd::BorrowedFd;
+use rustix::fs::{FileType, Stat, XattrFlags};
+use rustix::io::Errno;
+
+use super::extended::{ACCESS_LIST, DEFAULT_ACCESS_LIST, MAX_BYTES};
+use super::labels::Label;
+use super::resolved_path::ResolvedPath;
+use crate::error::CallError;
+
+/// Tags of the entries of an access list that name a user or a group.
+const NAMED_TAGS: [u8; 2] = [0x02, 0x08];
+
+/// Returns true for root and the user of this process.
+fn is_own(user: u32) -> bool {
+    user == 0 || user == rustix::process::geteuid().as_raw()
+}
+
+/// Returns true if an object of another user passes to root, or to the user of this process.
+pub(super) fn is_takeover(before: &Stat, owner: Option<u32>) -> bool {
+    !is_own(before.st_uid) && owner.is_some_and(is_own)
+}
+
+/// Removes the users and groups that the access list names, and the default list of a directory.
+pub(super) fn clear_access_lists(resolved: &ResolvedPath, object: BorrowedFd<'_>) -> Result<(), CallError> {
+    let done = |result| match result {
+        Ok(()) | Err(Errno::NODATA | Errno::OPNOTSUPP) => Ok(()),
+        Err(errno) => Err(resolved.failed("clearing the access list of", errno)),
+    };
+    done(rustix::fs::fremovexattr(object, DEFAULT_ACCESS_LIST))?;
+    let mut list = vec![0; MAX_BYTES];
+    done(rustix::fs::fgetxattr(object, ACCESS_LIST, list.as_mut_slice()).and_then(|length| {
+        // Without the whole list, the group would get the rights of the mask.
+        let (version, entries) = list[..length].split_at(length.min(4));
+        let kept = entries.chunks_exact(8).filter(|entry| !NAMED_TAGS.contains(&entry[0])).flatten();
+        rustix::fs::fsetxattr(object, ACCESS_LIST, &version.iter().chain(kept).copied().collect::<Vec<u8>>(), XattrFlags::empty())
+    }))
+}
+
+/// Labels a directory that others could write before a change, and cannot write after it. Their files may still be in it.
+pub(super) fn label_closed_directory(directory: BorrowedFd<'_>, before: &Stat) {
+    let is_closed = |stat: &Stat| is_own(stat.st_uid) && stat.st_mode & 0o022 == 0;
+    let was_open = FileType::from_raw_mode(before.st_mode).is_dir() && !is_closed(before);
+    if was_open && rustix::fs::fstat(directory).is_ok_and(|after| is_closed(&after)) {
+        Label::TakenOver.set(directory, b"");
+    }
+}

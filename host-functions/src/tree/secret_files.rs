@@ -1,0 +1,201 @@
+//! Marks of the files that hold a secret.
+//!
+//! A mark names an entry of a directory, so it holds under every path of that directory. The file itself also has a
+//! [label](Label), which stays with it when somebody renames it.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
+use std::sync::{OnceLock, PoisonError, RwLock};
+use std::{fmt, io};
+
+use rustix::fs::{AtFlags, FileType, Stat, StatxAttributes};
+use serde::{Deserialize, Serialize};
+
+use super::identity::Identity;
+use super::resolve::{Target, open_directory};
+use super::root::Root;
+use super::staging::STAGING_PREFIX;
+use crate::access::{is_beneath, split};
+use crate::files::labels::Label;
+use crate::files::resolved_path::ResolvedPath;
+
+/// Files in `/etc` that hold the hashes of passwords.
+const PASSWORD_FILES: [&[u8]; 4] = [b"shadow", b"shadow-", b"gshadow", b"gshadow-"];
+
+/// Mark of a file that holds a secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecretFile {
+    /// Path under which the secret was written.
+    pub path: Vec<u8>,
+    /// Widest mode that policy allowed for the secret. `None` if it is no secret of the node.
+    pub widest_mode: Option<u32>,
+}
+
+/// Function that stores all marks durably.
+pub type SaveSecretFiles = Box<dyn Fn(&[SecretFile]) -> io::Result<()> + Send + Sync>;
+
+/// All marks of a node.
+#[derive(Default)]
+pub struct SecretFiles {
+    /// Marks by the last name of their path, since most files are looked up by it.
+    marks: RwLock<BTreeMap<Vec<u8>, Vec<Mark>>>,
+    save: OnceLock<SaveSecretFiles>,
+}
+
+struct Mark {
+    file: SecretFile,
+    state: MarkState,
+}
+
+/// A mark stays for the rest of the run, because another resource may still have the old file open.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MarkState {
+    Secret,
+    Removed,
+    /// This file with plain content has taken its place.
+    Replaced(Identity),
+}
+
+impl SecretFiles {
+    /// Marks files.
+    ///
+    /// # Errors
+    /// If the marks have changed and cannot be saved.
+    pub fn add(&self, files: impl IntoIterator<Item = SecretFile>) -> io::Result<()> {
+        self.update(|marks| {
+            for file in files {
+                let Some((_, name)) = split(&file.path) else { continue };
+                let named = marks.entry(name.to_vec()).or_default();
+                // The old content may stay, so only another row of the policy replaces its limit.
+                let old = named.iter().find(|mark| mark.file.path == file.path && mark.state == MarkState::Secret);
+                let widest_mode = file.widest_mode.or(old.and_then(|mark| mark.file.widest_mode));
+                named.retain(|mark| mark.file.path != file.path);
+                named.push(Mark { file: SecretFile { widest_mode, ..file }, state: MarkState::Secret });
+            }
+        })
+    }
+
+    /// Saves the marks through `save` from now on. `saved` are those that it has stored last.
+    ///
+    /// # Errors
+    /// If the marks differ from `saved` and cannot be saved.
+    pub fn save_with(&self, saved: &[SecretFile], save: SaveSecretFiles) -> io::Result<()> {
+        let (save, current) =
+            (self.save.get_or_init(|| save), current(&self.marks.read().unwrap_or_else(PoisonError::into_inner)));
+        if current == saved { Ok(()) } else { save(&current) }
+    }
+
+    fn update(&self, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<Mark>>)) -> io::Result<()> {
+        let mut marks = self.marks.write().unwrap_or_else(PoisonError::into_inner);
+        let before = current(&marks);
+        change(&mut marks);
+        let after = current(&marks);
+        self.save.get().filter(|_| before != after).map_or(Ok(()), |save| save(&after))
+    }
+
+    /// Returns the marked paths at which a regular file exists.
+    pub(crate) fn existing(&self, root: &Root) -> Vec<PathBuf> {
+        let files = current(&self.marks.read().unwrap_or_else(PoisonError::into_inner));
+        let is_file = |stat: Stat| FileType::from_raw_mode(stat.st_mode).is_file();
+        let existing = files.iter().filter(|file| entry(root, &file.path).and_then(|(_, stat)| stat).is_some_and(is_file));
+        existing.map(|file| OsStr::from_bytes(&file.path).into()).collect()
+    }
+
+    /// Returns the mark of the regular file that `stat` describes, and that is at `resolved`.
+    pub(crate) fn find(&self, root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
+        self.find_marked(root, resolved, stat).or_else(|| password_file(root, resolved)).or_else(|| {
+            // On a node without marks, a file that everybody can read is not worth the system calls.
+            let may_have_label =
+                stat.st_mode & 0o004 == 0 || !self.marks.read().unwrap_or_else(PoisonError::into_inner).is_empty();
+            let value = may_have_label.then(|| Label::Secret.read(resolved, &resolved.name))??;
+            let widest_mode = str::from_utf8(&value).ok().and_then(|mode| u32::from_str_radix(mode, 8).ok());
+            Some(SecretFile { path: resolved.shown.clone().into_bytes(), widest_mode })
+        })
+    }
+
+    fn find_marked(&self, root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
+        let marks = self.marks.read().unwrap_or_else(PoisonError::into_inner);
+        if marks.is_empty() {
+            return None;
+        }
+        // Any staged file may be about to become a marked one, or may just have been one.
+        if resolved.name.starts_with(STAGING_PREFIX.as_bytes()) {
+            return Some(SecretFile { path: resolved.name.clone(), widest_mode: None });
+        }
+        let identity = Identity::of(stat);
+        let is_current = |mark: &&Mark| mark.state != MarkState::Replaced(identity);
+        let named = marks.get(&resolved.name).into_iter().flatten().filter(|mark| mark.is_at(root, resolved));
+        let has_other_names = stat.st_nlink > 1 || resolved.has(&resolved.name, StatxAttributes::MOUNT_ROOT);
+        let is_same = |mark: &&Mark| {
+            entry(root, &mark.file.path).and_then(|(_, stat)| stat).is_some_and(|stat| Identity::of(&stat) == identity)
+        };
+        let linked = has_other_names.then(|| marks.values().flatten().filter(is_same));
+        named.chain(linked.into_iter().flatten()).find(is_current).map(|mark| mark.file.clone())
+    }
+
+    /// Returns the lasting mark of the entry at `resolved` itself.
+    pub(crate) fn at(&self, root: &Root, resolved: &ResolvedPath) -> Option<SecretFile> {
+        let marks = self.marks.read().unwrap_or_else(PoisonError::into_inner);
+        let is_own = |mark: &&Mark| mark.state == MarkState::Secret && mark.is_at(root, resolved);
+        marks.get(&resolved.name)?.iter().find(is_own).map(|mark| mark.file.clone())
+    }
+
+    /// Removes the mark at `resolved`, after the file was removed or `plain` has taken its place.
+    pub(crate) fn unmark(&self, root: &Root, resolved: &ResolvedPath, plain: Option<&Stat>) {
+        let state = plain.map_or(MarkState::Removed, |stat| MarkState::Replaced(Identity::of(stat)));
+        self.set_state(state, |mark| {
+            split(&mark.file.path).is_some_and(|(_, name)| name == resolved.name) && mark.is_at(root, resolved)
+        });
+    }
+
+    /// Removes the marks beneath a directory, after it was removed.
+    pub(crate) fn unmark_beneath(&self, directory: &[u8]) {
+        self.set_state(MarkState::Removed, |mark| is_beneath(&mark.file.path, directory));
+    }
+
+    fn set_state(&self, state: MarkState, is_selected: impl Fn(&Mark) -> bool) {
+        if !self.marks.read().unwrap_or_else(PoisonError::into_inner).values().flatten().any(&is_selected) {
+            return;
+        }
+        let saved = self
+            .update(|marks| marks.values_mut().flatten().filter(|mark| is_selected(mark)).for_each(|mark| mark.state = state));
+        if let Err(error) = saved {
+            tracing::warn!(%error, "a file no longer holds a secret, but later runs still hide its content");
+        }
+    }
+}
+
+impl Mark {
+    fn is_at(&self, root: &Root, resolved: &ResolvedPath) -> bool {
+        entry(root, &self.file.path).is_some_and(|(directory, _)| Identity::of_fd(&resolved.parent) == Ok(directory))
+    }
+}
+
+impl fmt::Debug for SecretFiles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SecretFiles").finish_non_exhaustive()
+    }
+}
+
+/// Returns the marks that later runs need, sorted by path.
+fn current(marks: &BTreeMap<Vec<u8>, Vec<Mark>>) -> Vec<SecretFile> {
+    let marks = marks.values().flatten().filter(|mark| mark.state == MarkState::Secret);
+    let mut files: Vec<SecretFile> = marks.map(|mark| mark.file.clone()).collect();
+    files.sort_by(|left, right| left.path.cmp(&right.path));
+    files
+}
+
+fn password_file(root: &Root, resolved: &ResolvedPath) -> Option<SecretFile> {
+    let path = [b"/etc/", *PASSWORD_FILES.iter().find(|name| **name == resolved.name)?].concat();
+    let (directory, _) = entry(root, &path)?;
+    (Identity::of_fd(&resolved.parent) == Ok(directory)).then_some(SecretFile { path, widest_mode: None })
+}
+
+/// Returns the directory of `path`, and the object at `path` if there is one.
+fn entry(root: &Root, path: &[u8]) -> Option<(Identity, Option<Stat>)> {
+    let (directory, name) = split(path)?;
+    let Target::Opened { fd, .. } = open_directory(root, directory).ok()? else { return None };
+    Some((Identity::of_fd(&fd).ok()?, rustix::fs::statat(&fd, name, AtFlags::SYMLINK_NOFOLLOW).ok()))
+}
