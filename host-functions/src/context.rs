@@ -59,6 +59,10 @@ pub struct HostContext {
     pub(crate) tracer: Option<Tracer>,
     /// True if the guest has read a file that holds a secret. What it writes is a secret then.
     pub(crate) has_read_secret: bool,
+    /// True once the guest has read a sensitive value of its resource, which its file may not hold yet.
+    pub(crate) adds_secret: bool,
+    /// Last error of a host call, which can be shown although the messages of the guest are withheld.
+    pub last_error: Option<String>,
     /// True if the context repeats the traces of several resources.
     pub(crate) is_reused: bool,
     /// Parent directory of the last path. Only a reused context keeps it.
@@ -92,6 +96,8 @@ impl HostContext {
             denied_objects: OnceLock::new(),
             tracer: None,
             has_read_secret: false,
+            adds_secret: false,
+            last_error: None,
             is_reused: false,
             last_directory: None,
         }

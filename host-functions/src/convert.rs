@@ -12,6 +12,8 @@ impl types::Host for HostContext {
     fn convert_host_error(&mut self, error: CallError) -> wasmtime::Result<types::HostError> {
         use types::HostError;
         let text = |text: String| truncate(text, MAX_ERROR_TEXT);
+        // The paths of another module could spell a secret.
+        self.last_error = (self.has_read_secret && self.permissions().grant.builtin).then(|| text(error.to_string()));
         Ok(match error {
             CallError::Denied(denial) => HostError::Denied(text(denial.to_string())),
             CallError::NotFound => HostError::NotFound,

@@ -187,6 +187,13 @@ impl Node {
         Ok(matches!(resolve::open(&self.root, path, OFlags::PATH)?, Target::Opened { .. }))
     }
 
+    /// Returns the size of the regular file at `path`, and the time of its last write in Unix milliseconds.
+    pub fn size_and_time(&self, path: &[u8]) -> Option<(i64, i64)> {
+        let Target::Opened { fd, .. } = resolve::open(&self.root, path, OFlags::PATH).ok()? else { return None };
+        let stat = rustix::fs::fstat(fd).ok().filter(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())?;
+        Some((stat.st_size, stat.st_mtime.saturating_mul(1_000).saturating_add(stat.st_mtime_nsec as i64 / 1_000_000)))
+    }
+
     /// Returns the requests to end the run.
     pub fn interrupt(&self) -> &Interrupt {
         self.runner.interrupt()

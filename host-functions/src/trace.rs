@@ -16,7 +16,7 @@ use crate::files::{Detail, KnownContent, Object};
 use crate::packages::{Manager, Subject};
 
 /// Maximum number of calls in a trace. Longer ones take too much memory.
-const MAX_CALLS: usize = 64;
+const MAX_CALLS: usize = 256;
 
 /// Host calls of a check, with their answers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

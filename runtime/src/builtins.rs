@@ -97,8 +97,8 @@ mod tests {
         let of_type = |name: &str, other: &str| other.strip_prefix(name)?.strip_prefix('_').map(str::to_owned);
         let providers: Vec<String> =
             names.iter().flat_map(|name| names.iter().filter_map(move |other| of_type(name, other))).collect();
-        // Blocks of manifests and files of hosts have the same words.
-        let names = names.into_iter().filter(|name| !["block", "host"].contains(name)).map(str::to_owned);
+        // Blocks of manifests, files of hosts and actions of effects have the same words.
+        let names = names.into_iter().filter(|name| !["block", "host", "query"].contains(name)).map(str::to_owned);
         names.chain(providers).map(|name| format!("\"{name}\"")).collect()
     }
 

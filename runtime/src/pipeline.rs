@@ -32,7 +32,7 @@ pub use authoring::{CheckRequest, check_module, read_samples, transcribe_module}
 pub use controller::{Preparation, hosts};
 pub use draft::Drafts;
 pub use error::{ErrorKind, RunError};
-pub use fetch::{Fetched, fetch};
+pub use fetch::{Fetched, Pinned, fetch, pin};
 #[cfg(target_os = "linux")]
 pub use node::*;
 pub use request::{BundleFile, CompileRequest, CompileSummary, TargetFacts, Unsaved};

@@ -88,3 +88,59 @@ fn accept_names_what_to_edit() {
     hint: `runtime plan -v` lists all resources
     ");
 }
+
+#[test]
+fn values_jobs_and_instances_are_taken_over() {
+    let node = node();
+    let site = r#"
+resource "setting" "a" {
+  path   = "/etc/a.ini"
+  create = true
+  values = { main = { port = 80, name = "a" } } # Ours.
+}
+
+resource "setting" "b" {
+  path   = "/etc/b.json"
+  create = true
+  values = { log = { size = 10 } }
+}
+
+resource "sysctl" "a" {
+  name   = "a"
+  values = { "vm.swappiness" = 10 }
+}
+
+resource "cron" "a" {
+  name     = "a"
+  schedule = "0 2 * * *"
+  command  = "date +%F"
+}
+
+resource "file" "a" {
+  for_each = { one = { text = "1" }, two = { text = "2" } }
+  path     = "/etc/${each.key}"
+  content  = each.value.text
+}
+"#;
+    node.write("site.hcl", site);
+    node.write("root/etc/passwd", "root:x:0:0::/root:/bin/sh\n");
+    for name in ["cron.d", "sysctl.d"] {
+        std::fs::create_dir(node.path(&format!("root/etc/{name}"))).unwrap();
+    }
+    node.run(&["apply", "site.hcl"]).success();
+    let mut expected = site.to_owned();
+    for (id, file, old, new, declared) in [
+        ("setting.a", "a.ini", "80", "81", "port = 80"),
+        ("setting.b", "b.json", "10", "20", "size = 10"),
+        ("sysctl.a", "sysctl.d/a.conf", "10", "1", "swappiness\" = 10"),
+        ("cron.a", "cron.d/a", "0 2", "5 3", "\"0 2"),
+        ("file.a[\"two\"]", "two", "2", "3", "text = \"2"),
+    ] {
+        let path = format!("root/etc/{file}");
+        node.write(&path, node.read(&path).replace(old, new));
+        node.run(&["accept", "site.hcl", id, "--write"]).success();
+        expected = expected.replace(declared, &declared.replace(old, new));
+        assert_eq!(node.read("site.hcl"), expected);
+        node.run(&["plan", "site.hcl", "--detailed-exitcode"]).success();
+    }
+}

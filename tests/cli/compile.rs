@@ -213,7 +213,7 @@ resource "file" "d" {
 
 resource "file" "e" {
   path    = "/srv/${facts.hostname}"
-  content = 3
+  content = 3.5
   mode    = "rwx"
   meta { timeout = "soon" }
 }
@@ -321,8 +321,8 @@ fn all_independent_errors_are_reported() {
     error: `content` must be string, not a number
       --> site.hcl:35:13
        |
-    35 |   content = 3
-       |             ^
+    35 |   content = 3.5
+       |             ^^^
        |
 
     error: `timeout` must be a duration from 1 ms to 24 h

@@ -148,8 +148,7 @@ fn drift_is_reported_and_repaired() {
 
       ~ file.note will be updated (drift: changed since the last run)
           content:
-            @@ -1,2 +1,2 @@
-             one
+            @@ -2 +2 @@
             -three
             +two
 
@@ -165,8 +164,7 @@ fn drift_is_reported_and_repaired() {
 
       ~ file.note updated (drift: changed since the last run)
           content:
-            @@ -1,2 +1,2 @@
-             one
+            @@ -2 +2 @@
             -three
             +two
 

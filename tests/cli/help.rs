@@ -46,7 +46,7 @@ fn short_help_names_every_command() {
       validate  Check whether a manifest or a bundle is valid
       test      Test manifests, without a node
       fmt       Format manifests
-      fetch     Fetch the roles that a manifest uses from git
+      fetch     Fetch the roles of a manifest from git, and pin its downloads
       lsp       Serve an editor that uses the language server protocol
       inspect   Show the contents of a bundle
       graph     Draw the dependency graph of a bundle
@@ -91,7 +91,7 @@ fn missing_command_is_usage_error() {
       validate  Check whether a manifest or a bundle is valid
       test      Test manifests, without a node
       fmt       Format manifests
-      fetch     Fetch the roles that a manifest uses from git
+      fetch     Fetch the roles of a manifest from git, and pin its downloads
       lsp       Serve an editor that uses the language server protocol
       inspect   Show the contents of a bundle
       graph     Draw the dependency graph of a bundle

@@ -32,6 +32,17 @@ fn role_from_git_sees_only_what_it_is_given() {
 }
 
 #[test]
+fn role_from_git_names_no_repository_of_its_user() {
+    let node = with_repository();
+    for source in ["/proc/self/cwd//roles", "git@example.org:private/roles.git"] {
+        node.write("repository/site/main.hcl", format!("variable \"name\" {{}}\nrole \"a\" {{ source = \"git::{source}\" }}\n"));
+        commit(&node);
+        let fetched = run(&node, &["fetch", "site.hcl", "--update"]);
+        assert!(fetched.contains("can only use repositories beside its own"), "{fetched}");
+    }
+}
+
+#[test]
 fn fetch_follows_no_link_and_lists_no_bomb() {
     let node = with_repository();
     node.write("victim", "kept");
@@ -60,15 +71,27 @@ fn costly_manifests_are_refused() {
     node.write("slow.j2", "{% for i in range(9999) %}{% for j in range(9999) %}{% endfor %}{% endfor %}");
     node.write("large", vec![b'x'; 4 << 20]);
     for (content, error) in [
+        ("join(\"\", [for i in range(1000) : templatestring(file(\"large\"), {})])", "exceeds"),
+        ("length([for i in range(1000) : [for j in range(1000) : [local.wide.missing]]])", "exceeds"),
+        ("one(fileset(\".\", file(\"large\")))", "the pattern exceeds"),
         ("jinjafile(\"deep.j2\", {})", "template"),
         ("jinjafile(\"wide.j2\", {})", "it needs more than [size] of memory"),
         ("join(\"\", [for i in range(1000) : try(jinjafile(\"slow.j2\", {}), \"\")])", "evaluation exceeds the limit"),
         ("join(\"\", flatten([for i in range(1000) : [for j in range(1000) : filebase64(\"large\")]]))", "exceeds the limit"),
     ] {
-        node.write("site.hcl", file(content));
+        node.write("site.hcl", file(content) + "\nlocals { wide = { for i in range(1000) : \"key${i}\" => i } }");
         let output = node.run(&["validate", "site.hcl", "--var", "name=a"]).to_string();
         assert!(output.starts_with("exit 65") && output.contains(error), "{content}: {output}");
     }
+    let many = |more: &str| {
+        format!("resource \"file\" \"a\" {{\nfor_each = [for n in range(1000) : \"k${{n}}\"]\npath = \"/a\"\n{more}\n}}\n")
+    };
+    node.write("many/main.hcl", many(""));
+    node.write(
+        "site.hcl",
+        many("meta { require = [role.a] }") + "role \"a\" {\nsource = \"./many\"\nfor_each = [\"a\", \"b\", \"c\"]\n}",
+    );
+    assert!(node.run(&["validate", "site.hcl"]).to_string().contains("exceeds the limit"));
     let twice = |next: &str| format!("role \"a\" {{ source = \"{next}\" }}\nrole \"b\" {{ source = \"{next}\" }}\n");
     (0..30).for_each(|level| node.write(&format!("r{level}/main.hcl"), twice(&format!("../r{}", level + 1))));
     node.write("r30/main.hcl", "");

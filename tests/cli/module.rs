@@ -53,7 +53,7 @@ fn inspect_describes_built_in_module() {
       leads_to   list of string                                           identity, nullable
           Allowed destinations of a link at the path, with `links = "follow"`: absolute paths that contain no links. The resource claims them like the path itself, so no other resource can manage them.
       parents    boolean                                                  identity, nullable, default false
-          If true, missing parent directories are created, owned by the user of the run (root) and with mode 0755. They are not managed further: declare a directory if its owner or mode matters.
+          If true, missing parent directories are created with mode 0755. In a directory of `owner` they belong to that user, elsewhere to the user of the run (root). They are not managed further: declare a directory if its owner or mode matters.
       if_exists  boolean                                                  nullable, default false
           If true, nothing is created: a missing object needs no change. Existing objects are managed as usual.
       content    string                                                   nullable
@@ -61,7 +61,7 @@ fn inspect_describes_built_in_module() {
       source     string                                                   source, nullable
           File with the content: a path beneath the manifest's directory, or an `https` URL. Cannot be combined with `content`.
       checksum   string                                                   nullable, checksum of source
-          Expected digest of `source`: `sha256:` and 64 lower-case hex digits. Required for a URL.
+          Expected digest of `source`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a pin from `runtime fetch`.
       owner      string or integer                                        nullable, exported
           Owner of the object: a user name or a numeric id. Names are looked up on the node.
       group      string or integer                                        nullable, exported
@@ -73,7 +73,7 @@ fn inspect_describes_built_in_module() {
       backup     integer                                                  identity, nullable, default 0
           Number of replaced versions to keep next to the file, from 0 to 100. `NAME.~1~` is the newest. No other resource can manage these files. Sensitive content is never kept.
       validate   list of string                                           identity, nullable
-          Program that must accept the change, by its absolute path, and its arguments: `["/usr/sbin/nginx", "-t"]`. `{}` in an argument is replaced by the path of the file. The program runs before anything is written, also in a plan. It sees a private copy of the node in which every file of the manifest has its planned content. Unless it exits with code 0, the change fails.
+          Program that must accept the change, by its absolute path, and its arguments: `["/usr/sbin/nginx", "-t"]`. `{}` in an argument is replaced by the path of the file. The program runs before anything is written, also in a plan. It sees a private copy of the node in which every file of the manifest has its planned content. Unless it exits with code 0, the change fails. Files of sshd, sudo and apt have a default.
       target     string                                                   nullable, exported
           Destination of a symbolic link, stored exactly as written.
 
@@ -114,7 +114,7 @@ fn new_never_overwrites_crate() {
     assert_snapshot!(node.run(&["module", "new", "greeting"]), @"
     exit 0
     --- stderr
-    wrote a crate for `greeting` to `greeting`, 86 files
+    wrote a crate for `greeting` to `greeting`, 89 files
     next: edit `src/lib.rs`, then run
       cargo test --lib --manifest-path greeting/Cargo.toml
       runtime module build greeting -o greeting.wasm
@@ -367,7 +367,7 @@ fn schema_describes_built_in_module() {
               "type": "null"
             }
           ],
-          "description": "Expected digest of `source`: `sha256:` and 64 lower-case hex digits. Required for a URL."
+          "description": "Expected digest of `source`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a pin from `runtime fetch`."
         },
         "content": {
           "anyOf": [
@@ -517,7 +517,7 @@ fn schema_describes_built_in_module() {
             }
           ],
           "default": false,
-          "description": "If true, missing parent directories are created, owned by the user of the run (root) and with mode 0755. They are not managed further: declare a directory if its owner or mode matters."
+          "description": "If true, missing parent directories are created with mode 0755. In a directory of `owner` they belong to that user, elsewhere to the user of the run (root). They are not managed further: declare a directory if its owner or mode matters."
         },
         "path": {
           "description": "Absolute path on the node, without `.`, `..`, double or trailing slashes. `links` controls the handling of a symbolic link at this path.",
@@ -557,7 +557,7 @@ fn schema_describes_built_in_module() {
               "type": "null"
             }
           ],
-          "description": "Program that must accept the change, by its absolute path, and its arguments: `[\"/usr/sbin/nginx\", \"-t\"]`. `{}` in an argument is replaced by the path of the file. The program runs before anything is written, also in a plan. It sees a private copy of the node in which every file of the manifest has its planned content. Unless it exits with code 0, the change fails."
+          "description": "Program that must accept the change, by its absolute path, and its arguments: `[\"/usr/sbin/nginx\", \"-t\"]`. `{}` in an argument is replaced by the path of the file. The program runs before anything is written, also in a plan. It sees a private copy of the node in which every file of the manifest has its planned content. Unless it exits with code 0, the change fails. Files of sshd, sudo and apt have a default."
         },
         "write": {
           "anyOf": [
@@ -607,21 +607,23 @@ fn list_shows_built_in_modules() {
     package_pacman   Packages of pacman, on Arch and derived systems.
     package_zypper   Packages of rpm and zypper, on SUSE and derived systems.
     permissions      Owner, group and mode of everything in a directory.
+    query            A value from the node: a command's output, a file, a directory or an account.
     repository       A source of packages for apt, dnf, zypper, apk or pacman, or its absence.
     service          A service of the init system: running or stopped, started at boot or not.
     service_openrc   Services on systems with OpenRC as the init system.
     service_systemd  Services on systems with systemd as the init system.
     setting          Values in a configuration file, or their absence.
     ssh_key          Keys with which a user can log in over SSH.
+    swap             A swap file, in use now and after a reboot.
     sysctl           Kernel parameters, in the running kernel and after a reboot.
     timer            A command that systemd runs on a schedule.
-    tree             A directory and its text files.
+    tree             A directory and its files.
     user             A user account, or its absence.
     ");
     let record = node().run(&["module", "list", "--json"]).success();
     assert_snapshot!(record, @r#"
     exit 0
     --- stdout
-    {"record":"result","version":1,"seq":0,"command":"module list","exit":0,"outcome":"done","data":{"modules":[{"digest":"sha256:[digest]","name":"archive","schema_version":1,"summary":"The files of a tar or zip archive in a directory, or their absence."},{"digest":"sha256:[digest]","name":"block","schema_version":1,"summary":"A marked block of lines in a text file, or its absence."},{"digest":"sha256:[digest]","name":"certificate","schema_version":1,"summary":"A TLS certificate with its private key, renewed before it expires."},{"digest":"sha256:[digest]","name":"cron","schema_version":1,"summary":"A command that cron runs on a schedule."},{"digest":"sha256:[digest]","name":"exec","schema_version":1,"summary":"A command that runs only when it is needed."},{"digest":"sha256:[digest]","name":"file","schema_version":1,"summary":"A file, a directory or a symbolic link at a path, or its absence."},{"digest":"sha256:[digest]","name":"firewall","schema_version":1,"summary":"A table of firewall rules, now and after a reboot."},{"digest":"sha256:[digest]","name":"group","schema_version":1,"summary":"A group of users, or its absence."},{"digest":"sha256:[digest]","name":"host","schema_version":1,"summary":"Name, time zone, locale and known addresses of the machine."},{"digest":"sha256:[digest]","name":"line","schema_version":1,"summary":"A line in a text file, or its absence."},{"digest":"sha256:[digest]","name":"mount","schema_version":1,"summary":"A mounted file system, now and after a reboot."},{"digest":"sha256:[digest]","name":"package","schema_version":1,"summary":"A package of the system's package manager: installed, at a version, at the latest version, or removed."},{"digest":"sha256:[digest]","name":"package_apk","schema_version":1,"summary":"Packages of apk-tools, on Alpine and derived systems."},{"digest":"sha256:[digest]","name":"package_apt","schema_version":1,"summary":"Packages of dpkg and apt-get, on Debian and derived systems."},{"digest":"sha256:[digest]","name":"package_dnf","schema_version":1,"summary":"Packages of rpm and dnf, on Fedora, Red Hat and derived systems."},{"digest":"sha256:[digest]","name":"package_pacman","schema_version":1,"summary":"Packages of pacman, on Arch and derived systems."},{"digest":"sha256:[digest]","name":"package_zypper","schema_version":1,"summary":"Packages of rpm and zypper, on SUSE and derived systems."},{"digest":"sha256:[digest]","name":"permissions","schema_version":1,"summary":"Owner, group and mode of everything in a directory."},{"digest":"sha256:[digest]","name":"repository","schema_version":1,"summary":"A source of packages for apt, dnf, zypper, apk or pacman, or its absence."},{"digest":"sha256:[digest]","name":"service","schema_version":1,"summary":"A service of the init system: running or stopped, started at boot or not."},{"digest":"sha256:[digest]","name":"service_openrc","schema_version":1,"summary":"Services on systems with OpenRC as the init system."},{"digest":"sha256:[digest]","name":"service_systemd","schema_version":1,"summary":"Services on systems with systemd as the init system."},{"digest":"sha256:[digest]","name":"setting","schema_version":1,"summary":"Values in a configuration file, or their absence."},{"digest":"sha256:[digest]","name":"ssh_key","schema_version":1,"summary":"Keys with which a user can log in over SSH."},{"digest":"sha256:[digest]","name":"sysctl","schema_version":1,"summary":"Kernel parameters, in the running kernel and after a reboot."},{"digest":"sha256:[digest]","name":"timer","schema_version":1,"summary":"A command that systemd runs on a schedule."},{"digest":"sha256:[digest]","name":"tree","schema_version":1,"summary":"A directory and its text files."},{"digest":"sha256:[digest]","name":"user","schema_version":1,"summary":"A user account, or its absence."}]}}
+    {"record":"result","version":1,"seq":0,"command":"module list","exit":0,"outcome":"done","data":{"modules":[{"digest":"sha256:[digest]","name":"archive","schema_version":1,"summary":"The files of a tar or zip archive in a directory, or their absence."},{"digest":"sha256:[digest]","name":"block","schema_version":1,"summary":"A marked block of lines in a text file, or its absence."},{"digest":"sha256:[digest]","name":"certificate","schema_version":1,"summary":"A TLS certificate with its private key, renewed before it expires."},{"digest":"sha256:[digest]","name":"cron","schema_version":1,"summary":"A command that cron runs on a schedule."},{"digest":"sha256:[digest]","name":"exec","schema_version":1,"summary":"A command that runs only when it is needed."},{"digest":"sha256:[digest]","name":"file","schema_version":1,"summary":"A file, a directory or a symbolic link at a path, or its absence."},{"digest":"sha256:[digest]","name":"firewall","schema_version":1,"summary":"A table of firewall rules, now and after a reboot."},{"digest":"sha256:[digest]","name":"group","schema_version":1,"summary":"A group of users, or its absence."},{"digest":"sha256:[digest]","name":"host","schema_version":1,"summary":"Name, time zone, locale and known addresses of the machine."},{"digest":"sha256:[digest]","name":"line","schema_version":1,"summary":"A line in a text file, or its absence."},{"digest":"sha256:[digest]","name":"mount","schema_version":1,"summary":"A mounted file system, now and after a reboot."},{"digest":"sha256:[digest]","name":"package","schema_version":1,"summary":"A package of the system's package manager: installed, at a version, at the latest version, or removed."},{"digest":"sha256:[digest]","name":"package_apk","schema_version":1,"summary":"Packages of apk-tools, on Alpine and derived systems."},{"digest":"sha256:[digest]","name":"package_apt","schema_version":1,"summary":"Packages of dpkg and apt-get, on Debian and derived systems."},{"digest":"sha256:[digest]","name":"package_dnf","schema_version":1,"summary":"Packages of rpm and dnf, on Fedora, Red Hat and derived systems."},{"digest":"sha256:[digest]","name":"package_pacman","schema_version":1,"summary":"Packages of pacman, on Arch and derived systems."},{"digest":"sha256:[digest]","name":"package_zypper","schema_version":1,"summary":"Packages of rpm and zypper, on SUSE and derived systems."},{"digest":"sha256:[digest]","name":"permissions","schema_version":1,"summary":"Owner, group and mode of everything in a directory."},{"digest":"sha256:[digest]","name":"query","schema_version":1,"summary":"A value from the node: a command's output, a file, a directory or an account."},{"digest":"sha256:[digest]","name":"repository","schema_version":1,"summary":"A source of packages for apt, dnf, zypper, apk or pacman, or its absence."},{"digest":"sha256:[digest]","name":"service","schema_version":1,"summary":"A service of the init system: running or stopped, started at boot or not."},{"digest":"sha256:[digest]","name":"service_openrc","schema_version":1,"summary":"Services on systems with OpenRC as the init system."},{"digest":"sha256:[digest]","name":"service_systemd","schema_version":1,"summary":"Services on systems with systemd as the init system."},{"digest":"sha256:[digest]","name":"setting","schema_version":1,"summary":"Values in a configuration file, or their absence."},{"digest":"sha256:[digest]","name":"ssh_key","schema_version":1,"summary":"Keys with which a user can log in over SSH."},{"digest":"sha256:[digest]","name":"swap","schema_version":1,"summary":"A swap file, in use now and after a reboot."},{"digest":"sha256:[digest]","name":"sysctl","schema_version":1,"summary":"Kernel parameters, in the running kernel and after a reboot."},{"digest":"sha256:[digest]","name":"timer","schema_version":1,"summary":"A command that systemd runs on a schedule."},{"digest":"sha256:[digest]","name":"tree","schema_version":1,"summary":"A directory and its files."},{"digest":"sha256:[digest]","name":"user","schema_version":1,"summary":"A user account, or its absence."}]}}
     "#);
 }

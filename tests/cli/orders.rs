@@ -85,6 +85,7 @@ fn whole_object_conflicts_with_parts() {
      1 | resource "hostile" "a" {
        | ---------------------- first declared here
        |
+       = help: make both declarations equal, or remove one
 
     error: `hostile.b` and `hostile.all` both manage the hostile/object `disk` (*)
       --> site.hcl:13:1
@@ -97,6 +98,7 @@ fn whole_object_conflicts_with_parts() {
      7 | resource "hostile" "b" {
        | ---------------------- first declared here
        |
+       = help: make both declarations equal, or remove one
     "#);
     // A different object of the same domain does not conflict.
     node.write("site.hcl", part("a") + &hostile("all", "/srv/all", "tape", &behaving("claim-whole@identity")));
@@ -185,7 +187,7 @@ fn plan_shows_resources_awaiting_change() {
     let node = compiled(&every_edge());
     let plan = ["plan", "site.wasm.tar", "--policy", "policy.hcl"];
     assert_snapshot!(node.run(&plan), @r#"
-    exit 3
+    exit 0
     --- stdout
     plan of site
 
@@ -197,14 +199,18 @@ fn plan_shows_resources_awaiting_change() {
       + hostile.it will be created
           path = (changed)
 
-      ? file.reader cannot be planned: reads `hostile.it.stamp`, which is known only after the change of `hostile.it`
+      ~ file.reader will be changed
+          note: the preview is incomplete: reads `hostile.it.stamp`, which is known only after the change of `hostile.it`
 
       + hostile.other will be created
           path = (changed)
 
-      ? file.z is blocked: requires `file.reader` (cannot plan)
+      + file.z will be created
+          ensure = "file"
+          content:
+            +z
 
-    plan: 3 to create, 1 blocked, 1 cannot be planned
+    plan: 4 to create, 1 to change
     "#);
     node.run(&["apply", "site.wasm.tar", "--policy", "policy.hcl"]).success();
     assert_eq!(node.read("root/srv/reader"), "db1: written by the hostile guest\n");

@@ -290,7 +290,7 @@ fn role_cannot_use_itself() {
 fn manifest_can_be_a_directory() {
     let node = node();
     node.write("site/files.hcl", "resource \"file\" \"a\" {\n  path = var.path\n}\n");
-    node.write("site/variables.hcl", "variable \"path\" {\n  default = \"/srv/a\"\n}\n");
+    node.write("site/variables.hcl", "variable \"path\" {\n  default = \"/etc/a\"\n}\n");
     assert_snapshot!(node.run(&["plan", "site"]), @r#"
     exit 0
     --- stdout

@@ -143,3 +143,23 @@ fn invalid_source_options_are_rejected() {
       caused by: No such file or directory (os error 2)
     ");
 }
+
+#[test]
+fn fetch_pins_download_without_checksum() {
+    let (node, server) = stage("/pub/a");
+    node.write(
+        "site.hcl",
+        format!("resource \"file\" \"a\" {{\npath = \"/etc/a\"\nsource = \"{}\"\n}}", server.address("/pub/a")),
+    );
+    let allowed = ["--allow-url", &server.address("/pub"), "--ca-file", "ca.pem"];
+    let run = |arguments: &[&str]| node.run(&[arguments, &allowed].concat()).to_string();
+    assert!(run(&["apply", "site.hcl"]).contains("run `runtime fetch`"));
+    assert!(node.run(&["fetch", "site.hcl"]).to_string().contains("--allow-url") && !node.path("runtime.lock").exists());
+    assert!(run(&["fetch", "site.hcl"]).contains("pinned") && run(&["fetch", "site.hcl"]).contains("unchanged"));
+    assert!(run(&["apply", "site.hcl"]).starts_with("exit 0"));
+    let (checksum, lock) = (AssetDigest::of(node.read("root/etc/a").as_bytes()), node.read("runtime.lock"));
+
+    node.write("runtime.lock", lock.replace(&checksum.to_string(), &AssetDigest::of(b"what it once was").to_string()));
+    assert!(run(&["apply", "site.hcl"]).contains("runtime fetch --update"));
+    assert!(run(&["fetch", "site.hcl", "--update"]).contains("pinned") && node.read("runtime.lock") == lock);
+}

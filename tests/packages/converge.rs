@@ -10,15 +10,18 @@ fn life(manager: Manager) {
     let on = On::new(manager);
     on.compile("resource \"package\" \"needs\" {\n  name = \"needs\"\n}\n", &[]);
     let before = on.everything();
-    let plan = on.site("plan", &["--detailed-exitcode"]).exits_with(2);
-    assert!(plan.stdout.contains("package.needs"), "{plan}");
+    let (plan, provider) = (on.site("plan", &["--detailed-exitcode"]).exits_with(2), format!("{manager:?}").to_lowercase());
+    assert!(plan.stdout.contains(&format!("package.needs will be created by {provider}")), "{plan}");
     assert_eq!(on.everything(), before, "a plan changes nothing:\n{plan}");
+    let _ = on.site("plan", &["--out", "/root/plan"]).success();
+    on.machine.write("/root/plan", on.machine.read("/root/plan").replace(&format!("\"{provider}\""), "\"other\""));
+    let refused = on.site("apply", &["--plan", "/root/plan"]);
+    assert!(refused.stdout.contains("the saved plan has the provider `other`"), "{refused}");
     let _ = on.site("apply", &[]).success();
     assert_eq!(on.machine.read("/usr/share/demo/version"), "1.0\n");
     let converged = on.site("plan", &["--detailed-exitcode"]).success();
     assert!(!converged.stdout.contains("would"), "{converged}");
 
-    let provider = format!("{manager:?}").to_lowercase();
     let latest = format!(
         "resource \"package\" \"demo\" {{\n  name   = \"demo\"\n  ensure = \"latest\"\n  {provider} {{\n    index_max_age = 60\n  }}\n}}\n"
     );

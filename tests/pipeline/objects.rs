@@ -263,9 +263,9 @@ fn dependent_waits_for_replaced_object() {
     let plan = node.noop("site");
     let waits = of(&plan, "volume.b");
     assert_eq!(
-        (waits.outcome, waits.reason.as_deref()),
+        (waits.outcome, waits.incomplete_preview.as_deref()),
         (
-            Outcome::CannotPlan,
+            Outcome::WouldChange,
             Some(
                 "reads `volume.a.id`, which is known only after the change of `volume.a`; another value of `copy_of` \
                  replaces the object"

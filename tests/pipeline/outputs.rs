@@ -88,9 +88,10 @@ fn deferred_resource_has_known_claims() {
 fn plan_names_pending_output() {
     let node = compiled(&(it("", "") + READER));
     let plan = node.noop("site");
-    assert_eq!(outcomes(&plan), ["hostile.it would-change", "file.reader cannot-plan", "file.after unmet"]);
-    assert_eq!(reason(&plan, "file.reader"), "reads `hostile.it.stamp`, which is known only after the change of `hostile.it`");
-    assert_eq!(exit_code(&plan, true), 3);
+    assert_eq!(outcomes(&plan), ["hostile.it would-change", "file.reader would-change", "file.after would-change"]);
+    let note = of(&plan, "file.reader").incomplete_preview.as_deref();
+    assert_eq!(note, Some("reads `hostile.it.stamp`, which is known only after the change of `hostile.it`"));
+    assert_eq!(exit_code(&plan, true), 2);
     let _ = node.apply("site");
     assert_eq!(exit_code(&node.noop("site"), true), 0);
     node.write("root/srv/reader", "edited\n");
@@ -169,11 +170,10 @@ fn outputs_pass_through_exports_and_gates() {
     let closed = file("closed", "\"closed\"", &gate("hostile.it.stamp == \"other\""));
     let node = compiled(&[it("", "").as_str(), link, &third, &open, &closed].concat());
     let plan = node.noop("site");
-    for name in ["link", "open", "closed"] {
-        let id = format!("file.{name}");
-        assert_eq!(of(&plan, &id).outcome, Outcome::CannotPlan, "{:?}", of(&plan, &id));
+    for name in ["link", "open", "closed", "third"] {
+        let planned = of(&plan, &format!("file.{name}"));
+        assert!(planned.outcome == Outcome::WouldChange && planned.incomplete_preview.is_some(), "{planned:?}");
     }
-    assert_eq!(of(&plan, "file.third").outcome, Outcome::Unmet);
     let report = node.apply("site");
     let outcome: BTreeMap<String, Outcome> = report.resources.iter().map(|one| (one.id.to_string(), one.outcome)).collect();
     assert_eq!((outcome["file.open"], outcome["file.closed"]), (Outcome::Changed, Outcome::Skipped));

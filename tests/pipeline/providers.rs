@@ -153,7 +153,7 @@ fn invalid_provider_options_are_rejected() {
     assert!(told.contains("a label is one line") && told.contains("site.hcl:5:13"), "{told}");
     let told = refused(&options("labell = \"a\""));
     assert!(told.contains("the block `shelf` has no attribute `labell`") && told.contains("did you mean `label`?"), "{told}");
-    let told = refused(&options("label = 5"));
+    let told = refused(&options("label = [5]"));
     assert!(told.contains("`label` must be string"), "{told}");
     let told = refused(&options("label = \"a\"\n    tag = \"b\""));
     assert!(told.contains("names of the same attribute"), "{told}");

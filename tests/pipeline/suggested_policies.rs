@@ -13,7 +13,7 @@ use testkit::InProcessNode;
 fn samples() -> Vec<Catalog> {
     let node = InProcessNode::new();
     std::fs::create_dir_all(node.path("site/files")).unwrap();
-    for name in ["tool.tar.gz", "app.zip", "banner.txt"] {
+    for name in ["tool.tar.gz", "app.zip", "banner.txt", "docker.asc"] {
         node.write(&format!("site/files/{name}"), "content");
     }
     let blocks = builtins::all().iter().flat_map(|builtin| builtin.samples.split("\nresource ").skip(1));
@@ -47,7 +47,11 @@ fn suggested_policy_refuses_other_samples() {
         let text = PolicyNeeds::of(sample).policy();
         let policy = parse(&text, &reserved).unwrap();
         assert!(is_allowed(&policy, sample) && !text.contains("\"**\"]"), "{text}");
-        for other in samples.iter().filter(|other| *other != sample && is_allowed(&policy, other)) {
+        // Looking up an account needs no row: every user may read `/etc/passwd`.
+        let only_looks_up = |other: &Catalog| {
+            other.resources[0].effects.iter().all(|effect| effect.domain == "user" && effect.actions == ["read"])
+        };
+        for other in samples.iter().filter(|other| *other != sample && !only_looks_up(other) && is_allowed(&policy, other)) {
             let (id, objects) = (&other.resources[0].id, objects(other));
             let is_named = |object: &String| text.contains(&format!("\"{object}\""));
             assert!(id.type_name == sample.resources[0].id.type_name, "`{id}` is allowed by\n{text}");

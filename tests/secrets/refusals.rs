@@ -68,7 +68,7 @@ fn missing_or_readable_secret_refuses_run() {
 fn paths_and_gates_cannot_be_secret() {
     let node = InProcessNode::new();
     for (manifest, words) in [
-        ("resource \"file\" \"a\" {\n  path = secret(\"token\")\n}\n", "`path` must be known on the controller"),
+        ("resource \"file\" \"a\" {\n  path = secret(\"token\")\n}\n", "`path` cannot be sensitive"),
         ("resource \"file\" \"a\" {\n  path = sensitive(\"/srv/a\")\n}\n", "`path` cannot be sensitive"),
         (&reads("source = sensitive(\"x\")"), "`source` cannot be sensitive"),
         (&reads("source = secret(\"token\")"), "`source` must be known on the controller"),

@@ -183,7 +183,7 @@ fn docker_host_uses_signed_repository() {
 fn server_is_hardened() {
     // Containers of this test can only read these parameters.
     let manifest = include_str!("../../docs/examples/hardening/site.hcl");
-    let manifest = manifest.replace("\"60-hardening-kernel\"", "\"60-hardening-kernel\"\n  live = false");
+    let manifest = manifest.replace("\"99-zz-hardening-kernel\"", "\"99-zz-hardening-kernel\"\n  live = false");
     let example = Example::new(&manifest, "true");
     assert!(example.shell("sshd -T").contains("permitrootlogin without-password"));
     assert!(example.shell("nft list ruleset").contains("tcp dport 22 accept"));

@@ -86,7 +86,7 @@ fn plan_shows_whole_server() {
     insta::assert_snapshot!(plan.stdout, @r#"
     plan of web
 
-      + package.web will be created
+      + package.web will be created by apt
           version = "1.30-3"
 
       + group.web will be created
@@ -123,7 +123,7 @@ fn plan_shows_whole_server() {
             +[Install]
             +WantedBy=multi-user.target
 
-      ~ service.web will be updated
+      ~ service.web will be updated by systemd
           enabled = true (does not exist yet)
           ensure  = "running" (does not exist yet)
           note: the preview is incomplete: the service does not exist on this node yet

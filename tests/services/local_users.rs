@@ -106,6 +106,24 @@ fn planted_file_gives_secret_nothing() {
         assert_eq!((on.machine.read(path), mallory(&on, &format!("cat {path}"))), ("hunter2".into(), String::new()), "{applied}");
     }
 
+    // Her list passes neither to what root makes in her directory, nor to another owner.
+    mallory(&on, &format!("cd /srv/site; touch passed; {list} passed access"));
+    let _ = on.converges(
+        &[
+            resource("file", "a", r#"path = "/srv/site/sub"; ensure = "directory"; owner = "root"; mode = "0755""#),
+            resource("file", "b", &format!("path = \"/srv/site/sub/a\"; content = \"a\"; {of_root}")),
+            resource("file", "c", &format!("path = \"/srv/site/new\"; content = \"a\"; {of_root}")),
+            resource("file", "d", r#"path = "/srv/site/passed"; owner = "daemon"; group = "daemon"; mode = "0640""#),
+        ]
+        .concat(),
+    );
+    assert_eq!(mallory(&on, "for name in sub/a new passed; do test -r /srv/site/$name && echo $name; done"), "");
+
+    on.machine.shell("cd /root/site; touch member; chmod 640 member; tar -cf a.tar member");
+    let deep = resource("file", "a", r#"path = "/srv/site/made/a"; parents = true; mode = "0640""#);
+    let _ = on.converges(&(deep + &resource("archive", "a", r#"path = "/srv/site/unpacked"; source = "a.tar""#)));
+    assert_eq!(mallory(&on, "for name in made/a unpacked/member; do test -r /srv/site/$name && echo $name; done"), "");
+
     // Root takes over the directory, with what she has prepared in it.
     mallory(&on, &format!("cd /srv/site; touch d e f; {list} e access; {list} f access"));
     let directory = resource("file", "site", r#"path = "/srv/site"; ensure = "directory"; mode = "0755"; owner = "root""#);
@@ -117,8 +135,85 @@ fn planted_file_gives_secret_nothing() {
 }
 
 #[test]
-fn planted_keys_are_not_adopted() {
+fn moved_secret_gets_no_new_readers() {
     let on = with_mallory(On::without_init());
+    let secret = resource("file", "a", r#"path = "/srv/site/a"; content = sensitive("hunter2"); owner = "root"; mode = "0600""#);
+    for opening in [
+        resource("file", "b", r#"path = "/srv/site/data/log"; owner = "mallory""#),
+        resource("file", "b", r#"path = "/srv/site/data/log"; mode = "0644""#),
+        resource("permissions", "b", r#"path = "/srv/site/data"; owner = "mallory""#),
+    ] {
+        let _ = on.manifest("apply", &secret).success();
+        mallory(&on, "cd /srv/site; mkdir -p data; mv -f a data/log");
+        says(&on.manifest("apply", &(secret.clone() + &opening)).exits_with(1), "holds a secret");
+        assert_eq!(mallory(&on, "cat /srv/site/data/log"), "");
+    }
+}
+
+#[test]
+fn secret_stays_closed_under_any_name() {
+    let on = with_mallory(On::without_init());
+    let secret = |path: &str, more: &str| {
+        resource(
+            "file",
+            &path.replace('/', "_"),
+            &format!(r#"path = "/srv/site/{path}"; content = sensitive("hunter2"); {more}"#),
+        )
+    };
+    let directory =
+        |name: &str, more: &str| resource("file", name, &format!(r#"path = "/srv/site/{name}"; ensure = "directory"; {more}"#));
+    let hers = r#"owner = "mallory""#;
+    for (site, attack) in [
+        (
+            secret("a", "") + &directory("up", hers) + &resource("permissions", "a", &format!("path = \"/srv/site/up\"; {hers}")),
+            "mv a up/.runtime-x",
+        ),
+        (secret("a", "") + &secret("b", hers).replace("hunter2", "hers"), "mv -f a b"),
+        (
+            directory("closed", r#"mode = "0700""#) + &secret("closed/a", r#"mode = "0644""#) + &directory("cache", hers),
+            "rmdir cache; mv closed cache",
+        ),
+    ] {
+        on.machine.shell("rm -rf /srv/site/*");
+        let _ = on.manifest("apply", &site).success();
+        mallory(&on, &format!("cd /srv/site; {attack}"));
+        let applied = on.manifest("apply", &site);
+        assert_eq!(mallory(&on, "grep -rl hunter2 /srv/site"), "", "{attack}\n{applied}");
+    }
+}
+
+#[test]
+fn planted_program_is_replaced() {
+    let on = with_mallory(On::without_init());
+    mallory(&on, "printf a > /srv/site/a; ln -s /etc/passwd /srv/site/plan");
+    let inode = || on.machine.shell("stat -c %i /srv/site/a");
+    let planted = inode();
+    let _ = on.converges(&resource("file", "a", r#"path = "/srv/site/a"; content = "a"; owner = "root""#));
+    assert_ne!(inode(), planted, "she may have hers open");
+    let _ = on.run(&["plan", "/root/site/site.hcl", "--out", "/srv/site/plan"]).success();
+    on.machine.shell("grep -q ^root: /etc/passwd");
+}
+
+#[test]
+fn secret_goes_into_no_file_that_others_may_have_open() {
+    let on = with_mallory(On::without_init());
+    on.machine.shell("echo old > /srv/public; mkdir /srv/site/root; install -m 600 /dev/null /srv/site/root/a");
+    for path in ["/srv/public", "/srv/site/root/a"] {
+        let attributes = format!(r#"path = "{path}"; content = sensitive("hunter2"); mode = "0600"; write = "in-place""#);
+        says(&on.manifest("apply", &resource("file", "a", &attributes)).exits_with(1), "a secret is not written into it");
+    }
+}
+
+#[test]
+fn permissions_come_after_editors() {
+    let on = On::without_init();
+    let line = resource("line", "a", r#"path = "/srv/a"; line = "a"; create = true"#);
+    let _ = on.converges(&(line + &resource("permissions", "a", r#"path = "/srv"; mode = "go-rwx""#)));
+}
+
+#[test]
+fn planted_keys_are_not_adopted() {
+    let on = with_mallory(On::without_init().with_packages("openssl"));
     mallory(&on, "openssl genpkey -algorithm ed25519 > /tmp/a.key; touch /tmp/keys");
     let certificate = resource("certificate", "a", r#"path = "/srv/a.pem"; key = "/tmp/a.key"; names = ["a"]; owner = "root""#);
     says(&on.manifest("apply", &certificate).exits_with(1), "who knows this key");
@@ -168,11 +263,13 @@ fn revoked_key_cannot_log_in() {
         (old.replacen("AAAA", "AA\x0bAA", 1), &absent),
         (old.replace("ssh-rsa", "rsa-sha2-256"), &absent),
         (format!("{old}\n{old}"), &restricted),
+        (format!("cert-authority {old}\n{old}"), &absent),
     ] {
         plant("/home/mallory", &lines);
         assert!(logs_in("mallory"), "sshd accepts {lines:?}");
         let applied = on.manifest("apply", &resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}"))).success();
         assert!(!logs_in("mallory"), "{lines:?}\n{applied}");
+        assert!(!on.machine.read("/home/mallory/.ssh/authorized_keys").contains("cert-authority"));
     }
     for attributes in [&exclusive, &absent, &restricted] {
         plant("/home/mallory", &old);

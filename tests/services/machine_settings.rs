@@ -290,7 +290,7 @@ fn permissions_apply_to_whole_directory() {
     "#;
     let modes = || on.machine.shell("cd /srv/app && stat -c '%a %U %n' . bin bin/run data link own; stat -c %U /etc/passwd");
     let _ = on.converges(manifest);
-    let all = "750 daemon .\n750 daemon bin\n750 daemon bin/run\n660 daemon data\n777 root link\n604 root own\nroot\n";
+    let all = "750 daemon .\n750 daemon bin\n750 daemon bin/run\n660 daemon data\n777 root link\n604 daemon own\nroot\n";
     assert_eq!(modes(), all);
     on.machine.shell("cd /srv/app; chown root bin/run; touch new");
     says(&on.converges(manifest), "`bin/run`, `new`");

@@ -41,6 +41,14 @@ impl On {
         Self::with(crate::with_runtime(System::Debian).enter())
     }
 
+    /// Installs packages of a usual server.
+    #[track_caller]
+    pub fn with_packages(self, packages: &str) -> Self {
+        testkit::machine::repositories::offer_servers(&self.machine);
+        self.machine.shell(&format!("apt-get install -qq -y {packages} > /dev/null; mkdir -p /run/sshd"));
+        self
+    }
+
     fn with(machine: Machine) -> Self {
         machine.shell("mkdir -p /root/site");
         Self { machine }

@@ -93,6 +93,8 @@ fn mount_exposes_and_hides_nothing_guarded() {
         r#"path = "/mnt"; device = "etc"; fstype = "none"; options = ["bind"]"#,
         r#"path = "/etc/runtime"; device = "none"; fstype = "tmpfs""#,
         r#"path = "/etc/runtime"; device = "/dev/sdb1"; fstype = "tmpfs""#,
+        r#"path = "/etc/runtime"; device = "/dev/sdb1"; fstype = "mqueue""#,
+        r#"path = "/etc/runtime"; device = "/dev/shm"; fstype = "ext4"; options = ["bind"]"#,
     ] {
         says(&mount(attributes).exits_with(1), "denied");
         assert_eq!(on.machine.read("/etc/fstab"), "", "{attributes}");
@@ -108,8 +110,19 @@ fn mount_exposes_and_hides_nothing_guarded() {
 }
 
 #[test]
-fn suggested_policy_allows_certificate() {
+fn secret_inherits_no_group_that_the_row_lacks() {
     let on = On::without_init();
+    on.machine.shell(
+        "install -d -g daemon -m 2755 /srv/a; mkdir -pm 700 /etc/runtime/secrets; (umask 077; echo a > /etc/runtime/secrets/db)",
+    );
+    let file = resource("file", "a", r#"path = "/srv/a/a"; content = secret("db"); mode = "0640""#);
+    let _ = suggest(&on, &file);
+    says(&on.manifest("apply", &file).exits_with(1), "does not list `daemon`");
+}
+
+#[test]
+fn suggested_policy_allows_certificate() {
+    let on = On::without_init().with_packages("openssl");
     let certificate = resource("certificate", "a", r#"path = "/srv/a.pem"; key = "/srv/a.key"; names = ["a.example"]"#);
     let _ = suggest(&on, &certificate);
     let _ = on.converges(&certificate);

@@ -55,11 +55,16 @@ fn renamed_file_stays_secret() {
 
 #[test]
 fn keys_and_password_hashes_are_secrets() {
-    let on = On::without_init();
+    let on = On::without_init().with_packages("openssl");
     on.machine
         .shell("usermod -p '$6$hunter2' root; usermod -p '$6$hunter2b' root; openssl genpkey -algorithm ed25519 > /srv/own.key");
     let _ = on.converges(&resource("certificate", "a", r#"path = "/srv/a.pem"; key = "/srv/a.key"; names = ["a.example"]"#));
-    for path in ["/srv/a.key", "/srv/own.key", "/etc/shadow", "/etc/shadow-"] {
+    on.machine.write("/srv/key.json", r#"{"private_key": "-----BEGIN PRIVATE KEY-----\nhunter2\n"}"#);
+    on.machine.write("/srv/key.asc", "-----BEGIN PGP PRIVATE KEY BLOCK-----\nhunter2\n");
+    on.machine.shell("touch /srv/mounted; mount --bind /etc/shadow /srv/mounted");
+    let validated = r#"path = "/srv/b"; content = "a"; validate = ["/bin/sh", "-c", "cat /etc/shadow && exit 1", "{}"]"#;
+    assert!(!on.manifest("plan", &resource("file", "a", validated)).to_string().contains("hunter2"));
+    for path in ["/srv/a.key", "/srv/own.key", "/srv/key.json", "/srv/key.asc", "/srv/mounted", "/etc/shadow", "/etc/shadow-"] {
         let plan = on.manifest("plan", &resource("file", "a", &format!("path = \"{path}\"; content = \"a\"")));
         let output = format!("{plan}{}", on.run(&["export", &format!("file:{path}")]));
         assert!(!output.contains("hunter2") && !output.contains("PRIVATE KEY"), "{output}");
@@ -111,4 +116,35 @@ fn audit_trail_has_every_call_and_no_secret() {
     let log = on.machine.shell("RUNTIME_LOG=text runtime plan /root/site/site.hcl 2>&1 > /dev/null || true");
     assert!(log.contains("resource{address=file.a") && log.contains("host call denied"), "{log}");
     says(&on.machine.run(&["env", "RUNTIME_LOG=yes", "runtime", "facts"]).exits_with(64), "`text` or `json`");
+}
+
+#[test]
+fn editors_and_trees_write_secrets() {
+    let on = On::without_init();
+    on.machine.shell("mkdir -pm 700 /etc/runtime/secrets; (umask 077; printf hunter2 > /etc/runtime/secrets/db)");
+    on.machine.write("/etc/runtime/policy.hcl", "builtins { allow = [\"*\"] }\nsecret \"db\" {\nowners = [\"site\"]\nmodules = [\"setting\", \"line\", \"block\", \"tree\"]\n}\n");
+    for (index, secret) in [r#"sensitive("hunter2")"#, r#"secret("db")"#].into_iter().enumerate() {
+        on.machine.shell(&format!("mkdir /srv/{index}; echo 'password=old' > /srv/{index}/line"));
+        let site = [
+            ("setting", "a.json", format!(r#"create = true; values = {{ db = {{ user = "a", password = {secret} }} }}"#)),
+            ("line", "line", format!(r#"line = "password=${{{secret}}}"; pattern = "^password="; mode = "0600""#)),
+            ("block", "block", format!(r#"create = true; name = "a"; content = {secret}"#)),
+            ("tree", "tree", format!("files = {{ a = {secret} }}")),
+        ];
+        let site =
+            site.map(|(type_name, name, more)| resource(type_name, "a", &format!("path = \"/srv/{index}/{name}\"; {more}")));
+        let output = format!("{}{}", on.converges(&site.concat()), on.run(&["export", &format!("file:/srv/{index}/line")]));
+        assert!(!output.contains("hunter2"), "{output}");
+        assert_eq!(
+            on.machine.shell(&format!("grep -rl hunter2 /srv/{index} /var/lib/runtime | xargs stat -c %a | xargs")),
+            "600 600 600 600\n"
+        );
+    }
+    // A file of another user is neither taken from that user nor left to that user without a word.
+    on.machine.shell("install -d -o daemon /srv/app; install -o daemon /dev/null /srv/app/a.ini");
+    let setting = |more: &str| {
+        resource("setting", "a", &format!(r#"path = "/srv/app/a.ini"; values = {{ a = sensitive("hunter2") }}; {more}"#))
+    };
+    says(&on.manifest("apply", &setting("")).exits_with(1), "declare `owner`, `group` and `mode`");
+    let _ = on.converges(&setting(r#"owner = "daemon"; mode = "0600""#));
 }

@@ -45,7 +45,8 @@ resource "sysctl" "network" {
 }
 
 resource "sysctl" "kernel" {
-  name = "60-hardening-kernel"
+  # Debian's `99-protect-links.conf` sets some of these, and the last file wins.
+  name = "99-zz-hardening-kernel"
   values = {
     "fs.protected_fifos"               = 2
     "fs.protected_hardlinks"           = 1

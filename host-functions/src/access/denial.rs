@@ -119,6 +119,8 @@ pub enum Rule {
         /// Path under which the secret was written.
         path: Vec<u8>,
     },
+    /// A file would keep its secret, and get another owner or a wider mode.
+    SecretExposed,
     /// A file with a secret would have a wider mode than policy allows.
     SecretMode {
         /// Widest allowed mode.
@@ -313,6 +315,9 @@ impl fmt::Display for Rule {
             Rule::SensitiveAsset => f.write_str("the asset is sensitive"),
             Rule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),
             Rule::SecretFile { .. } => f.write_str("the file holds a secret"),
+            Rule::SecretExposed => f.write_str(
+                "the file holds a secret that policy limits, or that was moved here, so it gets no more readers: remove or replace it",
+            ),
             Rule::SecretMode { widest } => write!(f, "policy allows at most mode {widest:04o} for a file with this secret"),
             Rule::SecretAccount { name } => write!(f, "the `secret` row of the policy does not list `{name}` in `accounts`"),
             Rule::ForeignSecret => f.write_str("the sensitive value belongs to another resource"),

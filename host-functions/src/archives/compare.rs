@@ -18,6 +18,14 @@ use crate::files::{CHUNK, is_reliable};
 /// Files whose content is that of the archive, with their metadata from before they were read.
 type SameFiles = BTreeMap<String, Stat>;
 
+/// Attributes of a member that no other resource decides on.
+#[derive(Clone, Copy)]
+struct Compared {
+    owner: Option<u32>,
+    group: Option<u32>,
+    mode: bool,
+}
+
 impl HostContext {
     /// Implements `compare`. The caller has authorized the request.
     pub(super) fn compare_archive(
@@ -30,6 +38,9 @@ impl HostContext {
         let recorded = recorded.iter().map(|name| parse(name)).collect::<Result<BTreeSet<_>, _>>()?;
         let (_, directory) = self.open_archive_directory(request, path)?;
         let mut listing = Listing::new(archive.strip, &archive.include);
+        if let Some(directory) = &directory {
+            listing.follow(directory.inner_links(self.node().root(), |name| recorded.contains(&(name, false)))?);
+        }
         let (mut same, mut buffers) = (SameFiles::new(), [vec![0; CHUNK], vec![0; CHUNK]]);
         self.read_archive(archive, &mut |entry| {
             let added = listing.add(&entry.name, &entry.kind, entry.mode)?;
@@ -54,7 +65,13 @@ impl HostContext {
                 (Some(stat), Some(directory)) => {
                     refuse_other_kind(directory, name, member, &stat, &recorded)?;
                     let is_own = recorded.contains(&(name.as_str(), member.is_directory()));
-                    if differs(directory, name, member, &stat, archive, &same, is_own)? {
+                    let [owner, group, mode] = self.declared_by_others(path, name).unwrap_or_default();
+                    let wanted = Compared {
+                        owner: archive.owner.filter(|_| !owner),
+                        group: archive.group.filter(|_| !group),
+                        mode: !mode,
+                    };
+                    if differs(directory, name, member, &stat, wanted, &same, is_own)? {
                         comparison.changed.push(full.clone());
                     }
                 }
@@ -93,7 +110,10 @@ impl HostContext {
             let stat = directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
             let (full, is_left) = (shown(name, is_directory), self.is_left_to_other(path, name));
             fingerprint.add(&full, stat.as_ref(), is_left);
-            if is_left || stat.is_none_or(|stat| is_directory != is_kind(&stat, Kind::Directory)) {
+            if is_left
+                || self.is_in_other_tree(path, name)
+                || stat.is_none_or(|stat| is_directory != is_kind(&stat, Kind::Directory))
+            {
                 missing.push(full);
             }
         }
@@ -173,17 +193,17 @@ fn differs(
     name: &str,
     member: &Member,
     stat: &Stat,
-    archive: &Archive,
+    compared: Compared,
     same: &SameFiles,
     is_own: bool,
 ) -> Result<bool, CallError> {
-    let (mode, owners) = (stat.st_mode & 0o7777, [(archive.owner, stat.st_uid), (archive.group, stat.st_gid)]);
+    let (mode, owners) = (stat.st_mode & 0o7777, [(compared.owner, stat.st_uid), (compared.group, stat.st_gid)]);
     let has_owners = owners.iter().all(|(wanted, found)| wanted.is_none_or(|wanted| wanted == *found));
     Ok(match member {
         Member::Directory { .. } if !is_kind(stat, Kind::Directory) => true,
         // A directory that somebody else has made keeps its attributes. That includes the top.
-        Member::Directory { mode: wanted } => is_own && !name.is_empty() && !(has_owners && mode == *wanted),
-        Member::File { mode: wanted } => !(has_owners && mode == *wanted && same.contains_key(name)),
+        Member::Directory { mode: wanted } => is_own && !name.is_empty() && !(has_owners && (mode == *wanted || !compared.mode)),
+        Member::File { mode: wanted } => !(has_owners && (mode == *wanted || !compared.mode) && same.contains_key(name)),
         Member::Symlink { target } => !(has_owners && directory.read_link(name)?.as_deref() == Some(target.as_bytes())),
         Member::HardLink { file } => {
             directory.stat(file)?.is_none_or(|file| (file.st_dev, file.st_ino) != (stat.st_dev, stat.st_ino))

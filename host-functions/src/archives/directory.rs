@@ -3,17 +3,23 @@
 //! Every access starts at its open descriptor. The kernel follows no links from there, and does not leave
 //! the file system, so a directory that another user can change leads nowhere else.
 
+use std::collections::BTreeMap;
+
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, Stat};
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 
+use super::listing::parse;
 use crate::access::{AccessRequest, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::files::object::Kind;
 use crate::files::resolved_path::ResolvedPath;
 use crate::text::escape_bytes;
+use crate::tree::Holder;
+use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
+use crate::tree::root::Root;
 
 const WITHIN: ResolveFlags =
     ResolveFlags::BENEATH.union(ResolveFlags::NO_SYMLINKS).union(ResolveFlags::NO_MAGICLINKS).union(ResolveFlags::NO_XDEV);
@@ -46,9 +52,25 @@ impl HostContext {
 
     /// Returns true if another resource of the run manages this member. It is then left to that resource.
     pub(crate) fn is_left_to_other(&self, path: &NodePath, name: &str) -> bool {
+        self.other_holder(path, name).is_some_and(|holder| !holder.path.ends_with(b"/**"))
+    }
+
+    /// Returns true if the member lies in a subdirectory that another resource fills.
+    pub(crate) fn is_in_other_tree(&self, path: &NodePath, name: &str) -> bool {
+        let tree = self.other_holder(path, name).and_then(|holder| Some(holder.path.strip_suffix(b"/**")?.len()));
+        tree.is_some_and(|length| length > path.as_bytes().len())
+    }
+
+    fn other_holder(&self, path: &NodePath, name: &str) -> Option<Holder> {
         let member = crate::access::join(path.as_bytes(), name.as_bytes());
-        let holder = self.node().path_claims().and_then(|claims| claims.other_holder(&member, &self.permissions().resource));
-        holder.is_some_and(|holder| holder.path == member)
+        self.node().path_claims()?.other_holder(&member, &self.permissions().resource)
+    }
+
+    /// Returns for owner, group and mode of a member whether another resource decides on it.
+    pub(crate) fn declared_by_others(&self, path: &NodePath, name: &str) -> Option<[bool; 3]> {
+        let member =
+            if name.is_empty() { path.as_bytes().to_vec() } else { crate::access::join(path.as_bytes(), name.as_bytes()) };
+        self.node().path_claims()?.declared_by_others(path.as_bytes(), &member, &self.permissions().resource)
     }
 }
 
@@ -62,6 +84,29 @@ impl Directory {
             Err(Errno::NOTDIR | Errno::LOOP) => Err(CallError::WrongKind(format!("`{shown}` is not a directory"))),
             Err(errno) => Err(resolved.failed("opening", errno)),
         }
+    }
+
+    /// Returns the links at the top that lead to a subdirectory, with their targets, such as `man` in `/usr/local`. Leaves out
+    /// those of the resource itself, and all if another user could have made them.
+    pub(crate) fn inner_links(&self, root: &Root, is_own: impl Fn(&str) -> bool) -> Result<BTreeMap<String, String>, CallError> {
+        let (mut links, failed) = (BTreeMap::new(), |errno| self.failed("listing", "", errno));
+        if !is_trusted_directory(root, &rustix::fs::fstat(&self.fd).map_err(failed)?) {
+            return Ok(links);
+        }
+        for entry in rustix::fs::Dir::read_from(&self.fd).map_err(failed)? {
+            let entry = entry.map_err(failed)?;
+            let name = entry.file_name().to_str().ok().filter(|name| entry.file_type().is_symlink() && !is_own(name));
+            let Some(name) = name else { continue };
+            let target = self.read_link(name)?.and_then(|target| String::from_utf8(target).ok()).unwrap_or_default();
+            let is_trusted = self.stat(name)?.is_some_and(|stat| is_trusted_owner(root, stat.st_uid));
+            if is_trusted
+                && matches!(parse(&target), Ok((_, false)))
+                && self.subdirectory(&target).is_ok_and(|found| found.is_some())
+            {
+                links.insert(name.to_owned(), target);
+            }
+        }
+        Ok(links)
     }
 
     pub(crate) fn fd(&self) -> BorrowedFd<'_> {

@@ -66,13 +66,26 @@ pub(super) struct Listing {
     include: Vec<String>,
     members: BTreeMap<String, Member>,
     names: usize,
+    /// Subdirectories by the name of a link to them.
+    links: BTreeMap<String, String>,
 }
 
 impl Listing {
     /// Starts a list without members. `strip` and `include` are those of the WIT.
     pub(super) fn new(strip: u32, include: &[String]) -> Self {
         let include = include.iter().map(|name| name.trim_end_matches('/').to_owned()).collect();
-        Self { strip: strip as usize, include, members: BTreeMap::new(), names: 0 }
+        Self { strip: strip as usize, include, members: BTreeMap::new(), names: 0, links: BTreeMap::new() }
+    }
+
+    /// Puts the members of a directory with the name of one of these links into its target.
+    pub(super) fn follow(&mut self, links: BTreeMap<String, String>) {
+        self.links = links;
+    }
+
+    /// Returns the name of a member behind the link that it starts with, or else `name`.
+    fn behind_link(&self, name: String, is_directory: bool) -> String {
+        let (first, rest) = name.split_at(name.find('/').unwrap_or(name.len()));
+        self.links.get(first).filter(|_| is_directory || !rest.is_empty()).map(|target| format!("{target}{rest}")).unwrap_or(name)
     }
 
     /// Adds a member. Returns its name and type, or `None` if it is not to be unpacked.
@@ -81,13 +94,14 @@ impl Listing {
         let Some(own) = self.name(name)?.filter(|own| !own.is_empty() || *kind == EntryKind::Directory) else {
             return Ok(None);
         };
+        let own = self.behind_link(own, *kind == EntryKind::Directory);
         let member = match kind {
             EntryKind::File => Member::File { mode: mode & MODE },
             // The owner must always be able to enter it.
             EntryKind::Directory => Member::Directory { mode: mode & MODE | 0o700 },
             EntryKind::Symlink(target) => Member::Symlink { target: link_target(&own, name, target)? },
             EntryKind::HardLink(target) => match self.name(target)? {
-                Some(file) => Member::HardLink { file },
+                Some(file) => Member::HardLink { file: self.behind_link(file, false) },
                 None => return Err(leaves(name, "is a link to a member that is not unpacked")),
             },
             EntryKind::Special => return Err(leaves(name, "is a device, pipe or socket")),
@@ -98,7 +112,10 @@ impl Listing {
 
     /// Returns all members with their parent directories, after the last one was added.
     pub(super) fn finish(mut self) -> Result<BTreeMap<String, Member>, CallError> {
-        let is_missing = |name: &&String| !self.members.keys().any(|member| is_within(member, name));
+        let is_missing = |name: &&String| {
+            let places = [(*name).clone(), self.behind_link((*name).clone(), true)];
+            !self.members.keys().any(|member| places.iter().any(|place| is_within(member, place)))
+        };
         if let Some(name) = self.include.iter().find(is_missing) {
             return Err(CallError::invalid(format!("the archive has no `{}`", escape_bytes(name.as_bytes()))));
         }

@@ -30,6 +30,8 @@ const MAX_LIST: u64 = 8 << 20;
 pub(super) struct Ownership {
     pub(super) owner: Option<u32>,
     pub(super) group: Option<u32>,
+    /// True in the directory of another user, whose access list the object must not keep.
+    pub(super) clears_lists: bool,
 }
 
 impl Ownership {
@@ -41,6 +43,9 @@ impl Ownership {
     pub(super) fn set(self, fd: BorrowedFd<'_>, mode: u32) -> Result<(), Errno> {
         let (owner, group) = self.ids();
         rustix::fs::fchown(fd, owner, group)?;
+        if self.clears_lists {
+            crate::files::takeover::remove_named_entries(fd)?;
+        }
         rustix::fs::fchmod(fd, Mode::from_raw_mode(mode))
     }
 }

@@ -14,6 +14,7 @@ use crate::access::{AccessRequest, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::files::resolved_path::ResolvedPath;
+use crate::files::takeover::inherits_from_other;
 
 /// Archive whose files are complete in the staging directory.
 struct Prepared {
@@ -48,7 +49,7 @@ impl HostContext {
                 return Err(error);
             }
         };
-        match self.prepare(&directory, &mut staging, is_new, archive, &wanted) {
+        match self.prepare(&directory, &mut staging, is_new, archive, &wanted, obsolete) {
             Ok(prepared) => {
                 let placed = place(&directory, staging, &prepared, archive, &wanted, obsolete);
                 // Any other error would say that nothing has changed.
@@ -97,10 +98,12 @@ impl HostContext {
         is_new: bool,
         archive: &Archive,
         wanted: &BTreeSet<&str>,
+        obsolete: &[String],
     ) -> Result<Prepared, CallError> {
         let top = is_new.then(|| shown("", true));
         staging.record_created(top.as_slice())?;
         let (mut listing, mut files) = (Listing::new(archive.strip, &archive.include), BTreeMap::new());
+        listing.follow(directory.inner_links(self.node().root(), |name| obsolete.iter().any(|own| own == name))?);
         self.read_archive(archive, &mut |entry| {
             if let Some((name, Member::File { mode })) = listing.add(&entry.name, &entry.kind, entry.mode)?
                 && wanted.contains(name.as_str())
@@ -131,7 +134,11 @@ fn open_or_create(resolved: &ResolvedPath, archive: &Archive) -> Result<(Directo
     let failed = |errno| resolved.failed("creating", errno);
     rustix::fs::mkdirat(&resolved.parent, &resolved.name, Mode::RWXU).map_err(failed)?;
     let directory = Directory::open(resolved)?.ok_or_else(|| failed(Errno::NOENT))?;
-    let ownership = Ownership { owner: archive.owner, group: archive.group };
+    let ownership = Ownership {
+        owner: archive.owner,
+        group: archive.group,
+        clears_lists: inherits_from_other(&resolved.parent, archive.owner),
+    };
     ownership.set(directory.fd(), DIRECTORY_MODE).map_err(failed)?;
     Ok((directory, true))
 }
@@ -140,7 +147,11 @@ fn open_or_create(resolved: &ResolvedPath, archive: &Archive) -> Result<(Directo
 fn ownership(directory: &Directory, name: &str, archive: &Archive) -> Result<Ownership, CallError> {
     let stat = directory.stat(name)?;
     let owner = archive.owner.or(stat.map(|stat| stat.st_uid));
-    Ok(Ownership { owner, group: archive.group.or(stat.map(|stat| stat.st_gid)) })
+    Ok(Ownership {
+        owner,
+        group: archive.group.or(stat.map(|stat| stat.st_gid)),
+        clears_lists: inherits_from_other(directory.fd(), owner),
+    })
 }
 
 /// Changes the directory: removes the obsolete members, and puts the others in place.

@@ -20,6 +20,9 @@ impl assets::Host for HostContext {
 
     fn read(&mut self, name: String, offset: u64, length: u32) -> Result<Vec<u8>, CallError> {
         let asset = parse(&name)?;
+        if let (AssetName::Secret(slot), true) = (&asset, self.permissions().reads_secret_files) {
+            return self.read_own_secret(slot, offset, length);
+        }
         self.authorize(&requests::read(&asset))?;
         let digest = plain(&asset)?;
         let failed = |error: io::Error| CallError::Other(format!("reading asset {digest}: {}", error.kind()));
@@ -52,6 +55,19 @@ impl SkipError {
 }
 
 impl HostContext {
+    /// Returns a sensitive value to a built-in editor, which could read it from its file as well. All that the editor then
+    /// writes is a secret.
+    fn read_own_secret(&mut self, slot: &str, offset: u64, length: u32) -> Result<Vec<u8>, CallError> {
+        self.authorize(&requests::read_secret(slot))?;
+        let secret = self
+            .assets()
+            .secret(slot)
+            .ok_or_else(|| CallError::invalid("the sensitive value is no text, or no longer declared"))?;
+        (self.has_read_secret, self.adds_secret) = (true, true);
+        self.spoil_trace();
+        Ok(secret.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)).take(length as usize).copied().collect())
+    }
+
     /// Skips `bytes` bytes of the content. Checks the deadline after each chunk.
     fn skip(&self, content: &mut dyn Read, bytes: u64) -> Result<(), SkipError> {
         let mut left = bytes;

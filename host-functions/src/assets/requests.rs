@@ -10,6 +10,11 @@ pub(crate) fn read(name: &AssetName) -> AccessRequest {
     about("assets.read", name, AssetUse::Read)
 }
 
+pub(crate) fn read_secret(slot: &str) -> AccessRequest {
+    AccessRequest::new("assets.read", Operation::Content, AssetName::Secret(slot.to_owned()))
+        .needs(Permission::Secret { slot: slot.to_owned() })
+}
+
 fn about(function: &'static str, name: &AssetName, wanted: AssetUse) -> AccessRequest {
     AccessRequest::new(function, Operation::Content, name).needs(Permission::Asset { name: name.clone(), wanted })
 }

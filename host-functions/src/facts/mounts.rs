@@ -59,7 +59,10 @@ fn mount(line: &str) -> Option<(Vec<u8>, Mount)> {
     let mut after = after.split(' ');
     let text = |field: &str| escape_bytes(&unescape(field));
     let (kind, source) = (text(after.next()?), text(after.next()?));
-    let options = options.split(',').map(text).collect();
+    // Those of other file systems may name accounts and paths.
+    let own =
+        after.next().filter(|_| kind == "tmpfs").into_iter().flat_map(|own| own.split(',')).filter(|option| option.contains('='));
+    let options = options.split(',').chain(own).map(text).collect();
     Some((unescape(path), Mount { kind, source, options }))
 }
 

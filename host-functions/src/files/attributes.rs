@@ -14,7 +14,9 @@ use crate::access::{AccessRequest, Attributes, Rule};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::{Fingerprint, Identity};
-use crate::tree::resolve::is_trusted_directory;
+use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
+
+const STICKY: u32 = 0o1000;
 
 impl Attributes {
     /// Fails for invalid values.
@@ -63,8 +65,8 @@ impl HostContext {
         if kind == Kind::File && ownership(&stat, wanted).is_some() {
             self.allow_capabilities(request, &resolved, handle.as_fd())?;
         }
-        self.allow_exposing(request, &resolved, &stat, wanted)?;
         self.refuse_hard_links(&resolved, kind, &stat)?;
+        self.allow_exposing(request, &resolved, &stat, wanted)?;
         let set = set_on_handle(&resolved, handle.as_fd(), &stat, wanted);
         if set.is_err() && rustix::fs::fstat(&handle).is_ok_and(|now| Fingerprint::of(&now) == Fingerprint::of(&stat)) {
             // Any change of an attribute updates the change time, so nothing has changed.
@@ -117,9 +119,24 @@ impl HostContext {
         Err(CallError::UnsafePath(format!("`{}` has other hard links, so it may be any file", resolved.shown)))
     }
 
-    /// Returns true if another user could have created the object, now or before a run closed its directory.
+    /// Returns true if another user could have created the object or moved a directory above it, now or before a run closed
+    /// that directory.
     pub(super) fn may_be_planted(&self, resolved: &ResolvedPath) -> Result<bool, CallError> {
-        Ok(!self.is_in_trusted_directory(resolved)? || Label::TakenOver.read(resolved, b".").is_some())
+        let (root, failed) = (self.node().root(), |errno| resolved.failed("accessing a directory above", errno));
+        let (mut name, mut below) = (if resolved.name == b"." { b"..".to_vec() } else { b".".to_vec() }, None);
+        loop {
+            let stat = rustix::fs::statat(&resolved.parent, name.as_slice(), AtFlags::empty()).map_err(failed)?;
+            if below == Some(Identity::of(&stat)) {
+                return Ok(false);
+            }
+            // In a sticky directory, nobody can move a directory of root.
+            let is_fixed = below.is_some() && is_trusted_owner(root, stat.st_uid) && stat.st_mode & STICKY != 0;
+            if !(is_fixed || is_trusted_directory(root, &stat)) || Label::TakenOver.read(resolved, &name).is_some() {
+                return Ok(true);
+            }
+            below = Some(Identity::of(&stat));
+            name.extend(b"/..");
+        }
     }
 
     /// Returns true if no other user can write to the directory of the object.

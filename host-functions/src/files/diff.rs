@@ -25,7 +25,7 @@ pub const MAX_SIDE: u64 = MAX_READ as u64;
 /// Maximum length of a difference, in bytes. Longer ones are truncated, with a note.
 pub const MAX_DIFF: usize = 64 * 1024;
 
-/// Number of unchanged lines shown around each change.
+/// Number of unchanged lines shown around each change. A file that not everybody can read may have a password in them.
 const CONTEXT: usize = 3;
 
 /// Maximum time to search for a minimal difference. After that, the difference is still correct,
@@ -78,8 +78,8 @@ fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Resu
     let object = context.open(path.to_vec())?;
     let before = before(context, &object);
     context.table.delete(object)?;
-    let (before_size, before) = match before? {
-        Before::File(size, content) => (size, content),
+    let (before_size, before, context_lines) = match before? {
+        Before::File { size, content, is_public } => (size, content, if is_public { CONTEXT } else { 0 }),
         Before::Other(kind) => return Ok(TextDiff::Summary(format!("{kind} → file, {after_size} bytes"))),
     };
     let after = match content {
@@ -91,7 +91,7 @@ fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Resu
         return Ok(concealed());
     }
     Ok(match (before.as_deref().and_then(as_text), after.as_deref().and_then(as_text)) {
-        (Some(before), Some(after)) => TextDiff::Unified(unified(before, after, context.deadline())),
+        (Some(before), Some(after)) => TextDiff::Unified(unified(before, after, context_lines, context.deadline())),
         _ => {
             let what = if before_size > MAX_SIDE || after_size > MAX_SIDE { "large" } else { "binary" };
             TextDiff::Summary(format!("{what}, {before_size} → {after_size} bytes"))
@@ -112,18 +112,25 @@ fn holds_secret(context: &mut HostContext, path: &[u8]) -> Result<bool, CallErro
 enum Before {
     /// File, with its size and content. The content is `None` if it is too large. A missing file
     /// counts as empty.
-    File(u64, Option<Vec<u8>>),
+    File {
+        size: u64,
+        content: Option<Vec<u8>>,
+        is_public: bool,
+    },
     Other(&'static str),
 }
 
 fn before(context: &mut HostContext, object: &Resource<Object>) -> Result<Before, CallError> {
     let handle = || Resource::new_borrow(object.rep());
-    let Some(observation) = context.observe(handle(), WitDetail::empty())? else { return Ok(Before::File(0, Some(Vec::new()))) };
+    let Some(observation) = context.observe(handle(), WitDetail::empty())? else {
+        return Ok(Before::File { size: 0, content: Some(Vec::new()), is_public: true });
+    };
+    let is_public = observation.mode & 0o004 != 0;
     match observation.kind {
-        WitKind::File if observation.size > MAX_SIDE => Ok(Before::File(observation.size, None)),
+        WitKind::File if observation.size > MAX_SIDE => Ok(Before::File { size: observation.size, content: None, is_public }),
         WitKind::File => {
             let content = HostObject::read(context, handle(), 0, MAX_READ)?;
-            Ok(Before::File(content.len() as u64, Some(content)))
+            Ok(Before::File { size: content.len() as u64, content: Some(content), is_public })
         }
         WitKind::Directory => Ok(Before::Other("directory")),
         WitKind::Symlink => Ok(Before::Other("symbolic link")),
@@ -136,10 +143,10 @@ fn as_text(bytes: &[u8]) -> Option<&str> {
     std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'))
 }
 
-fn unified(before: &str, after: &str, deadline: Instant) -> String {
+fn unified(before: &str, after: &str, context_lines: usize, deadline: Instant) -> String {
     let until = deadline.min(Instant::now() + PATIENCE);
     let difference = Difference::configure().deadline(until).diff_lines(before, after);
-    let text = difference.unified_diff().context_radius(CONTEXT).to_string();
+    let text = difference.unified_diff().context_radius(context_lines).to_string();
     shown(&text)
 }
 

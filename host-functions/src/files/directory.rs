@@ -10,6 +10,7 @@ use super::new_mode::mode_of_new;
 use super::object::Object;
 use super::requests;
 use super::resolved_path::ResolvedPath;
+use super::takeover::{clear_access_lists, inherits_from_other};
 use crate::access::{AccessRequest, Attributes, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -20,7 +21,7 @@ use crate::tree::resolve::Target;
 /// Mode that programs pass to `mkdir`, before the umask applies.
 const NEW_DIRECTORY_MODE: u32 = 0o777;
 
-const SET_GROUP_ID: u32 = 0o2000;
+pub(super) const SET_GROUP_ID: u32 = 0o2000;
 
 impl HostContext {
     /// Checks that a program of the node may create the directory `path` for the user `owner`. The
@@ -111,6 +112,9 @@ impl HostContext {
             // The kernel has set this bit if the parent directory has it.
             None => mode_of_new(resolved, NEW_DIRECTORY_MODE)? | (stat.st_mode & SET_GROUP_ID),
         };
+        if inherits_from_other(&resolved.parent, attributes.owner) {
+            clear_access_lists(resolved, directory.as_fd())?;
+        }
         set_on_open(resolved, directory.as_fd(), Attributes { mode: Some(mode), ..attributes })?;
         rustix::fs::fsync(&directory).map_err(|errno| resolved.failed("syncing", errno))?;
         Ok(staging)

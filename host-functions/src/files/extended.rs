@@ -66,6 +66,10 @@ impl Extended {
         self
     }
 
+    pub(super) fn has_access_list(&self) -> bool {
+        self.0.iter().any(|(name, _)| name == ACCESS_LIST)
+    }
+
     /// Returns true if the file has capabilities.
     pub(super) fn raises_rights(&self) -> bool {
         self.0.iter().any(|(name, _)| name == CAPABILITY)
@@ -74,7 +78,7 @@ impl Extended {
     /// Sets the attributes on a new file. Set the owner before this call and the mode after it,
     /// because an access list affects both.
     pub(super) fn give(&self, resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<(), CallError> {
-        if !self.0.iter().any(|(name, _)| name == ACCESS_LIST) {
+        if !self.has_access_list() {
             remove_access_list(resolved, file)?;
         }
         for (name, value) in &self.0 {

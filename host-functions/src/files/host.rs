@@ -8,7 +8,7 @@ use wasmtime::component::Resource;
 use super::permissions::{Differing, PermissionChange};
 use super::symlink::check_target;
 use super::{Content, Detail, Object, Observation, Staged, requests};
-use crate::access::{Attributes, NodePath};
+use crate::access::{Attributes, NodePath, Permission};
 use crate::bindings::runtime::host::files;
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -47,7 +47,7 @@ impl TryFrom<files::Permissions> for PermissionChange {
 
     fn try_from(from: files::Permissions) -> Result<Self, CallError> {
         let files::Permissions { owner, group, remove, add, add_execute } = from;
-        if (remove | add | add_execute) > 0o777 {
+        if (remove | (add & !0o2000) | add_execute) > 0o777 {
             return Err(CallError::invalid("permission bits must be from 0 to 0o777"));
         }
         Ok(Self { owner, group, remove, add, add_execute })
@@ -122,7 +122,11 @@ impl files::HostObject for HostContext {
     fn make_directory(&mut self, object: Resource<Object>, attributes: files::Attributes) -> Result<(), CallError> {
         let object = self.object(&object)?;
         let attributes = checked(attributes)?;
-        let request = requests::make_directory(&object.path, attributes);
+        let request = match self.permissions().grant.builtin && attributes.mode.is_none() {
+            // `file` gives a parent the owner of the directory above it.
+            true => requests::make_directory(&object.path, Attributes::default()).needs(Permission::Attributes(attributes)),
+            false => requests::make_directory(&object.path, attributes),
+        };
         self.authorize(&request)?;
         self.make_object_directory(&request, &object, attributes)
     }

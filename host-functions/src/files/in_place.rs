@@ -12,7 +12,7 @@ use rustix::io::Errno;
 use super::Content;
 use super::attributes::{ownership, set_on_open};
 use super::copy::{copy_content, each_chunk};
-use super::extended::Capabilities;
+use super::extended::{Capabilities, Extended};
 use super::labels::Label;
 use super::object::{Kind, Object, SET_ID_BITS, Sameness, Seen};
 use super::resolved_path::ResolvedPath;
@@ -21,6 +21,7 @@ use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::Identity;
 use crate::tree::protected;
+use crate::tree::resolve::is_trusted_owner;
 
 /// File that is about to be written.
 struct Target {
@@ -90,7 +91,7 @@ impl HostContext {
         // The old content is still there while the attributes change.
         self.allow_exposing(request, &resolved, &stat, Attributes { mode: None, ..wanted })?;
         if self.is_new_secret(content) {
-            self.refuse_planted(&resolved, &stat, wanted)?;
+            self.refuse_open_file(&resolved, handle.as_fd(), &stat, wanted)?;
         }
         if protected::is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
             return Err(self.deny(request, Rule::Protected { what: "a kernel file system".to_owned() }));
@@ -111,18 +112,33 @@ impl HostContext {
         Ok(Target { resolved, file, stat, capabilities, length })
     }
 
-    /// Fails if a user who must not read the secret could have planted the file, and may still have it open.
-    fn refuse_planted(&self, resolved: &ResolvedPath, stat: &Stat, wanted: Attributes) -> Result<(), CallError> {
-        let Attributes { owner, group, mode } = self.attributes_of_secret(wanted);
-        let is_own_group = group == Some(stat.st_gid) || stat.st_mode & 0o070 == 0;
-        let is_private = owner == Some(stat.st_uid) && is_own_group && mode.is_some_and(|mode| stat.st_mode & 0o077 & !mode == 0);
-        if is_private || !self.may_be_planted(resolved)? {
-            return Ok(());
+    /// Fails if a user who must not read the secret may have the file open.
+    fn refuse_open_file(
+        &self,
+        resolved: &ResolvedPath,
+        handle: BorrowedFd<'_>,
+        stat: &Stat,
+        wanted: Attributes,
+    ) -> Result<(), CallError> {
+        let shown = &resolved.shown;
+        let is_planted = self.may_be_planted(resolved)?;
+        let Attributes { owner, group, mode } = if is_planted { self.attributes_of_secret(wanted) } else { wanted.or(stat) };
+        let keeps_owner = owner == Some(stat.st_uid) || is_trusted_owner(self.node().root(), stat.st_uid);
+        let keeps_group = group == Some(stat.st_gid) || stat.st_mode & 0o040 == 0;
+        if !keeps_owner || !keeps_group || mode.is_some_and(|mode| stat.st_mode & 0o044 & !mode != 0) {
+            return Err(CallError::UnsafePath(format!(
+                "other users can read `{shown}` and may have it open, so a secret is not written into it; replace or remove the file"
+            )));
         }
-        Err(CallError::UnsafePath(format!(
-            "another user could have planted `{}`, so a secret is not written into it; replace or remove the file",
-            resolved.shown
-        )))
+        // The owner of a planted file may have changed since its maker opened it.
+        let is_known =
+            Label::Secret.read(resolved, &resolved.name).is_some() || !is_trusted_owner(self.node().root(), stat.st_uid);
+        if is_planted && (!is_known || Extended::of(resolved, handle)?.has_access_list()) {
+            return Err(CallError::UnsafePath(format!(
+                "another user could have planted `{shown}`, so a secret is not written into it; replace or remove the file"
+            )));
+        }
+        Ok(())
     }
 }
 

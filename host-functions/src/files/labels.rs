@@ -8,12 +8,12 @@ use rustix::fs::XattrFlags;
 use super::resolved_path::ResolvedPath;
 
 /// Maximum size of a value, in bytes.
-const MAX_BYTES: usize = 16;
+const MAX_BYTES: usize = 32;
 
 /// Fact about an object. A label only ever restricts the host, since the owner of an object can set it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Label {
-    /// The file holds a secret. The value is its widest mode in octal digits, or empty.
+    /// The file holds a secret. The value is its widest mode in octal digits or nothing, `:`, and a digest of its path.
     Secret,
     /// Another user could once create files in the directory.
     TakenOver,

@@ -34,7 +34,7 @@ mod secret_files;
 mod stage;
 pub(crate) mod staged;
 mod symlink;
-mod takeover;
+pub(crate) mod takeover;
 mod tree;
 
 #[cfg(test)]

@@ -1,5 +1,9 @@
 //! Owner, group and permissions of everything in a directory.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
 use rustix::fd::AsFd as _;
 use rustix::fs::{Dir, Stat};
 
@@ -30,7 +34,15 @@ impl PermissionChange {
     /// Returns the mode that an object must have.
     fn mode(&self, found: u32, is_directory: bool) -> u32 {
         let execute = if is_directory || found & 0o111 != 0 { self.add_execute } else { 0 };
-        found & !self.remove | self.add | execute
+        // Only directories get the set-group-ID bit. A file would run with the rights of the group.
+        let add = if is_directory { self.add } else { self.add & !SET_ID_BITS };
+        found & !self.remove | add | execute
+    }
+
+    /// Returns the change without those of owner, group and mode that are true.
+    fn without(self, [owner, group, mode]: [bool; 3]) -> Self {
+        let change = Self { owner: self.owner.filter(|_| !owner), group: self.group.filter(|_| !group), ..self };
+        if mode { Self { remove: 0, add: 0, add_execute: 0, ..change } } else { change }
     }
 
     fn differs(&self, stat: &Stat, is_directory: bool) -> bool {
@@ -60,6 +72,7 @@ impl HostContext {
         let (_, directory) = self.open_archive_directory(request, path)?;
         let directory = directory.ok_or(CallError::NotFound)?;
         let (mut pending, mut differing) = (vec![String::new()], Differing::default());
+        let secret_files = self.node().secret_files().existing(self.node().root());
         while let Some(name) = pending.pop() {
             self.check_deadline()?;
             let Some(stat) = directory.stat(&name)? else { continue };
@@ -69,7 +82,13 @@ impl HostContext {
                 _ => continue,
             };
             self.guard(request, &stat)?;
-            if change.differs(&stat, is_directory) && (name.is_empty() || !self.is_left_to_other(path, &name)) {
+            let change = match change.differs(&stat, is_directory).then(|| self.declared_by_others(path, &name)).flatten() {
+                None => change,
+                // Only its own resource decides who reads a secret.
+                Some(_) if secret_files.iter().any(|file| *file == member_path(path, &name)) => change.without([true; 3]),
+                Some(declared) => change.without(declared),
+            };
+            if change.differs(&stat, is_directory) {
                 differing.count += 1;
                 differing.first.push(if name.is_empty() { ".".to_owned() } else { name.clone() });
                 // The order of a directory is arbitrary.
@@ -101,6 +120,7 @@ impl HostContext {
             false => directory.open_file(name)?.map(|(fd, _)| fd),
         };
         let (Some(fd), Some((parent, last))) = (fd, directory.parent(name)?) else { return Ok(()) };
+        let last = if last.is_empty() { "." } else { last };
         let resolved = ResolvedPath { parent: parent.into(), name: last.into(), shown: directory.path(name) };
         let stat = rustix::fs::fstat(&fd).map_err(|errno| resolved.failed("changing", errno))?;
         let ownership = Attributes { owner: change.owner, group: change.group, mode: None };
@@ -113,10 +133,14 @@ impl HostContext {
             }
             self.allow_mode(request, Some(stat.st_mode & SET_ID_BITS))?;
             self.allow_capabilities(request, &resolved, fd.as_fd())?;
-            self.allow_exposing(request, &resolved, &stat, Attributes { mode, ..ownership })?;
         }
+        self.allow_exposing(request, &resolved, &stat, Attributes { mode, ..ownership })?;
         set_on_open(&resolved, fd.as_fd(), Attributes { mode, ..ownership })
     }
+}
+
+fn member_path(directory: &NodePath, name: &str) -> PathBuf {
+    Path::new(OsStr::from_bytes(directory.as_bytes())).join(name)
 }
 
 fn shorten(names: &mut Vec<String>) {

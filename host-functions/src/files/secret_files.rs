@@ -3,8 +3,10 @@
 //! A file is marked before a secret is written to it, and loses the mark when the host removes it or replaces its whole
 //! content with a plain one.
 
+use std::sync::Arc;
+
 use rustix::fd::BorrowedFd;
-use rustix::fs::{FileType, Stat};
+use rustix::fs::{Dir, FileType, Mode, OFlags, Stat};
 
 use super::attributes::ownership;
 use super::labels::Label;
@@ -16,10 +18,16 @@ use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::secret_files::SecretFile;
 
-/// Returns true if `content` has a private key in the format PEM.
+/// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or in a JSON string.
 pub(super) fn has_private_key(content: &[u8]) -> bool {
-    let is_header = |line: &[u8]| line.starts_with(b"-----BEGIN ") && line.ends_with(b"PRIVATE KEY-----");
-    content.split(|byte| *byte == b'\n').any(|line| is_header(line.trim_ascii()))
+    let has_header = |line: &[u8]| {
+        let Some(start) = memchr::memmem::find(line, b"-----BEGIN ") else { return false };
+        let (before, header) = line.split_at(start);
+        let end = memchr::memmem::find(header, b"\\n").filter(|_| before.ends_with(b"\""));
+        let header = end.map(|end| &header[..end]).or(before.trim_ascii().is_empty().then(|| header.trim_ascii()));
+        header.is_some_and(|header| header.ends_with(b"PRIVATE KEY-----") || header.ends_with(b"PRIVATE KEY BLOCK-----"))
+    };
+    content.split(|byte| *byte == b'\n').any(has_header)
 }
 
 impl HostContext {
@@ -62,6 +70,11 @@ impl HostContext {
         stat: &Stat,
         wanted: Attributes,
     ) -> Result<(), CallError> {
+        let gained = wanted.mode.map_or(0, |mode| mode & 0o777 & !stat.st_mode);
+        // Another user may have moved a secret, or its closed directory, to a path that the manifest opens to them.
+        if (gained != 0 || ownership(stat, wanted).is_some()) && self.has_moved_secret(resolved, stat)? {
+            return Err(self.deny(request, Rule::SecretExposed));
+        }
         let Some(SecretFile { path, widest_mode }) = self.secret_file(resolved, stat) else { return Ok(()) };
         let permissions = self.permissions();
         if !permissions.grant.builtin && !permissions.conceals_content() && !self.may_read_secret(&path) {
@@ -69,11 +82,41 @@ impl HostContext {
         }
         let Some(widest) = widest_mode.filter(|widest| *widest != SecretLimit::ANY_MODE) else { return Ok(()) };
         // Only a resource that may use the secret has a row that names accounts.
-        let is_given_away = permissions.secret_limit.is_none() && ownership(stat, wanted).is_some();
-        if wanted.mode.is_some_and(|mode| mode & 0o777 & !widest & !stat.st_mode != 0) {
-            return Err(self.deny(request, Rule::SecretMode { widest }));
+        let is_own = permissions.secret_limit.is_some() && self.node().secret_files().at(self.node().root(), resolved).is_some();
+        let is_given_away = !is_own && ownership(stat, wanted).is_some();
+        let is_widened = gained & !widest != 0;
+        if is_given_away || is_widened { Err(self.deny(request, Rule::SecretExposed)) } else { Ok(()) }
+    }
+
+    /// Returns true if the object is a secret that another user could have moved here, or a closed directory with one.
+    fn has_moved_secret(&self, resolved: &ResolvedPath, stat: &Stat) -> Result<bool, CallError> {
+        let is_found = match FileType::from_raw_mode(stat.st_mode) {
+            FileType::RegularFile => self.node().secret_files().moved(self.node().root(), resolved).is_some(),
+            FileType::Directory if stat.st_mode & 0o001 == 0 => {
+                self.may_be_planted(resolved)? && self.contains_moved_secret(resolved, 0)?
+            }
+            _ => false,
+        };
+        Ok(is_found && self.may_be_planted(resolved)?)
+    }
+
+    fn contains_moved_secret(&self, resolved: &ResolvedPath, depth: usize) -> Result<bool, CallError> {
+        /// Maximum depth of a secret that a manifest has put into the directory.
+        const MAX_DEPTH: usize = 32;
+        self.check_deadline()?;
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let Ok(parent) = rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty()).map(Arc::new) else {
+            return Ok(self.node().secret_files().moved(self.node().root(), resolved).is_some());
+        };
+        let failed = |errno| resolved.failed("listing", errno);
+        for entry in Dir::read_from(&parent).map_err(failed)?.filter(|_| depth < MAX_DEPTH) {
+            let name = entry.map_err(failed)?.file_name().to_bytes().to_vec();
+            let inner = ResolvedPath { parent: Arc::clone(&parent), name, shown: resolved.shown.clone() };
+            if !matches!(inner.name.as_slice(), b"." | b"..") && self.contains_moved_secret(&inner, depth + 1)? {
+                return Ok(true);
+            }
         }
-        if is_given_away { Err(self.deny(request, Rule::SecretFile { path })) } else { Ok(()) }
+        Ok(false)
     }
 
     /// Fails if policy does not allow a file with the resource's secrets to have these attributes.
@@ -106,6 +149,7 @@ impl HostContext {
     pub(super) fn is_new_secret(&self, content: &Content) -> bool {
         match content {
             Content::Asset(_) => self.is_secret(content),
+            Content::Inline(_) if self.adds_secret => true,
             // An editor of a file with a key has read it.
             Content::Inline(bytes) => !self.has_read_secret && bytes.starts_with(b"-----BEGIN ") && has_private_key(bytes),
         }
@@ -126,8 +170,13 @@ impl HostContext {
         let old = || marks.at(root, resolved).or_else(|| marks.find(root, resolved, &resolved.stat().ok()??));
         // An edit keeps the limit.
         let widest_mode = self.permissions().secret_limit.as_ref().map(|limit| limit.mode).or_else(|| old()?.widest_mode);
-        Label::Secret.set(file, widest_mode.map(|mode| format!("{mode:o}")).unwrap_or_default().as_bytes());
-        let marked = marks.add([SecretFile { path: path.as_bytes().to_vec(), widest_mode }]);
+        let mark = SecretFile { path: path.as_bytes().to_vec(), widest_mode };
+        // An edit of a moved secret leaves it one.
+        let moved = marks.moved(root, resolved).filter(|_| matches!(content, Content::Inline(_)) && self.has_read_secret);
+        let label =
+            moved.map_or_else(|| mark.label(), |widest| SecretFile { path: Vec::new(), widest_mode: Some(widest) }.label());
+        Label::Secret.set(file, label.as_bytes());
+        let marked = marks.add([mark]);
         marked.map_err(|error| CallError::Other(format!("recording that `{path}` holds a secret: {error}")))
     }
 

@@ -8,13 +8,14 @@ use super::Content;
 use super::atomic_replace::{Staging, occupied};
 use super::attributes::{ownership, set_on_open};
 use super::copy::copy_content;
+use super::directory::SET_GROUP_ID;
 use super::extended::{ACCESS_LIST, CAPABILITY, Extended};
 use super::locate::Located;
 use super::new_mode::mode_of_new;
 use super::object::{Kind, Object, Sameness};
 use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
-use super::takeover::{clear_access_lists, is_takeover};
+use super::takeover::{clear_access_lists, inherits_from_other, is_takeover};
 use crate::access::{AccessRequest, AssetName, Attributes};
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -107,9 +108,22 @@ impl HostContext {
         let now = resolved.stat()?;
         let is_new_secret = self.is_new_secret(content);
         let may_be_planted = is_new_secret && self.may_be_planted(&resolved)?;
-        let attributes = if may_be_planted { self.attributes_of_secret(attributes) } else { attributes };
+        let declared = attributes;
+        let attributes = if may_be_planted { self.attributes_of_secret(declared) } else { declared };
+        // The program that owns the file could no longer read it.
+        if self.adds_secret && now.as_ref().is_some_and(|stat| attributes.or(stat) != declared.or(stat)) {
+            return Err(CallError::UnsafePath(format!(
+                "another user could have planted `{}`, so its readers do not get a secret; declare `owner`, `group` and `mode`",
+                resolved.shown
+            )));
+        }
         let changes_owner = now.as_ref().is_some_and(|stat| ownership(stat, attributes).is_some());
-        let is_takeover = now.as_ref().is_some_and(|stat| is_takeover(stat, attributes.owner));
+        let owner = attributes.owner;
+        let is_takeover =
+            now.as_ref().map_or_else(|| inherits_from_other(&resolved.parent, owner), |stat| is_takeover(stat, owner));
+        // Policy names the readers of the secret, so no access list adds any.
+        let has_named_readers =
+            is_new_secret && self.permissions().secret_limit.as_ref().is_some_and(|limit| limit.accounts.is_some());
         let attributes = self.attributes_of_new(request, &resolved, now.as_ref(), attributes, content)?;
         object.seen.get().expect(now.as_ref(), Sameness::State, &resolved.shown)?;
         let extended = match self.extended_of_replaced(request, &resolved)? {
@@ -126,7 +140,7 @@ impl HostContext {
             set_on_open(&staging.resolved, file.as_fd(), Attributes { mode: None, ..attributes })?;
             extended.give(&staging.resolved, file.as_fd())?;
         }
-        if is_takeover {
+        if is_takeover || has_named_readers {
             clear_access_lists(&staging.resolved, file.as_fd())?;
         }
         set_on_open(&staging.resolved, file.as_fd(), attributes)?;
@@ -170,7 +184,11 @@ impl HostContext {
             _ => Attributes { mode: Some(usual_mode(resolved, content)?), ..attributes },
         };
         self.allow_mode(request, attributes.mode)?;
-        self.allow_secret_readers(request, attributes)?;
+        let directory = self.permissions().secret_limit.as_ref().and_then(|_| resolved.stat_name(b".").ok()?);
+        let directory = directory.filter(|directory| directory.st_mode & SET_GROUP_ID != 0);
+        let inherited =
+            directory.map(|directory| directory.st_gid).filter(|_| attributes.mode.is_some_and(|mode| mode & 0o070 != 0));
+        self.allow_secret_readers(request, Attributes { group: attributes.group.or(inherited), ..attributes })?;
         Ok(attributes)
     }
 

@@ -1,6 +1,6 @@
-//! Objects that pass from other users to root. What those users have prepared must not outlast that.
+//! Objects that pass from other users to a new owner. What those users have prepared must not outlast that.
 
-use rustix::fd::BorrowedFd;
+use rustix::fd::{AsFd, BorrowedFd};
 use rustix::fs::{FileType, Stat, XattrFlags};
 use rustix::io::Errno;
 
@@ -17,17 +17,23 @@ fn is_own(user: u32) -> bool {
     user == 0 || user == rustix::process::geteuid().as_raw()
 }
 
-/// Returns true if an object of another user passes to root, or to the user of this process.
+/// Returns true if an object of another user gets a new owner.
 pub(super) fn is_takeover(before: &Stat, owner: Option<u32>) -> bool {
-    !is_own(before.st_uid) && owner.is_some_and(is_own)
+    !is_own(before.st_uid) && owner.is_some_and(|owner| owner != before.st_uid)
+}
+
+/// Returns true if a new object is for somebody else than the user whose directory passes on an access list to it.
+pub(crate) fn inherits_from_other(directory: impl AsFd, owner: Option<u32>) -> bool {
+    rustix::fs::fstat(directory).is_ok_and(|directory| is_takeover(&directory, owner.or(Some(0))))
 }
 
 /// Removes the users and groups that the access list names, and the default list of a directory.
 pub(super) fn clear_access_lists(resolved: &ResolvedPath, object: BorrowedFd<'_>) -> Result<(), CallError> {
-    let done = |result| match result {
-        Ok(()) | Err(Errno::NODATA | Errno::OPNOTSUPP) => Ok(()),
-        Err(errno) => Err(resolved.failed("clearing the access list of", errno)),
-    };
+    remove_named_entries(object).map_err(|errno| resolved.failed("clearing the access list of", errno))
+}
+
+pub(crate) fn remove_named_entries(object: BorrowedFd<'_>) -> Result<(), Errno> {
+    let done = |result| if matches!(result, Err(Errno::NODATA | Errno::OPNOTSUPP)) { Ok(()) } else { result };
     done(rustix::fs::fremovexattr(object, DEFAULT_ACCESS_LIST))?;
     let mut list = vec![0; MAX_BYTES];
     done(rustix::fs::fgetxattr(object, ACCESS_LIST, list.as_mut_slice()).and_then(|length| {

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::OFlags;
+use rustix::fs::{FileType, OFlags};
 
 use crate::access::paths::is_kernel_path;
 use crate::access::{AccessRequest, NodePath, Rule, is_beneath, join};
@@ -26,7 +26,7 @@ impl HostContext {
     /// Checks a mount point and its source like the paths of file functions. mount(8) takes both by name, now and at each
     /// boot, so no other user may be able to redirect them.
     pub(super) fn check_mount_paths(&mut self, request: &AccessRequest, path: &NodePath, source: &str) -> Result<(), CallError> {
-        if !is_kernel_path(path.as_bytes()) {
+        if !is_kernel_path(path.as_bytes()) && path.as_bytes() != b"/" {
             self.locate(request, path)?;
         }
         let real_path = self.resolve_fixed(path.as_bytes())?;
@@ -37,13 +37,17 @@ impl HostContext {
         // mount(8) starts in `/`, so `etc` may be a directory. `tmpfs` names nothing there.
         let source_path = NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
         let real_source = self.resolve_fixed(source_path.as_bytes())?;
-        let exists = matches!(resolve::open(self.node().root(), &real_source, OFlags::PATH)?, Target::Opened { .. });
+        let source_type = match resolve::open(self.node().root(), &real_source, OFlags::PATH)? {
+            Target::Opened { fd, .. } => rustix::fs::fstat(fd).ok().map(|stat| FileType::from_raw_mode(stat.st_mode)),
+            _ => None,
+        };
         // The files of the kernel are recognized under any path.
-        if !source.is_empty() && !is_kernel_path(&real_source) && (exists || source.starts_with('/')) {
+        if !source.is_empty() && !is_kernel_path(&real_source) && (source_type.is_some() || source.starts_with('/')) {
             self.refuse_guarded_tree(request, &real_source)?;
         }
         // A partition such as `/var` holds the host's own files. Anything else would hide or replace them.
-        let is_disk = is_beneath(&real_source, b"/dev") || tagged_device(source).is_some();
+        let is_device = is_beneath(&real_source, b"/dev") && source_type.is_none_or(|found| found == FileType::BlockDevice);
+        let is_disk = is_device || tagged_device(source).is_some();
         let is_mounted = self.node().root().is_system() && find(path, source).is_some_and(|(_, is_from_source)| is_from_source);
         if is_disk || is_mounted || is_kernel_path(&real_path) { Ok(()) } else { self.refuse_guarded_tree(request, &real_path) }
     }

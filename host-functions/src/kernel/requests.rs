@@ -25,10 +25,10 @@ pub(crate) fn set_firewall(table: &str) -> AccessRequest {
     AccessRequest::new("kernel.set-firewall", Operation::Change, table).needs_object(Domain::Firewall, "write", table)
 }
 
-/// Every program can read the mounts of `/proc` and `/dev/shm`, for which no policy has a grant.
+/// Every program can read the mounts of `/`, `/proc` and `/dev/shm`, for which no policy has a grant.
 pub(crate) fn read_mount(path: &NodePath) -> AccessRequest {
     let request = AccessRequest::new("kernel.read-mount", Operation::Metadata, path);
-    match is_kernel_path(path.as_bytes()) {
+    match is_kernel_path(path.as_bytes()) || path.as_bytes() == b"/" {
         true => request,
         false => request.needs(Permission::Path { path: path.clone(), operation: PathOperation::Read }),
     }

@@ -18,8 +18,14 @@ pub(crate) struct Registry {
 /// Finds the resource of the run that claims a path. Used for paths behind symbolic links, which
 /// the text comparison of claims does not cover.
 pub trait PathClaims: std::fmt::Debug + Send + Sync {
-    /// Returns a resource other than `resource` that claims `path` or a tree around it.
+    /// Returns a resource other than `resource` that claims `path`, or else the nearest tree around it.
     fn other_holder(&self, path: &[u8], resource: &str) -> Option<Holder>;
+
+    /// Returns for owner, group and mode of `path` whether another resource decides on it, instead of `resource`, which
+    /// manages all of `directory`. `None` if no other one has a say.
+    fn declared_by_others(&self, _directory: &[u8], _path: &[u8], _resource: &str) -> Option<[bool; 3]> {
+        None
+    }
 }
 
 /// Resource that holds an object.

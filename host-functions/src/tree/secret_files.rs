@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{OnceLock, PoisonError, RwLock};
 use std::{fmt, io};
 
-use rustix::fs::{AtFlags, FileType, Stat, StatxAttributes};
+use rustix::fs::{AtFlags, FileType, Stat};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 
 use super::identity::Identity;
 use super::resolve::{Target, open_directory};
@@ -95,24 +96,32 @@ impl SecretFiles {
         self.save.get().filter(|_| before != after).map_or(Ok(()), |save| save(&after))
     }
 
-    /// Returns the marked paths at which a regular file exists.
+    /// Returns the marked paths and password files at which a regular file exists.
     pub(crate) fn existing(&self, root: &Root) -> Vec<PathBuf> {
         let files = current(&self.marks.read().unwrap_or_else(PoisonError::into_inner));
         let is_file = |stat: Stat| FileType::from_raw_mode(stat.st_mode).is_file();
-        let existing = files.iter().filter(|file| entry(root, &file.path).and_then(|(_, stat)| stat).is_some_and(is_file));
-        existing.map(|file| OsStr::from_bytes(&file.path).into()).collect()
+        let paths = files.into_iter().map(|file| file.path).chain(password_paths());
+        let existing = paths.filter(|path| entry(root, path).and_then(|(_, stat)| stat).is_some_and(is_file));
+        existing.map(|path| OsStr::from_bytes(&path).into()).collect()
     }
 
     /// Returns the mark of the regular file that `stat` describes, and that is at `resolved`.
     pub(crate) fn find(&self, root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
-        self.find_marked(root, resolved, stat).or_else(|| password_file(root, resolved)).or_else(|| {
+        self.find_marked(root, resolved, stat).or_else(|| password_file(root, resolved, stat)).or_else(|| {
             // On a node without marks, a file that everybody can read is not worth the system calls.
             let may_have_label =
                 stat.st_mode & 0o004 == 0 || !self.marks.read().unwrap_or_else(PoisonError::into_inner).is_empty();
-            let value = may_have_label.then(|| Label::Secret.read(resolved, &resolved.name))??;
-            let widest_mode = str::from_utf8(&value).ok().and_then(|mode| u32::from_str_radix(mode, 8).ok());
+            let (widest_mode, _) = may_have_label.then(|| read_label(resolved))??;
             Some(SecretFile { path: resolved.shown.clone().into_bytes(), widest_mode })
         })
+    }
+
+    /// Returns the widest mode of a file whose secret was written under another path. `None` for any other file.
+    pub(crate) fn moved(&self, root: &Root, resolved: &ResolvedPath) -> Option<u32> {
+        let (widest_mode, digest) = read_label(resolved)?;
+        let marks = self.marks.read().unwrap_or_else(PoisonError::into_inner);
+        let is_own = |mark: &Mark| path_digest(&mark.file.path) == digest && mark.is_at(root, resolved);
+        (!marks.get(&resolved.name).into_iter().flatten().any(is_own)).then_some(widest_mode.unwrap_or(0o777))
     }
 
     fn find_marked(&self, root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
@@ -127,7 +136,7 @@ impl SecretFiles {
         let identity = Identity::of(stat);
         let is_current = |mark: &&Mark| mark.state != MarkState::Replaced(identity);
         let named = marks.get(&resolved.name).into_iter().flatten().filter(|mark| mark.is_at(root, resolved));
-        let has_other_names = stat.st_nlink > 1 || resolved.has(&resolved.name, StatxAttributes::MOUNT_ROOT);
+        let has_other_names = stat.st_nlink > 1 || resolved.is_mount_point();
         let is_same = |mark: &&Mark| {
             entry(root, &mark.file.path).and_then(|(_, stat)| stat).is_some_and(|stat| Identity::of(&stat) == identity)
         };
@@ -179,6 +188,24 @@ impl fmt::Debug for SecretFiles {
     }
 }
 
+impl SecretFile {
+    /// Returns the value of the file's label.
+    pub(crate) fn label(&self) -> String {
+        format!("{}:{}", self.widest_mode.map(|mode| format!("{mode:o}")).unwrap_or_default(), path_digest(&self.path))
+    }
+}
+
+fn path_digest(path: &[u8]) -> String {
+    hex::encode(&Sha256::digest(path)[..8])
+}
+
+/// Returns the widest mode and the digest of the path in the label of a file.
+fn read_label(resolved: &ResolvedPath) -> Option<(Option<u32>, String)> {
+    let value = String::from_utf8(Label::Secret.read(resolved, &resolved.name)?).unwrap_or_default();
+    let (mode, digest) = value.split_once(':').unwrap_or((&value, ""));
+    Some((u32::from_str_radix(mode, 8).ok(), digest.to_owned()))
+}
+
 /// Returns the marks that later runs need, sorted by path.
 fn current(marks: &BTreeMap<Vec<u8>, Vec<Mark>>) -> Vec<SecretFile> {
     let marks = marks.values().flatten().filter(|mark| mark.state == MarkState::Secret);
@@ -187,10 +214,23 @@ fn current(marks: &BTreeMap<Vec<u8>, Vec<Mark>>) -> Vec<SecretFile> {
     files
 }
 
-fn password_file(root: &Root, resolved: &ResolvedPath) -> Option<SecretFile> {
-    let path = [b"/etc/", *PASSWORD_FILES.iter().find(|name| **name == resolved.name)?].concat();
-    let (directory, _) = entry(root, &path)?;
-    (Identity::of_fd(&resolved.parent) == Ok(directory)).then_some(SecretFile { path, widest_mode: None })
+fn password_paths() -> impl Iterator<Item = Vec<u8>> {
+    PASSWORD_FILES.into_iter().map(|name| [b"/etc/", name].concat())
+}
+
+pub(crate) fn is_password_file(path: &Path) -> bool {
+    password_paths().any(|known| known == path.as_os_str().as_bytes())
+}
+
+fn password_file(root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
+    let has_other_names = || stat.st_nlink > 1 || (stat.st_mode & 0o004 == 0 && resolved.is_mount_point());
+    if !PASSWORD_FILES.contains(&resolved.name.as_slice()) && !has_other_names() {
+        return None;
+    }
+    let is_same = |path: &Vec<u8>| {
+        entry(root, path).and_then(|(_, stat)| stat).is_some_and(|found| Identity::of(&found) == Identity::of(stat))
+    };
+    password_paths().find(is_same).map(|path| SecretFile { path, widest_mode: None })
 }
 
 /// Returns the directory of `path`, and the object at `path` if there is one.

@@ -18,11 +18,12 @@ pub struct Attributes {
     /// by the content: tar, also compressed with gzip, xz, bzip2 or zstd, or zip.
     #[attribute(source)]
     pub source: Option<String>,
-    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits. Required for a URL.
+    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a pin from `runtime fetch`.
     #[attribute(checksum_of = "source")]
     pub checksum: Option<String>,
     /// Number of leading directories to remove from the names in the archive. With 1,
     /// `app-1.2/bin/app` becomes `bin/app`.
+    /// Unlike for `tar`, a leading `./` does not count.
     #[attribute(default = 0)]
     pub strip: u32,
     /// Files and directories to unpack, by their names after `strip`. The default is everything.

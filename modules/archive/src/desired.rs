@@ -43,7 +43,7 @@ pub struct Source {
 
 /// Returns the claims on the directory and everything in it.
 pub fn footprint(path: &str) -> Footprint {
-    Footprint::empty().effect(Effect::write_path(path)).effect(Effect::fill_directory(path)).affects(path)
+    Footprint::empty().effect(Effect::need_directory(path)).effect(Effect::fill_directory(path)).affects(path)
 }
 
 impl Desired {
@@ -124,10 +124,10 @@ mod tests {
         let file = |name: &str, path: &[u8]| testing::foreign(name, Vec::new(), Vec::new(), vec![path.to_vec()]);
         let peers = testing::Peers::new().add::<Archive>("tool", &tool());
         let peers = peers.add_peer(file("file.opt", b"/opt")).add_peer(file("file.settings", b"/opt/tool/settings"));
-        let peers = peers.add_peer(file("user.tool", b"/opt/tool")).add_peer(file("file.other", b"/opt/tools"));
+        let peers = peers.add_peer(file("user.home", b"/opt/tool")).add_peer(file("file.other", b"/opt/tools"));
         let edges = peers.relationships::<Archive>("tool").unwrap();
         let order = |edge: &runtime_sdk::Edge| format!("{} < {}", edge.prerequisite.name, edge.dependent.name);
-        assert_eq!(edges.iter().map(order).collect::<Vec<_>>(), ["opt < tool", "tool < settings"]);
+        assert_eq!(edges.iter().map(order).collect::<Vec<_>>(), ["opt < tool", "home < tool", "tool < settings"]);
     }
 
     #[test]
@@ -141,7 +141,7 @@ mod tests {
             tool().set("include", json!([""])),
             tool().set("include", json!([])),
             tool().set("ensure", "absent"),
-            tool().set("source", "https://example.org/tool.zip"),
+            tool().set("source", "http://example.org/tool.zip"),
         ];
         for declaration in refused {
             assert!(testing::compile::<Archive>(&declaration, testing::any_digest).is_err());

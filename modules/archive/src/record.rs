@@ -1,5 +1,7 @@
 //! Files that earlier runs have unpacked.
 
+use std::collections::BTreeSet;
+
 use runtime_sdk::{Context, json};
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +12,9 @@ use crate::Desired;
 pub struct Record {
     /// Files of the archive, and the directories that runs have created. Only these are ever removed.
     pub own: Vec<String>,
+    /// Files in `own` that existed before. They stay if the resource is absent.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub adopted: BTreeSet<String>,
     /// Directories that existed before.
     pub existing: Vec<String>,
     /// Fingerprint of both.

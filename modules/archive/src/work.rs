@@ -20,7 +20,7 @@ pub struct Work {
     missing: Vec<String>,
     changed: Vec<String>,
     obsolete: Vec<String>,
-    /// Members that are on record, and those that this run creates.
+    /// Members that this run or an earlier one creates.
     own: BTreeSet<String>,
 }
 
@@ -54,7 +54,8 @@ pub fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Wor
         }
     }
     let is_first = record == Record::default();
-    let own: BTreeSet<String> = record.own.into_iter().chain(compared.missing.iter().cloned()).collect();
+    let created = record.own.into_iter().filter(|name| !record.adopted.contains(name));
+    let own: BTreeSet<String> = created.chain(compared.missing.iter().cloned()).collect();
     if changes.is_empty() {
         return in_sync(&new_record(compared, &own, ids));
     }
@@ -67,7 +68,8 @@ pub fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<Wor
 fn check_absent(desired: &Desired, record: Record) -> NodeResult<CheckResult<Work>> {
     let found = archives::observe(desired.path.as_bytes(), &record.own).before_change("look at the unpacked files")?;
     let missing: BTreeSet<String> = found.missing.into_iter().collect();
-    let obsolete: Vec<String> = record.own.into_iter().filter(|name| !missing.contains(name)).collect();
+    let obsolete: Vec<String> =
+        record.own.into_iter().filter(|name| !missing.contains(name) && !record.adopted.contains(name)).collect();
     match summary("ensure", "removes", &obsolete)? {
         None => in_sync(&Record::default()),
         Some(change) => {
@@ -145,9 +147,10 @@ fn in_sync(record: &Record) -> NodeResult<CheckResult<Work>> {
 }
 
 fn new_record(compared: Comparison, own: &BTreeSet<String>, (owner, group): Applied) -> Record {
+    let adopted = files(&compared.members).filter(|name| !own.contains(*name)).cloned().collect();
     let is_own = |name: &String| !name.ends_with('/') || own.contains(name);
     let (own, existing) = compared.members.into_iter().partition(is_own);
-    Record { own, existing, fingerprint: compared.fingerprint, owner, group }
+    Record { own, adopted, existing, fingerprint: compared.fingerprint, owner, group }
 }
 
 fn changes(compared: &Comparison) -> NodeResult<Vec<Change>> {

@@ -1,11 +1,14 @@
 //! Resource type `block`: lines between two markers in a text file that somebody else owns, or their
 //! absence.
 
+use runtime_sdk::assignments::{Assignment, Dialect};
 use runtime_sdk::path::AbsolutePath;
+use runtime_sdk::readers::Reader;
 use runtime_sdk::text_file::Lines;
 use runtime_sdk::{
-    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic, Edge, Footprint, Parameters,
-    Presence, ResourceId, Semantics, TestedState, TextFile, TextFileType, Type, ValidationProgram, Value,
+    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic, Edge, FileText, Footprint,
+    Mode, Ownership, Parameters, Presence, Principal, ResourceId, Semantics, TestedState, TextFile, TextFileType, Type,
+    ValidationProgram, Value,
 };
 use serde::{Deserialize, Serialize};
 
@@ -23,20 +26,28 @@ pub struct Attributes {
     /// has another name.
     #[attribute(identity)]
     pub name: MarkerText,
-    /// Lines of the block. A new block is added at the end of the file.
-    pub content: Option<String>,
+    /// Lines of the block. A new block is added at the end of the file, or before the first `Match` of sshd. May be sensitive.
+    pub content: Option<FileText>,
+    /// Line before which a new block is inserted. If the file does not have it, the block is added at the end.
+    pub before: Option<String>,
     /// `absent` removes the block and its markers.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
-    /// Text that starts a comment in this file. A change leaves the old block behind.
-    #[attribute(default = "#")]
+    /// Text that starts a comment in this file. With another one, it is another block.
+    #[attribute(identity, default = "#")]
     pub comment: MarkerText,
     /// If true, a missing file is created with mode 0644. Otherwise the resource waits for the others,
     /// which may create it, and then fails.
     #[attribute(default = false)]
     pub create: bool,
+    /// Owner of the file: a user name or a numeric id. If omitted, it stays.
+    pub owner: Option<Principal>,
+    /// Group of the file: a name or a numeric id. If omitted, it stays.
+    pub group: Option<Principal>,
+    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive value gets 0600.
+    pub mode: Option<Mode>,
     /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for the
-    /// path of the file.
+    /// path of the file. Files of sshd, sudo and apt have a default.
     #[attribute(identity)]
     pub validate: Option<ValidationProgram>,
 }
@@ -73,17 +84,25 @@ pub struct Desired {
     pub path: String,
     pub create: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Principal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<Principal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub validate: Option<ValidationProgram>,
     pub name: MarkerText,
     pub comment: MarkerText,
     pub ensure: Presence,
     /// Lines of the block. Required if it must be present.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub content: Option<String>,
+    pub content: Option<FileText>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before: Option<String>,
 }
 
-fn part(name: &MarkerText) -> [String; 1] {
-    [format!("block {}", name.0)]
+fn part(MarkerText(name): &MarkerText, MarkerText(comment): &MarkerText) -> [String; 1] {
+    [if comment == "#" { format!("block {name}") } else { format!("block {comment} {name}") }]
 }
 
 impl Definition for Block {
@@ -100,18 +119,26 @@ impl Definition for Block {
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
         let (path, validate) = (Attributes::path(parameters)?, Attributes::validate(parameters)?);
-        Ok(TextFile::footprint(&path.0, validate.as_ref(), part(&Attributes::name(parameters)?)))
+        Ok(TextFile::footprint(
+            &path.0,
+            validate.as_ref(),
+            part(&Attributes::name(parameters)?, &Attributes::comment(parameters)?),
+        ))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let desired = Desired {
             path: Attributes::path(parameters)?.0,
             create: Attributes::create(parameters)?,
+            owner: Attributes::owner(parameters)?,
+            group: Attributes::group(parameters)?,
+            mode: Attributes::mode(parameters)?,
             validate: Attributes::validate(parameters)?,
             name: Attributes::name(parameters)?,
             comment: Attributes::comment(parameters)?,
             ensure: Attributes::ensure(parameters)?,
             content: Attributes::content(parameters)?,
+            before: Attributes::before(parameters)?,
         };
         Self::validate(&desired)?;
         Ok(Compiled::new(desired))
@@ -124,17 +151,23 @@ impl Definition for Block {
             return Err(Diagnostic::at("content", "the block needs `content`, or `ensure = \"absent\"`").into());
         }
         let markers = markers(desired);
-        if desired.content.iter().flat_map(|content| content.lines()).any(|line| markers.iter().any(|marker| marker == line)) {
+        if desired
+            .content
+            .iter()
+            .flat_map(|content| content.as_str().lines())
+            .any(|line| markers.iter().any(|marker| marker == line))
+        {
             return Err(Diagnostic::at("content", "`content` contains a marker of the block").into());
         }
-        Self::file(desired).semantics(part(&desired.name))
+        Self::ownership(desired).semantics(Self::file(desired).semantics(part(&desired.name, &desired.comment))?)
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { path, create, validate, name, comment, ensure, content } = desired;
+        let Desired { owner, group, mode, path, create, validate, name, comment, ensure, content, before } = desired;
         TestedState::new(&serde_json::json!({
+            "owner": owner, "group": group, "mode": mode,
             "path": path, "name": name, "content": content, "ensure": ensure, "comment": comment, "create": create,
-            "validate": validate,
+            "validate": validate, "before": before,
         }))
     }
 
@@ -154,18 +187,39 @@ impl TextFileType for Block {
         TextFile { path: &desired.path, create: desired.create, validate: desired.validate.as_ref() }
     }
 
+    fn ownership(desired: &Desired) -> Ownership<'_> {
+        Ownership { owner: desired.owner.as_ref(), group: desired.group.as_ref(), mode: desired.mode }
+    }
+
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         let (mut lines, [begin, end]) = (Lines::of(text), markers(desired));
-        let content = desired.content.as_deref().filter(|_| desired.ensure == Presence::Present);
+        let content = desired.content.as_ref().map(FileText::as_str).filter(|_| desired.ensure == Presence::Present);
+        let place = lines.list.iter().position(|line| Some(line) == desired.before.as_ref());
+        // After a `Match`, its values would hold for some connections only.
+        let own = Dialect::Ssh.parse(&Lines::of(content.unwrap_or_default()).list).assignments;
+        let is_global = Reader::of(&desired.path).is_some_and(|reader| reader.dialect == Dialect::Ssh)
+            && own.first().is_some_and(|first| first.section.is_empty());
+        let first_match = Dialect::Ssh.parse(&lines.list).sections.first().map(|(at, _)| *at).filter(|_| is_global);
+        let is_new = !lines.list.iter().any(|line| line.trim() == begin || line.trim() == end);
+        if let Some(at) = place.or(first_match).filter(|_| is_new).map(|at| lines.outside_blocks(at)) {
+            lines.list.splice(at..at, [begin.clone(), end.clone()]);
+        }
         lines.replace_block([&begin, &end], content)?;
         Ok(lines.text(text))
+    }
+
+    fn declares(desired: &Desired, assignment: &Assignment) -> bool {
+        let Assignment { prefix, value, suffix, .. } = assignment;
+        let line = format!("{prefix}{}{suffix}", value.as_deref().unwrap_or_default());
+        desired.ensure == Presence::Present
+            && desired.content.iter().flat_map(|text| text.as_str().lines()).any(|own| own == line)
     }
 
     fn action(desired: &Desired, text: &str) -> Action {
         let [begin, _] = markers(desired);
         match desired.ensure {
             Presence::Absent => Action::Delete,
-            Presence::Present if text.lines().any(|line| line == begin) => Action::Update,
+            Presence::Present if text.lines().any(|line| line.trim() == begin) => Action::Update,
             Presence::Present => Action::Create,
         }
     }
@@ -200,6 +254,7 @@ mod tests {
         let one = edit(&block("a\nb"), "first\n").unwrap();
         assert_eq!(one, "first\n# BEGIN vpn\na\nb\n# END vpn\n");
         assert_eq!(edit(&block("a\nb\n"), &one).unwrap(), one);
+        assert_eq!(edit(&block("a").set("before", "x"), "x\n").unwrap(), "# BEGIN vpn\na\n# END vpn\nx\n");
         let two = edit(&block("c"), &format!("{one}last\n")).unwrap();
         assert_eq!(two, "first\n# BEGIN vpn\nc\n# END vpn\nlast\n");
         let absent = Declaration::new().set("path", "/etc/hosts").set("name", "vpn").set("ensure", "absent");
@@ -208,6 +263,9 @@ mod tests {
 
     #[test]
     fn incomplete_markers_are_refused() {
-        assert!(edit(&block("a"), "# BEGIN vpn\nx\n").unwrap_err().contains("only one of the lines"));
+        assert!(edit(&block("a"), "# BEGIN vpn\nx\n").unwrap_err().contains("once each"));
+        assert!(edit(&block("a"), "# BEGIN vpn\nx\n# BEGIN vpn\n# END vpn\n").unwrap_err().contains("once each"));
+        assert!(edit(&block("a"), "# BEGIN vpn\n# BEGIN b\n# END b\n# END vpn\n").unwrap_err().contains("another block"));
+        assert_eq!(edit(&block("a"), " # BEGIN vpn\nx\n # END vpn\n").unwrap(), "# BEGIN vpn\na\n# END vpn\n");
     }
 }

@@ -25,6 +25,9 @@ pub struct State {
     /// Modes of the certificate and of the key, without rights that they must not have.
     #[serde(skip)]
     pub modes: [u32; 2],
+    /// Validity with which an earlier run has declared this certificate, in days.
+    #[serde(skip)]
+    pub recorded_days: Option<u16>,
     /// True if the certificate belongs to the key.
     #[serde(skip)]
     pub is_of_key: bool,
@@ -95,6 +98,7 @@ pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
         certificate,
         attributes: Vec::new(),
         modes: [CERTIFICATE_MODE, key_mode(desired)],
+        recorded_days: None,
         is_of_key: false,
         is_signed: true,
     };
@@ -105,6 +109,8 @@ pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
         // Somebody may have replaced both files since.
         let recorded = prior.map(recorded_outputs).transpose()?.unwrap_or_default();
         is_known = state.is_of_key && recorded["fingerprint"] == found.fingerprint.as_str();
+        let inputs = prior.filter(|_| is_known).and_then(|prior| json::parse::<Desired>(&prior.inputs).ok());
+        state.recorded_days = inputs.map(|inputs| inputs.days);
         state.created_key = is_known && recorded["created_key"] == Value::Bool(true);
     }
     if desired.ensure == Presence::Absent {
@@ -191,6 +197,9 @@ fn reissue(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     if shown.authority != desired.authority {
         let (before, after) = (shown.authority.into(), desired.authority.into());
         changes.push(Change::new("authority", Some(before), Some(after), "the certificate has another purpose")?);
+    }
+    if let Some(days) = state.recorded_days.filter(|days| *days != desired.days) {
+        changes.push(Change::new("days", Some(days.into()), Some(desired.days.into()), "the certificate has another validity")?);
     }
     if found.is_due {
         let reason = format!("the certificate expires at {}", shown.not_after);

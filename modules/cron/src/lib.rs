@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use jiff::civil::DateTime;
 use runtime_sdk::processes::is_variable_name;
+use runtime_sdk::text_file::{observe, read_text};
 use runtime_sdk::{
-    AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, FileName, Footprint,
-    FoundFile, HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress, Semantics,
-    StateType, TestedState, kernel, owned_files,
+    AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Effect, FileName,
+    Footprint, FoundFile, HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
+    Semantics, StateType, TestedState, Value, kernel, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum length of a line in a crontab, in bytes.
 const MAX_LINE: usize = 990;
+
+const DIRECTORY: &str = "/etc/cron.d";
 
 pub struct Cron;
 
@@ -78,6 +81,11 @@ impl Job {
             return Err(Diagnostic::at("command", "`command` is empty, has several lines, or is too long for cron")
                 .hint("put a long command into a script"));
         }
+        if self.command.contains("\\%") {
+            return Err(
+                Diagnostic::at("command", "`command` has `\\%`, which cron cannot pass on").hint("write `%` without a backslash")
+            );
+        }
         let is_value = |value: &str| !value.contains(char::is_control) && !value.contains('"') && value.len() < MAX_LINE;
         if self.environment.iter().flatten().all(|(name, value)| is_variable_name(name) && is_value(value)) {
             return Ok(());
@@ -88,6 +96,29 @@ impl Job {
     /// Returns the line of the command. cron ends the command at a `%` without a backslash.
     fn line(&self) -> String {
         format!("{} {} {}\n", self.schedule.as_str(), self.user.0, self.command.trim().replace('%', "\\%"))
+    }
+
+    /// Returns the attributes that differ in a file with one job.
+    fn differing(&self, text: &str) -> Option<Value> {
+        let (variables, line) = text.trim_end().rsplit_once('\n').unwrap_or(("", text.trim_end()));
+        let own = self.text();
+        let fields = if line.starts_with('@') { 1 } else { 5 };
+        let (mut words, mut rest) = (Vec::new(), line);
+        for _ in 0..=fields {
+            let (word, after) = rest.trim_start().split_once([' ', '\t'])?;
+            words.push(word);
+            rest = after;
+        }
+        let is_plain = variables == own.trim_end().rsplit_once('\n').map_or("", |(variables, _)| variables)
+            && !line.starts_with('#')
+            && !rest.replace("\\%", "").contains('%');
+        let found = [
+            ("schedule", words[..fields].join(" "), self.schedule.as_str()),
+            ("user", words[fields].to_owned(), &self.user.0),
+            ("command", rest.trim().replace("\\%", "%"), self.command.trim()),
+        ];
+        let differing = found.into_iter().filter(|(_, found, declared)| found != declared).map(|(name, found, _)| (name, found));
+        Some(Value::from_iter(differing)).filter(|found| is_plain && *found != serde_json::json!({}))
     }
 
     fn text(&self) -> String {
@@ -110,6 +141,10 @@ fn path(FileName(name): &FileName) -> String {
     format!("/etc/cron.d/{name}")
 }
 
+fn footprint(name: &FileName) -> Footprint {
+    OwnedFile::footprint([&path(name)]).effect(Effect::read_path(DIRECTORY))
+}
+
 impl Definition for Cron {
     const TYPE: &'static str = "cron";
     const SCHEMA_VERSION: u32 = 1;
@@ -120,6 +155,7 @@ impl Definition for Cron {
 
     fn capabilities() -> Vec<Capability> {
         vec![
+            Capability::new("files", "read", DIRECTORY, "to find files that cron ignores"),
             Capability::new("files", "read", "/etc/cron.d/*", "to compare declared jobs"),
             Capability::new("files", "write", "/etc/cron.d/*", "to write declared jobs"),
             Capability::new("accounts", "read", "*", "to find missing users, whose jobs cron ignores"),
@@ -127,7 +163,7 @@ impl Definition for Cron {
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-        Ok(OwnedFile::footprint([&path(&Attributes::name(parameters)?)]))
+        Ok(footprint(&Attributes::name(parameters)?))
     }
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
@@ -149,7 +185,7 @@ impl Definition for Cron {
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.name.check("name")?;
         desired.job.iter().try_for_each(Job::check)?;
-        let semantics = Semantics::new(OwnedFile::footprint([&path(&desired.name)]), TIMEOUT);
+        let semantics = Semantics::new(footprint(&desired.name), TIMEOUT);
         Ok(semantics.capability("files.read").capability("files.write").capability("accounts.read"))
     }
 
@@ -170,10 +206,23 @@ impl Definition for Cron {
 #[derive(Debug, Clone, Serialize)]
 pub struct State {
     files: Vec<FoundFile>,
+    /// Reason why cron ignores the file.
+    #[serde(skip)]
+    ignored: Option<String>,
+    /// Attributes that the file has instead of the declared ones.
+    #[serde(skip)]
+    found: Option<Value>,
     #[serde(skip)]
     now: Option<DateTime>,
     #[serde(skip)]
     obstacle: Option<String>,
+}
+
+/// Returns a message if the file has another owner than its directory, which belongs to root on a running system.
+fn wrong_owner(path: &str) -> NodeResult<Option<String>> {
+    let owners = observe(path)?.zip(observe(DIRECTORY)?).map(|(file, directory)| (file.owner, directory.owner));
+    let owner = owners.filter(|(own, usual)| own != usual && *own != 0);
+    Ok(owner.map(|(owner, _)| format!("cron ignores `{path}`, because it belongs to the user {owner}; remove it")))
 }
 
 impl StateType for Cron {
@@ -182,16 +231,22 @@ impl StateType for Cron {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let now = kernel::local_time().before_change("read the time")?;
         let obstacle = desired.job.as_ref().map(|job| job.user.obstacle()).transpose()?.flatten();
-        Ok(State { files: owned_files::read(&desired.file())?, now: now.parse().ok(), obstacle })
+        let files = owned_files::read(&desired.file())?;
+        let text = if files[0].is_desired { None } else { read_text(&path(&desired.name))? };
+        let found = desired.job.as_ref().zip(text).and_then(|(job, text)| job.differing(&text));
+        let ignored = if desired.job.is_some() { wrong_owner(&path(&desired.name))? } else { None };
+        Ok(State { files, found, now: now.parse().ok(), obstacle: obstacle.or_else(|| ignored.clone()), ignored })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.file(), &state.files)?;
+        owned_files::note_found(&mut changes, state.found.clone())?;
         if let (false, Some(job), Some(now)) = (changes.is_empty(), &desired.job, state.now) {
             let next =
                 job.schedule.next(now).map_or_else(|| "at the next boot".to_owned(), |next| next.strftime("%F %R").to_string());
             changes.push(Change::new("next_run", None, Some(next.into()), "when cron runs the command")?);
         }
+        changes.extend(state.ignored.as_deref().map(|reason| Change::new("name", None, None, reason)).transpose()?);
         Ok(changes)
     }
 
@@ -233,6 +288,7 @@ mod tests {
         let refused = [
             backup().set("command", "a\nb"),
             backup().set("command", " "),
+            backup().set("command", "date +\\%Y"),
             backup().set("command", "a".repeat(1_000)),
             backup().set("schedule", "daily"),
             backup().set("environment", json!({ "A-B": "x" })),

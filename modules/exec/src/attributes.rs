@@ -30,7 +30,7 @@ pub struct Attributes {
     /// a private copy of the node and changes nothing.
     pub unless: Option<Vec<Word>>,
     /// Absolute paths of local sockets, or of directories with sockets, that `only_if` and `unless`
-    /// may connect to: `["/run/postgresql"]` for `psql`, `["/run/systemd/private"]` for
+    /// may connect to: `["/run/postgresql"]` for `psql`, `["/run/dbus/system_bus_socket"]` for
     /// `systemctl`. Guards also run in a plan, so list a socket only for guards that read and
     /// change nothing.
     #[attribute(identity)]
@@ -42,6 +42,9 @@ pub struct Attributes {
     /// `refresh_only`.
     #[attribute(default = false)]
     pub always: bool,
+    /// If true, other commands may run at the same time. Otherwise an apply runs one at a time, each with its guards.
+    #[attribute(identity, default = false)]
+    pub parallel: bool,
     /// Exit codes that count as success. Default: `[0]`.
     pub returns: Option<Vec<u8>>,
     /// A command that prints this text fails, even with exit code 0. Only the first 64 KiB of each

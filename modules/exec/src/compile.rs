@@ -10,7 +10,11 @@ use crate::desired::{self, Desired};
 use crate::validate;
 
 pub fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
-    Ok(desired::footprint(Attributes::creates(parameters)?.as_ref().map(|path| path.0.as_str()), &sockets(parameters)?))
+    Ok(desired::footprint(
+        Attributes::creates(parameters)?.as_ref().map(|path| path.0.as_str()),
+        &sockets(parameters)?,
+        Attributes::parallel(parameters)?,
+    ))
 }
 
 /// Returns the declared sockets, sorted and without duplicates.
@@ -60,6 +64,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         try_sleep: Attributes::try_sleep(parameters)?,
         timeout: Attributes::timeout(parameters)?,
         sensitive: Attributes::sensitive(parameters)?,
+        parallel: Attributes::parallel(parameters)?,
         show_output: Attributes::show_output(parameters)?,
     };
     validate::check(&desired)?;
@@ -85,6 +90,7 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
         "failed_if": desired.failed_if, "changed_if": desired.changed_if, "environment": desired.environment, "directory": desired.directory, "user": desired.user, "group": desired.group,
         "umask": desired.umask, "stdin": desired.stdin, "tries": desired.tries, "try_sleep": desired.try_sleep,
         "timeout": desired.timeout, "sensitive": desired.sensitive, "show_output": desired.show_output,
+        "parallel": desired.parallel,
     }))
 }
 

@@ -70,6 +70,8 @@ pub struct Desired {
     pub refresh_only: bool,
     /// True to run in every run, without a guard.
     pub always: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub parallel: bool,
     /// Exit codes that mean success, sorted and without duplicates. `None` means only 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub returns: Option<Vec<u8>>,
@@ -117,8 +119,9 @@ impl Desired {
 
 /// Returns the footprint: any program, the sockets of guards, and the path in `creates`. Policy
 /// restricts it further by program and arguments.
-pub fn footprint(creates: Option<&str>, sockets: &[String]) -> Footprint {
-    let footprint = Footprint::empty().effect(Effect::program("*", &["query", "run"]));
+pub fn footprint(creates: Option<&str>, sockets: &[String], parallel: bool) -> Footprint {
+    let qualifier = parallel.then(|| "parallel".to_owned());
+    let footprint = Footprint::empty().effect(Effect { qualifier, ..Effect::program("*", &["query", "run"]) });
     let footprint = sockets.iter().fold(footprint, |footprint, socket| footprint.effect(Effect::program(socket, &["connect"])));
     match creates {
         Some(path) => footprint.effect(Effect::read_path(path)).affects(path),

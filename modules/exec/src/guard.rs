@@ -3,9 +3,9 @@
 use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::{self, Finished, Status};
-use runtime_sdk::{Diagnostic, HostCall as _, HostError, NodeResult};
+use runtime_sdk::{Diagnostic, HostCall as _, HostError, NodeResult, log};
 
-use crate::desired::Desired;
+use crate::desired::{Desired, ShowOutput};
 use crate::program::{self, Ids};
 use crate::word::Word;
 
@@ -104,7 +104,18 @@ pub fn holds(words: &[Word], desired: &Desired, ids: Ids) -> NodeResult<bool> {
 
 fn ask(attribute: &str, words: &[Word], desired: &Desired, ids: Ids) -> NodeResult<Answer> {
     match processes::query(&program::guard(words, desired, ids)) {
-        Ok(finished) => answer(attribute, &finished),
+        Ok(finished) => {
+            // A guard that says "no" on standard error may rather be broken.
+            let is_shown = desired.show_output == ShowOutput::Always
+                || (desired.show_output == ShowOutput::OnFailure
+                    && finished.status != Status::Exited(0)
+                    && !finished.stderr.is_empty());
+            for line in finished.last_words(1_000).iter().filter(|_| is_shown && !desired.sensitive).flat_map(|text| text.lines())
+            {
+                log::info(&format!("`{attribute}`: {line}"));
+            }
+            answer(attribute, &finished)
+        }
         Err(error @ (HostError::NotFound | HostError::WrongKind(_))) => {
             let program = words.first().and_then(Word::plain).unwrap_or_default();
             Ok(Answer::Missing(program::not_started(program, &error)))
@@ -116,6 +127,9 @@ fn ask(attribute: &str, words: &[Word], desired: &Desired, ids: Ids) -> NodeResu
 
 fn answer(attribute: &str, finished: &Finished) -> NodeResult<Answer> {
     match finished.status {
+        Status::Exited(_) if finished.has_listed_processes() => Ok(Answer::Unanswered(format!(
+            "the guard `{attribute}` cannot see the processes of the node: ask `systemctl`, or test a file"
+        ))),
         Status::Exited(0) => Ok(Answer::Holds),
         Status::Exited(_) if !finished.blocked.is_empty() => Ok(Answer::Unanswered(unreachable(attribute, &finished.blocked))),
         Status::Exited(_) => Ok(Answer::DoesNot(finished.status.words())),
@@ -133,7 +147,7 @@ fn unreachable(attribute: &str, blocked: &[String]) -> String {
     match local.as_slice() {
         [] => format!(
             "the guard `{attribute}` cannot connect to {}, because guards have no network access: use a local socket",
-            list(&remote)
+            list(&remote).replace("\"the network\"", "the network")
         ),
         local => {
             let sockets = list(local);

@@ -19,7 +19,8 @@ const MOST: Duration = Duration::from_secs(24 * 60 * 60);
 pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     check(desired)?;
     let mut semantics =
-        Semantics::new(footprint(desired.creates.as_deref(), &desired.sockets), longest(desired)).capability("processes.run");
+        Semantics::new(footprint(desired.creates.as_deref(), &desired.sockets, desired.parallel), longest(desired))
+            .capability("processes.run");
     if desired.only_if.is_some() || desired.unless.is_some() {
         semantics = semantics.capability("processes.query");
     }
@@ -52,6 +53,11 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
         if let Some(path) = path {
             path::check(path).map_err(|error| error.at(attribute))?;
         }
+    }
+    if desired.creates.as_ref().is_some_and(|path| matches!(path.split('/').nth(1), Some("dev" | "proc" | "sys"))) {
+        return Err(Diagnostic::at("creates", "`creates` cannot be a path in `/dev`, `/proc` or `/sys`")
+            .hint("write `unless = [\"/usr/bin/test\", \"-e\", PATH]`")
+            .into());
     }
     check_sockets(desired)?;
     check_when(desired)?;

@@ -210,6 +210,8 @@ fn outcome(desired: &Desired, finished: &Finished) -> NodeResult<Outcome> {
     let shown = [&finished.stdout, &finished.stderr].map(|bytes| text(bytes)).into_iter().filter(|text| !text.is_empty());
     let shown = shown.collect::<Vec<_>>().join("\n");
     let output = (desired.show_output == ShowOutput::Always && !shown.is_empty()).then_some(shown);
+    let cut = finished.cut.then(|| "the output is cut, also in `stdout`; let the command write it to a file".to_owned());
+    let output = output.into_iter().chain(cut).reduce(|output, cut| format!("{output}\n{cut}"));
     let unchanged = !means_change(desired, finished);
     let outcome = Outcome { executed: true, unchanged, output, ..Outcome::changed() };
     outcome.outputs(&json!({ "stdout": text(&finished.stdout), "exit_code": code }), &progress)

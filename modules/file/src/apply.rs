@@ -4,7 +4,7 @@ use runtime_sdk::files::{self, Attributes, Content, Detail, Kind};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{Diagnostic, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Progress};
 
-use crate::desired::{Desired, Ensure};
+use crate::desired::{Desired, Ensure, directories_above};
 use crate::state::{self, Found, State, wanted_kind};
 
 /// One change at the path.
@@ -52,7 +52,14 @@ fn correction(desired: &Desired, state: &State) -> Step {
     let has_content = desired.content_name().is_none_or(|name| object.digest.as_deref() == Some(name));
     let target = object.target.as_ref().map(|bytes| bytes.0.as_slice());
     let has_target = desired.target.as_ref().is_none_or(|wanted| target == Some(wanted.as_bytes()));
+    // Its old owner may still have the file open for writing.
+    let is_takeover = object.owner != 0 && state.owner.is_some_and(|owner| owner != object.owner);
+    let has_set_id = desired.mode.is_some_and(|mode| mode.bits() & 0o6000 != 0);
+    let needs_new_file = desired.content.is_some() && (has_set_id || (is_takeover && !desired.writes_into(object)));
     match desired.ensure {
+        Ensure::File if needs_new_file && !object.obstacles.contains(files::Obstacles::MOUNTED) => {
+            Step::Write { in_place: false }
+        }
         _ if has_content && has_target => Step::SetAttributes,
         Ensure::File => Step::Write { in_place: desired.writes_into(object) },
         other => creation(other),
@@ -74,7 +81,7 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     }
     let attributes = attributes(desired, checked);
     let mut progress = Progress::new();
-    make_parents(&checked.missing, &mut progress)?;
+    make_parents(&checked.missing, attributes, &mut progress)?;
     for step in steps(desired, checked) {
         perform(step, &handle, desired, &attributes, &mut progress)?;
     }
@@ -83,10 +90,17 @@ pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
 
 /// Creates the missing parent directories. An interrupted run leaves those that it created, and
 /// the next run continues from there.
-fn make_parents(missing: &[String], progress: &mut Progress) -> NodeResult<()> {
+fn make_parents(missing: &[String], declared: Attributes, progress: &mut Progress) -> NodeResult<()> {
+    let above = missing.first().and_then(|first| directories_above(first).next());
+    let observe = |path: &str| files::Object::open(path.as_bytes()).and_then(|object| object.observe(Detail::empty()));
+    let above = progress.harmless("inspect a parent directory", above.map(observe).transpose())?.flatten();
+    // In the home of the owner, a directory of root would be in the way.
+    let is_in_own = above.is_some_and(|above| above.owner != 0 && Some(above.owner) == declared.owner);
+    let attributes =
+        if is_in_own { Attributes { mode: None, ..declared } } else { Attributes { owner: None, group: None, mode: None } };
     for directory in missing {
         let handle = progress.harmless("inspect a parent directory", files::Object::open(directory.as_bytes()))?;
-        match handle.make_directory(Attributes { owner: None, group: None, mode: None }) {
+        match handle.make_directory(attributes) {
             // Another resource created it in the meantime.
             Err(HostError::AlreadyExists) => {}
             result => progress.stepwise("create a parent directory", result)?,

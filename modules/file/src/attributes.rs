@@ -34,8 +34,8 @@ pub struct Attributes {
     /// manage them.
     #[attribute(identity)]
     pub leads_to: Option<Vec<AbsolutePath>>,
-    /// If true, missing parent directories are created, owned by the user of the run (root) and
-    /// with mode 0755. They are not managed further: declare a directory if its owner or mode
+    /// If true, missing parent directories are created with mode 0755. In a directory of `owner` they belong to that user,
+    /// elsewhere to the user of the run (root). They are not managed further: declare a directory if its owner or mode
     /// matters.
     #[attribute(identity, default = false)]
     pub parents: bool,
@@ -49,7 +49,7 @@ pub struct Attributes {
     /// combined with `content`.
     #[attribute(source)]
     pub source: Option<String>,
-    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits. Required for a URL.
+    /// Expected digest of `source`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a pin from `runtime fetch`.
     #[attribute(checksum_of = "source")]
     pub checksum: Option<String>,
     /// Owner of the object: a user name or a numeric id. Names are looked up on the node.
@@ -75,7 +75,7 @@ pub struct Attributes {
     /// `["/usr/sbin/nginx", "-t"]`. `{}` in an argument is replaced by the path of the file. The
     /// program runs before anything is written, also in a plan. It sees a private copy of the node
     /// in which every file of the manifest has its planned content. Unless it exits with code 0,
-    /// the change fails.
+    /// the change fails. Files of sshd, sudo and apt have a default.
     #[attribute(identity)]
     pub validate: Option<ValidationProgram>,
     /// Destination of a symbolic link, stored exactly as written.

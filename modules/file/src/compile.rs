@@ -275,7 +275,7 @@ mod tests {
             (file().set("content", "x").set("checksum", testing::any_digest("x")), "checksum"),
             (file().set("ensure", "directory").set("checksum", testing::any_digest("x")), "checksum"),
             (file().set("source", "http://example.org/x").set("checksum", testing::any_digest("x")), "source"),
-            (file().set("source", "https://example.org/x"), "source"),
+            (file().set("source", "http://example.org/x"), "source"),
             (file().set("ensure", "symlink"), "target"),
             (file().set("ensure", "symlink").set("target", ""), "target"),
             (file().set("ensure", "symlink").set("target", "x").set("mode", "0644"), "mode"),

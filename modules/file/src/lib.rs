@@ -29,6 +29,8 @@ mod apply;
 
 mod planned;
 
+mod reader;
+
 #[cfg(test)]
 mod testing;
 
@@ -85,31 +87,49 @@ impl Definition for File {
     }
 }
 
+/// State of the path, with the answers of the program that reads it.
+#[derive(Debug, serde::Serialize)]
+#[serde(transparent)]
+pub struct Checked {
+    state: State,
+    #[serde(skip)]
+    answers: reader::Answers,
+}
+
 impl StateType for File {
-    type State = State;
+    type State = Checked;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        state::read(desired)
+    fn read(desired: &Desired, _context: &Context) -> NodeResult<Checked> {
+        let state = state::read(desired)?;
+        let is_managed = state.object.is_some() || !desired.if_exists;
+        Ok(Checked { state, answers: if is_managed { reader::ask(desired)? } else { reader::Answers::default() } })
     }
 
-    fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        compare::changes(desired, state)
+    fn expected_changes(desired: &Desired, Checked { state, answers }: &Checked) -> NodeResult<Vec<Change>> {
+        match &answers.overridden {
+            Some(reason) => Ok(vec![Change::new("content", None, None, reason.as_str())?]),
+            None => compare::changes(desired, state),
+        }
     }
 
-    fn action(desired: &Desired, state: &State) -> Action {
-        compare::action(desired, state)
+    fn obstacle(_desired: &Desired, checked: &Checked) -> Option<String> {
+        checked.answers.overridden.clone()
     }
 
-    fn planned(desired: &Desired, state: &State) -> Vec<PlannedObject> {
-        planned::objects(desired, state)
+    fn action(desired: &Desired, checked: &Checked) -> Action {
+        compare::action(desired, &checked.state)
     }
 
-    fn validation(desired: &Desired, _state: &State) -> Option<Validation> {
-        planned::validation(desired)
+    fn planned(desired: &Desired, checked: &Checked) -> Vec<PlannedObject> {
+        planned::objects(desired, &checked.state)
     }
 
-    fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        apply::apply(desired, state)
+    fn validation(desired: &Desired, checked: &Checked) -> Option<Validation> {
+        planned::validation(desired).or_else(|| checked.answers.validation.clone())
+    }
+
+    fn apply(desired: &Desired, checked: &Checked, _context: &Context) -> NodeResult<Outcome> {
+        apply::apply(desired, &checked.state)
     }
 
     fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {

@@ -84,9 +84,7 @@ mod tests {
         let found = origin(&of(address).set("checksum", digest()).parameters()).unwrap().unwrap();
         let expected = Origin { source: AssetSource::Url(address.into()), checksum: Some(digest()), attribute: "source" };
         assert_eq!(found, expected);
-        let (attribute, message, hint) = refusal(&of(address));
-        assert_eq!((attribute.as_str(), message.as_str()), ("source", "a file from a URL needs a `checksum`"));
-        assert!(hint.contains("sha256sum"));
+        assert_eq!(origin(&of(address).parameters()).unwrap().unwrap().checksum, None, "the lock file has it");
     }
 
     #[test]

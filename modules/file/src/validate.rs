@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use runtime_sdk::{DefinitionResult, Diagnostic, Ensure as _, Principal, Semantics, path};
+use runtime_sdk::{DefinitionResult, Diagnostic, Ensure as _, Principal, Semantics, path, readers};
 
 use crate::desired::{Desired, Ensure};
 use crate::links;
@@ -29,11 +29,10 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if desired.ensure == Ensure::Symlink {
         semantics = semantics.capability("files.links");
     }
-    if desired.validate.is_some() {
-        semantics = semantics.capability("processes.query");
-    }
-    if let Some(program) = &desired.validate {
-        semantics = semantics.program(program.semantics(&desired.path));
+    if let Some(program) =
+        desired.validate.clone().or_else(|| readers::validator(&desired.path).filter(|_| desired.ensure == Ensure::File))
+    {
+        semantics = semantics.capability("processes.query").program(program.semantics(&desired.path));
     }
     if let Some(name) = desired.content_name() {
         semantics = semantics.asset(name);
@@ -45,6 +44,12 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
 pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_path(desired)?;
     check_meaning(desired)?;
+    let name = desired.path.strip_prefix("/etc/sudoers.d/").filter(|_| desired.content.is_some());
+    desired.content.iter().try_for_each(|_| readers::check_name(&desired.path, "path"))?;
+    let is_root = |owner: &Principal| *owner == Principal::Id(0) || *owner == Principal::Name("root".to_owned());
+    if name.is_some() && !desired.owner.as_ref().is_none_or(is_root) {
+        return Err(Diagnostic::at("owner", "sudo ignores a file that does not belong to root").into());
+    }
     check_target(desired)?;
     links::check(desired.links, &desired.leads_to, &desired.path)?;
     check_backup(desired)?;

@@ -52,7 +52,7 @@ pub fn footprint(name: &FileName) -> Footprint {
     OwnedFile::footprint(&paths(name))
         .effect(Effect::make_directory(DIRECTORY))
         .effect(Effect::firewall(&name.0))
-        .effect(Effect::unit(&unit(name), &["read", "enable", "disable"]))
+        .effect(Effect::unit(&unit(name), &["read", "enable", "disable", "start", "stop"]))
         .effect(Effect::unit(&confirmation(name), &["read"]))
         .effect(Effect::program(SYSTEMD_RUN, &["run"]))
 }
@@ -83,15 +83,16 @@ impl Desired {
         format!("table inet {name}\ndelete table inet {name}\n{table}")
     }
 
-    /// Returns the table and the unit that loads it at boot.
+    /// Returns the table and the unit that loads it at boot, and again after `nftables.service` has flushed all rules.
     pub fn files(&self) -> [OwnedFile; 2] {
         let [table, unit, _] = paths(&self.name);
         let service = self.rules.as_ref().map(|_| {
             format!(
                 "[Unit]\nDescription=Firewall table {}\nDefaultDependencies=no\nWants=network-pre.target\n\
-                 After=local-fs.target nftables.service\nBefore=network-pre.target shutdown.target\nConflicts=shutdown.target\n\n\
-                 [Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/usr/sbin/nft --file {table}\n\n\
-                 [Install]\nWantedBy=sysinit.target\n",
+                 After=local-fs.target nftables.service\nPartOf=nftables.service\nReloadPropagatedFrom=nftables.service\n\
+                 Before=network-pre.target shutdown.target\nConflicts=shutdown.target\n\n\
+                 [Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/usr/sbin/nft --file {table}\nExecReload=/usr/sbin/nft --file {table}\n\n\
+                 [Install]\nWantedBy=sysinit.target nftables.service\n",
                 self.name.0
             )
         });

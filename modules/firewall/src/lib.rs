@@ -61,6 +61,8 @@ impl Definition for Firewall {
             Capability::new("kernel", "write", "*", "to replace declared tables"),
             Capability::new("systemd", "read", "*", "to see if the table is loaded at boot"),
             Capability::new("systemd", "enable", "*", "to load the table at boot"),
+            Capability::new("systemd", "start", "*", "to load the table again when `nftables.service` is reloaded"),
+            Capability::new("systemd", "stop", "*", "to remove the table"),
             Capability::new("systemd", "disable", "*", "to remove the table"),
             Capability::new("processes", "run", "*", "to restore the old rules if nobody confirms the new ones"),
         ]);
@@ -199,6 +201,7 @@ impl StateType for Firewall {
         }
         let is_enabled = live.and_then(|live| live.is_enabled);
         if desired.rules.is_none() && is_enabled == Some(true) {
+            progress.stepwise("stop the unit of the table", systemd::stop(&desired::unit(name)))?;
             progress.stepwise("disable the table", systemd::disable(&desired::unit(name)))?;
         }
         owned_files::make_directory(DIRECTORY, UNCHANGED, &mut progress)?;
@@ -208,6 +211,7 @@ impl StateType for Firewall {
         }
         if desired.rules.is_some() && is_enabled.is_some() {
             progress.stepwise("load the table at boot", systemd::enable(&desired::unit(name)))?;
+            progress.stepwise("start the unit of the table", systemd::start(&desired::unit(name)))?;
         }
         Ok(outcome)
     }

@@ -138,6 +138,14 @@ impl Desired {
             Part::Timezone => lines.list = self.timezone.iter().cloned().collect(),
             Part::Locale => {
                 let line = format!("LANG={}", self.locale.as_deref().unwrap_or_default());
+                if lines
+                    .list
+                    .iter()
+                    .any(|other| other.starts_with("LC_ALL=") && other.replace("LC_ALL", "LANG").replace('"', "") != line)
+                {
+                    let error = Diagnostic::at("locale", "the file with the locale sets `LC_ALL`, which overrides it");
+                    return Err(error.hint("remove that line from `/etc/locale.conf` or `/etc/default/locale`"));
+                }
                 match lines.list.iter_mut().find(|line| line.starts_with("LANG=")) {
                     Some(found) if found.replace('"', "") == line => {}
                     Some(found) => *found = line,
@@ -148,9 +156,31 @@ impl Desired {
                 let entries = self.entries.iter().flatten();
                 let content: String = entries.map(|(address, names)| format!("{address} {}\n", names.join(" "))).collect();
                 lines.replace_block(MARKERS, (!content.is_empty()).then_some(&content))?;
+                self.check_earlier_entries(&lines.list)?;
             }
         }
         Ok(lines.text(text))
+    }
+
+    /// Fails if a line before the block gives a declared name another address, which the resolver would return first.
+    fn check_earlier_entries(&self, lines: &[String]) -> Result<(), Diagnostic> {
+        for (index, line) in lines.iter().take_while(|line| *line != MARKERS[0]).enumerate() {
+            let mut words = line.split_whitespace().take_while(|word| !word.starts_with('#'));
+            let Some(found) = words.next().and_then(|address| address.parse::<IpAddr>().ok()) else { continue };
+            let addresses = |name: &str| -> Vec<IpAddr> {
+                let entries =
+                    self.entries.iter().flatten().filter(|(_, names)| names.iter().any(|own| own.eq_ignore_ascii_case(name)));
+                entries
+                    .filter_map(|(address, _)| address.parse().ok())
+                    .filter(|own: &IpAddr| own.is_ipv4() == found.is_ipv4())
+                    .collect()
+            };
+            if let Some(name) = words.find(|name| !addresses(name).is_empty() && !addresses(name).contains(&found)) {
+                let message = format!("the resolver takes `{name}` from `/etc/hosts`, line {}", index + 1);
+                return Err(Diagnostic::at("entries", message).hint("remove that line, for example with `line`"));
+            }
+        }
+        Ok(())
     }
 
     pub fn semantics(&self) -> DefinitionResult<Semantics> {

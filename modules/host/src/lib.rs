@@ -116,7 +116,7 @@ fn paths(desired: &Desired) -> NodeResult<Vec<(Part, &'static str)>> {
     }
     if desired.locale.is_some() {
         let [new, old] = LOCALES;
-        paths.push((Part::Locale, if !exists(new)? && exists(old)? { old } else { new }));
+        paths.push((Part::Locale, if !exists(new)? && runtime_sdk::text_file::read_text(old)?.is_some() { old } else { new }));
     }
     paths.extend(desired.entries.as_ref().map(|_| (Part::Entries, "/etc/hosts")));
     Ok(paths)

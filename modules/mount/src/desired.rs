@@ -19,6 +19,12 @@ pub const TABLE: &str = "/etc/fstab";
 const FLAGS: [(&str, &str); 6] =
     [("ro", "rw"), ("nosuid", "suid"), ("nodev", "dev"), ("noexec", "exec"), ("noatime", "atime"), ("nodiratime", "diratime")];
 
+/// Types that show the content of their device.
+const DISK_TYPES: [&str; 16] = [
+    "auto", "bcachefs", "btrfs", "erofs", "exfat", "ext2", "ext3", "ext4", "f2fs", "iso9660", "jfs", "ntfs", "ntfs3", "squashfs",
+    "vfat", "xfs",
+];
+
 /// Options that imply `nosuid`, `nodev` and `noexec`.
 const FOR_USERS: [&str; 4] = ["user", "users", "owner", "group"];
 
@@ -48,15 +54,16 @@ impl Entry {
         let is_word = |text: &str| {
             !text.is_empty() && !text.contains(|c: char| c.is_control() || c.is_whitespace() || matches!(c, '#' | '\\'))
         };
-        for (attribute, text) in [("device", &self.device), ("fstype", &self.fstype)] {
+        for (attribute, text) in [("device", &self.device.replace(' ', "_")), ("fstype", &self.fstype)] {
             if !is_word(text) || text.starts_with('-') {
-                return Err(Diagnostic::at(attribute, format!("`{attribute}` is empty, or contains a space, `#` or `\\`")));
+                return Err(Diagnostic::at(
+                    attribute,
+                    format!("`{attribute}` is empty, or contains `#`, `\\` or another special character"),
+                ));
             }
         }
         if self.fstype == "swap" {
-            return Err(
-                Diagnostic::at("fstype", "`mount` does not support swap space").hint("add it to `/etc/fstab` with `line`")
-            );
+            return Err(Diagnostic::at("fstype", "`mount` does not support swap space").hint("`swap` manages a swap file"));
         }
         if self.options.iter().all(|option| is_word(option) && !option.contains(',')) {
             return Ok(());
@@ -69,18 +76,20 @@ impl Entry {
         if self.options.is_empty() { "defaults".to_owned() } else { self.options.join(",") }
     }
 
-    /// Returns the sources besides the device: the directories of an overlay, and `tmpfs`, which ignores its device.
+    /// Returns the sources besides the device: the directories of an overlay, and `tmpfs` for a type that may ignore its device.
     pub fn other_sources(&self) -> impl Iterator<Item = &str> {
         let options = self.options.iter().filter_map(|option| option.split_once('='));
         let layers =
             options.filter(|(name, _)| name.trim_end_matches('+').ends_with("dir")).flat_map(|(_, paths)| paths.split(':'));
-        let is_in_memory = matches!(self.fstype.as_str(), "tmpfs" | "ramfs") && self.device.contains(['/', '=']);
-        layers.chain(is_in_memory.then_some("tmpfs"))
+        let is_bind = self.options.iter().any(|option| matches!(option.as_str(), "bind" | "rbind"));
+        let reads_device = DISK_TYPES.contains(&self.fstype.as_str()) && !is_bind;
+        let names_device = self.device.starts_with("/dev/") || self.device.contains('=');
+        layers.chain((names_device && !reads_device).then_some("tmpfs"))
     }
 
     /// Returns the fields of the entry, in their order.
     fn fields(&self, path: &str) -> [String; 6] {
-        [self.device.clone(), path.to_owned(), self.fstype.clone(), self.options(), "0".to_owned(), self.pass.to_string()]
+        [escaped(&self.device), escaped(path), self.fstype.clone(), self.options(), "0".to_owned(), self.pass.to_string()]
     }
 
     /// Returns each flag of a mount point that the options determine, and if it must be set.
@@ -103,6 +112,23 @@ impl Entry {
             .map(|(flag, opposite, is_set)| if is_set { flag } else { opposite })
     }
 
+    /// Returns the first declared value that a mounted tmpfs does not have.
+    pub fn differing_value(&self, found: &[String]) -> Option<&String> {
+        let number = |options: &[String], name: &str| {
+            let text = options.iter().rev().find_map(|option| option.strip_prefix(name))?.to_ascii_lowercase();
+            let unit = text.chars().last().and_then(|last| "kmg".find(last)).map_or(1, |index| 1_u64 << (10 * (index + 1)));
+            text.trim_end_matches(['k', 'm', 'g']).parse::<u64>().ok()?.checked_mul(unit)
+        };
+        // The kernel omits defaults, and rounds a size up to pages.
+        let values = [("size=", None, 1 << 16), ("mode=", Some(1777), 1), ("uid=", Some(0), 1), ("gid=", Some(0), 1)];
+        let (name, ..) = values.into_iter().filter(|_| self.fstype == "tmpfs").find(|(name, default, tolerance)| {
+            number(&self.options, name)
+                .zip(number(found, name).or(*default))
+                .is_some_and(|(own, found)| own.abs_diff(found) >= *tolerance)
+        })?;
+        self.options.iter().rfind(|option| option.starts_with(name))
+    }
+
     pub fn mount(&self, path: &str) -> Command {
         let command = Command::new(MOUNT).argument("-t").argument(self.fstype.as_str());
         command.argument("-o").argument(self.options().as_str()).argument(self.device.as_str()).argument(path)
@@ -117,6 +143,11 @@ impl Entry {
     }
 }
 
+/// Returns a text as a field of the table.
+fn escaped(text: &str) -> String {
+    text.replace(' ', "\\040")
+}
+
 pub fn unmount(path: &str) -> Command {
     Command::new(UNMOUNT).argument(path)
 }
@@ -128,17 +159,21 @@ pub fn is_of_kernel(path: &str) -> bool {
 
 pub fn footprint(path: &str) -> Footprint {
     let directory = [Effect::make_directory(path), Effect::read_path(format!("{path}/**"))];
-    let effects = directory.into_iter().filter(|_| !is_of_kernel(path));
+    let effects = directory.into_iter().filter(|_| !is_of_kernel(path) && path != "/");
     let effects = effects.chain([MOUNT, UNMOUNT].map(|program| Effect::program(program, &["run"])));
-    effects.fold(TextFile::footprint(TABLE, None, [format!("mount {path}")]), Footprint::effect).affects(path)
+    let footprint = effects.fold(TextFile::footprint(TABLE, None, [format!("mount {path}")]), Footprint::effect);
+    // The root is always mounted, so nothing waits for it.
+    if path == "/" { footprint } else { footprint.affects(path) }
 }
 
 impl Desired {
     pub fn check(&self) -> Result<(), Diagnostic> {
         path::check(&self.path).map_err(|error| error.at("path"))?;
-        if self.path == "/" || self.path.contains(|c: char| c.is_control() || c.is_whitespace() || matches!(c, '#' | '\\' | '*'))
-        {
-            return Err(Diagnostic::at("path", "`path` is `/`, or contains a space or special character"));
+        if self.path.contains(|c: char| c.is_control() || (c.is_whitespace() && c != ' ') || matches!(c, '#' | '\\' | '*')) {
+            return Err(Diagnostic::at("path", "`path` contains a special character"));
+        }
+        if self.path == "/" && self.entry.is_none() {
+            return Err(Diagnostic::at("ensure", "the root file system cannot be absent"));
         }
         self.entry.iter().try_for_each(Entry::check)
     }
@@ -153,16 +188,16 @@ impl Desired {
     }
 
     fn is_own(&self, line: &str) -> bool {
-        let mut fields = line.split_whitespace();
+        let (mut fields, own) = (line.split_whitespace(), escaped(&self.path));
         let names = |path| str::split(path, '/').filter(|name| !matches!(*name, "" | "."));
         fields.next().is_some_and(|device| !device.starts_with('#'))
-            && fields.next().is_some_and(|path| path.starts_with('/') && names(path).eq(names(&self.path)))
+            && fields.next().is_some_and(|path| path.starts_with('/') && names(path).eq(names(&own)))
     }
 
-    /// Returns true if the table has an entry with other options.
+    /// Returns true if the table has other options. Without an entry, it has none.
     pub fn changes_options(&self, text: &str) -> bool {
         let found = text.lines().find(|line| self.is_own(line)).and_then(|line| line.split_whitespace().nth(3));
-        self.entry.as_ref().zip(found).is_some_and(|(entry, found)| found != entry.options())
+        self.entry.as_ref().is_some_and(|entry| found.unwrap_or("defaults") != entry.options())
     }
 
     /// Returns the table with the declared entry, or without it.

@@ -89,16 +89,19 @@ impl Definition for Mount {
 
     /// A mount point comes after the directories above it, and before everything in it.
     fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
-        let Some(desired) = desired else { return Ok(Vec::new()) };
+        let Some(desired) = desired.filter(|desired| desired.path != "/") else { return Ok(Vec::new()) };
         let path = desired.path.as_bytes();
         let changes = |peer: &runtime_sdk::Peer, is_wanted: &dyn Fn(&[u8]) -> bool| {
             peer.id != *id && peer.affected_paths.iter().any(|other| is_wanted(other))
         };
-        let above = catalog.above(path).into_iter().filter(|peer| peer.id != *id);
+        let above = catalog.above(path).into_iter().filter(|peer| peer.id != *id && peer.id.type_name != "permissions");
         let above = above.map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents"));
-        let is_within = |other: &[u8]| other.strip_prefix(path).is_some_and(|rest| rest.starts_with(b"/"));
+        let is_within = |other: &[u8]| other.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with(b"/"));
         let within = catalog.within(path).into_iter().filter(|peer| changes(peer, &is_within));
-        let within = within.map(|peer| Edge::after(&peer.id, id, "a file system is mounted before its files are changed"));
+        let within = within.map(|peer| {
+            Edge::after(&peer.id, id, "a file system is mounted before its files are changed")
+                .way_out("a `mount` creates its directory, so it need not require one")
+        });
         Ok(above.chain(within).collect())
     }
 }
@@ -144,11 +147,15 @@ impl Step {
         match (desired.mounted(), &state.mounted) {
             (Some(_), None) => Some(Self::Mount),
             (Some(_), Some(Mounted { is_declared: false, .. })) => Some(Self::Replace),
-            // The kernel does not show all options, such as the size of a tmpfs.
+            // The kernel does not show all options, such as those of NFS.
             (Some(entry), Some(_)) if desired.changes_options(state.table.as_deref().unwrap_or_default()) => {
                 Some(Self::Remount(entry.options()))
             }
-            (Some(entry), Some(mounted)) => entry.differing(&mounted.options).map(|flag| Self::Remount(flag.to_owned())),
+            (Some(entry), Some(mounted)) => {
+                let option =
+                    entry.differing(&mounted.options).or_else(|| entry.differing_value(&mounted.options).map(String::as_str));
+                option.map(|option| Self::Remount(option.to_owned()))
+            }
             (None, Some(_)) if desired.entry.is_none() => Some(Self::Unmount),
             (None, _) => None,
         }
@@ -179,13 +186,14 @@ impl StateType for Mount {
         };
         let mounted = mounted.map(|mount| Mounted { is_declared: mount.is_from_source, options: mount.options });
         let entry = desired.edit(table.as_deref().unwrap_or_default()) == table.as_deref().unwrap_or_default();
-        let has_files = mounted.is_none() && desired.mounted().is_some() && !desired::is_of_kernel(&desired.path) && {
-            let object = Object::open(path).before_change("open the mount point")?;
-            match object.read_directory() {
-                Err(HostError::NotFound) => false,
-                names => !names.before_change("look into the mount point")?.is_empty(),
-            }
-        };
+        let has_files =
+            mounted.is_none() && desired.path != "/" && desired.mounted().is_some() && !desired::is_of_kernel(&desired.path) && {
+                let object = Object::open(path).before_change("open the mount point")?;
+                match object.read_directory() {
+                    Err(HostError::NotFound) => false,
+                    names => !names.before_change("look into the mount point")?.is_empty(),
+                }
+            };
         Ok(State { table, entry, mounted, has_files, is_offline })
     }
 
@@ -210,6 +218,9 @@ impl StateType for Mount {
     }
 
     fn obstacle(desired: &Desired, state: &State) -> Option<String> {
+        if desired.path == "/" && state.mounted.as_ref().is_some_and(|mounted| !mounted.is_declared) {
+            return Some("the root file system comes from another `device`; a wrong one would stop the next boot".to_owned());
+        }
         let is_hidden = !state.is_offline && state.has_files;
         is_hidden.then(|| format!("`{}` contains files, which the mount would hide; move them first", desired.path))
     }
@@ -270,10 +281,10 @@ mod tests {
             testing::agree::<Mount>(&declaration);
         }
         let refused = [
-            data().set("path", "/"),
-            data().set("path", "/a b"),
+            data().set("path", "/").set("ensure", "absent"),
+            data().set("path", "/a\tb"),
             data().set("fstype", "swap"),
-            data().set("device", "a b"),
+            data().set("device", "a#b"),
             data().set("options", json!(["a,b"])),
             Declaration::new().set("path", "/srv/data"),
         ];

@@ -63,6 +63,7 @@ fn clause(bits: Bits, text: &str) -> Option<Bits> {
             'r' => plain |= classes & 0o444,
             'w' => plain |= classes & 0o222,
             'x' => plain |= classes & 0o111,
+            's' if classes == 0o070 => plain |= 0o2000,
             'X' => execute |= classes & 0o111,
             _ => return None,
         }

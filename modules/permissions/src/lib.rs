@@ -36,7 +36,7 @@ pub struct Attributes {
     /// Group of the directory and everything in it: a name or a numeric id.
     pub group: Option<Principal>,
     /// Change of the permissions, as for `chmod`: `u+rwX,go-w`. With `X`, only directories and programs become
-    /// executable.
+    /// executable. `g+s` changes only directories.
     pub mode: Option<ModeChange>,
 }
 
@@ -54,7 +54,10 @@ pub struct Desired {
 }
 
 fn footprint(path: &str) -> Footprint {
-    Footprint::empty().effect(Effect::edit_path(path, "permissions")).effect(Effect::fill_directory(path)).affects(path)
+    Footprint::empty()
+        .effect(Effect::edit_path(path, "permissions"))
+        .effect(Effect::edit_path(format!("{path}/**"), "permissions"))
+        .affects(path)
 }
 
 impl Desired {
@@ -121,6 +124,7 @@ impl Definition for Permissions {
             desired.group.as_ref(),
             None,
         );
+        let semantics = if desired.wanted(None, None).add > 0o777 { semantics.capability("files.setuid") } else { semantics };
         Ok(semantics.capability("files.read").capability("files.write").capability("accounts.read"))
     }
 
@@ -132,8 +136,8 @@ impl Definition for Permissions {
     /// Comes after everything that changes files in the directory, and after the directory itself.
     fn relationships(id: &ResourceId, _desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
         let own = catalog.find(id).map(|own| own.affected_paths).unwrap_or_default();
-        let peers = own.iter().flat_map(|path| catalog.above(path).into_iter().chain(catalog.within(path)));
-        let peers = peers.filter(|peer| peer.id.type_name != Self::TYPE);
+        let within = |path| catalog.within(path).into_iter().filter(|peer| peer.id.type_name != Self::TYPE);
+        let peers = own.iter().flat_map(|path| catalog.above(path).into_iter().chain(within(path)));
         Ok(peers.map(|peer| Edge::after(id, &peer.id, "permissions are set after all files exist")).collect())
     }
 }

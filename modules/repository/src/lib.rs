@@ -1,5 +1,6 @@
 //! Resource type `repository`: a source of packages for apt, dnf, zypper, apk or pacman.
 
+mod apt;
 mod openpgp;
 mod pacman;
 
@@ -51,7 +52,7 @@ pub struct Attributes {
     /// must have the name `NAME.rsa.pub`.
     #[attribute(source)]
     pub key: Option<String>,
-    /// Expected digest of `key`: `sha256:` and 64 lower-case hex digits. Required for a URL.
+    /// Expected digest of `key`: `sha256:` and 64 lower-case hex digits. A URL needs it, or a pin from `runtime fetch`.
     #[attribute(checksum_of = "key")]
     pub checksum: Option<String>,
     /// Fingerprints of all OpenPGP keys in `key`, as `gpg --show-keys` prints them. A file with other keys is
@@ -122,14 +123,26 @@ impl Desired {
         fingerprints.iter().flatten().try_for_each(Fingerprint::check)?;
         url.iter().try_for_each(|url| url.check("url"))?;
         suites.iter().flatten().try_for_each(|suite| suite.check("suites"))?;
+        let has_components = components.iter().flatten().next().is_some();
+        let mut is_flat = suites.iter().flatten().map(|suite| suite.0.ends_with('/')).peekable();
+        if *ensure == Presence::Present
+            && (if is_flat.peek().is_none() { has_components } else { is_flat.any(|is_flat| is_flat == has_components) })
+        {
+            return Err(Diagnostic::at("components", "apt needs `suites` and `components` together, unless a suite ends in `/`"));
+        }
         components.iter().flatten().try_for_each(|component| component.check("components"))
     }
 
     /// Fails unless the key file has exactly the declared fingerprints. Only pacman requires any.
     fn check_key(&self, manager: Manager) -> NodeResult<()> {
-        let is_checked = self.ensure == Presence::Present && (self.fingerprints.is_some() || manager == Manager::Pacman);
-        let Some(asset) = self.key.as_ref().and_then(Asset::name).filter(|_| is_checked) else { return Ok(()) };
+        let Some(asset) = self.key.as_ref().and_then(Asset::name).filter(|_| self.ensure == Presence::Present) else {
+            return Ok(());
+        };
         let file = assets::read(asset, 0, MAX_KEY).before_change("read the key")?;
+        // No package manager reads a binary key from the file that it gets.
+        if self.fingerprints.is_none() && manager != Manager::Pacman && str::from_utf8(&file).is_ok() {
+            return Ok(());
+        }
         let Some(found) = openpgp::fingerprints(&file).filter(|_| file.len() < MAX_KEY as usize) else {
             let error = Diagnostic::at(KEY, "`key` is no public OpenPGP key of version 4 in ASCII format");
             return Err(unchanged(error.hint("export it with `gpg --armor --export`")));
@@ -242,7 +255,7 @@ fn footprint(name: &FileName, has_fingerprints: bool) -> Footprint {
     paths.sort();
     paths.dedup();
     let footprint = pacman::with_effects(OwnedFile::footprint(&paths), name, has_fingerprints);
-    DIRECTORIES.into_iter().map(Effect::make_directory).fold(footprint, Footprint::effect)
+    DIRECTORIES.into_iter().map(Effect::make_directory).chain(apt::effects()).fold(footprint, Footprint::effect)
 }
 
 impl Definition for Repository {
@@ -341,6 +354,9 @@ pub struct State {
     files: Vec<FoundFile>,
     #[serde(skip)]
     pacman: Option<pacman::Configuration>,
+    /// Reason why apt would refuse the source.
+    #[serde(skip)]
+    conflict: Option<String>,
 }
 
 impl StateType for Repository {
@@ -353,7 +369,15 @@ impl StateType for Repository {
             desired.check_key(manager)?;
         }
         let pacman = (manager == Manager::Pacman).then(|| pacman::Configuration::read(desired)).transpose()?;
-        Ok(State { manager, files: owned_files::read(&manager.files(desired))?, pacman })
+        let files = manager.files(desired);
+        let conflict = match files.last() {
+            Some(OwnedFile { path, content: Some(Content::Inline(text)), .. }) if manager == Manager::Apt => {
+                apt::conflict(path, &String::from_utf8_lossy(text), desired.priority.is_some())?
+            }
+            Some(OwnedFile { path, .. }) if manager == Manager::Apt => apt::remainder(path, &files[0].path)?,
+            _ => None,
+        };
+        Ok(State { manager, files: owned_files::read(&files)?, pacman, conflict })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
@@ -361,7 +385,12 @@ impl StateType for Repository {
         if let Some(pacman) = &state.pacman {
             changes.extend(pacman.change()?);
         }
+        changes.extend(state.conflict.as_deref().map(|reason| Change::new("url", None, None, reason)).transpose()?);
         Ok(changes)
+    }
+
+    fn obstacle(_desired: &Desired, state: &State) -> Option<String> {
+        state.conflict.clone()
     }
 
     fn action(desired: &Desired, state: &State) -> Action {

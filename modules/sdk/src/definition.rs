@@ -226,6 +226,12 @@ impl Effect {
         Self { qualifier: Some("rest".to_owned()), ..Self::write_path(format!("{path}/**")) }
     }
 
+    /// Creates an effect on a directory that the resource creates if it is missing. Other resources of the manifest can set
+    /// its owner and mode, and fill it too.
+    pub fn need_directory(path: &str) -> Self {
+        Self { qualifier: Some("directory".to_owned()), ..Self::write_path(path) }
+    }
+
     /// Allows reading the object at an absolute path. A path that ends in `/**` covers everything
     /// beneath it.
     pub fn read_path(path: impl Into<Vec<u8>>) -> Self {

@@ -86,9 +86,15 @@ pub mod owned_files;
 
 mod file_name;
 
+mod ownership;
+
 pub mod mode;
 
 pub mod text_file;
+
+pub mod assignments;
+
+pub mod readers;
 
 mod validation_program;
 
@@ -136,6 +142,7 @@ pub use mode::Mode;
 pub use node::{HostCall, NodeResult, Progress};
 pub use output::Output;
 pub use owned_files::{FoundFile, OwnedFile};
+pub use ownership::Ownership;
 pub use parameters::{Child, Parameters};
 pub use principal::Principal;
 pub use resource_type::{CheckResult, Needed, Reading, ResourceType, Verification};
@@ -146,7 +153,7 @@ pub use source_file::source_file;
 pub use state_type::StateType;
 pub use text_file::{TextFile, TextFileType};
 pub use validation_program::ValidationProgram;
-pub use values::{Asset, Bytes, Sensitive};
+pub use values::{Asset, Bytes, FileText, Sensitive};
 
 /// Exports the component of a [`ResourceType`]: `export_resource_type!(File);`. Call it once per
 /// crate.

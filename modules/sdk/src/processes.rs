@@ -111,6 +111,11 @@ impl Status {
 }
 
 impl Finished {
+    /// Returns true if a query has listed processes. It has not seen those of the node.
+    pub fn has_listed_processes(&self) -> bool {
+        self.blocked.iter().any(|path| path == "/proc")
+    }
+
     /// Returns the end of the output as text, at most `limit` bytes. Uses standard error, or
     /// standard output if standard error is empty. Returns `None` if the output is empty or
     /// withheld.

@@ -7,10 +7,10 @@ use crate::{AssetSource, Compiled, DefinitionResult, Diagnostic};
 const HTTPS: &str = "https://";
 
 /// Returns the source of the file that `attribute` names: a path beneath the manifest's directory, or an
-/// `https` URL with a checksum.
+/// `https` URL. Without a checksum, the host takes that of the lock file.
 ///
 /// # Errors
-/// If the URL or the checksum is invalid, or a URL has no checksum.
+/// If the URL or the checksum is invalid.
 pub fn source_file(attribute: &str, source: String, checksum: Option<&str>) -> Result<AssetSource, Diagnostic> {
     if checksum.is_some_and(|checksum| !is_digest(checksum)) {
         let hint = "write `sha256:` and 64 lower-case hex digits";
@@ -22,10 +22,6 @@ pub fn source_file(attribute: &str, source: String, checksum: Option<&str>) -> R
     if !source.starts_with(HTTPS) {
         return Err(Diagnostic::at(attribute, "the URL does not start with `https://`")
             .hint("use an `https` URL in lower case, or a file beneath the manifest's directory"));
-    }
-    if checksum.is_none() {
-        return Err(Diagnostic::at(attribute, "a file from a URL needs a `checksum`")
-            .hint("set `checksum` to `sha256:` and the digits that `sha256sum` prints for the file"));
     }
     Ok(AssetSource::Url(source))
 }

@@ -89,6 +89,9 @@ pub trait StateType: Definition {
     /// [`Outcome::outputs`].
     fn apply(desired: &Self::Desired, state: &Self::State, context: &Context) -> NodeResult<Outcome>;
 
+    /// Copies what only the state before a change shows, such as which files existed, into the state that is recorded.
+    fn carry_over(_before: &Self::State, _after: &mut Self::State) {}
+
     /// Cleans up after an interrupted operation, so that the resource can safely be checked and
     /// applied again. Unsupported by default: an operator must then inspect the node.
     fn recover(_desired: &Self::Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
@@ -139,8 +142,9 @@ impl<T: StateType> ResourceType for T {
         Ok((<T as StateType>::apply(desired, state, context)?, ()))
     }
 
-    fn verify(desired: &T::Desired, _: &T::State, (): &(), context: &Context) -> NodeResult<Verification> {
-        let state = <T as StateType>::read(desired, context)?;
+    fn verify(desired: &T::Desired, before: &T::State, (): &(), context: &Context) -> NodeResult<Verification> {
+        let mut state = <T as StateType>::read(desired, context)?;
+        T::carry_over(before, &mut state);
         let changes = differences::<T>(desired, &state)?;
         if changes.is_empty() {
             return Ok(Verification::Converged(Some(json::value(&state)?)));

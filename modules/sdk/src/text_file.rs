@@ -1,16 +1,21 @@
 //! Resource types that change a part of a text file, such as a line or a setting. Somebody else owns
 //! the file and its other parts.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use crate::files::{Attributes, Content, Detail, Kind, Object, discard_staged};
+use crate::assignments::Assignment;
+use crate::files::{Attributes, Content, Detail, Kind, Object, Observation, discard_staged};
 use crate::node::unchanged;
+use crate::readers::{self, Reader};
+use crate::values::{secret_slot, secrets_in};
 use crate::{
-    Action, Capability, Catalog, Change, Context, Definition, DefinitionResult, Diagnostic, Edge, Effect, Footprint,
-    HostCall as _, InterruptedOperation, NodeResult, Outcome, PlannedKind, PlannedObject, Progress, ResourceId, Semantics,
-    StateType, Validation, ValidationProgram, path,
+    Action, Capability, Catalog, Change, Context, Definition, DefinitionError, DefinitionResult, Diagnostic, Edge, Effect,
+    Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Ownership, Peer, PlannedKind, PlannedObject,
+    Progress, ResourceId, Semantics, StateType, Validation, ValidationProgram, Value, json, path,
 };
 
 /// Maximum size of the file, in bytes.
@@ -27,6 +32,9 @@ pub trait TextFileType: Definition {
     /// Attribute with the desired part, for the plan.
     const ATTRIBUTE: &'static str;
 
+    /// True if the resource declares all values of a name, so that further ones in other files count as overriding it.
+    const DECLARES_WHOLE_LISTS: bool = false;
+
     /// Returns the file.
     fn file(desired: &Self::Desired) -> TextFile<'_>;
 
@@ -41,21 +49,20 @@ pub trait TextFileType: Definition {
     /// has created can be deleted once it is no longer declared.
     fn action(desired: &Self::Desired, text: &str) -> Action;
 
-    /// Runs before the file is read, in every check.
-    ///
-    /// # Errors
-    /// If the file is not the one that counts on this node.
-    fn check_node(_desired: &Self::Desired) -> NodeResult<()> {
-        Ok(())
+    /// Returns the attributes that differ, with the values that the file has for them. `runtime accept` takes them over.
+    fn found(_desired: &Self::Desired, _text: &str) -> Option<Value> {
+        None
     }
 
-    /// Creates what a missing file needs, such as its directory. Returns the owner, group and mode of the
-    /// new file. By default, the directory must exist, and the file belongs to the user of the run.
-    ///
-    /// # Errors
-    /// If something cannot be created.
-    fn prepare(_desired: &Self::Desired, _progress: &mut Progress) -> NodeResult<Attributes> {
-        Ok(UNCHANGED)
+    /// Returns the declared owner, group and mode of the file.
+    fn ownership(_desired: &Self::Desired) -> Ownership<'_> {
+        Ownership::default()
+    }
+
+    /// Returns true if the resource declares this value of a file that has a known [`Reader`]. The resource then cannot
+    /// converge while another line overrides the value.
+    fn declares(_desired: &Self::Desired, _assignment: &Assignment) -> bool {
+        false
     }
 }
 
@@ -80,21 +87,28 @@ impl TextFile<'_> {
             Capability::new("files", "read", "/**", "to compare declared parts of files"),
             Capability::new("files", "write", "/**", "to change declared parts of files"),
             Capability::new("processes", "query", "*", "to validate files with declared programs"),
+            Capability::new("accounts", "read", "*", "to look up the numeric ids of owners and groups"),
         ]
     }
 
-    /// Returns the orders of a resource after those that create a directory above its file.
+    /// Returns the orders of a resource after those that create its file or a directory above it.
     pub fn edges(id: &ResourceId, catalog: &Catalog) -> Vec<Edge> {
         let paths = catalog.find(id).map(|own| own.affected_paths).unwrap_or_default();
-        let above = paths.iter().flat_map(|path| catalog.above(path));
-        above.map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents")).collect()
+        // `permissions` comes after all that it covers.
+        let above = paths.iter().flat_map(|path| catalog.above(path)).filter(|peer| peer.id.type_name != "permissions");
+        let above = above.map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents"));
+        let creates = |peer: &Peer| {
+            matches!(peer.id.type_name.as_str(), "file" | "user") && peer.affected_paths.iter().any(|path| paths.contains(path))
+        };
+        let same = paths.iter().flat_map(|path| catalog.within(path)).filter(creates);
+        above.chain(same.map(|peer| Edge::after(id, &peer.id, "an object is created before it is filled"))).collect()
     }
 
     /// Returns the footprint of a resource that changes some parts of the file: those with
     /// the names in `parts`.
     pub fn footprint(path: &str, validate: Option<&ValidationProgram>, parts: impl IntoIterator<Item = String>) -> Footprint {
         let edits = parts.into_iter().map(|part| Effect::edit_path(path, &part));
-        let effects = edits.chain(validate.map(ValidationProgram::effect));
+        let effects = edits.chain(validate.map(ValidationProgram::effect)).chain(readers::effects(path, validate.is_some()));
         effects.fold(Footprint::empty().affects(path), Footprint::effect)
     }
 
@@ -107,7 +121,7 @@ impl TextFile<'_> {
         path::check(path).map_err(|error| error.at("path"))?;
         let semantics = Semantics::new(Self::footprint(path, *validate, parts), TIMEOUT);
         let semantics = semantics.capability("files.read").capability("files.write").capability("files.secrets");
-        let Some(program) = validate else { return Ok(semantics) };
+        let Some(program) = validate.cloned().or_else(|| readers::validator(path)) else { return Ok(semantics) };
         program.check("validate")?;
         Ok(semantics.capability("processes.query").program(program.semantics(path)))
     }
@@ -194,60 +208,163 @@ pub fn content(text: &str) -> Content {
     Content::Inline(bytes)
 }
 
-/// Text of the file on the node.
+/// The file on the node, and what the resource makes of it.
 #[derive(Debug, Clone, Serialize)]
 pub struct TextState {
     exists: bool,
     #[serde(skip)]
     text: String,
+    /// Text with the desired part. `None` if that needs lines of a file that does not exist yet.
+    #[serde(skip)]
+    edited: Option<String>,
+    #[serde(skip)]
+    action: Action,
+    /// Changes of owner, group and mode.
+    #[serde(skip)]
+    ownership: Vec<Change>,
+    /// Reason why a declared value would not be in force.
+    #[serde(skip)]
+    overridden: Option<String>,
+    #[serde(skip)]
+    validation: Option<Validation>,
+    #[serde(skip)]
+    has_secret: bool,
 }
 
-fn edited<T: TextFileType>(desired: &T::Desired, state: &TextState) -> NodeResult<String> {
-    T::edit(desired, &state.text).map_err(unchanged)
+/// Returns a desired state with the text of its sensitive values, or `None` if it needs none. Only built-in types may call
+/// this. The host then hides all that the resource writes.
+///
+/// # Errors
+/// If a sensitive value is no text.
+pub fn reveal<D: Serialize + DeserializeOwned>(desired: &D) -> NodeResult<Option<D>> {
+    let mut value = json::value(desired)?;
+    let is_needed = value["ensure"] != "absent";
+    let secrets = if is_needed { secrets_in(&mut value) } else { Vec::new() };
+    if secrets.is_empty() {
+        return Ok(None);
+    }
+    for secret in secrets {
+        let name = format!("secret:{}", secret_slot(secret).unwrap_or_default());
+        let bytes = crate::assets::read(&name, 0, u32::MAX).before_change("read a sensitive value")?;
+        *secret = String::from_utf8_lossy(&bytes).into();
+    }
+    serde_json::from_value(value).map(Some).map_err(|_| unchanged(Diagnostic::new("a sensitive value has the wrong type")))
+}
+
+/// Returns the text of a regular file that may belong to any package, or `None` if there is none.
+///
+/// # Errors
+/// If it cannot be read.
+pub fn read_text(path: &str) -> NodeResult<Option<String>> {
+    let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
+    let found = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?;
+    let read = || object.read(0, MAX_BYTES as u32).before_change(&format!("read `{path}`")).map(|bytes| decode(&bytes));
+    found.filter(|found| found.kind == Kind::File).map(|_| read()).transpose()
+}
+
+/// Returns the object at `path` without following a link, or `None` if there is none.
+///
+/// # Errors
+/// If the path cannot be read.
+pub fn observe(path: &str) -> NodeResult<Option<Observation>> {
+    let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
+    object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))
 }
 
 impl<T: TextFileType> StateType for T {
     type State = TextState;
 
     fn read(desired: &T::Desired, _context: &Context) -> NodeResult<TextState> {
-        T::check_node(desired)?;
-        let text = T::file(desired).read()?;
-        Ok(TextState { exists: text.is_some(), text: text.unwrap_or_default() })
+        let revealed = reveal(desired)?;
+        let (desired, has_secret) = (revealed.as_ref().unwrap_or(desired), revealed.is_some());
+        if has_secret && let Err(DefinitionError::Invalid(error)) = T::validate(desired) {
+            return Err(unchanged(error));
+        }
+        let (file, ownership) = (T::file(desired), T::ownership(desired));
+        let (text, path) = (file.read()?, file.path);
+        let (exists, text) = (text.is_some(), text.unwrap_or_default());
+        let edited = match T::edit(desired, &text) {
+            Err(_) if !exists && !file.create => None,
+            edited => Some(edited.map_err(unchanged)?),
+        };
+        let changes_text = edited.as_ref() != Some(&text);
+        let ownership = match ownership.owner.or(ownership.group).is_some() || ownership.mode.is_some() {
+            true if exists || changes_text => ownership.changes(observe(path)?.as_ref())?,
+            _ => Vec::new(),
+        };
+        let overridden = match (Reader::of(path), &edited) {
+            (Some(reader), Some(edited)) => {
+                let declares = |assignment: &Assignment| T::declares(desired, assignment);
+                match reader.overridden(path, edited, &declares, read_text)? {
+                    None if T::DECLARES_WHOLE_LISTS => reader.widened(path, edited, &declares)?,
+                    reason => reason,
+                }
+            }
+            _ => None,
+        };
+        let validation = match file.validate {
+            _ if !changes_text => None,
+            Some(program) => Some(program.validation(path)),
+            None => readers::validation(path)?,
+        };
+        let action = if changes_text { <T as TextFileType>::action(desired, &text) } else { Action::Update };
+        Ok(TextState { exists, text, edited, action, ownership, overridden, validation, has_secret })
     }
 
     fn expected_changes(desired: &T::Desired, state: &TextState) -> NodeResult<Vec<Change>> {
-        let (text, file) = (edited::<T>(desired, state)?, T::file(desired));
-        if text == state.text {
-            return Ok(Vec::new());
-        }
-        let change = Change::new(T::ATTRIBUTE, None, None, "the file differs")?;
-        Ok(vec![change.content(file.path.as_bytes(), content(&text))])
+        let change = |reason: &str| Change::new(T::ATTRIBUTE, None, None, reason);
+        let own = match &state.edited {
+            Some(text) if *text == state.text => state.overridden.as_deref().map(change).transpose()?,
+            Some(text) => {
+                let found = (state.exists && !state.has_secret).then(|| T::found(desired, &state.text)).flatten();
+                Some(
+                    Change::new(T::ATTRIBUTE, found, None, "the file differs")?
+                        .content(T::file(desired).path.as_bytes(), content(text)),
+                )
+            }
+            None => Some(change("the file does not exist")?),
+        };
+        Ok(own.into_iter().chain(state.ownership.iter().cloned()).collect())
     }
 
     fn obstacle(desired: &T::Desired, state: &TextState) -> Option<String> {
         let TextFile { path, create, .. } = T::file(desired);
-        (!state.exists && !create).then(|| format!("`{path}` does not exist; add `create = true` if nothing else creates it"))
+        let missing = (!state.exists && !create)
+            .then(|| format!("`{path}` does not exist; add `create = true` if nothing else creates it"));
+        missing.or_else(|| state.overridden.clone())
     }
 
-    fn action(desired: &T::Desired, state: &TextState) -> Action {
-        <T as TextFileType>::action(desired, &state.text)
+    fn action(_desired: &T::Desired, state: &TextState) -> Action {
+        state.action
     }
 
     fn planned(desired: &T::Desired, state: &TextState) -> Vec<PlannedObject> {
-        let Ok(text) = edited::<T>(desired, state) else { return Vec::new() };
-        let kind = PlannedKind::File(Some(content(&text)));
-        vec![PlannedObject { path: T::file(desired).path.as_bytes().to_vec(), kind, owner: None, group: None, mode: None }]
+        let (path, mode) = (T::file(desired).path.as_bytes(), T::ownership(desired).mode.map(Mode::bits));
+        let object = |text: &String| PlannedObject {
+            path: path.to_vec(),
+            kind: PlannedKind::File(Some(content(text))),
+            owner: None,
+            group: None,
+            mode,
+        };
+        state.edited.iter().map(object).collect()
     }
 
-    fn validation(desired: &T::Desired, _state: &TextState) -> Option<Validation> {
-        let TextFile { path, validate, .. } = T::file(desired);
-        Some(validate?.validation(path))
+    fn validation(_desired: &T::Desired, state: &TextState) -> Option<Validation> {
+        state.validation.clone()
     }
 
     fn apply(desired: &T::Desired, state: &TextState, _context: &Context) -> NodeResult<Outcome> {
-        let (text, mut progress) = (edited::<T>(desired, state)?, Progress::new());
-        let attributes = if state.exists { UNCHANGED } else { T::prepare(desired, &mut progress)? };
-        T::file(desired).write(&state.text, text, attributes, &mut progress)?;
+        let (file, mut attributes, mut progress) = (T::file(desired), T::ownership(desired).attributes()?, Progress::new());
+        attributes.mode = attributes.mode.or((state.has_secret && !state.exists).then_some(0o600));
+        match state.edited.clone().filter(|text| *text != state.text) {
+            Some(text) => file.write(&state.text, text, attributes, &mut progress)?,
+            None => {
+                let object = progress.harmless("open the file", Object::open(file.path.as_bytes()))?;
+                progress.harmless("look at the file", object.observe(Detail::empty()))?;
+                progress.stepwise("set owner, group and mode", object.set_attributes(attributes))?;
+            }
+        }
         Ok(Outcome::changed())
     }
 
@@ -262,43 +379,77 @@ impl<T: TextFileType> StateType for T {
 pub struct Lines {
     /// The lines. Change them in place.
     pub list: Vec<String>,
-    /// End of each line: `\n` or `\r\n`.
-    end: &'static str,
+}
+
+/// Byte order mark. It is no part of the first line.
+const BOM: &str = "\u{feff}";
+
+/// Returns each line of a text with its end, which the last one may lack.
+fn with_ends(text: &str) -> Vec<(&str, &str)> {
+    let lines = text.strip_prefix(BOM).unwrap_or(text).split_inclusive('\n');
+    lines.map(|line| line.split_at(line.lines().next().map_or(0, str::len))).collect()
 }
 
 impl Lines {
-    /// Splits a text. The first line determines the end of all lines.
+    /// Splits a text.
     pub fn of(text: &str) -> Self {
-        let end = if text.lines().next().is_some_and(|first| text[first.len()..].starts_with("\r\n")) { "\r\n" } else { "\n" };
-        Self { list: text.lines().map(str::to_owned).collect(), end }
+        Self { list: with_ends(text).into_iter().map(|(line, _)| line.to_owned()).collect() }
     }
 
     /// Replaces the lines between two markers, and the markers themselves. Adds them at the end if they are
     /// missing. Removes them if `content` is `None`.
     ///
     /// # Errors
-    /// If only one of the markers exists, or they are in the wrong order.
+    /// Unless the markers exist once each and in their order, or not at all. Also if another block lies between them.
     pub fn replace_block(&mut self, [begin, end]: [&str; 2], content: Option<&str>) -> Result<(), Diagnostic> {
-        let position = |marker| self.list.iter().position(|line| line == marker);
-        let place = match (position(begin), position(end)) {
-            (Some(first), Some(last)) if first < last => first..last + 1,
-            (None, None) => self.list.len()..self.list.len(),
-            _ => {
-                let message = format!("the file has only one of the lines `{begin}` and `{end}`, or they are in the wrong order");
-                return Err(Diagnostic::new(message).hint("correct the markers by hand"));
-            }
+        let positions = |marker| (0..self.list.len()).filter(|at| self.list[*at].trim() == marker).collect::<Vec<_>>();
+        let refusal = |message: String| Diagnostic::new(message).hint("correct the markers by hand");
+        let place = match (positions(begin).as_slice(), positions(end).as_slice()) {
+            ([first], [last]) if first < last => *first..last + 1,
+            ([], []) => self.list.len()..self.list.len(),
+            _ => return Err(refusal(format!("the file must have `{begin}` and `{end}` once each, and in this order"))),
         };
+        let is_declared = |at: &usize| content.is_some_and(|content| content.lines().any(|line| line == self.list[*at]));
+        if let Some(inner) = place.clone().skip(1).find(|at| self.block_end(*at).is_some() && !is_declared(at)) {
+            return Err(refusal(format!("another block starts in line {}, within `{begin}`", inner + 1)));
+        }
         let block = content.into_iter().flat_map(|content| [begin].into_iter().chain(content.lines()).chain([end]));
         self.list.splice(place, block.map(str::to_owned).collect::<Vec<_>>());
         Ok(())
     }
 
-    /// Returns the changed text, or `text` itself if the lines are still the same.
+    /// Returns the index of the line that ends a block, if one begins at `index`.
+    fn block_end(&self, index: usize) -> Option<usize> {
+        let (comment, name) = self.list[index].trim().split_once(" BEGIN ")?;
+        let end = format!("{comment} END {name}");
+        (index..self.list.len()).find(|at| self.list[*at].trim() == end)
+    }
+
+    /// Returns the place for a new line: `index`, or the start of the block in which that lies.
+    pub fn outside_blocks(&self, index: usize) -> usize {
+        (0..index).find(|start| self.block_end(*start).is_some_and(|end| end >= index)).unwrap_or(index)
+    }
+
+    /// Returns the changed form of `text`. Each line that it had keeps its end. A new one gets the end of the first.
     pub fn text(&self, text: &str) -> String {
-        if text.lines().eq(self.list.iter()) {
-            return text.to_owned();
+        let old = with_ends(text);
+        let is_same = |((old, _), new): &(&(&str, &str), &String)| old == new;
+        let head = old.iter().zip(&self.list).take_while(is_same).count();
+        let tail = old[head..].iter().rev().zip(self.list[head..].iter().rev()).take_while(is_same).count();
+        let mut ends: BTreeMap<&str, VecDeque<&str>> = BTreeMap::new();
+        old[head..old.len() - tail].iter().for_each(|(line, end)| ends.entry(line).or_default().push_back(end));
+        let usual = old.first().map(|(_, end)| *end).filter(|end| !end.is_empty()).unwrap_or("\n");
+        let mut changed = if text.starts_with(BOM) { BOM.to_owned() } else { String::new() };
+        for (index, line) in self.list.iter().enumerate() {
+            let left = self.list.len() - index;
+            let end = match (index < head, left <= tail) {
+                (true, _) => Some(old[index].1),
+                (_, true) => Some(old[old.len() - left].1),
+                _ => ends.get_mut(line.as_str()).and_then(VecDeque::pop_front),
+            };
+            changed.extend([line, end.filter(|end| !end.is_empty() || left == 1).unwrap_or(usual)]);
         }
-        self.list.iter().flat_map(|line| [line, self.end]).collect()
+        changed
     }
 }
 
@@ -328,5 +479,6 @@ mod tests {
             lines.text(text)
         };
         assert_eq!((add(""), add("a"), add("a\r\n")), ("new\n".into(), "a\nnew\n".into(), "a\r\nnew\r\n".into()));
+        assert_eq!(add("\u{feff}a\nb\r\n\n"), "\u{feff}a\nb\r\n\nnew\n");
     }
 }

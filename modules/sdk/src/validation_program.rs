@@ -14,6 +14,10 @@ const FILE: &str = "{}";
 pub struct ValidationProgram(Vec<String>);
 
 impl ValidationProgram {
+    pub(crate) fn new(words: &[&str]) -> Self {
+        Self(words.iter().map(|word| (*word).to_owned()).collect())
+    }
+
     /// Returns the path of the program.
     pub fn program(&self) -> &str {
         self.0.first().map(String::as_str).unwrap_or_default()

@@ -62,6 +62,57 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Sensitive<T> {
     }
 }
 
+/// Text for a file, plain or sensitive. Unlike [`Sensitive`], it does not make each value of its attribute sensitive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct FileText(pub Sensitive<String>);
+
+impl FileText {
+    /// Returns the text, or `(sensitive)`.
+    pub fn as_str(&self) -> &str {
+        match &self.0 {
+            Sensitive::Plain(text) => text,
+            Sensitive::Slot(_) => MASK,
+        }
+    }
+
+    /// Returns true if the host keeps the text.
+    pub fn is_sensitive(&self) -> bool {
+        matches!(self.0, Sensitive::Slot(_))
+    }
+}
+
+impl crate::AttributeType for FileText {
+    fn attribute_type() -> crate::Type {
+        crate::Type::String
+    }
+
+    fn from_value(attribute: &str, value: Value) -> Result<Self, crate::Diagnostic> {
+        Sensitive::from_value(attribute, value).map(Self)
+    }
+}
+
+/// Text that stands for a sensitive value.
+const MASK: &str = "(sensitive)";
+
+/// Returns each sensitive part of `value`.
+pub fn secrets_in(value: &mut Value) -> Vec<&mut Value> {
+    if secret_slot(value).is_some() {
+        return vec![value];
+    }
+    match value {
+        Value::Array(items) => items.iter_mut().flat_map(secrets_in).collect(),
+        Value::Object(members) => members.values_mut().flat_map(secrets_in).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Returns `value` with the text `(sensitive)` for each sensitive part.
+pub fn masked(mut value: Value) -> Value {
+    secrets_in(&mut value).into_iter().for_each(|secret| *secret = MASK.into());
+    value
+}
+
 /// Formats the address as `TYPE.NAME`.
 impl fmt::Display for ResourceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

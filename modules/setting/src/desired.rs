@@ -1,6 +1,9 @@
 //! Desired state of the values.
 
-use runtime_sdk::{AttributeType, Diagnostic, Presence, Type, ValidationProgram, Value};
+use runtime_sdk::assignments::Dialect;
+use runtime_sdk::readers::Reader;
+use runtime_sdk::values::{masked, secret_slot};
+use runtime_sdk::{AttributeType, Diagnostic, Mode, Presence, Principal, Type, ValidationProgram, Value};
 use serde::{Deserialize, Serialize};
 use serde_json::Map;
 
@@ -14,6 +17,12 @@ const MAX_DEPTH: usize = 16;
 pub struct Desired {
     pub path: String,
     pub create: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Principal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<Principal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate: Option<ValidationProgram>,
     /// Declared format. `None` if it follows from the path.
@@ -32,6 +41,39 @@ impl Desired {
         };
         self.format.or_else(|| Format::of(&self.path)).ok_or_else(unknown)
     }
+
+    /// Fails if the program that reads a well-known file would not get a value as it is declared.
+    pub fn check_reader(&self) -> Result<(), Diagnostic> {
+        let is_git = self.path.ends_with("gitconfig") || self.path.ends_with("git/config");
+        let values = self.values.masked().0;
+        let members = values.iter().flat_map(|(name, value)| value.as_object().into_iter().flatten().chain([(name, value)]));
+        for (name, value) in members {
+            let reason = match value {
+                Value::Array(items) if items.len() > 1 && Reader::of(&self.path).is_some_and(|reader| !reader.adds_up(name)) => {
+                    "only one of its lines would count; join the values in one text"
+                }
+                Value::String(text) if self.path == "/etc/environment" && text.contains(['#', '"', '$', '`', '\\']) => {
+                    "a login reads no `#` and no escapes in this file"
+                }
+                Value::String(text) if is_git && text.contains(['#', ';']) && !text.starts_with('"') => {
+                    "git would take a part for a comment; put double quotes around the text"
+                }
+                _ => continue,
+            };
+            return Err(Diagnostic::at("values", format!("`{name}` cannot be set: {reason}")));
+        }
+        Ok(())
+    }
+
+    /// Returns the dialect of a file with one value a line.
+    pub fn dialect(&self) -> Option<Dialect> {
+        match self.format().ok()? {
+            Format::Ini => Some(Dialect::of_ini(&self.path)),
+            Format::Env => Some(Dialect::Shell),
+            Format::Space => Some(Dialect::Ssh),
+            Format::Json | Format::Toml | Format::Yaml => None,
+        }
+    }
 }
 
 /// Values by name. Objects contain nested values, and `null` removes a value.
@@ -42,12 +84,17 @@ pub struct Settings(pub Map<String, Value>);
 impl Settings {
     /// Returns the names of all values, such as `mysqld.port`.
     pub fn names(&self) -> Vec<String> {
-        names(&self.0, "setting ")
+        names(&self.masked().0, "setting ")
+    }
+
+    /// Returns the values with a fixed text for each sensitive one.
+    pub fn masked(&self) -> Self {
+        Self(self.0.iter().map(|(name, value)| (name.clone(), masked(value.clone()))).collect())
     }
 
     /// Returns the same names, all without a value.
     pub fn removed(&self) -> Self {
-        Self(removed(&self.0))
+        Self(removed(&self.masked().0))
     }
 
     /// Checks that there are values, and that they do not nest too deep.
@@ -70,6 +117,10 @@ impl AttributeType for Settings {
     }
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
+        if secret_slot(&value).is_some() {
+            return Err(Diagnostic::at(attribute, format!("the names in `{attribute}` are sensitive"))
+                .hint("make only the values sensitive: `{ password = var.password }`"));
+        }
         let Value::Object(values) = value else {
             return Err(Diagnostic::at(attribute, format!("`{attribute}` must be an object, such as `{{ name = \"value\" }}`")));
         };

@@ -9,10 +9,14 @@ mod lines;
 
 mod nested;
 
+mod script;
+
+use runtime_sdk::assignments::Assignment;
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
-    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic, Edge, Footprint, Parameters,
-    Presence, ResourceId, Semantics, TestedState, TextFile, TextFileType, ValidationProgram,
+    Action, AttributeType, Capability, Catalog, Compiled, Definition, DefinitionResult, Diagnostic, Edge, Footprint, Mode,
+    Ownership, Parameters, Presence, Principal, ResourceId, Semantics, TestedState, TextFile, TextFileType, ValidationProgram,
+    Value,
 };
 
 pub use desired::{Desired, Settings};
@@ -28,7 +32,8 @@ pub struct Attributes {
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
     /// Values by name. An object is a section, or contains nested values. A list sets a name several
-    /// times in files with lines. `null` removes a value. One that you drop from `values` stays in the file.
+    /// times in files with lines, and the declared values replace all that the name has. `null` removes a value from this file. One that you drop from `values` stays in the file.
+    /// Each text may be sensitive.
     #[attribute(identity)]
     pub values: Settings,
     /// `absent` removes all values that `values` names.
@@ -41,8 +46,14 @@ pub struct Attributes {
     /// which may create it, and then fails.
     #[attribute(default = false)]
     pub create: bool,
+    /// Owner of the file: a user name or a numeric id. If omitted, it stays.
+    pub owner: Option<Principal>,
+    /// Group of the file: a name or a numeric id. If omitted, it stays.
+    pub group: Option<Principal>,
+    /// Permissions of the file, such as `0640`. If omitted, they stay. A new file with a sensitive value gets 0600.
+    pub mode: Option<Mode>,
     /// Program that must accept the new file: its absolute path and its arguments. `{}` stands for the
-    /// path of the file.
+    /// path of the file. Files of sshd, sudo and apt have a default.
     #[attribute(identity)]
     pub validate: Option<ValidationProgram>,
 }
@@ -54,7 +65,7 @@ pub enum Format {
     Ini,
     /// Lines `NAME=value` for a shell, as in `/etc/default`. Values are quoted if necessary.
     Env,
-    /// Lines `Name value`, as in `sshd_config`. Lines from the first `Match` or `Host` on stay.
+    /// Lines `Name value`, as in `sshd_config`. A section is named by its whole `Match` or `Host` line.
     Space,
     /// JSON, with or without comments.
     Json,
@@ -70,8 +81,10 @@ impl Format {
         let name = path.rsplit('/').next().unwrap_or_default();
         Some(match name.rsplit_once('.').map_or("", |(_, extension)| extension) {
             _ if path.starts_with("/etc/default/") || path == "/etc/environment" => Self::Env,
-            _ if name == "sshd_config" || name == "ssh_config" => Self::Space,
+            _ if name == "sshd_config" || name == "ssh_config" || path.starts_with("/etc/ssh/sshd_config.d/") => Self::Space,
             "ini" | "cnf" | "service" | "socket" | "timer" | "repo" => Self::Ini,
+            "conf" if path.starts_with("/etc/systemd/") => Self::Ini,
+            "env" => Self::Env,
             "json" => Self::Json,
             "toml" => Self::Toml,
             "yaml" | "yml" => Self::Yaml,
@@ -104,6 +117,9 @@ impl Definition for Setting {
             ensure: Attributes::ensure(parameters)?,
             path: Attributes::path(parameters)?.0,
             create: Attributes::create(parameters)?,
+            owner: Attributes::owner(parameters)?,
+            group: Attributes::group(parameters)?,
+            mode: Attributes::mode(parameters)?,
             validate: Attributes::validate(parameters)?,
         };
         Self::validate(&desired)?;
@@ -112,16 +128,16 @@ impl Definition for Setting {
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         desired.values.check("values")?;
-        let format = desired.format()?;
-        if matches!(format, Format::Ini | Format::Env | Format::Space) {
-            lines::check(format, &desired.values)?;
-        }
-        Self::file(desired).semantics(desired.values.names())
+        desired.format()?;
+        desired.check_reader()?;
+        desired.dialect().map_or(Ok(()), |dialect| lines::check(dialect, &desired.values.masked()))?;
+        Self::ownership(desired).semantics(Self::file(desired).semantics(desired.values.names())?)
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { path, create, validate, format, values, ensure } = desired;
+        let Desired { owner, group, mode, path, create, validate, format, values, ensure } = desired;
         TestedState::new(&serde_json::json!({
+            "owner": owner, "group": group, "mode": mode,
             "path": path, "values": values, "ensure": ensure, "format": format, "create": create, "validate": validate,
         }))
     }
@@ -133,20 +149,35 @@ impl Definition for Setting {
 
 impl TextFileType for Setting {
     const ATTRIBUTE: &'static str = "values";
+    const DECLARES_WHOLE_LISTS: bool = true;
 
     fn file(desired: &Desired) -> TextFile<'_> {
         TextFile { path: &desired.path, create: desired.create, validate: desired.validate.as_ref() }
     }
 
+    fn ownership(desired: &Desired) -> Ownership<'_> {
+        Ownership { owner: desired.owner.as_ref(), group: desired.group.as_ref(), mode: desired.mode }
+    }
+
     fn edit(desired: &Desired, text: &str) -> Result<String, Diagnostic> {
         let removed = (desired.ensure == Presence::Absent).then(|| desired.values.removed());
         let values = removed.as_ref().unwrap_or(&desired.values);
-        match desired.format()? {
-            format @ (Format::Ini | Format::Env | Format::Space) => Ok(lines::edit(format, values, text)),
-            Format::Json => nested::json(values, text),
-            Format::Toml => nested::toml(values, text),
-            Format::Yaml => nested::yaml(values, text),
+        match desired.dialect() {
+            Some(dialect) => lines::edit(dialect, values, text),
+            None => nested::edit(desired.format()?, values, text),
         }
+    }
+
+    fn found(desired: &Desired, text: &str) -> Option<Value> {
+        let found = match desired.dialect() {
+            Some(dialect) => lines::found(dialect, &desired.values, text),
+            None => nested::found(desired.format().ok()?, &desired.values, text),
+        };
+        found.filter(|_| desired.ensure == Presence::Present).map(|values| serde_json::json!({ "values": values }))
+    }
+
+    fn declares(desired: &Desired, assignment: &Assignment) -> bool {
+        desired.dialect().is_some_and(|dialect| lines::declares(dialect, &desired.values, assignment))
     }
 
     fn action(desired: &Desired, text: &str) -> Action {
@@ -165,7 +196,7 @@ mod tests {
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
 
-    fn setting(path: &str, values: serde_json::Value) -> Declaration {
+    fn setting(path: &str, values: Value) -> Declaration {
         Declaration::new().set("path", path).set("values", values)
     }
 

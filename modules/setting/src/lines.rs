@@ -1,41 +1,77 @@
 //! Changes values in files with one value a line.
 
-use std::ops::Range;
-
+use runtime_sdk::assignments::{Assignment, Dialect, Parsed};
+use runtime_sdk::processes::is_variable_name;
 use runtime_sdk::text_file::Lines;
 use runtime_sdk::{Diagnostic, Value};
 
-use crate::{Format, Settings};
+use crate::{Settings, script};
 
-/// Checks that the format can represent all values.
-pub fn check(format: Format, values: &Settings) -> Result<(), Diagnostic> {
-    let refusal = |message: String| Err(Diagnostic::at("values", message));
-    for (name, value) in &values.0 {
+/// A declared name with its values. It has none if it must be absent.
+struct Setting<'v> {
+    dialect: Dialect,
+    section: &'v str,
+    name: &'v str,
+    texts: Vec<String>,
+}
+
+/// Returns the declared names. `None` if the dialect cannot represent one of them.
+fn settings(dialect: Dialect, values: &Settings) -> Option<Vec<Setting<'_>>> {
+    let mut found = Vec::new();
+    for (outer, value) in &values.0 {
         match value {
-            Value::Object(section) if format == Format::Ini => {
-                let texts = section.iter().all(|(name, value)| is_name(format, name) && texts(value).is_some());
-                if name.contains([']', '\n']) || !texts {
-                    return refusal("a section of this file can only contain texts, numbers, booleans and lists of them".into());
-                }
+            Value::Object(members) if !dialect.parse(&[header(dialect, outer)]).sections.is_empty() => {
+                found.extend(members.iter().map(|(name, value)| (outer.as_str(), name, value)));
             }
-            _ if !is_name(format, name) || texts(value).is_none() => {
-                return refusal("this file can only contain texts, numbers, booleans and lists of them, each in one line".into());
-            }
-            _ => {}
+            _ => found.push(("", outer, value)),
         }
     }
-    Ok(())
+    let settings =
+        found.into_iter().map(|(section, name, value)| Some(Setting { dialect, section, name, texts: texts(dialect, value)? }));
+    settings.collect::<Option<Vec<_>>>().filter(|settings| settings.iter().all(Setting::has_valid_name))
 }
 
-fn is_name(format: Format, name: &str) -> bool {
-    let separators: &[char] = if format == Format::Space { &[' ', '\t', '#', '='] } else { &['=', '[', '#', ';'] };
-    !name.is_empty() && name.trim() == name && !name.contains(separators)
+/// Checks that the dialect can represent all values.
+pub fn check(dialect: Dialect, values: &Settings) -> Result<(), Diagnostic> {
+    edit(dialect, values, "").map(drop)
 }
 
-/// Returns the lines that set a value, without the name. `None` if lines cannot represent it.
-fn texts(value: &Value) -> Option<Vec<String>> {
+/// Returns true if `values` sets the name of the assignment.
+pub fn declares(dialect: Dialect, values: &Settings, assignment: &Assignment) -> bool {
+    settings(dialect, values).into_iter().flatten().any(|setting| setting.is_in(assignment))
+}
+
+/// Returns the values that the file has instead of the declared ones. A missing one is `null`.
+pub fn found(dialect: Dialect, values: &Settings, text: &str) -> Option<Value> {
+    let (parsed, mut found) = (dialect.parse(&Lines::of(text).list), Value::Null);
+    for setting in settings(dialect, values)?.into_iter().filter(|setting| !setting.holds(&parsed)) {
+        let text = |assignment: &Assignment| Value::from(dialect.unquoted(assignment.value.as_deref().unwrap_or_default()));
+        let mut texts: Vec<Value> = setting.found(&parsed).into_iter().map(text).collect();
+        let section = if setting.section.is_empty() { &mut found } else { &mut found[setting.section] };
+        section[setting.name] = if texts.len() > 1 { texts.into() } else { texts.pop().into() };
+    }
+    Some(found)
+}
+
+fn header(dialect: Dialect, section: &str) -> String {
+    if dialect == Dialect::Ssh { section.to_owned() } else { format!("[{section}]") }
+}
+
+/// Returns true if PHP must get the text without further quotes: a word, a quoted text, or an expression of error levels.
+fn is_bare_in_php(text: &str) -> bool {
+    let is_quoted = ['"', '\''].iter().any(|quote| {
+        text.strip_prefix(*quote).and_then(|rest| rest.strip_suffix(*quote)).is_some_and(|inner| !inner.contains(*quote))
+    });
+    let is_level = |word: &str| word.is_empty() || word.starts_with("E_");
+    let is_levels = text.contains("E_") && text.split([' ', '&', '|', '~', '^', '(', ')']).all(is_level);
+    is_quoted || is_levels || text.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,+@%*".contains(c))
+}
+
+/// Returns the texts of a value, one for each line. `None` if lines cannot represent it.
+fn texts(dialect: Dialect, value: &Value) -> Option<Vec<String>> {
     let one = |value: &Value| match value {
         Value::String(text) => Some(text.clone()).filter(|text| !text.contains(['\n', '\r', '\0'])),
+        Value::Bool(is_true) if dialect == Dialect::Ssh => Some(if *is_true { "yes" } else { "no" }.to_owned()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
         _ => None,
     };
@@ -46,164 +82,192 @@ fn texts(value: &Value) -> Option<Vec<String>> {
     }
 }
 
-/// Returns the text with the values. Other lines stay.
-pub fn edit(format: Format, values: &Settings, text: &str) -> String {
-    let mut lines = Lines::of(text);
-    for (name, value) in &values.0 {
-        match value {
-            Value::Object(section) => {
-                for (key, value) in section {
-                    set(format, &mut lines.list, Some(name), key, &texts(value).unwrap_or_default());
+/// Returns the text with the values. Fails unless parsing it again finds them, and all others as they were.
+pub fn edit(dialect: Dialect, values: &Settings, text: &str) -> Result<String, Diagnostic> {
+    let unfit =
+        || Diagnostic::at("values", "this file can only contain texts, numbers, booleans and lists of them, each in one line");
+    let (settings, mut lines) = (settings(dialect, values).ok_or_else(unfit)?, Lines::of(text));
+    let others = |parsed: &Parsed| -> Vec<_> {
+        let others = parsed.assignments.iter().filter(|found| !settings.iter().any(|setting| setting.is_in(found)));
+        others.map(|other| (other.section.clone(), other.name.clone(), other.value.clone())).collect()
+    };
+    let parsed = dialect.parse(&lines.list);
+    if let Some((setting, index)) =
+        settings.iter().find_map(|setting| Some((setting, setting.doubtful_line(&parsed, &lines.list)?)))
+    {
+        let message = format!("line {} sets `{}` in a way that `setting` cannot change safely", index + 1, setting.name);
+        return Err(
+            Diagnostic::at("path", message).hint("give it a plain line of its own with the declared spelling, or use `line`")
+        );
+    }
+    let before = others(&parsed);
+    settings.iter().try_for_each(|setting| setting.set(&mut lines.list))?;
+    let after = dialect.parse(&lines.list);
+    let wrong = settings.iter().find(|setting| !setting.holds(&after)).or(settings.first().filter(|_| others(&after) != before));
+    match wrong {
+        Some(Setting { name, .. }) => {
+            Err(Diagnostic::at("values", format!("the file would not be read back with the declared `{name}`"))
+                .hint("declare each name once, without spaces around its value; or use `file` with a template"))
+        }
+        None => Ok(lines.text(text)),
+    }
+}
+
+impl Setting<'_> {
+    fn has_valid_name(&self) -> bool {
+        let separators: &[char] = if self.dialect == Dialect::Ssh { &[' ', '\t', '#', '='] } else { &['=', '#', ';'] };
+        let is_name = !self.name.is_empty() && self.name.trim() == self.name && !self.name.contains(separators);
+        is_name && (self.dialect != Dialect::Shell || is_variable_name(self.name))
+    }
+
+    fn is_in(&self, found: &Assignment) -> bool {
+        let dialect = self.dialect;
+        let is_named = dialect.key(&found.name) == dialect.key(self.name);
+        // The name of a subsystem of sshd is the first word of its value.
+        let is_same_word =
+            |text: &String| found.value.iter().any(|value| value.split_whitespace().next() == text.split_whitespace().next());
+        let is_other = dialect == Dialect::Ssh
+            && dialect.key(self.name) == "subsystem"
+            && !self.texts.is_empty()
+            && !self.texts.iter().any(is_same_word);
+        is_named && !is_other && dialect.scope(&found.section) == dialect.scope(self.section)
+    }
+
+    /// Returns the index of a line that may set the name, although an edit would miss it or damage it.
+    fn doubtful_line(&self, parsed: &Parsed, lines: &[String]) -> Option<usize> {
+        let found = self.found(parsed);
+        match self.dialect {
+            Dialect::Shell => script::doubtful_line(self.name, parsed, lines),
+            // Some programs ignore the case of names.
+            Dialect::Ini if found.is_empty() => {
+                let is_alike = |other: &&Assignment| other.section == self.section && other.name.eq_ignore_ascii_case(self.name);
+                parsed.assignments.iter().find(is_alike).map(|other| other.lines.start)
+            }
+            _ => None,
+        }
+    }
+
+    fn found<'p>(&self, parsed: &'p Parsed) -> Vec<&'p Assignment> {
+        parsed.assignments.iter().filter(|found| self.is_in(found)).collect()
+    }
+
+    /// Returns a text for each line. A script may assign a variable in several branches, which must all stay.
+    fn wanted(&self, found: usize) -> Vec<&String> {
+        match (self.dialect, self.texts.as_slice()) {
+            (Dialect::Shell, [text]) => vec![text; found.max(1)],
+            _ => self.texts.iter().collect(),
+        }
+    }
+
+    fn holds(&self, parsed: &Parsed) -> bool {
+        let found = self.found(parsed);
+        let wanted = self.wanted(found.len());
+        found.len() == wanted.len() && found.iter().zip(wanted).all(|(found, text)| self.has(found, text))
+    }
+
+    fn has(&self, found: &Assignment, text: &str) -> bool {
+        let Some(value) = &found.value else { return text.is_empty() };
+        // Some programs know no comments after a value.
+        let with_suffix = self.dialect == Dialect::Ini && format!("{value}{}", found.suffix).trim_end() == text;
+        let is_same = match self.dialect {
+            Dialect::Php if value == text => self.quoted(text, "") == text,
+            dialect => (value == text && dialect != Dialect::Shell) || dialect.unquoted(value) == text,
+        };
+        (is_same || with_suffix) && !(text.is_empty() && self.dialect == Dialect::MySql)
+    }
+
+    fn set(&self, lines: &mut Vec<String>) -> Result<(), Diagnostic> {
+        let parsed = self.dialect.parse(lines);
+        let found = self.found(&parsed);
+        let wanted = self.wanted(found.len());
+        let is_kept = |index: usize| wanted.get(index).is_some_and(|text| self.has(found[index], text));
+        if let Some(index) = (0..found.len()).find(|index| found[*index].is_ambiguous && !is_kept(*index)) {
+            let message = format!("line {} is indented further, so it may belong to `{}`", found[index].lines.end + 1, self.name);
+            return Err(Diagnostic::at("path", message).hint("give both lines the same indentation"));
+        }
+        // Later lines first, so that earlier indices stay valid.
+        if wanted.len() > found.len() {
+            let place = found.last().map_or_else(|| self.place(&parsed, lines), |last| last.lines.end);
+            let start = self.indentation(&parsed, lines, place) + self.name;
+            lines.splice(place..place, wanted[found.len()..].iter().map(|text| self.new_line(&parsed, &start, text)));
+        }
+        for (index, old) in found.iter().enumerate().rev().filter(|(index, _)| !is_kept(*index)) {
+            let line = wanted.get(index).map(|text| match &old.value {
+                Some(value) if !self.stands_alone(&parsed, text) => {
+                    let space = if value.is_empty() && old.prefix.ends_with(" =") && !text.is_empty() { " " } else { "" };
+                    let gap = if old.suffix.starts_with(['#', ';']) && self.dialect != Dialect::Shell { " " } else { "" };
+                    format!("{}{space}{}{gap}{}", old.prefix, self.quoted(text, value), old.suffix)
                 }
+                _ => self.new_line(&parsed, old.prefix.trim_end_matches([' ', '\t', '=']), text) + &old.suffix,
+            });
+            lines.splice(old.lines.clone(), line);
+        }
+        Ok(())
+    }
+
+    /// Returns the index for a new line: after a commented example of it, or else at the end of its section. Adds the
+    /// section if it is missing.
+    fn place(&self, parsed: &Parsed, lines: &mut Vec<String>) -> usize {
+        let scope = |section: &str| if self.dialect == Dialect::Php { section.to_owned() } else { self.dialect.scope(section) };
+        let header_line = parsed.sections.iter().rfind(|(_, name)| scope(name) == scope(self.section)).map(|(at, _)| at);
+        if header_line.is_none() && !self.section.is_empty() {
+            lines.extend(lines.last().is_some_and(|last| !last.trim().is_empty()).then(String::new));
+            lines.push(header(self.dialect, self.section));
+            return lines.len();
+        }
+        let start = header_line.map_or(0, |at| at + 1);
+        let end = parsed.sections.iter().map(|(at, _)| *at).find(|at| *at >= start).unwrap_or(lines.len());
+        let is_example = |index: &usize| {
+            let Some(text) = lines[*index].trim_start().strip_prefix(['#', ';']) else { return false };
+            let is_own =
+                |found: &Assignment| self.dialect.key(&found.name) == self.dialect.key(self.name) && found.value.is_some();
+            self.dialect.parse(&[text.to_owned()]).assignments.iter().any(is_own)
+                && !parsed.assignments.iter().any(|other| other.lines.contains(index))
+        };
+        let last = || (start..end).rfind(|index| !lines[*index].trim().is_empty());
+        let place = (start..end).rfind(is_example).or_else(last).map_or(start, |index| index + 1);
+        Lines { list: lines.clone() }.outside_blocks(place).max(start)
+    }
+
+    /// Returns the indentation of the next value in the section, or else of the previous one. With another one, a line
+    /// could continue its neighbour.
+    fn indentation(&self, parsed: &Parsed, lines: &[String], place: usize) -> String {
+        let own =
+            || parsed.assignments.iter().filter(|other| self.dialect.scope(&other.section) == self.dialect.scope(self.section));
+        let neighbour = own().find(|other| other.lines.start >= place).or_else(|| own().next_back());
+        let line = neighbour.filter(|_| self.dialect != Dialect::Shell).map_or("", |other| &lines[other.lines.start]);
+        line[..line.len() - line.trim_start().len()].to_owned()
+    }
+
+    /// Returns true if an empty text is written as a name without `=`.
+    fn stands_alone(&self, parsed: &Parsed, text: &str) -> bool {
+        let has_flags = self.dialect == Dialect::Ini && parsed.assignments.iter().any(|other| other.value.is_none());
+        text.is_empty() && (matches!(self.dialect, Dialect::MySql | Dialect::Ssh) || (has_flags && self.found(parsed).is_empty()))
+    }
+
+    /// Returns the line for a text, with the separator that the file uses.
+    fn new_line(&self, parsed: &Parsed, start: &str, text: &str) -> String {
+        if self.stands_alone(parsed, text) {
+            return start.to_owned();
+        }
+        let first = parsed.assignments.iter().find(|other| other.value.as_ref().is_some_and(|value| !value.is_empty()));
+        let separator = first.and_then(|other| Some(other.prefix.rsplit_once(&other.name)?.1));
+        format!("{start}{}{}", separator.unwrap_or(if self.dialect == Dialect::Ssh { " " } else { "=" }), self.quoted(text, ""))
+    }
+
+    /// Returns a text with the quotes that it needs, or that the `old` value has.
+    fn quoted(&self, text: &str, old: &str) -> String {
+        let (needs_quotes, escaped) = match self.dialect {
+            Dialect::Shell => {
+                (old.starts_with('"') || !text.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,+@%".contains(c)), "\"\\$`")
             }
-            value => set(format, &mut lines.list, None, name, &texts(value).unwrap_or_default()),
-        }
+            Dialect::MySql => (text.contains('#') && !text.starts_with(['"', '\'']), "\"\\"),
+            Dialect::Php => (!is_bare_in_php(text), "\"\\"),
+            Dialect::Ini | Dialect::Systemd | Dialect::Ssh => (false, ""),
+        };
+        let characters = text.chars().flat_map(|c| escaped.contains(c).then_some('\\').into_iter().chain([c]));
+        if needs_quotes { format!("\"{}\"", characters.collect::<String>()) } else { text.to_owned() }
     }
-    lines.text(text)
-}
-
-/// Sets one name to `wanted`: a line for each text.
-fn set(format: Format, lines: &mut Vec<String>, section: Option<&str>, name: &str, wanted: &[String]) {
-    let Some(range) = section_of(format, lines, section) else {
-        if let (Some(section), false) = (section, wanted.is_empty()) {
-            if lines.last().is_some_and(|last| !last.trim().is_empty()) {
-                lines.push(String::new());
-            }
-            lines.push(format!("[{section}]"));
-            set(format, lines, Some(section), name, wanted);
-        }
-        return;
-    };
-    let found: Vec<usize> =
-        range.clone().filter(|index| split(format, &lines[*index]).is_some_and(|line| line.sets(format, name))).collect();
-    let is_as_wanted = found.len() == wanted.len()
-        && found.iter().zip(wanted).all(|(index, text)| split(format, &lines[*index]).is_some_and(|line| line.has(format, text)));
-    if is_as_wanted {
-        return;
-    }
-    let new: Vec<String> = wanted
-        .iter()
-        .enumerate()
-        .map(|(index, text)| match found.get(index).and_then(|line| split(format, &lines[*line])) {
-            Some(line) => format!("{}{}", line.start, quoted(format, text, line.value)),
-            None => format!("{name}{}{}", separator(format, lines), quoted(format, text, "")),
-        })
-        .collect();
-    let place = found.last().map_or_else(|| place_for(format, lines, range, name), |last| last + 1);
-    // Remaining lines first, so that earlier indices stay valid.
-    lines.splice(place..place, new.iter().skip(found.len()).cloned());
-    for (index, line) in found.iter().enumerate().rev() {
-        match new.get(index) {
-            Some(text) => lines[*line].clone_from(text),
-            None => drop(lines.remove(*line)),
-        }
-    }
-}
-
-/// Returns the lines of a section without its header, or those before the first section.
-fn section_of(format: Format, lines: &[String], section: Option<&str>) -> Option<Range<usize>> {
-    let is_header = |line: &String| match format {
-        Format::Ini => line.trim_start().starts_with('['),
-        Format::Space => {
-            matches!(line.split_whitespace().next(), Some(word) if word.eq_ignore_ascii_case("match") || word.eq_ignore_ascii_case("host"))
-        }
-        _ => false,
-    };
-    let start = match section {
-        None => 0,
-        Some(name) => lines.iter().position(|line| line.trim() == format!("[{name}]"))? + 1,
-    };
-    let end = lines[start..].iter().position(is_header).map_or(lines.len(), |end| start + end);
-    Some(start..end)
-}
-
-/// A line that sets a value.
-struct Line<'l> {
-    name: &'l str,
-    /// Everything before the value.
-    start: &'l str,
-    value: &'l str,
-}
-
-impl Line<'_> {
-    fn sets(&self, format: Format, name: &str) -> bool {
-        if format == Format::Space { self.name.eq_ignore_ascii_case(name) } else { self.name == name }
-    }
-
-    fn has(&self, format: Format, text: &str) -> bool {
-        let value = if format == Format::Env { unquoted(self.value) } else { self.value.to_owned() };
-        // A comment after the value stays.
-        value == text
-            || value
-                .strip_prefix(text)
-                .is_some_and(|rest| rest.starts_with([' ', '\t']) && rest.trim_start().starts_with(['#', ';']))
-    }
-}
-
-fn split(format: Format, line: &str) -> Option<Line<'_>> {
-    let text = line.trim_start();
-    let text = text.strip_prefix("export ").filter(|_| format == Format::Env).unwrap_or(text);
-    if text.is_empty() || text.starts_with(['#', ';', '[']) {
-        return None;
-    }
-    let length = match format {
-        Format::Space => text.find(|c: char| c.is_whitespace() || c == '=').unwrap_or(text.len()),
-        _ => text.find('=').unwrap_or(text.len()),
-    };
-    let is_separator = |c: char| c.is_whitespace() || c == '=';
-    let value = match format {
-        // A value may start with the separator.
-        Format::Space => text[length..].trim_start_matches(is_separator),
-        _ => text[length..].strip_prefix('=').unwrap_or_default().trim_start(),
-    };
-    let start = &line[..line.len() - value.len()];
-    Some(Line { name: text[..length].trim_end(), start, value: value.trim_end() })
-}
-
-/// Returns the text between name and value that the file uses.
-fn separator(format: Format, lines: &[String]) -> String {
-    let usual = if format == Format::Space { " " } else { "=" };
-    let first = lines.iter().find_map(|line| split(format, line).filter(|line| !line.value.is_empty()));
-    let between = first.and_then(|line| Some(line.start.split_once(line.name)?.1.to_owned()));
-    between.filter(|text| !text.is_empty() && format != Format::Env).unwrap_or_else(|| usual.to_owned())
-}
-
-/// Returns the index for a new line: after a commented example of it, or else after the last line that is
-/// not empty.
-fn place_for(format: Format, lines: &[String], range: Range<usize>, name: &str) -> usize {
-    let example = range.clone().rfind(|index| {
-        let comment = lines[*index].trim_start().strip_prefix(['#', ';']);
-        comment.and_then(|text| split(format, text)).is_some_and(|line| line.sets(format, name) && !line.value.is_empty())
-    });
-    let last = || range.clone().rfind(|index| !lines[*index].trim().is_empty());
-    example.or_else(last).map_or(range.start, |index| index + 1)
-}
-
-/// Returns a value as the file needs it. In a shell, it has the quotes of the `old` value, or those that
-/// it needs.
-fn quoted(format: Format, text: &str, old: &str) -> String {
-    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,+@%".contains(c));
-    if format != Format::Env || (is_plain && !old.starts_with('"')) {
-        return text.to_owned();
-    }
-    let escaped: String =
-        text.chars().flat_map(|c| ['\\'].into_iter().filter(move |_| "\"\\$`".contains(c)).chain([c])).collect();
-    format!("\"{escaped}\"")
-}
-
-/// Returns the value that a shell reads.
-fn unquoted(value: &str) -> String {
-    if let Some(text) = value.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
-        return text.to_owned();
-    }
-    let Some(text) = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) else { return value.to_owned() };
-    let mut plain = String::new();
-    let mut characters = text.chars().peekable();
-    while let Some(c) = characters.next() {
-        let is_escape = c == '\\' && characters.peek().is_some_and(|next| "\"\\$`".contains(*next));
-        plain.push(if is_escape { characters.next().unwrap_or(c) } else { c });
-    }
-    plain
 }
 
 #[cfg(test)]
@@ -211,12 +275,12 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn changed(format: Format, values: Value, text: &str) -> String {
+    fn changed(dialect: Dialect, values: Value, text: &str) -> String {
         let Value::Object(values) = values else { panic!("no object") };
         let settings = Settings(values);
-        check(format, &settings).unwrap();
-        let once = edit(format, &settings, text);
-        assert_eq!(edit(format, &settings, &once), once, "the second edit changes nothing");
+        check(dialect, &settings).unwrap();
+        let once = edit(dialect, &settings, text).unwrap();
+        assert_eq!(edit(dialect, &settings, &once).unwrap(), once, "the second edit changes nothing");
         once
     }
 
@@ -224,7 +288,7 @@ mod tests {
     fn sshd_setting_replaces_duplicates_before_match() {
         let before = "# PermitRootLogin has a reason\n#PermitRootLogin prohibit-password\npermitrootlogin yes\nPort 22\n\
                       PermitRootLogin yes\nMatch User git\n  PermitRootLogin yes\n";
-        let after = changed(Format::Space, json!({ "PermitRootLogin": "no", "MaxAuthTries": 3 }), before);
+        let after = changed(Dialect::Ssh, json!({ "PermitRootLogin": "no", "MaxAuthTries": 3 }), before);
         assert_eq!(
             after,
             "# PermitRootLogin has a reason\n#PermitRootLogin prohibit-password\npermitrootlogin no\nPort 22\n\
@@ -236,7 +300,7 @@ mod tests {
     fn new_value_follows_commented_example() {
         let before = "#Port 22\n#AddressFamily any\n\nUsePAM yes\n";
         assert_eq!(
-            changed(Format::Space, json!({ "Port": 2222 }), before),
+            changed(Dialect::Ssh, json!({ "Port": 2222 }), before),
             "#Port 22\nPort 2222\n#AddressFamily any\n\nUsePAM yes\n"
         );
     }
@@ -246,25 +310,69 @@ mod tests {
         let before = "user = a ; who\n[mysqld]\nport = 1\n\n[client]\nport = 2\n";
         let values = json!({ "user": "a", "mysqld": { "port": 3, "skip": true }, "new": { "x": ["1", "2"] } });
         assert_eq!(
-            changed(Format::Ini, values, before),
+            changed(Dialect::Ini, values, before),
             "user = a ; who\n[mysqld]\nport = 3\nskip = true\n\n[client]\nport = 2\n\n[new]\nx = 1\nx = 2\n"
         );
-        assert_eq!(changed(Format::Ini, json!({ "mysqld": { "port": null } }), before), before.replace("port = 1\n", ""));
-        assert_eq!(changed(Format::Ini, json!({ "other": { "port": null } }), before), before);
+        assert_eq!(changed(Dialect::Ini, json!({ "mysqld": { "port": null } }), before), before.replace("port = 1\n", ""));
+        assert_eq!(changed(Dialect::Ini, json!({ "other": { "port": null } }), before), before);
     }
 
     #[test]
     fn shell_values_are_quoted() {
         let before = "GRUB_TIMEOUT=5\nexport GRUB_CMDLINE_LINUX=\"\"\n";
         let values = json!({ "GRUB_TIMEOUT": 0, "GRUB_CMDLINE_LINUX": "quiet $x", "A": "b c" });
-        assert_eq!(changed(Format::Env, values, before), "GRUB_TIMEOUT=0\nexport GRUB_CMDLINE_LINUX=\"quiet \\$x\"\nA=\"b c\"\n");
+        assert_eq!(
+            changed(Dialect::Shell, values, before),
+            "GRUB_TIMEOUT=0\nexport GRUB_CMDLINE_LINUX=\"quiet \\$x\"\nA=\"b c\"\n"
+        );
+    }
+
+    #[test]
+    fn values_are_found_as_their_program_finds_them() {
+        use Dialect::{Ini, MySql, Php, Shell, Ssh, Systemd};
+        for (dialect, values, before, after) in [
+            (MySql, json!({ "a": { "b-c": 1, "d": null } }), "[a]\n[x]\nd\n[a]\nb_c=0\nd\n", "[a]\n[x]\nd\n[a]\nb_c=1\n"),
+            (MySql, json!({ "a": { "log": "/b", "skip": "" } }), "[a]\nlog # why\n", "[a]\nlog=/b # why\nskip\n"),
+            (Ini, json!({ "a": { "b": 2 } }), "\u{feff}[a] # ours\r\nb=1 # why\nc=1", "\u{feff}[a] # ours\r\nb=2 # why\r\nc=1"),
+            (Ini, json!({ "a": { "b": "x" } }), "[a]\nb = 1\n  f[g=2]\n\n  3\nc: 1\n", "[a]\nb = x\nc: 1\n"),
+            (Ini, json!({ "a": { "c": 2 } }), "[a]\n  b = 1\n", "[a]\n  b = 1\n  c = 2\n"),
+            (Systemd, json!({ "a": { "b": "x" } }), "[a]\nb=1 \\\n# c\n  -d=2 # e\nf=1\n", "[a]\nb=x\nf=1\n"),
+            (Shell, json!({ "A": "x" }), "A=\"-a \\\nB=1\" # why\nB=(\nA=2\n)\n", "A=\"x\" # why\nB=(\nA=2\n)\n"),
+            (
+                Php,
+                json!({ "a": "b (c)!", "d": "E_ALL & ~E_NOTICE" }),
+                "a = b (c)!\nd = 1\n",
+                "a = \"b (c)!\"\nd = E_ALL & ~E_NOTICE\n",
+            ),
+            (Ssh, json!({ "Subsystem": "sftp b" }), "Subsystem a a\nSubsystem sftp a\n", "Subsystem a a\nSubsystem sftp b\n"),
+            (Ssh, json!({ "A": 1 }), "# BEGIN b\nMatch User b\n# END b\n", "A 1\n# BEGIN b\nMatch User b\n# END b\n"),
+            (Php, json!({ "size": "8M", "PHP": { "a": 1 } }), "[PHP]\nsize = 2M\n[B]\na = 0\n", "[PHP]\nsize = 8M\n[B]\na = 1\n"),
+            (
+                Ssh,
+                json!({ "Match User git": { "X": "no" } }),
+                "X yes\nmatch User git\n X yes\n",
+                "X yes\nmatch User git\n X no\n",
+            ),
+        ] {
+            assert_eq!(changed(dialect, values, before), after);
+        }
+    }
+
+    #[test]
+    fn edit_that_cannot_be_proved_is_refused() {
+        for (values, text) in
+            [(json!({ "a": 2 }), "A = 1\n"), (json!({ "a": 2 }), "a = 1\n  b = 1\n"), (json!({ "a": "x\\" }), "a = 1\nb = 1\n")]
+        {
+            let Value::Object(values) = values else { unreachable!("an object") };
+            assert!(edit(Dialect::Ini, &Settings(values), text).is_err(), "{text}");
+        }
     }
 
     #[test]
     fn values_with_several_lines_are_refused() {
         for value in [json!("a\nb"), json!({ "b": 1 }), json!([["a"]])] {
             let Value::Object(values) = json!({ "a": value }) else { unreachable!("an object") };
-            assert!(check(Format::Env, &Settings(values)).is_err());
+            assert!(check(Dialect::Shell, &Settings(values)).is_err());
         }
     }
 }

@@ -8,6 +8,27 @@ use serde::{Deserialize, Serialize};
 /// Beginnings of the names of all key types.
 const TYPES: [&str; 3] = ["ssh-", "ecdsa-", "sk-"];
 
+/// Options of a key, without `no-`.
+const OPTIONS: [&str; 17] = [
+    "agent-forwarding",
+    "cert-authority",
+    "command",
+    "environment",
+    "expiry-time",
+    "from",
+    "permitlisten",
+    "permitopen",
+    "port-forwarding",
+    "principals",
+    "pty",
+    "restrict",
+    "touch-required",
+    "tunnel",
+    "user-rc",
+    "verify-required",
+    "x11-forwarding",
+];
+
 /// Beginning of the data of every key: the length of the name of its type.
 const DATA: &str = "AAAA";
 
@@ -31,7 +52,10 @@ impl Key {
         if !is_complete(&self.0) {
             return invalid("`keys` contains an incomplete key", "copy the whole line of the `.pub` file");
         }
-        Ok(())
+        match options(&self.0).into_iter().find(|option| !OPTIONS.contains(&option.trim_start_matches("no-"))) {
+            Some(option) => invalid(&format!("`keys` has the option `{option}`, so sshd would ignore the key"), "see `man sshd`"),
+            None => Ok(()),
+        }
     }
 
     /// Returns the data, which identifies the key.
@@ -39,11 +63,21 @@ impl Key {
         data(&self.0).unwrap_or_default()
     }
 
+    /// Returns the name of the part of the file that the key is.
+    pub fn part(&self) -> String {
+        format!("{} {}", if is_authority(&self.0) { "authority" } else { "key" }, self.data())
+    }
+
     /// Returns true if sshd may find this key in `line`, in any spelling.
     ///
     /// sshd accepts more than `ssh-keygen` writes: other names of the type, white space within Base64, and numbers with
     /// leading zeros. So every word of the line counts, and only the numbers of the key are compared.
     pub fn is_in(&self, line: &str) -> bool {
+        is_authority(line) == is_authority(&self.0) && self.is_used_in(line)
+    }
+
+    /// Returns true if `line` lets the holder of the key log in, directly or with a certificate that the key has signed.
+    pub fn is_used_in(&self, line: &str) -> bool {
         let own = numbers(self.data());
         !is_comment(line) && own.is_some() && line.split([' ', '\t', '\r', '\0']).any(|word| numbers(word) == own)
     }
@@ -86,6 +120,18 @@ fn numbers(word: &str) -> Option<Vec<Vec<u8>>> {
         start.zip(end).map(|(start, end)| field[start..=end].to_vec()).unwrap_or_default()
     };
     Some(fields(&word.replace(char::is_whitespace, ""))?.into_iter().skip(1).map(trimmed).collect())
+}
+
+/// Returns true if the key of a line signs the keys that log in, and cannot log in itself.
+fn is_authority(line: &str) -> bool {
+    options(line).iter().any(|option| option == "cert-authority")
+}
+
+/// Returns the names of the options in a line, in lower case.
+fn options(line: &str) -> Vec<String> {
+    let first = words(line).first().map(|word| word.replace("\\\"", "").to_ascii_lowercase()).unwrap_or_default();
+    let names = first.split('"').step_by(2).flat_map(|unquoted| unquoted.split([',', '=']));
+    names.filter(|name| !name.is_empty() && !TYPES.iter().any(|start| name.starts_with(start))).map(str::to_owned).collect()
 }
 
 /// Returns true if sshd skips the line.

@@ -5,6 +5,7 @@ mod keys;
 use runtime_sdk::files::{Attributes as FileAttributes, Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::path::AbsolutePath;
+use runtime_sdk::readers::Reader;
 use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::{
     AccountName, Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Effect,
@@ -14,6 +15,8 @@ use runtime_sdk::{
 use serde::{Deserialize, Serialize};
 
 use keys::Key;
+
+const SSHD_CONFIG: &str = "/etc/ssh/sshd_config";
 
 pub struct SshKey;
 
@@ -33,7 +36,7 @@ pub struct Attributes {
     /// If true, all other keys of the user are removed.
     #[attribute(identity, destructive, default = false)]
     pub exclusive: bool,
-    /// `absent` removes the keys.
+    /// `absent` removes the keys, also as `cert-authority`.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
     /// Path of the file. The default is `.ssh/authorized_keys` in `/home/USER`, or in `/root`. Keys then also
@@ -93,24 +96,30 @@ impl Desired {
     fn parts(&self) -> Vec<String> {
         match self.exclusive {
             true => vec!["*".to_owned()],
-            false => self.keys.iter().map(|key| format!("key {}", key.data())).collect(),
+            false => self.keys.iter().map(Key::part).collect(),
         }
     }
 
+    /// Returns the directory `.ssh`, if the file is the usual one of some home.
     fn directory(&self) -> Option<&str> {
-        self.path.rsplit_once('/').map(|(directory, _)| directory).filter(|_| self.in_home)
+        self.path.strip_suffix("/authorized_keys").filter(|directory| directory.ends_with("/.ssh"))
     }
 
     /// Returns the file with the declared keys. In a home, sshd also reads `authorized_keys2`, which follows it.
     fn paths(&self) -> Vec<String> {
-        [self.path.clone()].into_iter().chain(self.in_home.then(|| format!("{}2", self.path))).collect()
+        [self.path.clone()].into_iter().chain(self.directory().map(|_| format!("{}2", self.path))).collect()
     }
 
     /// Returns the footprint. Several resources may have to create the directory.
     fn footprint(&self) -> Footprint {
         let others = self.paths().into_iter().skip(1).chain(self.directory().map(str::to_owned));
         let effects = others.flat_map(|path| self.parts().into_iter().map(move |part| Effect::edit_path(&*path, &part)));
-        effects.fold(TextFile::footprint(&self.path, None, self.parts()), Footprint::effect)
+        let sshd = Reader::of(SSHD_CONFIG).filter(|_| self.in_home).map(|sshd| sshd.effects("")).unwrap_or_default();
+        let home = self.directory().and_then(|directory| directory.strip_suffix("/.ssh")).filter(|home| !home.is_empty());
+        effects
+            .chain(sshd)
+            .chain(home.map(Effect::read_path))
+            .fold(TextFile::footprint(&self.path, None, self.parts()), Footprint::effect)
     }
 
     /// Returns the text of the file at `path` with the declared keys, or without them.
@@ -124,6 +133,7 @@ impl Desired {
                 true
             }
             None if self.exclusive => keys::is_comment(line),
+            None if self.ensure == Presence::Absent => !self.keys.iter().any(|key| key.is_used_in(line)),
             None => !self.keys.iter().any(|key| key.is_in(line)),
         });
         lines.list.extend(missing.into_iter().map(|key| key.0.clone()));
@@ -165,7 +175,11 @@ impl Definition for SshKey {
         desired.check()?;
         let semantics = key_file(&desired.path).semantics(desired.parts())?;
         let Footprint { claims, effects, affected_paths } = desired.footprint();
-        let semantics = if desired.in_home && desired.user.0 != "root" { semantics.capability("files.chown") } else { semantics };
+        let semantics = if desired.directory().is_some() && desired.user.0 != "root" {
+            semantics.capability("files.chown")
+        } else {
+            semantics
+        };
         Ok(Semantics { claims, effects, affected_paths, ..semantics }.capability("accounts.read"))
     }
 
@@ -198,6 +212,9 @@ pub struct KeyFile {
     before: String,
     #[serde(skip)]
     after: String,
+    /// Reason why sshd would ignore the file.
+    #[serde(skip)]
+    ignored: Option<String>,
 }
 
 impl StateType for SshKey {
@@ -208,7 +225,8 @@ impl StateType for SshKey {
         let read = |path: String| {
             let text = key_file(&path).read()?;
             let (exists, before) = (text.is_some(), text.unwrap_or_default());
-            Ok(KeyFile { after: desired.edit(&path, &before), path, exists, before })
+            let ignored = if path == desired.path { wrong_permissions(desired)? } else { None };
+            Ok(KeyFile { after: desired.edit(&path, &before), path, exists, before, ignored })
         };
         desired.paths().into_iter().map(read).collect()
     }
@@ -218,7 +236,13 @@ impl StateType for SshKey {
             Ok(Change::new("keys", None, None, "the file differs")?
                 .content(file.path.as_bytes(), text_file::content(&file.after)))
         };
-        files.iter().filter(|file| file.after != file.before).map(change).collect()
+        let ignored = files[0].ignored.as_deref().map(|reason| Change::new("path", None, None, reason));
+        files.iter().filter(|file| file.after != file.before).map(change).chain(ignored).collect()
+    }
+
+    /// Permissions delay no change, or a user could keep a revoked key.
+    fn obstacle(_desired: &Desired, files: &Vec<KeyFile>) -> Option<String> {
+        files[0].ignored.clone().filter(|_| files.iter().all(|file| file.after == file.before))
     }
 
     fn action(desired: &Desired, files: &Vec<KeyFile>) -> Action {
@@ -252,15 +276,51 @@ fn check_place(desired: &Desired) -> NodeResult<()> {
         let hint = format!("set `path` to `{}/.ssh/authorized_keys`", user.home);
         return Err(unchanged(Diagnostic::at("path", "the user has another home directory").hint(hint)));
     }
-    let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-    let found = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))?;
-    match found.filter(|found| desired.ensure == Presence::Present && ![0, user.id].contains(&found.owner)) {
+    if let Some(sshd) = Reader::of(SSHD_CONFIG).filter(|_| desired.in_home)
+        && let Some(patterns) = sshd.value_for_user("AuthorizedKeysFile", &desired.user.0, text_file::read_text)?
+    {
+        let expand = |pattern: &str| {
+            let path = pattern
+                .trim_matches('"')
+                .replace("%h", &user.home)
+                .replace("%u", &desired.user.0)
+                .replace("%U", &user.id.to_string());
+            if path.starts_with('/') { path } else { format!("{}/{path}", user.home) }
+        };
+        let read: Vec<String> = patterns.split_whitespace().map(expand).collect();
+        let revokes = desired.exclusive || desired.ensure == Presence::Absent;
+        if !read.contains(path) || (revokes && read.iter().any(|other| !desired.paths().contains(other))) {
+            let message = format!("sshd reads the keys of this user from `{}`", read.join("` and `"));
+            return Err(unchanged(Diagnostic::at("path", message).hint("declare one `ssh_key` with `path` for each file")));
+        }
+    }
+    match text_file::observe(path)?.filter(|found| desired.ensure == Presence::Present && ![0, user.id].contains(&found.owner)) {
         Some(found) => {
             let message = format!("`{path}` belongs to the user {}, who can add keys to it", found.owner);
             Err(unchanged(Diagnostic::at("path", message).hint("remove the file, or give it to root")))
         }
         None => Ok(()),
     }
+}
+
+/// Returns the reason why sshd would ignore the declared keys: others can write to their place, or the user cannot read it.
+fn wrong_permissions(desired: &Desired) -> NodeResult<Option<String>> {
+    let user = accounts::read_user(&desired.user.0).before_change("look up the user")?;
+    let Some(user) = user.filter(|_| desired.ensure == Presence::Present && !desired.keys.is_empty()) else { return Ok(None) };
+    let home = desired.directory().and_then(|directory| directory.strip_suffix("/.ssh")).filter(|home| !home.is_empty());
+    for (path, access) in [(Some(desired.path.as_str()), 4), (desired.directory(), 1), (home, 1)] {
+        let Some(path) = path else { continue };
+        let Some(found) = text_file::observe(path)?.filter(|found| found.target.is_none()) else { continue };
+        let is_open = found.mode & 0o002 != 0 || (found.mode & 0o020 != 0 && found.group != user.group);
+        let is_closed = ![0, found.owner].contains(&user.id) && found.mode & (access << 3 | access) == 0;
+        if is_open || is_closed {
+            return Ok(Some(format!(
+                "sshd ignores the keys, because `{path}` has the mode {:04o} and the owner {}",
+                found.mode, found.owner
+            )));
+        }
+    }
+    Ok(None)
 }
 
 /// Creates the directory of a missing file, and returns the attributes of that file.
@@ -322,6 +382,8 @@ mod tests {
         let hidden = format!("{ALICE}\nrsa-sha2-512 AAAA\u{c}x\nno-pty {ALICE}\n");
         assert_eq!(edit(&keys(&[ALICE]).set("exclusive", true), &hidden), format!("{ALICE}\n"));
         assert_eq!(edit(&keys(&[ALICE]), &hidden), format!("{ALICE}\nrsa-sha2-512 AAAA\u{c}x\n"));
+        let authority = format!("no-pty,cert-authority {ALICE}");
+        assert_eq!(edit(&keys(&[ALICE]), &authority), format!("{authority}\n{ALICE}\n"));
         assert_eq!(edit(&keys(&[ALICE]), ""), format!("{ALICE}\n"));
     }
 }

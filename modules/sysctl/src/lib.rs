@@ -1,8 +1,10 @@
 //! Resource type `sysctl`: parameters of the kernel, in `/etc/sysctl.d` and in the running kernel.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use runtime_sdk::readers::Reader;
+use runtime_sdk::text_file::read_text;
 use runtime_sdk::{
     Action, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Effect, FileName,
     Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence,
@@ -97,9 +99,22 @@ pub struct Desired {
 impl Desired {
     /// Returns the file with the values for the next boot.
     fn file(&self) -> [OwnedFile; 1] {
-        let text = || self.values.0.iter().map(|(name, value)| format!("{name} = {value}\n")).collect();
-        let is_present = self.ensure == Presence::Present;
-        [OwnedFile::text(path(&self.name), "values", is_present.then(text))]
+        [OwnedFile::text(path(&self.name), "values", self.text())]
+    }
+
+    fn text(&self) -> Option<String> {
+        let lines = self.values.0.iter().map(|(name, value)| format!("{name} = {value}\n"));
+        (self.ensure == Presence::Present).then(|| lines.collect())
+    }
+
+    /// Returns the values that differ in a file with the declared names.
+    fn differing(&self, text: &str) -> Option<Value> {
+        let lines = text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with(['#', ';']));
+        let found = lines.map(|line| line.split_once('=').map(|(name, value)| (name.trim(), single_spaced(value))));
+        let found: BTreeMap<&str, String> = found.collect::<Option<_>>()?;
+        let differing = found.iter().filter(|(name, value)| self.values.0.get(**name) != Some(value));
+        let values = Value::from_iter(differing.map(|(name, value)| (*name, value.as_str())));
+        found.keys().eq(self.values.0.keys()).then(|| serde_json::json!({ "values": values }))
     }
 
     /// Returns the parameters to compare with the running kernel.
@@ -115,7 +130,29 @@ fn path(FileName(name): &FileName) -> String {
 /// Returns the footprint. A removal leaves the parameters to others.
 fn footprint(name: &FileName, values: &Values, ensure: Presence) -> Footprint {
     let parameters = values.0.keys().filter(|_| ensure == Presence::Present).map(|name| Effect::parameter(name));
-    parameters.fold(OwnedFile::footprint([&path(name)]), Footprint::effect)
+    let others = Reader::of(&path(name)).filter(|_| ensure == Presence::Present).map(|reader| reader.effects(&path(name)));
+    parameters.chain(others.into_iter().flatten()).fold(OwnedFile::footprint([&path(name)]), Footprint::effect)
+}
+
+/// Returns true for a parameter that starts an action, and has no value to read.
+fn is_action(name: &str) -> bool {
+    name.ends_with(".route.flush") || matches!(name, "vm.drop_caches" | "vm.compact_memory")
+}
+
+/// Returns true if the kernel prints the declared value as `found`. It converts hexadecimal numbers, and joins ranges.
+fn is_in_force(declared: &str, found: &str) -> bool {
+    let number =
+        |word: &str| word.strip_prefix("0x").map_or_else(|| word.parse().ok(), |digits| i128::from_str_radix(digits, 16).ok());
+    let numbers = |text: &str| text.split(' ').map(number).collect::<Option<Vec<_>>>();
+    let range = |item: &str| {
+        let (first, last) = item.split_once('-').unwrap_or((item, item));
+        Some(first.trim().parse::<u16>().ok()?..=last.trim().parse().ok()?)
+    };
+    let ports =
+        |text: &str| Some(text.split(',').map(range).collect::<Option<Vec<_>>>()?.into_iter().flatten().collect::<BTreeSet<_>>());
+    declared == found
+        || numbers(declared).is_some_and(|declared| numbers(found) == Some(declared))
+        || (declared.contains(',') && ports(declared).is_some_and(|declared| ports(found) == Some(declared)))
 }
 
 impl Definition for Sysctl {
@@ -128,7 +165,7 @@ impl Definition for Sysctl {
 
     fn capabilities() -> Vec<Capability> {
         vec![
-            Capability::new("files", "read", "/etc/sysctl.d/*", "to compare the values for the next boot"),
+            Capability::new("files", "read", "/**", "to find the values for the next boot"),
             Capability::new("files", "write", "/etc/sysctl.d/*", "to write the values for the next boot"),
             Capability::new("kernel", "read", "*", "to compare declared parameters"),
             Capability::new("kernel", "write", "*", "to set declared parameters"),
@@ -168,6 +205,12 @@ pub struct State {
     files: Vec<FoundFile>,
     /// Values in the running kernel. `None` if it has no such parameter.
     live: BTreeMap<String, Option<String>>,
+    /// Attributes that the file has instead of the declared ones.
+    #[serde(skip)]
+    found: Option<Value>,
+    /// Reason why a value would not be in force after the next boot.
+    #[serde(skip)]
+    overridden: Option<String>,
 }
 
 impl StateType for Sysctl {
@@ -176,31 +219,40 @@ impl StateType for Sysctl {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let files = owned_files::read(&desired.file())?;
         let mut live = BTreeMap::new();
-        for (name, _) in desired.live() {
+        for (name, declared) in desired.live().filter(|(name, _)| !is_action(name)) {
             let value = match kernel::read_parameter(name) {
                 // Another root than `/` has no kernel of its own.
                 Err(HostError::Unsupported(_)) => break,
                 value => value.before_change(&format!("read the parameter `{name}`"))?,
             };
-            live.insert(name.clone(), value.map(|value| single_spaced(&value)));
+            let value = value.map(|value| single_spaced(&value));
+            live.insert(name.clone(), value.map(|value| if is_in_force(declared, &value) { declared.clone() } else { value }));
         }
-        Ok(State { files, live })
+        let path = path(&desired.name);
+        let overridden =
+            Reader::of(&path).zip(desired.text()).map(|(reader, text)| reader.overridden(&path, &text, &|_| true, read_text));
+        let found = if files[0].is_desired { None } else { read_text(&path)?.and_then(|text| desired.differing(&text)) };
+        Ok(State { files, live, found, overridden: overridden.transpose()?.flatten() })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.file(), &state.files)?;
+        owned_files::note_found(&mut changes, state.found.clone())?;
         for (name, value) in desired.live() {
             if let Some(found) = state.live.get(name).filter(|found| found.as_ref() != Some(value)) {
                 let (before, after) = (found.clone().map(Value::from), Some(value.as_str().into()));
                 changes.push(Change::new(&format!("values.{name}"), before, after, "the running kernel has another value")?);
             }
         }
+        changes.extend(state.overridden.as_deref().map(|reason| Change::new("values", None, None, reason)).transpose()?);
         Ok(changes)
     }
 
     fn obstacle(_desired: &Desired, state: &State) -> Option<String> {
-        let (name, _) = state.live.iter().find(|(_, value)| value.is_none())?;
-        Some(format!("the kernel has no parameter `{name}`; its module may not be loaded"))
+        let missing = state.live.iter().find(|(_, value)| value.is_none());
+        missing
+            .map(|(name, _)| format!("the kernel has no parameter `{name}`; its module may not be loaded"))
+            .or_else(|| state.overridden.clone())
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
@@ -214,6 +266,12 @@ impl StateType for Sysctl {
             desired.live().filter(|(name, value)| state.live.get(*name).is_some_and(|found| found.as_ref() != Some(value)))
         {
             progress.whole(&format!("set the parameter `{name}`"), kernel::set_parameter(name, value))?;
+        }
+        for (name, value) in desired.live().filter(|(name, _)| is_action(name)) {
+            match kernel::set_parameter(name, value) {
+                Err(HostError::Unsupported(_)) => {}
+                result => progress.whole(&format!("set the parameter `{name}`"), result)?,
+            }
         }
         Ok(Outcome::changed())
     }
@@ -239,6 +297,12 @@ mod tests {
     }
 
     #[test]
+    fn other_forms_of_a_value_are_in_force() {
+        assert!(is_in_force("0x3", "3") && is_in_force("9000,8080,8081", "8080-8081,9000"));
+        assert!(!is_in_force("1 2", "2 1") && !is_in_force("8080,8082", "8080-8082"));
+    }
+
+    #[test]
     fn definition_functions_agree() {
         testing::check_description::<Sysctl>();
         for declaration in
@@ -258,8 +322,8 @@ mod tests {
     fn file_and_kernel_are_compared() {
         let live = |b: &str| BTreeMap::from([("vm.a".into(), Some("1".into())), ("vm.b".into(), Some(b.into()))]);
         let file = |is_desired| vec![FoundFile { exists: true, is_desired }];
-        assert_eq!(names(&State { files: file(true), live: live("2 3") }), Vec::<String>::new());
-        assert_eq!(names(&State { files: file(true), live: live("0") }), ["values.vm.b"]);
-        assert_eq!(names(&State { files: file(false), live: BTreeMap::new() }), ["values"]);
+        assert_eq!(names(&State { files: file(true), live: live("2 3"), found: None, overridden: None }), Vec::<String>::new());
+        assert_eq!(names(&State { files: file(true), live: live("0"), found: None, overridden: None }), ["values.vm.b"]);
+        assert_eq!(names(&State { files: file(false), live: BTreeMap::new(), found: None, overridden: None }), ["values"]);
     }
 }

@@ -68,10 +68,22 @@ pub fn paths(FileName(name): &FileName) -> [String; 2] {
     ["service", "timer"].map(|kind| format!("/etc/systemd/system/{name}.{kind}"))
 }
 
+/// Returns the path of a package's service that the one of the timer would hide.
+pub fn installed_service(FileName(name): &FileName) -> String {
+    format!("/usr/lib/systemd/system/{name}.service")
+}
+
 pub fn footprint(name: &FileName) -> Footprint {
     let timer = Effect::unit(&format!("{}.timer", name.0), &["read", "enable", "disable", "restart", "stop"]);
     let service = Effect::unit(&format!("{}.service", name.0), &["enable"]);
-    OwnedFile::footprint(&paths(name)).effect(timer).effect(service).effect(Effect::program(units::ANALYZE, &["query"]))
+    let drop_ins = paths(name).into_iter().flat_map(|path| [format!("{path}.d"), format!("{path}.d/**")]);
+    drop_ins
+        .map(Effect::read_path)
+        .fold(OwnedFile::footprint(&paths(name)), Footprint::effect)
+        .effect(Effect::read_path(installed_service(name)))
+        .effect(timer)
+        .effect(service)
+        .effect(Effect::program(units::ANALYZE, &["query"]))
 }
 
 impl Desired {

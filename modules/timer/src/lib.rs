@@ -5,8 +5,11 @@ mod units;
 
 use std::collections::BTreeMap;
 
+use runtime_sdk::assignments::Dialect;
 use runtime_sdk::processes::{self, Status};
+use runtime_sdk::readers::files_in;
 use runtime_sdk::systemd::{self, ActiveState, FileState, JobResult};
+use runtime_sdk::text_file::{Lines, read_text};
 use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, FileName, Footprint,
     FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, Semantics,
@@ -58,7 +61,8 @@ impl Definition for Timer {
     fn capabilities() -> Vec<Capability> {
         let systemd = |verb, reason| Capability::new("systemd", verb, "*", reason);
         vec![
-            Capability::new("files", "read", "/etc/systemd/system/*", "to compare declared timers"),
+            Capability::new("files", "read", "/etc/systemd/system/**", "to compare declared timers"),
+            Capability::new("files", "read", "/usr/lib/systemd/system/*", "to find services that a timer would hide"),
             Capability::new("files", "write", "/etc/systemd/system/*", "to write declared timers"),
             Capability::new("processes", "query", ANALYZE, "to check schedules, and to show the next run"),
             Capability::new("accounts", "read", "*", "to find missing users, for whom systemd starts nothing"),
@@ -112,6 +116,8 @@ pub struct State {
     next: Option<String>,
     #[serde(skip)]
     obstacle: Option<String>,
+    #[serde(skip)]
+    overridden: Option<String>,
 }
 
 /// State of a timer in systemd.
@@ -149,24 +155,57 @@ fn next_run(job: &Job) -> NodeResult<Option<String>> {
     Ok(text.lines().find_map(|line| line.trim().strip_prefix("Next elapse: ")).map(str::to_owned))
 }
 
+/// Returns a message if a drop-in changes the schedule, the command or its user.
+fn overridden(name: &FileName) -> NodeResult<Option<String>> {
+    for unit in desired::paths(name) {
+        for path in files_in(&format!("{unit}.d"))?.into_iter().filter(|path| path.rsplit('.').next() == Some("conf")) {
+            let values = Dialect::Systemd.parse(&Lines::of(&read_text(&path)?.unwrap_or_default()).list).assignments;
+            if let Some(value) = values.iter().find(|value| matches!(value.name.as_str(), "OnCalendar" | "ExecStart" | "User")) {
+                let (name, line) = (&value.name, value.lines.start + 1);
+                return Ok(Some(format!("systemd takes `{name}` from `{path}`, line {line}; change or remove that line")));
+            }
+        }
+    }
+    Ok(None)
+}
+
 impl StateType for Timer {
     type State = State;
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let files = owned_files::read(&desired.files())?;
+        let installed = desired::installed_service(&desired.name);
+        if desired.job.is_some() && read_text(&installed)?.is_some() {
+            return Err(unchanged(
+                Diagnostic::at("name", format!("the timer would hide the service `{installed}`")).hint("choose another name"),
+            ));
+        }
+        let [service, _] = desired::paths(&desired.name);
+        if !files[1].exists && read_text(&service)?.is_some_and(|text| !text.starts_with(&units::service_header(&desired.name))) {
+            return Err(unchanged(
+                Diagnostic::at("name", format!("`{service}` belongs to no timer")).hint("choose another name"),
+            ));
+        }
         let next = match &desired.job {
             Some(job) if files.iter().any(|file| !file.is_desired) => next_run(job)?,
             _ => None,
         };
         let user = desired.job.as_ref().and_then(|job| job.user.as_ref());
         let obstacle = user.map(AccountName::obstacle).transpose()?.flatten();
-        Ok(State { files, live: Live::read(&desired.timer())?, next, obstacle })
+        let overridden = if desired.job.is_some() { overridden(&desired.name)? } else { None };
+        Ok(State { files, live: Live::read(&desired.timer())?, next, obstacle, overridden })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.files(), &state.files)?;
         if let Some(next) = &state.next {
-            changes.push(Change::new("next_run", None, Some(next.as_str().into()), "when the timer starts the command")?);
+            let is_rescheduled = state.files.last().is_some_and(|timer| timer.exists && !timer.is_desired);
+            let next = if is_rescheduled {
+                format!("{next}, and at once if the new schedule was due since the last run")
+            } else {
+                next.clone()
+            };
+            changes.push(Change::new("next_run", None, Some(next.into()), "when the timer starts the command")?);
         }
         let wanted = desired.job.is_some();
         if let Some(live) =
@@ -179,11 +218,12 @@ impl StateType for Timer {
             };
             changes.push(Change::new("ensure", None, Some(serde_json::json!(desired.ensure())), found)?);
         }
+        changes.extend(state.overridden.as_deref().map(|reason| Change::new("name", None, None, reason)).transpose()?);
         Ok(changes)
     }
 
     fn obstacle(_desired: &Desired, state: &State) -> Option<String> {
-        state.obstacle.clone()
+        state.obstacle.clone().or_else(|| state.overridden.clone())
     }
 
     fn action(desired: &Desired, state: &State) -> Action {

@@ -13,9 +13,13 @@ pub fn analyze(schedule: &str) -> Command {
     Command::new(ANALYZE).argument("calendar").argument("--").argument(schedule)
 }
 
-pub fn service(FileName(name): &FileName, job: &Job) -> String {
-    let mut lines = vec!["[Unit]".to_owned(), format!("Description={name}"), String::new(), "[Service]".to_owned()];
-    lines.push("Type=oneshot".to_owned());
+/// Returns the first lines of the service of each timer with this name.
+pub fn service_header(FileName(name): &FileName) -> String {
+    format!("[Unit]\nDescription={name}\n\n[Service]\nType=oneshot")
+}
+
+pub fn service(name: &FileName, job: &Job) -> String {
+    let mut lines = vec![service_header(name)];
     lines.extend(job.user.as_ref().map(|user| format!("User={}", user.0)));
     lines.extend(
         job.environment.iter().flatten().map(|(name, value)| format!("Environment={}", quoted(&format!("{name}={value}")))),

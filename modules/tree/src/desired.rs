@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use runtime_sdk::readers::{self, Reader};
 use runtime_sdk::{
-    DefinitionResult, Diagnostic, Effect, Footprint, Mode, Presence, Principal, Semantics, TestedState, ValidationProgram, path,
+    Asset, DefinitionResult, Diagnostic, Effect, FileText, Footprint, Mode, Presence, Principal, Semantics, TestedState,
+    ValidationProgram, archives, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -19,22 +21,32 @@ const MAX_FILES: usize = 1_000;
 #[serde(deny_unknown_fields)]
 pub struct Desired {
     pub path: String,
-    /// Text of each file, by its path in the directory. `None` if the files must not exist.
+    /// Text of each file, by its path in the directory. Without it and `source`, the files must not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub files: Option<BTreeMap<String, String>>,
+    pub files: Option<BTreeMap<String, FileText>>,
+    /// The directory of the manifest, as a tar archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<Asset>,
     pub purge: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keep: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<Principal>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<Principal>,
-    pub mode: Mode,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mode: Option<Mode>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate: Option<ValidationProgram>,
 }
 
 pub fn footprint(path: &str, validate: Option<&ValidationProgram>) -> Footprint {
-    let footprint = Footprint::empty().effect(Effect::write_path(path)).effect(Effect::fill_directory(path)).affects(path);
-    validate.map(ValidationProgram::effect).into_iter().fold(footprint, Footprint::effect)
+    let footprint = Footprint::empty().effect(Effect::need_directory(path)).effect(Effect::fill_directory(path)).affects(path);
+    let examples = ["conf", "cnf", "ini"].map(|extension| format!("{path}/a.{extension}"));
+    let example = examples.iter().find(|example| Reader::of(example).is_some()).unwrap_or(&examples[0]);
+    let others =
+        readers::effects(example, validate.is_some()).into_iter().filter(|effect| !effect.key.starts_with(path.as_bytes()));
+    validate.map(ValidationProgram::effect).into_iter().chain(others).fold(footprint, Footprint::effect)
 }
 
 impl Desired {
@@ -42,6 +54,31 @@ impl Desired {
         path::check(&self.path).map_err(|error| error.at("path"))?;
         if self.path == "/" {
             return Err(Diagnostic::at("path", "`path` cannot be `/`").into());
+        }
+        let others = [("files", self.files.is_some()), ("mode", self.mode.is_some()), ("validate", self.validate.is_some())];
+        if let Some((name, _)) = others.into_iter().find(|(_, is_set)| *is_set && self.source.is_some()) {
+            return Err(Diagnostic::at(name, format!("`{name}` cannot be combined with `source`")).into());
+        }
+        if self.source.is_some() && readers::main_file(&self.path).is_some() {
+            return Err(Diagnostic::at(
+                "source",
+                "a copied directory cannot be validated, and a wrong file in this one stops its program",
+            )
+            .hint("use `files`")
+            .into());
+        }
+        if !self.keep.is_empty() && !self.purge {
+            return Err(Diagnostic::at("keep", "`keep` has no effect without `purge`").into());
+        }
+        // A pattern that matches nothing would let `purge` remove what it is meant to spare.
+        if self
+            .keep
+            .iter()
+            .any(|pattern| pattern.contains(['?', '[', '{']) || path::check(&format!("/{}", pattern.replace('*', "a"))).is_err())
+        {
+            return Err(Diagnostic::at("keep", "`keep` has a text that is no pattern for names in the directory")
+                .hint("write a relative path, in which `*` stands for any characters of a name, and `**` for any directories")
+                .into());
         }
         let names: BTreeSet<&String> = self.files.iter().flat_map(|files| files.keys()).collect();
         let is_name = |name: &&String| !name.is_empty() && path::check(&format!("/{name}")).is_ok();
@@ -56,6 +93,7 @@ impl Desired {
         if names.iter().any(|name| parents(name).any(|parent| names.contains(&parent.to_owned()))) {
             return Err(Diagnostic::at("files", "`files` has the same name for a file and a directory").into());
         }
+        names.iter().try_for_each(|name| readers::check_name(&self.at(name), "files"))?;
         for (attribute, principal) in [("owner", &self.owner), ("group", &self.group)] {
             if principal.as_ref().is_some_and(|principal| !principal.is_valid()) {
                 return Err(Principal::refusal(attribute).into());
@@ -65,17 +103,31 @@ impl Desired {
     }
 
     pub fn ensure(&self) -> Presence {
-        if self.files.is_some() { Presence::Present } else { Presence::Absent }
+        if self.files.is_some() || self.source.is_some() { Presence::Present } else { Presence::Absent }
     }
 
     /// Returns the declared files.
-    pub fn texts(&self) -> impl Iterator<Item = (&String, &String)> {
+    pub fn texts(&self) -> impl Iterator<Item = (&String, &FileText)> {
         self.files.iter().flatten()
     }
 
     /// Returns the directories in it that the declared files need, each after its parent.
     pub fn directories(&self) -> BTreeSet<&str> {
         self.texts().flat_map(|(name, _)| parents(name)).collect()
+    }
+
+    /// Returns `source` for the host, with these ids.
+    pub fn archive(&self, owner: Option<u32>, group: Option<u32>) -> Option<archives::Archive> {
+        Some(archives::Archive { asset: self.source.as_ref()?.name()?.to_owned(), strip: 0, include: Vec::new(), owner, group })
+    }
+
+    /// Returns true if `keep` names this file, or a directory above it.
+    pub fn keeps(&self, name: &str) -> bool {
+        let parts: Vec<&str> = name.trim_end_matches('/').split('/').collect();
+        self.keep.iter().any(|pattern| match pattern.contains('/') {
+            true => starts_with(&parts, &pattern.split('/').collect::<Vec<_>>()),
+            false => starts_with(&parts, &["**", pattern]),
+        })
     }
 
     /// Returns the absolute path of a file.
@@ -90,19 +142,43 @@ impl Desired {
         if [&self.owner, &self.group].into_iter().any(|account| matches!(account, Some(Principal::Name(_)))) {
             semantics = semantics.capability("accounts.read");
         }
-        let semantics = semantics.file_attributes(self.owner.as_ref(), self.group.as_ref(), Some(self.mode));
-        let Some(program) = &self.validate else { return Ok(semantics) };
+        let semantics = semantics.file_attributes(self.owner.as_ref(), self.group.as_ref(), self.mode);
+        let semantics =
+            self.archive(None, None).into_iter().fold(semantics, |semantics, archive| semantics.asset(&archive.asset));
+        let has_secret = self.texts().any(|(_, text)| text.is_sensitive());
+        let semantics = if has_secret { semantics.capability("files.secrets") } else { semantics };
+        let known = readers::main_file(&self.path).and_then(|main| Some((readers::validator(main)?, main)));
+        let Some((program, judged)) = self.validate.clone().map(|own| (own, self.path.as_str())).or(known) else {
+            return Ok(semantics);
+        };
         program.check("validate")?;
-        Ok(semantics.capability("processes.query").program(program.semantics(&self.path)))
+        Ok(semantics.capability("processes.query").program(program.semantics(judged)))
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {
-        let Self { path, files, purge, owner, group, mode, validate } = self;
+        let Self { path, files, source: _, keep, purge, owner, group, mode, validate } = self;
         TestedState::new(&serde_json::json!({
             "path": path, "ensure": self.ensure(), "files": files, "purge": purge, "owner": owner, "group": group, "mode": mode,
-            "validate": validate,
+            "validate": validate, "keep": keep,
         }))
     }
+}
+
+/// Returns true if the first names of a path match the patterns.
+fn starts_with(names: &[&str], patterns: &[&str]) -> bool {
+    match (names.split_first(), patterns.split_first()) {
+        (_, None) => true,
+        (None, _) => false,
+        (Some((_, rest)), Some((&"**", after))) => starts_with(names, after) || starts_with(rest, patterns),
+        (Some((name, rest)), Some((pattern, after))) => is_match(name, pattern) && starts_with(rest, after),
+    }
+}
+
+fn is_match(name: &str, pattern: &str) -> bool {
+    let Some((start, pattern)) = pattern.split_once('*') else { return name == pattern };
+    let (middle, end) = pattern.rsplit_once('*').unwrap_or(("", pattern));
+    let inner = name.strip_prefix(start).and_then(|name| name.strip_suffix(end));
+    inner.and_then(|inner| middle.split('*').try_fold(inner, |rest, piece| Some(rest.split_once(piece)?.1))).is_some()
 }
 
 /// Returns the directories above a file, nearest first.

@@ -1,4 +1,4 @@
-//! Resource type `tree`: a directory and its text files, which the manifest makes from templates or a map.
+//! Resource type `tree`: a directory and its files, which come from a map of texts or from a directory beside the manifest.
 
 mod desired;
 mod state;
@@ -8,16 +8,17 @@ use std::collections::BTreeMap;
 use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Object, discard_staged};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
-    Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Footprint,
-    HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Parameters, PlannedKind, PlannedObject, Presence, Principal,
-    Progress, ResourceId, Semantics, StateType, TestedState, Validation, ValidationProgram, owned_files,
+    Action, Asset, AssetRef, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionError, DefinitionResult,
+    Diagnostic, Edge, FileText, Footprint, HostCall as _, InterruptedOperation, Mode, NodeResult, Outcome, Parameters,
+    PlannedKind, PlannedObject, Presence, Principal, Progress, ResourceId, Semantics, StateType, TestedState, Validation,
+    ValidationProgram, archives, owned_files,
 };
 
 pub use desired::Desired;
 use state::State;
 
-/// Number of removed files that a plan names.
-const MAX_NAMED: usize = 5;
+/// Number of copied files, and of removed files, that a plan names.
+const MAX_NAMED: usize = 50;
 
 pub struct Tree;
 
@@ -29,23 +30,31 @@ pub struct Attributes {
     /// Absolute path of the directory. It is created if it does not exist, but its parent must exist.
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
-    /// Text of each file, by its path in the directory.
-    pub files: Option<BTreeMap<String, String>>,
+    /// Text of each file, by its path in the directory. Each may be sensitive. A file that a run has created is removed once it
+    /// leaves `files` or `source`. One from `files` stays if somebody has changed it.
+    pub files: Option<BTreeMap<String, FileText>>,
+    /// Directory beneath the manifest's directory that is copied, with binary files, modes and inner links. Cannot be
+    /// combined with `files`, `mode` or `validate`.
+    #[attribute(source)]
+    pub source: Option<String>,
     /// If true, everything else in the directory is removed, except what other resources manage.
     #[attribute(identity, destructive, default = false)]
     pub purge: bool,
+    /// Patterns of names that `purge` spares, with everything in them: `*.log`, `cache`, `logs/*.gz`. A pattern without `/` holds
+    /// at any depth.
+    #[attribute(default = Vec::<String>::new())]
+    pub keep: Vec<String>,
     /// Owner of the files and of new directories: a user name or a numeric id.
     pub owner: Option<Principal>,
     /// Group of the files and of new directories: a name or a numeric id.
     pub group: Option<Principal>,
-    /// Permissions of the files, such as `0644`.
-    #[attribute(default = "0644")]
-    pub mode: Mode,
+    /// Permissions of the files, such as `0644`. If omitted, they stay. A new file then gets 0644, or 0600 if it is sensitive.
+    pub mode: Option<Mode>,
     /// Program that must accept all changes together, before anything is written: its absolute path and its
-    /// arguments. `{}` stands for the path of the directory.
+    /// arguments. `{}` stands for the path of the directory. Directories of sshd, sudo and apt have a default.
     #[attribute(identity)]
     pub validate: Option<ValidationProgram>,
-    /// `absent` removes the files. The directory itself stays.
+    /// `absent` removes the files that runs have created. The directory itself stays.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
 }
@@ -53,7 +62,7 @@ pub struct Attributes {
 impl Definition for Tree {
     const TYPE: &'static str = "tree";
     const SCHEMA_VERSION: u32 = 1;
-    const SUMMARY: &'static str = "A directory and its text files.";
+    const SUMMARY: &'static str = "A directory and its files.";
 
     type Attributes = Attributes;
     type Desired = Desired;
@@ -73,12 +82,15 @@ impl Definition for Tree {
 
     fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         let (files, ensure) = (Attributes::files(parameters)?, Attributes::ensure(parameters)?);
-        if ensure == Presence::Present && files.is_none() {
-            return Err(Diagnostic::at("files", "the directory needs `files`, or `ensure = \"absent\"`").into());
+        let source = Attributes::source(parameters)?.filter(|_| ensure == Presence::Present);
+        if ensure == Presence::Present && files.is_none() && source.is_none() {
+            return Err(Diagnostic::at("files", "the directory needs `files`, `source` or `ensure = \"absent\"`").into());
         }
         let desired = Desired {
             path: Attributes::path(parameters)?.0,
             files: files.filter(|_| ensure == Presence::Present),
+            source: source.as_ref().map(|_| Asset::pending()),
+            keep: Attributes::keep(parameters)?,
             purge: Attributes::purge(parameters)?,
             owner: Attributes::owner(parameters)?,
             group: Attributes::group(parameters)?,
@@ -86,7 +98,19 @@ impl Definition for Tree {
             validate: Attributes::validate(parameters)?,
         };
         desired.check()?;
-        Ok(Compiled::new(desired))
+        match source {
+            Some(url) if url.contains("://") => {
+                Err(Diagnostic::at("source", "`source` is a URL").hint("`archive` unpacks downloads").into())
+            }
+            Some(directory) => Compiled::new(desired).source_file("source", directory, None),
+            None => Ok(Compiled::new(desired)),
+        }
+    }
+
+    fn assign_asset(desired: &mut Desired, slot: &str, asset: AssetRef) -> DefinitionResult<()> {
+        let source = desired.source.as_mut().filter(|_| slot == "source");
+        source.ok_or_else(|| DefinitionError::Other(format!("no asset was requested for the slot `{slot}`")))?.assign(asset);
+        Ok(())
     }
 
     fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
@@ -114,28 +138,31 @@ impl StateType for Tree {
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let text = |name: &String| desired.texts().find(|(declared, _)| *declared == name).map(|(_, text)| text.as_str());
-        let differing = state.differing.iter().map(|(name, why)| {
+        let limit = if desired.source.is_some() { MAX_NAMED } else { usize::MAX };
+        let differing = state.differing.iter().take(limit).map(|(name, why)| {
             let attributes = match *why {
-                state::OTHER_MODE => Some(format!("mode {}", desired.mode)),
+                state::OTHER_MODE => desired.mode.map(|mode| format!("mode {mode}")),
                 state::OTHER_OWNER => Some("the declared owner and group".to_owned()),
                 _ => None,
             };
-            let is_same_text = attributes.is_some();
+            let text = state.texts.get(name).filter(|_| attributes.is_none());
             let change = Change::new(&format!("files.{name}"), None, attributes.map(Into::into), *why)?;
-            if is_same_text {
-                return Ok(change);
-            }
-            Ok(change.content(desired.at(name).into_bytes(), content(text(name).unwrap_or_default())))
+            Ok(text.into_iter().fold(change, |change, text| change.content(desired.at(name).into_bytes(), content(text))))
         });
-        let removed = state.obsolete.iter().take(MAX_NAMED).map(|name| {
-            let left = state.obsolete.len().saturating_sub(MAX_NAMED);
-            let more = if left > 0 { format!("not declared; so are {left} more") } else { "not declared".to_owned() };
-            Change::new(&format!("files.{name}"), None, Some("absent".into()), more)
-        });
-        let is_new = !state.exists && desired.files.is_some();
+        let removed = state.obsolete.iter().take(MAX_NAMED);
+        let removed = removed.map(|name| Change::new(&format!("files.{name}"), None, Some("absent".into()), "not declared"));
+        let (written, obsolete) = (state.differing.len().saturating_sub(limit), state.obsolete.len().saturating_sub(MAX_NAMED));
+        let more = format!("{written} more to write, {obsolete} more to remove");
+        let more = (written + obsolete > 0).then(|| Change::new("files", None, Some(more.into()), "too many to name"));
+        let overridden = state.overridden.as_deref().map(|reason| Change::new("path", None, None, reason));
+        let is_new = !state.exists && desired.ensure() == Presence::Present;
         let new = is_new.then(|| Change::new("ensure", None, Some("present".into()), "the directory does not exist"));
-        new.into_iter().chain(differing).chain(removed).collect()
+        new.into_iter().chain(differing).chain(removed).chain(more).chain(overridden).collect()
+    }
+
+    /// A change of its own files may remove the reason.
+    fn obstacle(_desired: &Desired, state: &State) -> Option<String> {
+        state.overridden.clone().filter(|_| state.differing.is_empty() && state.obsolete.is_empty())
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
@@ -157,16 +184,15 @@ impl StateType for Tree {
         };
         let top = (!state.exists).then(|| object(desired.path.clone(), PlannedKind::Directory, None));
         let directories = desired.directories().into_iter().map(|name| object(desired.at(name), PlannedKind::Directory, None));
-        let files = desired.texts().filter(|(name, _)| state.differing.iter().any(|(differing, _)| differing == *name));
-        let mode = Some(desired.mode.bits());
-        let files = files.map(|(name, text)| object(desired.at(name), PlannedKind::File(Some(content(text))), mode));
+        let mode = desired.mode.map(Mode::bits);
+        let files = state.texts.iter().map(|(name, text)| object(desired.at(name), PlannedKind::File(Some(content(text))), mode));
         let removed = state.obsolete.iter().filter(|name| !name.ends_with('/'));
         let removed = removed.map(|name| object(desired.at(name), PlannedKind::Absent, None));
         top.into_iter().chain(directories).chain(files).chain(removed).collect()
     }
 
-    fn validation(desired: &Desired, _state: &State) -> Option<Validation> {
-        Some(desired.validate.as_ref()?.validation(&desired.path))
+    fn validation(desired: &Desired, state: &State) -> Option<Validation> {
+        desired.validate.as_ref().map(|program| program.validation(&desired.path)).or_else(|| state.validation.clone())
     }
 
     /// Writes new files before it removes others.
@@ -180,8 +206,17 @@ impl StateType for Tree {
                 owned_files::make_directory(&path, FileAttributes { owner, group, mode: None }, &mut progress)?;
             }
         }
-        let attributes = FileAttributes { owner, group, mode: Some(desired.mode.bits()) };
-        for (name, text) in desired.texts().filter(|(name, _)| state.differing.iter().any(|(differing, _)| differing == *name)) {
+        if let Some(archive) = desired.archive(owner, group) {
+            let members: Vec<String> = state.differing.iter().map(|(name, _)| name.clone()).collect();
+            progress
+                .whole("copy the directory", archives::unpack(desired.path.as_bytes(), &archive, &members, &state.obsolete))?;
+            return Ok(Outcome::changed());
+        }
+        for (name, text) in &state.texts {
+            let is_sensitive = desired.texts().any(|(declared, text)| declared == name && text.is_sensitive());
+            let is_new = state.differing.contains(&(name.clone(), state::MISSING));
+            let mode = desired.mode.map(Mode::bits).or(is_new.then_some(if is_sensitive { 0o600 } else { 0o644 }));
+            let attributes = FileAttributes { owner, group, mode };
             let path = desired.at(name);
             let object = open(&path, &mut progress)?;
             let staged = progress.harmless(&format!("write `{path}`"), object.stage(&content(text), attributes))?;
@@ -195,7 +230,15 @@ impl StateType for Tree {
         Ok(Outcome::changed())
     }
 
+    fn carry_over(before: &State, after: &mut State) {
+        after.adopted.clone_from(&before.adopted);
+    }
+
     fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+        if desired.source.is_some() {
+            let discarded = archives::discard_staged(desired.path.as_bytes(), &operation.staging_name);
+            return discarded.before_change("remove the files of the interrupted run");
+        }
         desired.texts().try_for_each(|(name, _)| {
             let discarded = discard_staged(desired.at(name).as_bytes(), &operation.staging_name);
             discarded.before_change("remove the staged file").map(drop)

@@ -1,10 +1,14 @@
 //! Files in the directory, as they are.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use runtime_sdk::files::{Detail, Kind, Object, Observation};
+use runtime_sdk::files::{Detail, Kind, Object};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{Context, Diagnostic, HostCall as _, HostError, NodeResult, Principal, archives, json};
+use runtime_sdk::readers::{self, Reader};
+use runtime_sdk::text_file::{observe, read_text, reveal};
+use runtime_sdk::{
+    Context, Diagnostic, HostCall as _, HostError, NodeResult, Presence, Principal, Validation, archives, json, log,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::Desired;
@@ -21,10 +25,24 @@ const MAX_DEPTH: usize = 50;
 pub struct State {
     /// Files that belong to the resource.
     pub own: Vec<String>,
+    /// Those of them that existed before. Only `purge` removes them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub adopted: BTreeSet<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copied: Option<Copied>,
     /// Declared files that differ, each with the reason.
     pub differing: Vec<(String, &'static str)>,
+    /// Text of each of those files, unless they come from `source`.
+    #[serde(skip)]
+    pub texts: BTreeMap<String, String>,
     /// Files to remove. A name that ends in `/` is a directory.
     pub obsolete: Vec<String>,
+    /// Reason why a value in one of the files is not in force.
+    #[serde(skip)]
+    pub overridden: Option<String>,
+    /// Command that must accept the changes, if the resource names none.
+    #[serde(skip)]
+    pub validation: Option<Validation>,
     /// True if the directory exists.
     #[serde(skip)]
     pub exists: bool,
@@ -39,52 +57,100 @@ pub struct State {
 }
 
 /// Part of the state that the next run needs.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 struct Record {
-    own: Vec<String>,
+    own: BTreeSet<String>,
+    #[serde(default)]
+    adopted: BTreeSet<String>,
+    copied: Option<Copied>,
+}
+
+/// Members of `source` on the node, with the fingerprint of their metadata.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Copied {
+    members: Vec<String>,
+    fingerprint: String,
 }
 
 pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
     let owner = desired.owner.as_ref().map_or(Ok(None), |owner| Principal::look_up_user(owner, "owner"))?;
     let group = desired.group.as_ref().map_or(Ok(None), |group| Principal::look_up_group(group, "group"))?;
-    let top = look(&desired.path)?;
+    let top = observe(&desired.path)?;
     if top.as_ref().is_some_and(|top| top.kind != Kind::Directory) {
         return Err(unchanged(Diagnostic::at("path", format!("`{}` is not a directory", desired.path))));
     }
     let recorded = of_last_run(desired, context);
     let is_known = recorded.is_some();
-    let own: Vec<String> = desired.texts().map(|(name, _)| name.clone()).collect();
-    let mut state = State { exists: top.is_some(), is_known, owner, group, own, ..State::default() };
+    let Record { own, adopted, copied } = recorded.unwrap_or_default();
+    let mut found: Vec<String> = own.difference(&adopted).cloned().collect();
+    let mut state = State { exists: top.is_some(), is_known, owner, group, ..State::default() };
+    let mut declared: BTreeSet<String> = desired.directories().into_iter().map(|name| format!("{name}/")).collect();
+    if let Some(archive) = desired.archive(owner, group) {
+        let compared = archives::compare(desired.path.as_bytes(), &archive, &found);
+        // A resource that is no longer declared has no source to compare with.
+        if let (Err(HostError::Denied(_)), Some(Copied { members, fingerprint })) = (&compared, copied) {
+            let observed = archives::observe(desired.path.as_bytes(), &members).before_change("look at the copied files")?;
+            state.differing.extend((observed.fingerprint != fingerprint).then(|| ("*".to_owned(), "it differs")));
+            return Ok(state);
+        }
+        let compared = compared.before_change("compare the directory")?;
+        state.copied = Some(Copied { members: compared.members.clone(), fingerprint: compared.fingerprint });
+        state.differing.extend(compared.changed.into_iter().map(|name| (name, "it differs")));
+        state.differing.extend(compared.missing.into_iter().filter(|name| name != "./").map(|name| (name, MISSING)));
+        declared.extend(compared.members);
+    }
+    let revealed = reveal(desired)?;
+    for (name, text) in revealed.as_ref().unwrap_or(desired).texts() {
+        declared.insert(name.clone());
+        let path = desired.at(name);
+        let is_asked = |reader: &Reader| state.overridden.is_none() && !name.contains('/') && reader.has_directory(&desired.path);
+        if let Some(reader) = Reader::of(&path).filter(is_asked) {
+            state.overridden = reader.overridden(&path, text.as_str(), &|_| true, read_text)?;
+        }
+        if let Some(why) = if state.exists { difference(desired, &state, name, text.as_str())? } else { Some(MISSING) } {
+            state.differing.push((name.clone(), why));
+            state.texts.insert(name.clone(), text.as_str().to_owned());
+        }
+    }
+    state.own = declared.iter().filter(|name| !name.ends_with('/')).cloned().collect();
+    if let Some(main) = readers::main_file(&desired.path).filter(|_| desired.validate.is_none()) {
+        state.validation = readers::validation(main)?;
+    }
     if !state.exists {
-        state.differing = state.own.iter().map(|name| (name.clone(), "does not exist")).collect();
         return Ok(state);
     }
-    for (name, text) in desired.texts() {
-        state.differing.extend(difference(desired, &state, name, text)?.map(|why| (name.clone(), why)));
-    }
-    let found = if desired.purge && desired.files.is_some() {
-        let mut found = Vec::new();
+    let missing: BTreeSet<&String> = state.differing.iter().filter(|(_, why)| *why == MISSING).map(|(name, _)| name).collect();
+    let is_adopted = |name: &&String| adopted.contains(*name) || !(own.contains(*name) || missing.contains(name));
+    state.adopted = state.own.iter().filter(is_adopted).cloned().collect();
+    if desired.purge && desired.ensure() == Presence::Present {
+        found.clear();
         add_found(desired, "", 0, &mut found)?;
-        found
-    } else {
-        recorded.unwrap_or_default()
-    };
+    }
+    found.retain(|name| !declared.contains(name));
+    let earlier = context.prior.as_ref().and_then(|prior| json::parse::<Desired>(&prior.inputs).ok()).filter(|_| !desired.purge);
+    for (name, text) in earlier.iter().flat_map(Desired::texts).filter(|(_, text)| !text.is_sensitive()) {
+        if desired.files.is_some()
+            && found.contains(name)
+            && read_text(&desired.at(name))?.is_some_and(|found| found != text.as_str())
+        {
+            log::warning(&format!("`{name}` is no longer declared, and stays because somebody has changed it"));
+            found.retain(|other| other != name);
+        }
+    }
     state.obsolete = obsolete(desired, found)?;
     Ok(state)
 }
 
 /// Returns the files of the last run, if it managed the same directory.
-fn of_last_run(desired: &Desired, context: &Context) -> Option<Vec<String>> {
+fn of_last_run(desired: &Desired, context: &Context) -> Option<Record> {
     let prior = context.prior.as_ref()?;
     let inputs: Desired = json::parse(&prior.inputs).ok()?;
     let record: Record = json::parse(prior.observed.as_ref()?).ok()?;
-    (inputs.path == desired.path).then_some(record.own)
+    (inputs.path == desired.path).then_some(record)
 }
 
-fn look(path: &str) -> NodeResult<Option<Observation>> {
-    let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
-    object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))
-}
+/// Reason why a file must be created.
+pub const MISSING: &str = "does not exist";
 
 /// Reasons why a file with the declared text differs.
 pub const OTHER_OWNER: &str = "the owner or group differs";
@@ -95,7 +161,7 @@ fn difference(desired: &Desired, state: &State, name: &str, text: &str) -> NodeR
     let path = desired.at(name);
     let object = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
     let Some(found) = object.observe(Detail::empty()).before_change(&format!("look at `{path}`"))? else {
-        return Ok(Some("does not exist"));
+        return Ok(Some(MISSING));
     };
     let has_text = || -> NodeResult<bool> {
         let read = || object.read(0, MAX_TEXT).before_change(&format!("read `{path}`"));
@@ -106,7 +172,7 @@ fn difference(desired: &Desired, state: &State, name: &str, text: &str) -> NodeR
     Ok(match found.kind {
         Kind::File if !has_text()? => Some("the content differs"),
         Kind::File if !has_owner || !has_group => Some(OTHER_OWNER),
-        Kind::File if found.mode != desired.mode.bits() => Some(OTHER_MODE),
+        Kind::File if desired.mode.is_some_and(|mode| mode.bits() != found.mode) => Some(OTHER_MODE),
         Kind::File => None,
         Kind::Directory => return Err(unchanged(Diagnostic::at("files", format!("`{path}` is a directory")))),
         _ => Some("it is not a regular file"),
@@ -126,7 +192,8 @@ fn add_found(desired: &Desired, above: &str, depth: usize, found: &mut Vec<Strin
             return Err(unchanged(Diagnostic::at("purge", format!("`{path}` has a file whose name is not UTF-8"))));
         };
         let name = format!("{above}{name}");
-        match look(&desired.at(&name))? {
+        match observe(&desired.at(&name))? {
+            Some(_) if desired.keeps(&name) => found.push(name),
             Some(entry) if entry.kind == Kind::Directory => {
                 add_found(desired, &format!("{name}/"), depth + 1, found)?;
                 found.push(format!("{name}/"));
@@ -138,14 +205,9 @@ fn add_found(desired: &Desired, above: &str, depth: usize, found: &mut Vec<Strin
     Ok(())
 }
 
-/// Returns the files and directories that exist, are not declared, and that no other resource manages.
-fn obsolete(desired: &Desired, found: Vec<String>) -> NodeResult<Vec<String>> {
-    let directories = desired.directories();
-    let is_declared = |name: &String| match name.strip_suffix('/') {
-        Some(directory) => directories.contains(directory),
-        None => desired.texts().any(|(declared, _)| declared == name),
-    };
-    let candidates: Vec<String> = found.into_iter().filter(|name| !is_declared(name)).collect();
+/// Returns those of the undeclared files and directories that exist, and that neither `keep` nor another resource names.
+fn obsolete(desired: &Desired, undeclared: Vec<String>) -> NodeResult<Vec<String>> {
+    let (spared, candidates): (Vec<String>, Vec<String>) = undeclared.into_iter().partition(|name| desired.keeps(name));
     if candidates.is_empty() {
         return Ok(candidates);
     }
@@ -157,6 +219,6 @@ fn obsolete(desired: &Desired, found: Vec<String>) -> NodeResult<Vec<String>> {
     let missing: BTreeSet<String> = observed.missing.into_iter().collect();
     let obsolete: Vec<String> = candidates.into_iter().filter(|name| !missing.contains(name)).collect();
     // A directory stays if one of its files does.
-    let kept: BTreeSet<&str> = missing.iter().flat_map(|name| parents(name.trim_end_matches('/'))).collect();
+    let kept: BTreeSet<&str> = missing.iter().chain(&spared).flat_map(|name| parents(name.trim_end_matches('/'))).collect();
     Ok(obsolete.iter().filter(|name| !kept.contains(name.trim_end_matches('/'))).cloned().collect())
 }

@@ -152,7 +152,7 @@ fn primary(wanted: Option<&PrimaryGroup>, found: Option<&Found>) -> NodeResult<O
         (PrimaryGroup::Name(_), Some(name)) => json!(name),
         _ => json!(found.gid),
     });
-    let reason = if found.is_some() { "the primary group differs" } else { NEW };
+    let reason = if found.is_some() { "the primary group differs; files in the home directory get it too" } else { NEW };
     Change::new("group", before, Some(json!(wanted)), reason).map(Some)
 }
 

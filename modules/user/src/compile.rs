@@ -214,7 +214,7 @@ mod tests {
             Effect::group("www", &["join"]),
             Effect::group("adm", &["join"]),
             Effect::group("ssl", &["join"]),
-            Effect::write_path("/srv/web"),
+            Effect::need_directory("/srv/web"),
         ];
         assert_eq!(all.effects, expected);
         let claims: Vec<_> = all.claims.iter().map(|claim| (claim.key.as_slice(), claim.qualifier.as_str())).collect();

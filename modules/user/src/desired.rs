@@ -44,10 +44,12 @@ impl Identity<'_> {
         };
         footprint.claims.extend(self.groups.iter().map(membership));
         let Some(Home(home)) = self.home.filter(|_| self.manage_home) else { return footprint };
-        let footprint = footprint.effect(Effect::write_path(home.as_str())).affects(home.as_str());
+        let footprint = footprint.affects(home.as_str());
         match self.ensure {
-            Presence::Present => footprint,
-            Presence::Absent => footprint.effect(Effect::write_path(format!("{home}/**"))),
+            Presence::Present => footprint.effect(Effect::need_directory(home)),
+            Presence::Absent => {
+                footprint.effect(Effect::write_path(home.as_str())).effect(Effect::write_path(format!("{home}/**")))
+            }
         }
     }
 }

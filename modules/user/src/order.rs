@@ -17,9 +17,13 @@ const OWN_GROUP: &str = "removing a user can also remove the group with the same
 /// Returns the order of one user relative to the declared groups.
 pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
     let own = catalog.find(id).ok_or_else(|| DefinitionError::Other(format!("the catalog does not contain `{id}`")))?;
+    let homes = own.affected_paths.clone();
     let own = Own::of(&own).ok_or_else(|| DefinitionError::Other(format!("`{id}` has no effect on a user")))?;
     let edges = catalog.of_type("group").into_iter().map(|group| own.edge(id, &group));
-    Ok(edges.collect::<DefinitionResult<Vec<_>>>()?.into_iter().flatten().collect())
+    let is_home = |peer: &Peer| peer.id.type_name == "file" && peer.affected_paths.iter().any(|path| homes.contains(path));
+    let files = homes.iter().filter(|_| !own.is_removed).flat_map(|home| catalog.within(home)).filter(is_home);
+    let files = files.map(|file| Edge::after(&file.id, id, "a user creates its home").way_out("remove `manage_home`"));
+    Ok(edges.collect::<DefinitionResult<Vec<_>>>()?.into_iter().flatten().chain(files).collect())
 }
 
 /// Properties of a user, derived from its effects.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use runtime_sdk::accounts::{self, Password};
-use runtime_sdk::{Conflict, HostCall as _, NodeResult, Presence, ResourceId, Safety};
+use runtime_sdk::{Conflict, HostCall as _, NodeResult, Presence, ResourceId, Safety, log};
 use serde::Serialize;
 
 use crate::Desired;
@@ -124,6 +124,15 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
         state.home_is_foreign = state.user.as_ref().is_some_and(|user| (user.uid, user.home.as_str()) != (owner, home));
         state.home_users = accounts::users_of_directory(home, owner).before_change("find the users of the home directory")?;
         state.home_users.retain(|user| *user != desired.name.0);
+    }
+    // That may be intended, as for the root of a chroot.
+    if let (false, Some(Some(owner)), Some(user)) = (removed, owner, &state.user)
+        && owner != user.uid
+        && desired.uid.is_none_or(|uid| uid.0 == user.uid)
+    {
+        log::warning(&format!(
+            "the home directory belongs to the user {owner}; a `file` or `permissions` can give it to this one"
+        ));
     }
     Ok(state)
 }

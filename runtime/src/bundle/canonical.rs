@@ -50,6 +50,7 @@ fn pieces(catalog: &Catalog, sink: Sink<'_>) -> Result<(), Difference> {
         audience,
         catalog_version,
         edges,
+        host,
         language_version,
         modules,
         node_secrets,
@@ -71,6 +72,7 @@ fn pieces(catalog: &Catalog, sink: Sink<'_>) -> Result<(), Difference> {
     writer.member("audience", audience)?;
     writer.member("catalog_version", catalog_version)?;
     writer.list("edges", edges)?;
+    host.iter().try_for_each(|host| writer.member("host", host))?;
     writer.member("language_version", language_version)?;
     writer.member("modules", modules)?;
     writer.member("node_secrets", node_secrets)?;

@@ -78,6 +78,7 @@ pub(super) fn catalog_of(component: &[u8], assets: &[AssetSource]) -> Catalog {
         owner: "site".parse().unwrap(),
         serial: 7,
         audience: Vec::new(),
+        host: None,
         target_facts: BTreeMap::new(),
         providers: BTreeMap::new(),
         modules: BTreeMap::from([("file".parse().unwrap(), module)]),

@@ -10,6 +10,7 @@ use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
+use std::time::Duration;
 
 use host_functions::subprocess::OwnedChild;
 use serde_json::Value as Json;
@@ -17,19 +18,31 @@ use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
 use crate::model::ids::ResourceId;
-use crate::model::report::Report;
+use crate::model::report::{Report, RunMode};
 
-/// Maximum memory for the answer of a host, in bytes: to a query, and to a run. A report of 100,000 resources fits.
-const MAX_QUERY_ANSWER: u64 = 64 << 20;
-const MAX_RUN_ANSWER: u64 = 384 << 20;
+/// Limits of the answer of a host.
+#[derive(Debug, Clone, Copy)]
+struct AnswerLimits {
+    /// Memory, in bytes.
+    memory: u64,
+    minutes: u64,
+}
+
+const QUERY: AnswerLimits = AnswerLimits { memory: 64 << 20, minutes: 5 };
+const COPY: AnswerLimits = AnswerLimits { minutes: 60, ..QUERY };
+
+/// A report of 100,000 resources fits.
+const PLAN: AnswerLimits = AnswerLimits { memory: 384 << 20, minutes: 60 };
+const APPLY: AnswerLimits = AnswerLimits { minutes: 24 * 60, ..PLAN };
 
 /// Bytes of a host's standard error that are kept.
 const MAX_STDERR: u64 = 64 << 10;
 
 /// Enters the directory of programs and bundles, and ends unless only root can write to it.
-const ENTER: &str = r#"umask 077; d=/var/cache/runtime/programs; mkdir -p $d && cd $d || exit 1
+const ENTER: &str = r#"umask 077; d=/var/cache/runtime/programs
 safe() { [ -n "$(find "$1" -maxdepth 0 ! -type l -user 0 ! -perm -020 ! -perm -002 2>/dev/null)" ]; }
-safe . || { echo "error: other users than root can write to $d" >&2; exit 1; }
+for p in ${d%/*} $d; do mkdir -p $p || exit 1; safe $p || { echo "error: other users than root can write to $p" >&2; exit 1; }; done
+cd $d || exit 1
 trap 'rm -f new.$$' EXIT; trap 'exit 1' HUP INT PIPE TERM
 for old in new.*; do kill -0 "${old#new.}" 2>/dev/null || rm -f "$old"; done"#;
 
@@ -54,10 +67,14 @@ pub enum RemoteError {
     SudoPassword,
     #[error("the answer of the host is too large")]
     TooLarge,
+    #[error("the host has not answered within {0} minutes")]
+    Silent(u64),
+    #[error("the bundle was compiled with `--host {0}`, so no other host gets it")]
+    OtherHost(String),
     #[error("the manifest is for `{}`, and this host has none of these names in the file of hosts", audience.join("`, `"))]
     OtherAudience { audience: Vec<String> },
     #[error(
-        "the bundle has a secret of `{0}`, which this host may skip: pass the manifest instead, so that each host gets only its own"
+        "the bundle has a secret of `{0}`, which only some hosts may need: pass the manifest instead, so that each host gets only its own"
     )]
     SecretOfOthers(ResourceId),
     /// The program ended without a result.
@@ -139,10 +156,10 @@ impl Remote<'_> {
         let is_program = |file: &str| format!("safe {file} && [ \"$(sha256sum < {file})\" = \"{digest}  -\" ]");
         let run = format!("./program-{digest} {arguments} < /dev/null");
         let find = format!("if {}; then {run}; exit; fi; uname -sm; exit {NO_PROGRAM}", is_program(&format!("program-{digest}")));
-        let mut output = self.ask(&find, None, MAX_QUERY_ANSWER)?;
+        let mut output = self.ask(&find, None, QUERY)?;
         if needs_password(&output) && self.sudo_password.is_some() {
             self.sends_password.set(true);
-            output = self.ask(&find, None, MAX_QUERY_ANSWER)?;
+            output = self.ask(&find, None, QUERY)?;
         }
         if output.status.code() != Some(NO_PROGRAM) {
             return checked(output);
@@ -157,7 +174,7 @@ impl Remote<'_> {
             is_program("new.$$")
         );
         let program = File::open(path).map_err(|source| RemoteError::Read { path: path.clone(), source })?;
-        checked(self.ask(&copy, Some(program), MAX_QUERY_ANSWER)?)
+        checked(self.ask(&copy, Some(program), COPY)?)
     }
 
     /// Runs `command` (`plan` or `apply`) with `bundle`, from its current position, and `options`. An earlier
@@ -168,8 +185,11 @@ impl Remote<'_> {
     pub fn run(&self, command: &str, bundle: File, options: &[String]) -> Result<RemoteRun, RemoteError> {
         let (digest, options) = (&self.program.digest, quoted(options));
         let run = format!("cat > new.$$ && ./program-{digest} {command} ./new.$$ --json {options} < /dev/null");
-        let output = self.ask(&run, Some(bundle), MAX_RUN_ANSWER)?;
+        let output = self.ask(&run, Some(bundle), if command == "plan" { PLAN } else { APPLY })?;
         match result(&output.stdout) {
+            Some(Ok(report)) if (report.mode == RunMode::Noop) != (command == "plan") => {
+                Err(RemoteError::Failed(format!("the report of the host does not belong to `{command}`")))
+            }
             Some(report) => Ok(RemoteRun { status: output.status, report }),
             None => Err(failure(&output)),
         }
@@ -178,7 +198,7 @@ impl Remote<'_> {
     /// Runs a script as root after [`ENTER`], with `input` as its standard input. The file `new.$$` is removed at
     /// its end.
     #[expect(clippy::disallowed_methods, reason = "runs `ssh`")]
-    fn ask(&self, script: &str, input: Option<File>, max_answer: u64) -> Result<Output, RemoteError> {
+    fn ask(&self, script: &str, input: Option<File>, limits: AnswerLimits) -> Result<Output, RemoteError> {
         let (program, options) = self.ssh.split_first().map_or(("ssh", &[][..]), |(program, options)| (program, options));
         let password = self.sudo_password.filter(|_| self.sends_password.get());
         // `sudo -S` reads one line, and leaves the rest of the input to the script.
@@ -214,8 +234,14 @@ impl Remote<'_> {
             io::copy(&mut input?, &mut stdin).ok()
         });
         let stderr = std::thread::spawn(move || err.map(read_stderr));
-        let stdout = answer::read(out.expect("stdout is a pipe"), max_answer).map_err(failed)?.ok_or(RemoteError::TooLarge)?;
-        let stderr = stderr.join().ok().flatten().unwrap_or_default();
+        let (sender, answer) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            let stdout = answer::read(out.expect("stdout is a pipe"), limits.memory).transpose();
+            sender.send(stdout.map(|stdout| Ok((stdout?, stderr.join().ok().flatten().unwrap_or_default()))))
+        });
+        let answer =
+            answer.recv_timeout(Duration::from_secs(60 * limits.minutes)).map_err(|_| RemoteError::Silent(limits.minutes))?;
+        let (stdout, stderr) = answer.ok_or(RemoteError::TooLarge)?.map_err(failed)?;
         let output = Output { status: child.0.wait().map_err(failed)?, stdout, stderr };
         if output.status.code() == Some(NO_CONNECTION) && output.stdout.is_empty() {
             return Err(RemoteError::Connection(last_words(&output)));

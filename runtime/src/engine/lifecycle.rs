@@ -336,7 +336,9 @@ impl Attempt {
         match answer {
             Ok(answer) => answer.map_err(translate::lifecycle_error).map_err(|mut error| {
                 if self.host().has_read_secret() {
-                    (error.diagnostic.message, error.diagnostic.hint) = (host_functions::log::WITHHELD.to_owned(), None);
+                    let of_host = self.host().last_error.take().filter(|last| error.diagnostic.message.contains(last));
+                    let message = of_host.unwrap_or_else(|| host_functions::log::WITHHELD.to_owned());
+                    (error.diagnostic.message, error.diagnostic.hint) = (message, None);
                 }
                 error.into()
             }),

@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use hcl_edit::Span as _;
-use hcl_edit::expr::Expression;
+use hcl_edit::expr::{Expression, ObjectKey, TraversalOperator};
 use hcl_edit::structure::Block;
 use hcl_edit::template::Element;
 use host_functions::text::needs_escape;
@@ -30,41 +30,96 @@ pub enum EditError {
     NoValue { attribute: String },
 }
 
-/// Returns `text` with a new value for an attribute of a resource.
+/// Returns `text` with a new value for an attribute of a resource. Of an object, only the members in `value` change. For an
+/// instance of `for_each`, its entry changes.
 ///
 /// # Errors
 /// If the block does not set the attribute, or sets it to an expression.
 pub fn set_attribute(text: &str, resource: &ResourceId, name: &str, value: &Json) -> Result<String, EditError> {
     let no_block = || EditError::NoBlock(resource.clone());
     let body = hcl_edit::parser::parse_body(text).map_err(|_| no_block())?;
-    let block = body.blocks().find(|block| declares(block, resource)).ok_or_else(no_block)?;
-    let no_value = || EditError::NoValue { attribute: name.to_owned() };
+    let (declared, key) = resource.split_key().map_or((resource.clone(), None), |(group, key)| (group, Some(key)));
+    let block = body.blocks().find(|block| declares(block, &declared)).ok_or_else(no_block)?;
     if value.is_null() || name.contains('.') || block.body.has_blocks(name) {
-        return Err(no_value());
+        return Err(EditError::NoValue { attribute: name.to_owned() });
     }
     let line = |span: Range<usize>| text[..span.start].matches('\n').count() + 1;
     let Some(attribute) = block.body.get_attribute(name) else {
         let line = line(block.ident.span().ok_or_else(no_block)?);
         return Err(EditError::NotSet { attribute: name.to_owned(), line });
     };
-    let span = attribute.value.span().ok_or_else(no_block)?;
-    if !is_literal(&attribute.value) {
-        return Err(EditError::Expression { attribute: name.to_owned(), line: line(span) });
+    let each = block.body.get_attribute("for_each").map(|each| &each.value).zip(key.as_deref());
+    let mut edits = Vec::new();
+    add_edits(&attribute.value, value, each, &mut edits).map_err(|written| match written.span() {
+        Some(_) if each.is_some() && is_literal(written) => no_block(),
+        Some(span) => EditError::Expression { attribute: name.to_owned(), line: line(span) },
+        None => no_block(),
+    })?;
+    edits.sort_by_key(|(span, _)| std::cmp::Reverse(span.start));
+    let mut edited = text.to_owned();
+    for (span, value) in edits {
+        edited.replace_range(span.clone(), &expression(&value, indent(text, span.start)));
     }
-    Ok([&text[..span.start], &expression(value, indent(text, span.start)), &text[span.end..]].concat())
+    Ok(edited)
+}
+
+/// Adds the replacements that give `written` this value. `each` is the `for_each` of the resource, with the key of the
+/// instance. Fails with the expression that is no literal, or that other instances share.
+fn add_edits<'e>(
+    written: &'e Expression,
+    value: &Json,
+    each: Option<(&'e Expression, &str)>,
+    edits: &mut Vec<(Range<usize>, Json)>,
+) -> Result<(), &'e Expression> {
+    match (written, value, each) {
+        (Expression::Traversal(traversal), _, Some((entries, key))) => {
+            let name = |operator: &'e _| if let TraversalOperator::GetAttr(name) = operator { Some(name.as_str()) } else { None };
+            let names: Option<Vec<&str>> = traversal.operators.iter().map(|operator| name(operator.value())).collect();
+            let is_each = traversal.expr.as_variable().is_some_and(|name| name.as_str() == "each");
+            let Some(["value", path @ ..]) = names.as_deref().filter(|_| is_each) else { return Err(written) };
+            add_edits([key].iter().chain(path).try_fold(entries, |object, name| member(object, name))?, value, None, edits)
+        }
+        (Expression::Object(_), Json::Object(members), _) => {
+            members.iter().try_for_each(|(name, value)| add_edits(member(written, name)?, value, each, edits))
+        }
+        (_, _, None) if is_literal(written) => {
+            // A file with lines has only texts.
+            let is_bare = matches!(written, Expression::Number(_) | Expression::Bool(_));
+            let parsed = value.as_str().filter(|_| is_bare).and_then(|text| {
+                text.parse::<Json>()
+                    .ok()
+                    .filter(|parsed| (parsed.is_i64() || parsed.is_boolean()) && parsed.to_string().as_str() == text)
+            });
+            edits.push((written.span().ok_or(written)?, parsed.unwrap_or_else(|| value.clone())));
+            Ok(())
+        }
+        _ => Err(written),
+    }
+}
+
+/// Returns a member of an object that is written out, or else fails with `object`.
+fn member<'e>(object: &'e Expression, name: &str) -> Result<&'e Expression, &'e Expression> {
+    let is_named = |key: &ObjectKey| match key {
+        ObjectKey::Ident(key) => key.as_str() == name,
+        ObjectKey::Expression(key) => key.as_str() == Some(name),
+    };
+    object
+        .as_object()
+        .and_then(|members| members.iter().find(|(key, _)| is_named(key)))
+        .map(|(_, value)| value.expr())
+        .ok_or(object)
 }
 
 fn declares(block: &Block, resource: &ResourceId) -> bool {
     let labels: Vec<&str> = block.labels.iter().map(|label| label.as_str()).collect();
-    block.ident.as_str() == "resource"
-        && labels == [resource.type_name.as_str(), resource.name.as_str()]
-        && !block.body.has_attribute("for_each")
+    block.ident.as_str() == "resource" && labels == [resource.type_name.as_str(), resource.name.as_str()]
 }
 
 fn is_literal(value: &Expression) -> bool {
     match value {
         Expression::Null(_) | Expression::Bool(_) | Expression::Number(_) | Expression::String(_) => true,
         Expression::HeredocTemplate(heredoc) => heredoc.template.iter().all(|element| matches!(element, Element::Literal(_))),
+        Expression::Array(items) => items.iter().all(is_literal),
         _ => false,
     }
 }
@@ -111,14 +166,9 @@ fn has_controls(text: &str) -> bool {
 }
 
 fn heredoc(text: &str, indent: &str) -> String {
-    let mut end = "EOT".to_owned();
     // The parser also ends the text at a line that only begins with the word.
-    for number in 1.. {
-        if !text.contains(&end) {
-            break;
-        }
-        end = format!("EOT{number}");
-    }
+    let longest = text.split("EOT").skip(1).map(|rest| rest.len() - rest.trim_start_matches('1').len() + 1).max();
+    let end = format!("EOT{}", "1".repeat(longest.unwrap_or(0)));
     let text = without_templates(text);
     // `<<-` removes the indentation that all lines share, so the text must not have any of its own.
     let is_flush = text.lines().any(|line| !line.is_empty() && !line.starts_with([' ', '\t'])) && !text.contains('\t');

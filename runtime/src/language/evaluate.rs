@@ -21,11 +21,12 @@ mod selection;
 
 use std::sync::Arc;
 
+use host_functions::text::{escape, truncate};
 use serde_json::Value as Json;
 
 pub use self::limits::Budget;
-use self::selection::selected;
-pub use self::selection::{has_controller_secret, selects_file, selects_secret};
+use self::selection::{check_part, selected};
+pub use self::selection::{has_controller_secret, may_drop_secret, selects_file, selects_secret};
 use super::diagnostic::Diagnostic;
 use super::value::{Data, Marks, Taint, Value, ValueError, check_left_over};
 use super::{jinja, suggest};
@@ -133,7 +134,7 @@ pub trait Scope {
     fn secret(&self, name: &SecretName, span: &SourceSpan) -> Evaluated {
         let name = Expression::new(Kind::Literal(Json::String(name.to_string())), span);
         let kind = Kind::Call { name: SECRET_FUNCTION.to_owned(), arguments: vec![name], expand: false };
-        let deferred = Value::deferred(Expression::new(kind, span), Marks::sensitive());
+        let deferred = Value::deferred(Expression::new(kind, span), Marks::sensitive_at(span));
         deferred.map_err(|error| Failure::of_value(span, error))
     }
 
@@ -154,11 +155,12 @@ pub trait Scope {
         Err(Failure::wrong(span, format!("the sensitive value `{slot}` is not available here")))
     }
 
-    /// Returns `var.NAME`.
+    /// Returns `var.NAME`. `depth` is the current depth of evaluation.
     ///
     /// # Errors
     /// If the variable does not exist.
-    fn variable(&self, name: &str, span: &SourceSpan) -> Evaluated {
+    fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
+        let _ = depth;
         Err(Failure::wrong(span, format!("the variable `{name}` is not available here")))
     }
 
@@ -252,7 +254,7 @@ pub trait Scope {
 /// # Errors
 /// The first error.
 pub fn evaluate(expression: &Expression, scope: &dyn Scope, depth: u32) -> Evaluated {
-    Evaluator { scope, bound: Vec::new(), in_template: false, depth, binders: 0 }.value(expression)
+    Evaluator { scope, bound: Vec::new(), in_template: false, in_try: false, depth, binders: 0 }.value(expression)
 }
 
 /// Returns the value if none of its members failed.
@@ -271,6 +273,8 @@ struct Evaluator<'s> {
     /// Names bound by `for` expressions and templates, innermost last.
     bound: Vec<(String, Value)>,
     in_template: bool,
+    /// True in an argument of `try` or `can`, which catch a missing file.
+    in_try: bool,
     depth: u32,
     /// Number of deferred loops around this point. It is part of their variable names, so that an
     /// inner loop does not shadow an outer one.
@@ -305,7 +309,7 @@ impl Evaluator<'_> {
         match kind {
             Kind::Literal(json) => self.literal(json, span),
             Kind::Template(parts) => self.template(parts, span),
-            Kind::Variable(name) => self.scope.variable(name, span),
+            Kind::Variable(name) => self.scope.variable(name, span, self.depth),
             Kind::Local(name) => self.scope.local(name, span, self.depth),
             Kind::Fact(path) => self.scope.fact(path, span),
             Kind::Export { resource, attribute } => self.export(resource, attribute, span),
@@ -403,10 +407,11 @@ impl Evaluator<'_> {
         match of.data() {
             Data::Object(members) => match members.get(name) {
                 Some(member) => Ok(member.clone().marked(of.own_marks())),
-                None => Err(Failure::wrong(span, format!("the object has no member `{name}`"))),
+                None => Err(self.no_member(&of, name, span)),
             },
             Data::Resource(resource) => Ok(self.export(resource, name, span)?.marked(of.own_marks())),
             Data::Deferred(_) => {
+                check_part(&of, self.scope.taint(&[]), span)?;
                 let kind = Kind::Get { of: Box::new(of.to_expression(span)), name: name.to_owned() };
                 self.deferred(kind, span, of.marks())
             }
@@ -418,6 +423,14 @@ impl Evaluator<'_> {
         let (of, at) = (self.value(written)?, self.value(key)?);
         let mut marks = of.own_marks().clone();
         marks.join(&at.marks());
+        if of.own_marks().taint() == Taint::None {
+            marks.join(&Marks::picked(at.marks().taint()));
+        }
+        match of.data() {
+            Data::List(_) => check_part(&of, of.own_marks().taint(), span)?,
+            Data::Deferred(_) => check_part(&of, self.scope.taint(&[]), span)?,
+            _ => {}
+        }
         let found = match (of.data(), at.data()) {
             (Data::Deferred(_), _) | (_, Data::Deferred(_)) => {
                 marks.join(&of.marks());
@@ -439,8 +452,29 @@ impl Evaluator<'_> {
             (Err(_), Data::Object(members)) if let Kind::Group(group) = &written.kind => {
                 Err(no_instance(group, members.keys(), &at, &key.span))
             }
+            (Err(_), Data::Object(_))
+                if let Data::Text(name) = at.data()
+                    && !at.marks().is_sensitive() =>
+            {
+                Err(self.no_member(&of, name, &key.span))
+            }
             (Err(message), _) => Err(Failure::wrong(&key.span, message)),
         }
+    }
+
+    /// Returns the error for a missing member. Suggests a similar key, unless the keys are sensitive or nobody sees the error.
+    fn no_member(&self, object: &Value, name: &str, span: &SourceSpan) -> Failure {
+        /// Steps that the comparison with one key costs.
+        const STEPS: u64 = 16;
+        let failure = Failure::wrong(span, format!("the object has no member `{}`", escape(&truncate(name, 200))));
+        if self.in_try || object.own_marks().is_sensitive() {
+            return failure;
+        }
+        let members = object.ordered_members();
+        if let Err(limit) = self.spend(STEPS * members.len() as u64, span) {
+            return limit;
+        }
+        failure.map(|message| message.hint(suggest::did_you_mean(name, members.iter().map(|(key, _)| key.as_str()))))
     }
 
     fn list(&mut self, items: &[Expression], span: &SourceSpan) -> Evaluated {

@@ -1,43 +1,43 @@
-//! Jinja templates, so that those of Ansible and Salt keep working.
+//! Jinja templates, rendered as ansible-core 2.19 renders them.
 //!
-//! Line ends follow Ansible: the one after a tag is removed, the last one stays. An unknown variable is
-//! an error.
+//! `minijinja` parses a template. Its values and filters differ from Python's in many silent ways, so the modules below
+//! evaluate the tree. Whatever they do not implement is an error. Decision 0096 has the reasons.
 
+mod addresses;
+mod documents;
+mod expressions;
+mod filters;
+mod formats;
+mod methods;
+mod object;
+mod operators;
+mod patterns;
+mod predicates;
+mod sequences;
+mod statements;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use minijinja::machinery::{self, Token, ast};
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::{Kwargs, Rest, Serde};
-use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value as Item};
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
 
-use super::functions;
-use super::value::Value;
+use self::object::{Object, Outcome};
+use self::statements::Interpreter;
 
-/// Maximum number of instructions of a template.
-const FUEL: u64 = 10_000_000;
-
-/// Filters of Ansible, and the functions that do the same.
-const FILTERS: [(&str, &str); 14] = [
-    ("b64decode", "base64decode"),
-    ("b64encode", "base64encode"),
-    ("basename", "basename"),
-    ("combine", "merge"),
-    ("difference", "setsubtract"),
-    ("dirname", "dirname"),
-    ("flatten", "flatten"),
-    ("from_json", "jsondecode"),
-    ("from_yaml", "yamldecode"),
-    ("intersect", "setintersection"),
-    ("regex_replace", "replace"),
-    ("to_json", "jsonencode"),
-    ("to_yaml", "yamlencode"),
-    ("union", "setunion"),
-];
+/// Maximum number of steps of a template.
+const FUEL: u64 = 2_000_000;
 
 /// A template with its variables.
 #[derive(Serialize, Deserialize)]
 pub struct Request {
     pub template: String,
-    pub variables: Json,
+    /// Templates that it includes, imports or extends, by the names that it uses. `None` if the file does not exist.
+    pub includes: BTreeMap<String, Option<String>>,
+    /// A JSON object. It is text, because the order of its members counts.
+    pub variables: String,
     /// True if an error may quote values.
     pub shows_values: bool,
 }
@@ -45,108 +45,143 @@ pub struct Request {
 /// Result of a template.
 #[derive(Serialize, Deserialize)]
 pub struct Rendered {
-    /// The text, or the reason why the template is invalid.
-    pub text: Result<String, String>,
-    /// Instructions that it took.
+    pub text: Result<String, RenderError>,
+    /// Steps that it took.
     pub fuel: u64,
 }
 
-/// Renders a template. Only its instructions are limited, so it can take all memory or overflow the stack.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RenderError {
+    Invalid(String),
+    /// The template needs another one, which is not in [`Request::includes`].
+    Needs(String),
+}
+
+/// A template after parsing.
+struct Parsed<'t> {
+    source: &'t str,
+    tree: ast::Stmt<'t>,
+}
+
+/// Renders a template. Only its steps are limited, so it can take all memory or overflow the stack.
 pub fn render(request: &Request) -> Rendered {
     let mut fuel = 0;
     let text = render_counting(request, &mut fuel);
     Rendered { text, fuel }
 }
 
-fn render_counting(Request { template, variables, shows_values }: &Request, fuel: &mut u64) -> Result<String, String> {
-    let mut environment = Environment::new();
-    let syntax = SyntaxConfig::builder().trim_blocks(true).keep_trailing_newline(true).build();
-    environment.set_syntax(syntax.map_err(|error| error.to_string())?);
-    environment.set_undefined_behavior(UndefinedBehavior::Strict);
-    environment.set_auto_escape_callback(|_| AutoEscape::None);
-    environment.set_fuel(Some(FUEL));
-    // Makes an error name the undefined variable. The default depends on the profile of the build.
-    environment.set_debug(true);
-    // Methods of Python, such as `items()` and `split()`.
-    environment.set_unknown_method_callback(minijinja_contrib::pycompat::unknown_method_callback);
-    for (filter, function) in FILTERS {
-        environment.add_filter(filter, move |item: Item, rest: Rest<Item>| apply(function, item, rest.0));
-    }
-    environment.add_filter("bool", |item: Item| {
-        let text = item.to_string().to_lowercase();
-        matches!(text.as_str(), "true" | "yes" | "on" | "1")
-    });
-    environment.add_filter("ternary", |item: Item, yes: Item, no: Item| if item.is_true() { yes } else { no });
-    environment.add_filter("to_nice_json", |item: Item, options: Kwargs| {
-        apply("jsonencode", item, vec![Item::from(options.get::<Option<i64>>("indent")?.unwrap_or(4))])
-    });
-    environment.add_filter("to_nice_yaml", |item: Item, _options: Kwargs| apply("yamlencode", item, Vec::new()));
-    environment.add_filter("quote", |item: Item| format!("'{}'", item.to_string().replace('\'', r"'\''")));
-    let rendered = environment.template_from_str(template).and_then(|template| {
-        let rendered = template.render_captured(Serde(variables))?;
-        *fuel = rendered.state().fuel_levels().map_or(0, |(consumed, _)| consumed);
-        Ok(rendered.output().to_owned())
-    });
-    rendered.map_err(|error| {
-        // An error does not tell how far the template came, and `try` could repeat it.
-        *fuel = if error.kind() == ErrorKind::OutOfFuel { FUEL } else { FUEL / 100 };
-        let line = error.line().map(|line| format!(" at line {line}")).unwrap_or_default();
-        let detail = error.detail().filter(|_| *shows_values).map(|detail| format!(": {detail}")).unwrap_or_default();
-        format!("{}{line} of the template{detail}", error.kind())
-    })
-}
-
-fn apply(name: &str, item: Item, mut rest: Vec<Item>) -> Result<Item, Error> {
-    if name == "replace"
-        && let [pattern, replacement] = rest.as_mut_slice()
-    {
-        // Ansible writes a pattern without slashes, and a group as `\1`.
-        *pattern = Item::from(format!("/{pattern}/"));
-        *replacement = Item::from(replacement.to_string().replace('$', "$$").replace('\\', "$"));
-    }
-    let wrong = |message: String| Error::new(ErrorKind::InvalidOperation, message);
-    let value = |item: &Item| {
-        let json = serde_json::to_value(item).map_err(|error| error.to_string())?;
-        Value::from_json(&json).map_err(|error| error.to_string())
+fn render_counting(request: &Request, fuel: &mut u64) -> Result<String, RenderError> {
+    let invalid = |name: &str, line: usize, detail: &str| {
+        let template = if name.is_empty() { "the template".to_owned() } else { format!("`{name}`") };
+        let detail = if request.shows_values { detail } else { "the reason is hidden, because a variable is sensitive" };
+        RenderError::Invalid(format!("line {line} of {template}: {detail}"))
     };
-    let values = std::iter::once(&item).chain(&rest).map(value).collect::<Result<Vec<_>, _>>().map_err(wrong)?;
-    let function = functions::find(name).ok_or_else(|| wrong(format!("there is no function `{name}`")))?;
-    let made = function.apply(&values).map_err(wrong)?;
-    Ok(Item::from(Serde(made.json())))
+    if !request.template.starts_with("#jinja2:") && !["{{", "{%", "{#"].iter().any(|start| request.template.contains(start)) {
+        // Ansible copies such a file, with its line ends.
+        return Ok(request.template.clone());
+    }
+    let (syntax, body) = read_header(&request.template).map_err(|detail| invalid("", 1, &detail))?;
+    let header_lines = usize::from(body.len() < request.template.len());
+    let included = request.includes.iter().filter_map(|(name, source)| Some((name.as_str(), source.as_deref()?)));
+    let sources: Vec<_> = included.chain([("", body)]).map(|(name, source)| (name, normalise(source))).collect();
+    let mut templates: BTreeMap<&str, Option<Parsed<'_>>> = request.includes.keys().map(|name| (name.as_str(), None)).collect();
+    let line_in_file = |name: &str, line: usize| if name.is_empty() { line + header_lines } else { line };
+    for (name, source) in &sources {
+        let tree = machinery::parse(source, name, syntax.clone()).map_err(|error| {
+            let detail = format!("{}: {}", error.kind(), error.detail().unwrap_or_default());
+            invalid(name, line_in_file(name, error.line().unwrap_or(1)), &detail)
+        })?;
+        templates.insert(name, Some(Parsed { source, tree }));
+    }
+    let variables = serde_json::from_str(&request.variables).map_err(|error| invalid("", 1, &error.to_string()))?;
+    let mut interpreter = Interpreter::new(&templates, variables);
+    let result = interpreter.render().and_then(|output| finish(&output, body));
+    *fuel = interpreter.steps;
+    let (name, line) = interpreter.position;
+    result
+        .map_err(|detail| interpreter.needed.map_or_else(|| invalid(name, line_in_file(name, line), &detail), RenderError::Needs))
 }
 
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn render(template: &str, variables: &Json, shows_values: bool) -> Result<String, String> {
-        super::render(&Request { template: template.to_owned(), variables: variables.clone(), shows_values }).text
+/// Returns the variables that the templates do more with than print them, each with the members that follow its name.
+pub fn inspected_variables(request: &Request) -> Vec<Vec<&str>> {
+    const WHOLE_FILTERS: [&str; 9] =
+        ["lower", "quote", "string", "to_json", "to_nice_json", "to_nice_yaml", "to_yaml", "trim", "upper"];
+    const CAPTURES: [&str; 7] = ["endcall", "endfilter", "endmacro", "endset", "recursive", "self", "super"];
+    let Ok((syntax, body)) = read_header(&request.template) else { return Vec::new() };
+    let sources = request.includes.values().flatten().map(String::as_str).chain([body]);
+    let tokens = sources.flat_map(|source| machinery::tokenize(source, false, syntax.clone()).map_while(Result::ok));
+    let tokens: Vec<Token<'_>> =
+        tokens.map(|(token, _)| token).filter(|token| !matches!(token, Token::TemplateData(_))).collect();
+    // Printed text can become a value again.
+    let captures = tokens.iter().any(|token| matches!(token, Token::Ident(word) if CAPTURES.contains(word)));
+    let only_prints = |tag: &[Token<'_>]| {
+        let [Token::VariableStart, Token::Ident(_), steps @ ..] = tag else { return false };
+        steps.chunks(2).all(|step| match step {
+            [Token::Dot, Token::Ident(_)] => true,
+            [Token::Pipe, Token::Ident(filter)] => WHOLE_FILTERS.contains(filter),
+            _ => false,
+        })
+    };
+    let mut paths: Vec<Vec<&str>> = Vec::new();
+    for tag in
+        tokens.split(|token| matches!(token, Token::VariableEnd | Token::BlockEnd)).filter(|tag| captures || !only_prints(tag))
+    {
+        for (index, token) in tag.iter().enumerate() {
+            let Token::Ident(name) = token else { continue };
+            match (&tag[..index], paths.last_mut(), tag.get(index + 1)) {
+                // A method reads all of its object.
+                ([.., Token::Dot], _, Some(Token::ParenOpen)) => {}
+                ([.., Token::Ident(_), Token::Dot], Some(path), _) => path.push(name),
+                _ => paths.push(vec![name]),
+            }
+        }
     }
+    paths
+}
 
-    #[test]
-    fn ansible_template_renders() {
-        let template = "{% for host in hosts | sort %}\nserver {{ host }}:{{ port | default(80) }};\n{% endfor %}\n\
-                        {{ hosts | to_json }} {{ 'a1' | regex_replace('([a-z])([0-9])', '\\\\2\\\\1') }}\n\
-                        {% if 'yes' | bool %}{{ true | ternary('on', 'off') }}{% endif %}\n";
-        let rendered = render(template, &json!({"hosts": ["b", "a"]}), true).unwrap();
-        assert_eq!(rendered, "server a:80;\nserver b:80;\n[\"b\",\"a\"] 1a\non");
+/// Returns the text of the output. As in Ansible, it ends with as many line breaks as the template, at least.
+fn finish(output: &Object, template: &str) -> Outcome<String> {
+    let final_breaks = |text: &str| text.len() - text.trim_end_matches('\n').len();
+    match output {
+        Object::None => Ok(String::new()),
+        Object::Text(text) => Ok(format!("{text}{}", "\n".repeat(final_breaks(template).saturating_sub(final_breaks(text))))),
+        other => other.printed(),
     }
+}
 
-    #[test]
-    fn python_methods_work() {
-        let template = "{% for k, v in d.items() %}{{ k }}={{ v.split(',') | length }};{% endfor %}{{ d | to_nice_json(indent=2) }}{{ \"it's\" | quote }}";
-        let rendered = render(template, &json!({"d": {"a": "x,y"}}), true).unwrap();
-        assert_eq!(rendered, "a=2;{\n  \"a\": \"x,y\"\n}'it'\\''s'");
-    }
+/// Returns the source with Unix line ends.
+fn normalise(source: &str) -> String {
+    source.replace("\r\n", "\n").replace('\r', "\n")
+}
 
-    #[test]
-    fn error_names_line() {
-        let error = |template: &str, shows| render(template, &json!({"a": "secret"}), shows).unwrap_err();
-        assert_eq!(error("\n{{ b }}", true), "undefined value at line 2 of the template: `b` is undefined");
-        assert!(error("{% if %}", true).starts_with("syntax error at line 1 of the template: "));
-        assert!(!error("{{ a + 1 }}", false).contains("secret"));
-        assert!(error("{% for i in range(9999) %}{% for j in range(9999) %}x{% endfor %}{% endfor %}", true).contains("fuel"));
+/// Returns the syntax that a first line such as `#jinja2: lstrip_blocks: True` selects, and the text after that line.
+fn read_header(template: &str) -> Outcome<(SyntaxConfig, &str)> {
+    let (header, body) = match template.strip_prefix("#jinja2:") {
+        Some(rest) => rest.split_once('\n').ok_or("the header has no line break")?,
+        None => ("", template),
+    };
+    let mut syntax = SyntaxConfig::builder();
+    syntax.trim_blocks(true);
+    let mut delimiters = ["{%", "%}", "{{", "}}", "{#", "#}"];
+    for option in header.split(',').filter(|_| !header.is_empty()) {
+        let (name, value) = option.split_once(':').ok_or("an option of the header has no `:`")?;
+        let text = value.trim().strip_prefix(['"', '\'']).and_then(|rest| rest.strip_suffix(['"', '\'']));
+        let flag = || match (text, value.trim()) {
+            (None, "True") => Ok(true),
+            (None, "False") => Ok(false),
+            // Older versions of Ansible read `"False"` as true, and newer ones refuse it.
+            _ => Err(format!("`{}` must be `True` or `False`, without quotes", name.trim())),
+        };
+        let names = ["block_start", "block_end", "variable_start", "variable_end", "comment_start", "comment_end"];
+        let delimiter = names.iter().position(|known| name.trim().strip_suffix("_string") == Some(known));
+        match (name.trim(), delimiter.zip(text)) {
+            ("trim_blocks", _) => drop(syntax.trim_blocks(flag()?)),
+            ("lstrip_blocks", _) => drop(syntax.lstrip_blocks(flag()?)),
+            (_, Some((index, text))) if !text.contains('\\') => delimiters[index] = text,
+            (name, _) => return Err(format!("the option `{name}` is not supported")),
+        }
     }
+    let [block_start, block_end, variable_start, variable_end, comment_start, comment_end] = delimiters.map(str::to_owned);
+    syntax.block_delimiters(block_start, block_end).variable_delimiters(variable_start, variable_end);
+    Ok((syntax.comment_delimiters(comment_start, comment_end).build().map_err(|error| error.to_string())?, body))
 }

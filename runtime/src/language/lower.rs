@@ -13,6 +13,7 @@ use super::names::Names;
 use super::number;
 use super::source::Source;
 use super::suggest;
+use super::value::Value;
 use crate::model::expression::{Expression, For, ForForm, Kind, MAX_EXPRESSION_DEPTH, Operator, SourceSpan};
 use crate::model::ids::ResourceId;
 
@@ -130,7 +131,7 @@ impl<'s> Lowering<'s> {
             hcl::Expression::Null(_) => Kind::Literal(Json::Null),
             hcl::Expression::Bool(value) => Kind::Literal(Json::Bool(*value.value())),
             hcl::Expression::String(text) => Kind::Literal(Json::String(text.value().clone())),
-            hcl::Expression::Number(value) => self.number(value.value(), &span),
+            hcl::Expression::Number(value) => self.number(value, &span),
             hcl::Expression::Array(items) => Kind::List(items.iter().map(|item| self.expression(item)).collect()),
             hcl::Expression::Object(object) => self.object(object, Self::expression),
             hcl::Expression::Parenthesis(inner) => return self.expression(inner.inner()),
@@ -163,11 +164,14 @@ impl<'s> Lowering<'s> {
         Box::new(self.expression(expression))
     }
 
-    fn number(&mut self, value: &hcl_edit::Number, span: &SourceSpan) -> Kind {
+    fn number(&mut self, written: &hcl_edit::Formatted<hcl_edit::Number>, span: &SourceSpan) -> Kind {
+        let value = written.value();
+        let has_fraction = written.span().and_then(|range| self.source.text().get(range)).is_some_and(|text| text.contains('.'));
         // Whole numbers are checked before they can be rounded.
         let exact = value.as_u64().map(Number::from).or_else(|| value.as_i64().map(Number::from));
         let exact = exact.or_else(|| value.as_f64().and_then(Number::from_f64));
         match exact.map(|exact| number::from_json(&exact).and_then(number::to_json)) {
+            Some(Ok(json)) if has_fraction => Kind::Literal(json.as_f64().into()),
             Some(Ok(json)) => Kind::Literal(json),
             _ => self.fail(Diagnostic::error(span, number::TOO_LARGE).hint("write the number as a string".to_owned())),
         }
@@ -205,7 +209,7 @@ impl<'s> Lowering<'s> {
         let arguments: Vec<Expression> = call.args.iter().map(|argument| self.expression(argument)).collect();
         if name == "sensitive" {
             // Messages must not quote literals that are passed to `sensitive`.
-            let literals = call.args.iter().zip(&arguments).filter(|(_, argument)| matches!(argument.kind, Kind::Literal(_)));
+            let literals = call.args.iter().zip(&arguments).filter(|(_, argument)| Value::of_constant(argument).is_some());
             literals.filter_map(|(argument, _)| argument.span()).for_each(|range| self.source.hide(range));
         }
         let expand = call.args.expand_final();
@@ -290,7 +294,9 @@ fn literal_if_constant(kind: Kind) -> Kind {
             let pairs =
                 members.iter().filter_map(|(key, value)| Some((literal(key)?.as_str()?.to_owned(), literal(value)?.clone())));
             let object: Map<String, Json> = pairs.collect();
-            if object.len() == members.len() { Kind::Literal(Json::Object(object)) } else { kind }
+            // A literal would lose the order of the members.
+            let is_sorted = members.iter().map(|(key, _)| literal(key).and_then(Json::as_str)).is_sorted();
+            if object.len() == members.len() && is_sorted { Kind::Literal(Json::Object(object)) } else { kind }
         }
         _ => kind,
     }

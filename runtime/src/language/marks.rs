@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::diagnostic::Diagnostic;
+use crate::model::expression::SourceSpan;
 use crate::model::ids::{ResourceId, TypeName};
 
 /// Influence of a host on a value. Only a controller that serves several hosts tracks it, because a host can
@@ -33,8 +35,12 @@ pub enum FileUse {
 pub struct Marks {
     resources: Option<Arc<BTreeSet<ResourceId>>>,
     sensitive: bool,
+    /// Place that has made the value sensitive.
+    origin: Option<Arc<SourceSpan>>,
     taint: Taint,
     file: FileUse,
+    /// True if a host has picked the value by a key of its choice.
+    is_picked: bool,
 }
 
 impl Marks {
@@ -48,8 +54,36 @@ impl Marks {
         Self { sensitive: true, ..Self::default() }
     }
 
+    /// Returns the mark of a value that the manifest makes sensitive at `origin`.
+    pub fn sensitive_at(origin: &SourceSpan) -> Self {
+        Self { origin: Some(Arc::new(origin.clone())), ..Self::sensitive() }
+    }
+
+    /// Adds the place that has made the value sensitive to a message.
+    pub fn explain(&self, message: Diagnostic) -> Diagnostic {
+        match self.origin.as_deref().filter(|origin| message.span.as_ref() != Some(origin)) {
+            Some(origin) => message.related(origin, "it is sensitive because of this"),
+            None => message,
+        }
+    }
+
     pub fn tainted(taint: Taint) -> Self {
         Self { taint, ..Self::default() }
+    }
+
+    /// Returns the mark of a value that was taken from a collection by a key with this taint.
+    pub(super) fn picked(taint: Taint) -> Self {
+        Self { is_picked: taint == Taint::Host, ..Self::default() }
+    }
+
+    /// Returns true if a host has chosen the value among others of the controller.
+    pub fn is_selected(&self) -> bool {
+        self.is_picked || self.file == FileUse::Selected
+    }
+
+    /// Returns only the resources that the value comes from.
+    pub(super) fn only_resources(&self) -> Self {
+        Self { resources: self.resources.clone(), ..Self::default() }
     }
 
     pub fn of_file(file: FileUse) -> Self {
@@ -82,8 +116,10 @@ impl Marks {
     /// Adds the marks of `other`.
     pub fn join(&mut self, other: &Marks) {
         self.sensitive |= other.sensitive;
+        self.origin = self.origin.take().or_else(|| other.origin.clone());
         self.taint = self.taint.max(other.taint);
         self.file = self.file.max(other.file);
+        self.is_picked |= other.is_picked;
         match (&mut self.resources, &other.resources) {
             (_, None) => {}
             (own @ None, Some(theirs)) => *own = Some(theirs.clone()),
@@ -93,6 +129,6 @@ impl Marks {
     }
 
     pub(super) fn without_sensitivity(&self) -> Self {
-        Self { sensitive: false, ..self.clone() }
+        Self { sensitive: false, origin: None, ..self.clone() }
     }
 }

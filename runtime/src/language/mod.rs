@@ -9,6 +9,7 @@ pub mod evaluate;
 pub mod format;
 pub mod functions;
 pub mod names;
+pub mod notation;
 pub mod number;
 pub mod parse;
 pub mod slots;

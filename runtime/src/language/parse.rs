@@ -12,6 +12,7 @@ use hcl_edit::structure::Body;
 use hcl_edit::template::Template;
 
 use super::diagnostic::{Diagnostic, Diagnostics};
+use super::format::tokens::{Kind as TokenKind, Token, tokens};
 use super::members::{self, Kind};
 use super::source::{Source, Sources};
 
@@ -42,7 +43,32 @@ pub fn file(source: &Arc<Source>) -> Result<(Body, Sources), Diagnostics> {
 pub fn body(source: &Source) -> Result<Body, Box<Diagnostic>> {
     check_size(source)?;
     check_members(source, Kind::Body)?;
-    parse_body(source.text()).map_err(|error| Box::new(syntax_error(source, &error)))
+    let parsed = parse_body(source.text()).or_else(|error| match error.message().contains("nesting depth") {
+        true => Err(error),
+        false => parse_body(&with_one_line_loops(source.text())).map_err(|_| error),
+    });
+    parsed.map_err(|error| Box::new(syntax_error(source, &error)))
+}
+
+/// Returns the text with spaces in place of the line breaks and comments in each `{ for … }`. HCL ignores these, but the
+/// parser does so only in some places. All offsets stay the same.
+fn with_one_line_loops(text: &str) -> String {
+    let tokens = tokens(text);
+    let is_blank = |token: &Token<'_>| matches!(token.kind, TokenKind::NewLine | TokenKind::LineComment);
+    let (mut joined, mut open) = (text.to_owned(), Vec::new());
+    for (index, token) in tokens.iter().enumerate() {
+        if token.opens() {
+            let mut next = tokens[index + 1..].iter().filter(|token| !is_blank(token));
+            let is_loop = next.next().is_some_and(|first| first.text == "for");
+            open.push(token.text == "{" && is_loop && next.next().is_some_and(|second| second.kind == TokenKind::Word));
+        } else if token.closes() {
+            open.pop();
+        } else if is_blank(token) && open.last() == Some(&true) && tokens[index - 1].kind != TokenKind::Heredoc {
+            let start = token.start - usize::from(text[..token.start].ends_with('\r'));
+            joined.replace_range(start..token.start + token.text.len(), &" ".repeat(token.start + token.text.len() - start));
+        }
+    }
+    joined
 }
 
 /// Parses a template file.
@@ -141,6 +167,12 @@ mod tests {
         sources.add(Arc::new(source));
         let shown = Diagnostics { list: vec![*error], sources }.to_string();
         assert!(shown.contains("invalid HCL syntax") && !shown.contains("hunter2"), "{shown}");
+    }
+
+    #[test]
+    fn loop_of_object_spans_lines() {
+        let text = "a = { for k in l : k => c # why\n  ? 1\n  : { x = 1\n y = 2 }\n}\n";
+        assert!(body(&Source::new("site.hcl", text.to_owned())).is_ok());
     }
 
     #[test]

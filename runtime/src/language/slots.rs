@@ -118,6 +118,23 @@ pub fn travelling(value: &Value, sensitive: bool, span: &SourceSpan) -> Expressi
     }
 }
 
+/// Returns the value of an expression from [`travelling`] with a slot for each sensitive part. `None` if another part is
+/// known only on the node. Claims can follow from such a value, because they depend on no secret.
+pub fn outline(expression: &Expression) -> Option<Json> {
+    let sensitive = || Some(serde_json::json!({ secret::SECRET_KEY: "sensitive" }));
+    match &expression.kind {
+        Kind::Literal(json) => Some(json.clone()),
+        Kind::Hidden(_) | Kind::Secret(_) => sensitive(),
+        Kind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => sensitive(),
+        Kind::List(items) => items.iter().map(outline).collect(),
+        Kind::Object(members) => {
+            let member = |(name, value): &(Expression, Expression)| Some((outline(name)?.as_str()?.to_owned(), outline(value)?));
+            members.iter().map(member).collect::<Option<Map<_, _>>>().map(Json::Object)
+        }
+        _ => None,
+    }
+}
+
 fn marked(expression: Expression, span: &SourceSpan) -> Expression {
     match &expression.kind {
         Kind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => expression,

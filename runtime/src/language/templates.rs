@@ -9,9 +9,11 @@
 //! it removes indentation.
 
 use hcl_edit::Span;
+use hcl_edit::parser::parse_expr;
 use hcl_edit::template::{Directive, Element, ForDirective, HeredocTemplate, IfDirective, Strip, Template};
 use serde_json::json;
 
+use super::diagnostic::Diagnostic;
 use super::lower::Lowering;
 use crate::model::expression::{Expression, For, ForForm, Kind, SourceSpan};
 
@@ -41,6 +43,8 @@ impl Piece {
 enum Text {
     /// In quotes: the text that the parser unescaped.
     Quoted,
+    /// In a directive in quotes: the source, because the parser leaves its escapes as they are.
+    InQuotedDirective,
     /// In heredocs and files: the lines of the source.
     Lines,
 }
@@ -77,10 +81,12 @@ impl Lowering<'_> {
     }
 
     fn lay_out(&mut self, template: &Template, text: Text, span: &SourceSpan, pieces: &mut Vec<Piece>) {
+        let nested = if matches!(text, Text::Lines) { text } else { Text::InQuotedDirective };
         for element in template.iter() {
             match element {
                 Element::Literal(literal) => match (text, literal.span()) {
                     (Text::Lines, Some(range)) => self.lines(range, pieces),
+                    (Text::InQuotedDirective, Some(range)) => self.unescape(range, pieces),
                     (_, range) => {
                         let span = range.map_or_else(|| span.clone(), |range| self.source.span(range));
                         pieces.push(Piece::Text(literal.value().clone(), span));
@@ -88,8 +94,8 @@ impl Lowering<'_> {
                 },
                 Element::Interpolation(inner) => pieces.push(Piece::Value(self.expression(&inner.expr), inner.strip)),
                 Element::Directive(directive) => match directive.as_ref() {
-                    Directive::If(directive) => self.lay_out_if(directive, text, span, pieces),
-                    Directive::For(directive) => self.lay_out_for(directive, text, span, pieces),
+                    Directive::If(directive) => self.lay_out_if(directive, nested, span, pieces),
+                    Directive::For(directive) => self.lay_out_for(directive, nested, span, pieces),
                 },
             }
         }
@@ -101,6 +107,27 @@ impl Lowering<'_> {
             let span = self.source.span(start..start + line.len());
             start += line.len();
             pieces.push(Piece::Text(line.replace("$${", "${").replace("%%{", "%{"), span));
+        }
+    }
+
+    fn unescape(&mut self, range: std::ops::Range<usize>, pieces: &mut Vec<Piece>) {
+        let span = self.source.span(range.clone());
+        let mut quoted = String::from('"');
+        let mut characters = self.source.text()[range].chars();
+        while let Some(c) = characters.next() {
+            match c {
+                '\\' => quoted.extend([c].into_iter().chain(characters.next())),
+                // The parser accepts these two in a directive.
+                '"' => quoted += "\\\"",
+                '\n' => quoted += "\\n",
+                _ => quoted.push(c),
+            }
+        }
+        match parse_expr(&(quoted + "\"")) {
+            Ok(hcl_edit::expr::Expression::String(text)) => pieces.push(Piece::Text(text.value().clone(), span)),
+            _ => self
+                .errors
+                .push(Diagnostic::error(&span, "invalid escape in a string").hint("write a backslash as `\\\\`".to_owned())),
         }
     }
 

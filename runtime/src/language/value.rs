@@ -9,6 +9,7 @@ use serde_json::{Map, Value as Json};
 
 use super::diagnostic::Diagnostic;
 pub use super::marks::{FileUse, Marks, Taint};
+use super::notation::Notation;
 use super::number;
 use crate::model::expression::{Expression, Kind, MAX_EXPRESSION_DEPTH, SourceSpan};
 use crate::model::ids::ResourceId;
@@ -72,6 +73,7 @@ impl fmt::Debug for Data {
 pub struct Value {
     data: Data,
     marks: Marks,
+    pub(super) notation: Notation,
     weight: u64,
     depth: u32,
     /// True if no part is deferred or failed.
@@ -100,7 +102,16 @@ pub enum ValueError {
 
 impl Value {
     fn scalar(data: Data, weight: u64) -> Self {
-        Self { data, marks: Marks::default(), weight, depth: 0, known: true, failed: false, resources: false }
+        Self {
+            data,
+            marks: Marks::default(),
+            notation: Notation::Usual,
+            weight,
+            depth: 0,
+            known: true,
+            failed: false,
+            resources: false,
+        }
     }
 
     /// Creates a value that refers to a resource.
@@ -181,7 +192,7 @@ impl Value {
 
     fn composite(measured: Measured, data: Data) -> Result<Self, ValueError> {
         let Measured { weight, depth, known, failed, resources } = measured;
-        Self { data, marks: Marks::default(), weight, depth, known, failed, resources }.checked()
+        Self { data, marks: Marks::default(), notation: Notation::Usual, weight, depth, known, failed, resources }.checked()
     }
 
     /// Creates a known value from JSON, without marks.
@@ -199,7 +210,10 @@ impl Value {
         match json {
             Json::Null => Ok(Self::null()),
             Json::Bool(flag) => Ok(Self::bool(*flag)),
-            Json::Number(number) => Self::number(number::from_json(number).map_err(|_| ValueError::Number)?),
+            Json::Number(number) => {
+                let value = Self::number(number::from_json(number).map_err(|_| ValueError::Number)?)?;
+                Ok(Self { notation: if number.is_f64() { Notation::Float } else { Notation::Usual }, ..value })
+            }
             Json::String(text) => Self::text(text.as_str()),
             Json::Array(items) => {
                 let items = items.iter().map(|item| Self::from_json_at(item, depth + 1));
@@ -240,7 +254,16 @@ impl Value {
             other => other.clone(),
         };
         let Self { weight, depth, known, failed, resources, .. } = *self;
-        Self { data, marks: self.marks.without_sensitivity(), weight, depth, known, failed, resources }
+        Self {
+            data,
+            marks: self.marks.without_sensitivity(),
+            notation: self.notation.clone(),
+            weight,
+            depth,
+            known,
+            failed,
+            resources,
+        }
     }
 
     pub fn data(&self) -> &Data {

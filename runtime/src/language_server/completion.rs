@@ -107,7 +107,8 @@ fn names_of_block(blocks: &[Header<'_>], names: &Names<'_>, drafts: &mut Drafts)
 /// Returns the description of the type around a position, and the name of the child block there.
 pub(super) fn described<'d, 'b>(blocks: &'b [Header<'_>], drafts: &'d mut Drafts) -> Option<(&'d Description, Option<&'b str>)> {
     let (resource, inner) = blocks.split_first()?;
-    let type_name = resource.labels.first().filter(|_| ["resource", "configuration"].contains(&resource.name))?;
+    let labelled = resource.labels.first().filter(|_| ["resource", "configuration"].contains(&resource.name));
+    let type_name = if resource.name == "query" { resource.name } else { labelled? };
     Some((drafts.describe(type_name)?, inner.first().map(|block| block.name)))
 }
 

@@ -47,7 +47,7 @@ pub(super) fn outline(path: &Path, text: &str) -> Vec<Item> {
                 match (block, labels) {
                     ("resource", [type_name, name]) => items.push(item(unquoted(type_name.text), name)),
                     ("variable", [name]) => items.push(item("var", name)),
-                    ("role" | "output", [name]) => items.push(item(block, name)),
+                    ("role" | "output" | "query", [name]) => items.push(item(block, name)),
                     _ => {}
                 }
             }

@@ -43,6 +43,9 @@ pub struct Catalog {
     pub serial: u64,
     /// Nodes that the catalog is for, as free text by the author. Empty for any node.
     pub audience: Vec<String>,
+    /// Host of `--host`, whose variables the catalog has. `--on` sends it to no other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
     /// Facts that were read under `--target`, by dotted path. A node with a different value
     /// refuses the bundle.
     pub target_facts: BTreeMap<String, Json>,
@@ -451,12 +454,10 @@ pub struct Control {
 }
 
 impl Control {
-    /// Returns true if a condition is a constant that skips the resource.
+    /// Returns true if a condition skips the resource, whatever the node answers.
     pub fn always_skips(&self) -> bool {
-        let is = |condition: &Option<Expression>, value: bool| {
-            condition.as_ref().is_some_and(|condition| condition.kind == Kind::Literal(Json::Bool(value)))
-        };
-        is(&self.if_, false) || is(&self.unless, true)
+        self.if_.as_ref().and_then(Expression::truth) == Some(false)
+            || self.unless.as_ref().and_then(Expression::truth) == Some(true)
     }
 
     /// Returns true if all conditions are constants.
@@ -491,10 +492,16 @@ pub struct Claim {
 /// Qualifier of a claim on a directory tree, in which other resources of the manifest can claim objects.
 pub const REST: &str = "rest";
 
+/// Qualifier of a claim on a directory that must exist. Other resources of the manifest can set its attributes and fill it.
+pub const DIRECTORY: &str = "directory";
+
+/// Qualifier of a claim on the owner, group and mode that no other resource of the manifest declares.
+pub const PERMISSIONS: &str = "permissions";
+
 impl Claim {
     /// Returns true if the claim overlaps those on all parts of the object.
     pub fn is_on_whole(&self) -> bool {
-        self.qualifier == "*" || (self.domain == PATH && matches!(self.qualifier.as_str(), "" | REST))
+        self.qualifier == "*" || (self.domain == PATH && matches!(self.qualifier.as_str(), "" | REST | DIRECTORY))
     }
 
     /// Returns true for a claim on a line, a setting or another part of a file.
@@ -502,13 +509,28 @@ impl Claim {
         self.domain == PATH && !self.is_on_whole()
     }
 
-    /// Returns true if resources of one manifest can hold both claims, although they overlap: one is on the
-    /// [`REST`] of a directory tree, and the other on a single object in it.
+    /// Returns true if resources of one manifest can hold both claims, although they overlap: one leaves the rest of a
+    /// directory to others.
     pub fn leaves_room(&self, other: &Claim) -> bool {
-        let leaves = |tree: &Claim, object: &Claim| {
-            tree.qualifier == REST && is_beneath(&object.key.0, &tree.key.0) && !object.key.0.ends_with(b"/**")
+        let leaves = |outer: &Claim, inner: &Claim| {
+            let (is_inside, is_same) = (is_beneath(&inner.key.0, &outer.key.0), inner.key == outer.key);
+            match outer.qualifier.as_str() {
+                REST => is_inside && (!inner.key.0.ends_with(b"/**") || matches!(inner.qualifier.as_str(), REST | PERMISSIONS)),
+                PERMISSIONS if is_same => !matches!(inner.qualifier.as_str(), "" | PERMISSIONS),
+                PERMISSIONS => is_inside,
+                DIRECTORY => is_same && !inner.qualifier.is_empty(),
+                _ => false,
+            }
         };
         self.domain == PATH && other.domain == PATH && (leaves(self, other) || leaves(other, self))
+    }
+
+    /// Returns true if one claim is on a whole object, and the other on a part of it. Resources of one manifest can hold both,
+    /// if the first declares [no content](super::properties::Properties::contradiction).
+    pub fn is_object_and_part(&self, other: &Claim) -> bool {
+        let is_same_object =
+            self.domain == PATH && other.domain == PATH && self.key == other.key && !self.key.0.ends_with(b"/**");
+        is_same_object && self.qualifier.is_empty() != other.qualifier.is_empty()
     }
 
     /// Returns true if two owners cannot hold both claims: same domain, overlapping keys and
@@ -697,7 +719,7 @@ mod tests {
         let (rest, object) = (claim("path", "/srv/**", REST), claim("path", "/srv/a", ""));
         assert!(rest.overlaps(&object) && rest.leaves_room(&object) && object.leaves_room(&rest));
         assert!(rest.overlaps(&claim("path", "/srv/a", "line x")), "another manifest cannot change a part");
-        for other in [claim("path", "/srv/a/**", ""), claim("path", "/srv", ""), rest.clone()] {
+        for other in [claim("path", "/srv/a/**", ""), claim("path", "/srv", "")] {
             assert!(!rest.leaves_room(&other), "{other:?}");
         }
         assert!(!claim("path", "/srv/**", "").leaves_room(&object));

@@ -247,6 +247,20 @@ impl Operator {
 }
 
 impl Expression {
+    /// Returns the value of a condition, if its unknown parts cannot change it. They may still fail.
+    pub fn truth(&self) -> Option<bool> {
+        match &self.kind {
+            Kind::Literal(json) => json.as_bool(),
+            Kind::Not(of) => of.truth().map(|flag| !flag),
+            Kind::If { then, otherwise, .. } => then.truth().filter(|flag| otherwise.truth() == Some(*flag)),
+            Kind::Binary { operator: operator @ (Operator::And | Operator::Or), left, right } => {
+                let (deciding, operands) = (Some(*operator == Operator::Or), [left.truth(), right.truth()]);
+                if operands.contains(&deciding) { deciding } else { operands[0].and(operands[1]) }
+            }
+            _ => None,
+        }
+    }
+
     pub fn new(kind: Kind, span: &SourceSpan) -> Self {
         Self { kind, span: span.clone() }
     }

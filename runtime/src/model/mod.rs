@@ -18,6 +18,7 @@ pub mod instance_key;
 pub mod key;
 pub mod kind;
 pub mod node_query;
+pub mod properties;
 pub mod provider;
 pub mod report;
 pub mod saved_plan;

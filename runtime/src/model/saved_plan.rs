@@ -7,8 +7,8 @@ use sha2::{Digest as _, Sha256};
 
 use super::description::Selectors;
 use super::digest::BundleDigest;
-use super::ids::{OwnerName, ResourceId, RunId};
-use super::report::{Action, Change, Outcome, Report};
+use super::ids::{OwnerName, ProviderName, ResourceId, RunId};
+use super::report::{Action, Change, Outcome, Report, ResourceReport};
 
 /// Version of the format.
 pub const PLAN_VERSION: u32 = 1;
@@ -36,6 +36,9 @@ pub struct PermittedChange {
     pub run: Option<RunId>,
     /// Permitted action. `None` permits any, because the plan could not predict the change.
     pub action: Option<Action>,
+    /// Provider that the plan has selected, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provider: Option<ProviderName>,
     /// Attributes that may replace the object, if `action` is `None`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub may_replace: BTreeSet<String>,
@@ -50,15 +53,17 @@ impl SavedPlan {
         let planned = report.resources.iter().filter_map(|resource| {
             let run = runs.get(&resource.id).cloned();
             let change = match resource.outcome {
+                Outcome::WouldChange if resource.action == Action::Skip && resource.incomplete_preview.is_some() => {
+                    unknown(run, resource)
+                }
                 Outcome::WouldChange => PermittedChange {
                     run,
                     action: Some(resource.action),
+                    provider: resource.provider.clone(),
                     may_replace: BTreeSet::new(),
                     changes: resource.incomplete_preview.is_none().then(|| resource.changes.iter().map(digest).collect()),
                 },
-                Outcome::CannotPlan => {
-                    PermittedChange { run, action: None, may_replace: resource.may_replace.clone(), changes: None }
-                }
+                Outcome::CannotPlan => unknown(run, resource),
                 _ => return None,
             };
             Some((resource.id.clone(), change))
@@ -68,14 +73,18 @@ impl SavedPlan {
         Self { plan_version: PLAN_VERSION, bundle, owner, machine, made, resources }
     }
 
-    /// Returns the reason why the plan does not permit a change of `id`, or `None` if it does.
+    /// Returns the reason why the plan does not permit the change in `resource`, or `None` if it does.
     /// `selectors` are those of its type.
-    pub fn forbids(&self, id: &ResourceId, action: Action, changes: &[Change], selectors: &Selectors) -> Option<String> {
+    pub fn forbids(&self, resource: &ResourceReport, selectors: &Selectors) -> Option<String> {
+        let (id, action, changes) = (&resource.id, resource.action, &resource.changes);
         let Some(permitted) = self.resources.get(id) else {
             return Some("the saved plan has no change of this resource".to_owned());
         };
         if permitted.action.is_some_and(|permitted| permitted != action) {
             return Some("the saved plan has another action for this resource".to_owned());
+        }
+        if let Some(provider) = permitted.provider.as_ref().filter(|_| permitted.provider != resource.provider) {
+            return Some(format!("the saved plan has the provider `{provider}` for this resource"));
         }
         let replaces = |change: &&Change| action == Action::Replace && selectors.replaces(&change.attribute);
         let is_announced = |change: &&Change| permitted.action.is_some() || permitted.may_replace.contains(&change.attribute);
@@ -88,6 +97,17 @@ impl SavedPlan {
         };
         let other = changes.iter().find(|change| !is_known(change))?;
         Some(format!("the saved plan does not have this change of `{}`", other.attribute))
+    }
+}
+
+/// Returns the permission for a change that the plan cannot know.
+fn unknown(run: Option<RunId>, resource: &ResourceReport) -> PermittedChange {
+    PermittedChange {
+        run,
+        action: None,
+        provider: resource.provider.clone(),
+        may_replace: resource.may_replace.clone(),
+        changes: None,
     }
 }
 

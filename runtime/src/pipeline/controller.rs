@@ -159,13 +159,17 @@ impl Preparation {
     ) -> Result<(File, Vec<Diagnostic>), RunError> {
         let mut inputs = self.inputs.clone();
         inputs.host(host, &self.manifest);
-        let CompileRequest { variable_files, hosts, age_identity, .. } = &self.request;
-        let private_files = variable_files.iter().chain(hosts).chain(age_identity).filter_map(|path| path.file_name());
-        inputs.distrust_facts(private_files.map(|name| name.to_string_lossy().into_owned()).collect());
+        self.distrust_facts(&mut inputs);
         let packed = self.pack(inputs, Some(&facts), progress)?;
         let mut file = packed.write_temporary(&self.request.scratch)?;
         file.rewind().map_err(|source| RunError::Input { path: self.request.scratch.clone(), source })?;
         Ok((file, packed.compiled.warnings))
+    }
+
+    fn distrust_facts(&self, inputs: &mut Inputs) {
+        let CompileRequest { variable_files, hosts, age_identity, .. } = &self.request;
+        let private_files = variable_files.iter().chain(hosts).chain(age_identity).filter_map(|path| path.file_name());
+        inputs.distrust_facts(private_files.map(|name| name.to_string_lossy().into_owned()).collect());
     }
 
     /// Compiles the manifest with the inputs of a test.
@@ -187,8 +191,21 @@ impl Preparation {
         let mut inputs = self.inputs.clone();
         inputs.draft();
         let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
-        let acquire = acquirer(&self.request, &self.directory, Arc::new(Silent))?;
+        let acquire = acquirer(&self.request, &self.manifest, &self.directory, Arc::new(Silent))?;
         self.with_sources(inputs, None, &files, &acquire, |sources| compile::check(Arc::clone(&self.manifest), sources))
+    }
+
+    /// Returns an acquirer that knows the downloads without a checksum. Other errors of the manifest do not matter here.
+    pub(super) fn find_downloads(&self, progress: Arc<dyn Progress>) -> Result<Arc<Acquirer>, RunError> {
+        let mut inputs = self.inputs.clone();
+        inputs.draft();
+        let facts = if let TargetFacts::File(path) = &self.request.facts { Some(read_facts(path)?) } else { None };
+        let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
+        let acquire = acquirer(&self.request, &self.manifest, &self.directory, progress)?;
+        self.with_sources(inputs, facts.as_ref(), &files, &acquire, |sources| {
+            compile::check(Arc::clone(&self.manifest), sources)
+        })?;
+        Ok(acquire)
     }
 
     /// Calls `run` with everything that the compiler needs.
@@ -197,7 +214,7 @@ impl Preparation {
         mut inputs: Inputs,
         facts: Option<&Json>,
         files: &Arc<Noting>,
-        acquire: &Arc<dyn Acquire>,
+        acquire: &Arc<Acquirer>,
         run: impl FnOnce(&Sources<'_>) -> Result<T, Diagnostics>,
     ) -> Result<T, RunError> {
         for (name, value) in &self.request.variables {
@@ -207,7 +224,7 @@ impl Preparation {
             inputs: &inputs,
             facts,
             files: Arc::clone(files) as Arc<dyn Files>,
-            acquire: Arc::clone(acquire),
+            acquire: Arc::clone(acquire) as Arc<dyn Acquire>,
             modules: &self.modules.types,
             providers: &self.modules.providers,
         };
@@ -217,13 +234,14 @@ impl Preparation {
 
     fn pack(&self, inputs: Inputs, facts: Option<&Json>, progress: Arc<dyn Progress>) -> Result<Packed, RunError> {
         let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
-        let acquire = acquirer(&self.request, &self.directory, progress)?;
+        let acquire = acquirer(&self.request, &self.manifest, &self.directory, progress)?;
         let compile = |sources: &Sources<'_>| compile::compile(Arc::clone(&self.manifest), sources);
         let mut compiled = self.with_sources(inputs, facts, &files, &acquire, compile)?;
         if let TargetFacts::Own(_) = self.request.facts {
             // The bundle stays on this machine. Facts such as free memory may change before the run.
             compiled.catalog.target_facts.clear();
         }
+        compiled.catalog.host.clone_from(&self.request.host);
         let used: BTreeSet<ComponentDigest> = compiled.catalog.components().iter().map(|(_, module)| module.component).collect();
         let components = self.modules.bytes.iter().filter(|(digest, _)| used.contains(digest));
         let components = components.map(|(digest, bytes)| (*digest, Arc::clone(bytes))).collect();
@@ -243,7 +261,12 @@ pub(super) fn compile(request: &CompileRequest, progress: Arc<dyn Progress>) -> 
             TargetFacts::Own(root) if prepared.reads_facts => Some(super::facts(root)?.all()),
             TargetFacts::Own(_) | TargetFacts::Unknown => None,
         };
-        prepared.pack(prepared.inputs.clone(), facts.as_ref(), progress)
+        let mut inputs = prepared.inputs.clone();
+        // The facts come from that host, as under `--on`.
+        if request.host.is_some() && matches!(request.facts, TargetFacts::File(_)) {
+            prepared.distrust_facts(&mut inputs);
+        }
+        prepared.pack(inputs, facts.as_ref(), progress)
     })
 }
 
@@ -305,6 +328,10 @@ impl Noting {
 }
 
 impl Files for Noting {
+    fn add_role(&self, directory: &str) -> Result<(), FileError> {
+        self.directory.add_role(directory)
+    }
+
     fn read(&self, path: &str) -> Result<Vec<u8>, FileError> {
         self.note(path);
         match self.unsaved.get(&self.path.join(path)) {
@@ -336,10 +363,20 @@ fn random_salt() -> [u8; SALT_BYTES] {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the directory of the manifest is relative to the working directory")]
-fn acquirer(request: &CompileRequest, directory: &Path, progress: Arc<dyn Progress>) -> Result<Arc<dyn Acquire>, RunError> {
+fn acquirer(
+    request: &CompileRequest,
+    manifest: &Manifest,
+    directory: &Path,
+    progress: Arc<dyn Progress>,
+) -> Result<Arc<Acquirer>, RunError> {
     let directory = std::path::absolute(directory).map_err(|source| RunError::Input { path: directory.to_owned(), source })?;
     let places = Places { cache: request.cache.clone(), scratch: request.scratch.clone() };
-    let acquirer = Acquirer::new(&directory, request.sources.clone(), places, progress).map_err(RunError::Sources)?;
+    let mut settings = request.sources.clone();
+    settings.directories.extend(manifest.sibling_directories().iter().map(|sibling| directory.join(sibling)));
+    let files = Directory::open(&directory).map_err(|source| RunError::Input { path: directory.clone(), source })?;
+    settings.pins =
+        manifest::Lock::read(&files).map_err(|reason| RunError::Manifest(alone(Diagnostic::general(reason))))?.downloads;
+    let acquirer = Acquirer::new(&directory, settings, places, progress).map_err(RunError::Sources)?;
     Ok(Arc::new(acquirer))
 }
 

@@ -1,4 +1,4 @@
-//! Copies the git repositories of roles to the manifest's directory.
+//! Copies the git repositories of roles to the manifest's directory, and pins its downloads.
 #![expect(clippy::disallowed_methods, reason = "runs `git`, and writes beside the manifest")]
 
 use std::collections::BTreeSet;
@@ -6,15 +6,19 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::path::{Component, Path};
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 
 use host_functions::subprocess::OwnedChild;
 
-use super::controller::Parsed;
+use super::controller::{Parsed, Preparation};
 use super::encrypted::not_started;
 use super::error::RunError;
 use super::request::CompileRequest;
 use crate::controller::manifest::{COPIES, Directory, LOCK, Lock, Locked, Repository, digest, repositories};
+use crate::controller::sources::{AcquireError, Progress};
+use crate::engine::on_large_stack;
 use crate::language::diagnostic::Diagnostics;
+use crate::model::digest::AssetDigest;
 
 /// Command of git that writes the files of a commit as a tar archive.
 const EXPORT: &str = "archive --format=tar";
@@ -24,6 +28,8 @@ const AS_COMMITTED: &str = "* -export-subst -export-ignore -text -eol -ident -fi
 
 /// Maximum size of the files in a repository, in bytes.
 const MAX_SIZE: u64 = 1 << 30;
+
+const MAX_REPOSITORIES: usize = 200;
 
 /// Maximum size of the list of files in a repository, in bytes.
 const MAX_LIST: u64 = 4 << 20;
@@ -60,6 +66,9 @@ pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<Fetched>, Run
             };
         };
         let failed = |reason: String| RunError::Fetch { repository: repository.source(), reason };
+        if done.len() >= MAX_REPOSITORIES {
+            return Err(failed(format!("the roles use more than {MAX_REPOSITORIES} repositories")));
+        }
         let files = Directory::open(&directory).map_err(|source| RunError::Input { path: directory.clone(), source })?;
         let mut lock = Lock::read(&files).map_err(failed)?;
         let known = lock.roles.get(&repository.source()).filter(|_| !update).cloned();
@@ -73,6 +82,41 @@ pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<Fetched>, Run
         done.insert(repository.clone());
         write_lock(&directory, &lock).map_err(failed)?;
     }
+}
+
+/// A download with the checksum that the lock file has for it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pinned {
+    pub address: String,
+    pub checksum: AssetDigest,
+    /// True if the lock file had no checksum, or another one.
+    pub is_new: bool,
+}
+
+/// Downloads each address for which neither the manifest nor `runtime.lock` has a checksum, and writes its checksum
+/// there. With `update`, also downloads those of the lock file. Pins of other inputs stay.
+///
+/// # Errors
+/// If an address is not allowed, or cannot be fetched. Earlier pins stay.
+pub fn pin(request: &CompileRequest, update: bool, progress: Arc<dyn Progress>) -> Result<Vec<Pinned>, RunError> {
+    let directory = Parsed::new(request)?.directory;
+    let acquirer = on_large_stack(|| Preparation::new(request)?.find_downloads(progress))?;
+    let files = Directory::open(&directory).map_err(|source| RunError::Input { path: directory.clone(), source })?;
+    let pin = |address: String| {
+        let failed = |reason: String| RunError::Fetch {
+            repository: address.split(['?', '#']).next().unwrap_or_default().to_owned(),
+            reason,
+        };
+        let mut lock = Lock::read(&files).map_err(failed)?;
+        let known = lock.downloads.get(&address).copied();
+        let explained =
+            |error: AcquireError| failed(error.hint().iter().fold(error.to_string(), |text, hint| format!("{text}; {hint}")));
+        let checksum = known.filter(|_| !update).map_or_else(|| acquirer.checksum_of(&address).map_err(explained), Ok)?;
+        lock.downloads.insert(address.clone(), checksum);
+        write_lock(&directory, &lock).map_err(failed)?;
+        Ok(Pinned { address, checksum, is_new: known != Some(checksum) })
+    };
+    acquirer.unchecked().into_iter().map(pin).collect()
 }
 
 /// Copies a repository at its locked commit, or else at the newest one. Also returns what the copy leaves out.
@@ -173,7 +217,8 @@ fn unpack(at: &str, commit: &str, directory: &Path) -> Result<(), String> {
         }
         Ok(())
     });
-    drop(archive);
+    // Git fails if nobody reads the padding.
+    let unpacked = unpacked.and_then(move |()| std::io::copy(&mut archive.into_inner(), &mut std::io::sink()));
     let status = child.wait().map_err(|error| error.to_string())?;
     unpacked.map_err(|error| format!("cannot copy the repository: {error}"))?;
     if status.success() { Ok(()) } else { Err("`git archive` failed".to_owned()) }

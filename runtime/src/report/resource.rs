@@ -65,6 +65,9 @@ fn title(resource: &ResourceReport, palette: &Palette) -> String {
     let (symbol, style) = symbol(resource, palette);
     let id = paint(palette.strong, &line(&resource.id.to_string()));
     let mut title = format!("{} {id} {}", paint(style, &format!("{symbol:>3}")), words(resource));
+    if let Some(provider) = resource.provider.as_ref().filter(|_| resource.outcome == Outcome::WouldChange) {
+        title += &paint(palette.dim, &format!(" by {provider}"));
+    }
     if resource.drift {
         title += &paint(palette.warning, " (drift: changed since the last run)");
     }
@@ -103,8 +106,7 @@ fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style)
             Action::Update => ("~", palette.update),
             Action::Replace => ("-/+", palette.delete),
             Action::Delete => ("-", palette.delete),
-            Action::Unchanged | Action::Skip if resource.refresh.is_some() => ("~", palette.update),
-            Action::Unchanged | Action::Skip => ("=", palette.dim),
+            Action::Unchanged | Action::Skip => ("~", palette.update),
         },
         Outcome::Unchanged => ("=", palette.dim),
         Outcome::Failed | Outcome::Refused | Outcome::Unresolved => ("!", palette.error),

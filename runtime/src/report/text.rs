@@ -1,5 +1,7 @@
 //! Formats a whole report as text: heading, notes, resources and summary.
 
+use std::collections::BTreeMap;
+
 use super::palette::{Palette, paint};
 use super::resource;
 use super::safe::{line, paragraph};
@@ -28,9 +30,20 @@ pub fn body(report: &Report, view: &View) -> String {
         resource.outcome != Outcome::Unchanged || resource.drift || resource.has_warning() || view.details
     };
     let mut was_long = true;
+    let skipped_group = |each: &ResourceReport| {
+        let (group, _) = each.id.split_key().filter(|_| each.outcome == Outcome::Skipped && !view.details)?;
+        Some((group, each.reason.clone()))
+    };
+    let mut skipped = BTreeMap::<_, usize>::new();
+    report.resources.iter().filter_map(skipped_group).for_each(|group| *skipped.entry(group).or_default() += 1);
     for each in report.resources.iter().filter(is_shown) {
+        // The first skipped instance of a `for_each` stands for the others.
+        let Some(count) = skipped_group(each).map_or(Some(1), |group| skipped.remove(&group)) else { continue };
         let digest = report.modules.get(each.id.type_name.as_str());
-        let resource = resource::render(each, digest, report.mode, view);
+        let mut resource = resource::render(each, digest, report.mode, view);
+        if count > 1 {
+            resource[0] += &format!(" (and {} more of its `for_each`)", count - 1);
+        }
         let is_long = resource.len() > 1;
         if is_long || was_long {
             lines.push(String::new());

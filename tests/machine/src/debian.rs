@@ -93,8 +93,16 @@ pub const USUAL: [&str; 60] = [
 ];
 
 /// Further packages of that repository. Some conflict with others, so each is downloaded separately.
-const OFFERED: &[&str] =
-    &["exim4-daemon-light", "libnss-extrausers", "libsasl2-modules", "mini-httpd", "python3", "wireguard-go"];
+const OFFERED: &[&str] = &[
+    "exim4-daemon-light",
+    "libnss-extrausers",
+    "libsasl2-modules",
+    "mariadb-server-core",
+    "mini-httpd",
+    "php-cli",
+    "python3",
+    "wireguard-go",
+];
 
 /// Path of the server repository in the root.
 pub(crate) const SERVERS: &str = "/srv/servers";

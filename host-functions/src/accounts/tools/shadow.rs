@@ -57,6 +57,12 @@ fn create_user(name: &str, user: &NewUser) -> Vec<Step> {
     arguments.value("--shell", user.shell.as_ref());
     arguments.value("--expiredate", user.expires);
     let mut steps = vec![arguments.of("useradd", name)];
+    if user.system && user.expires.is_some() {
+        // `useradd --system` ignores the date.
+        let mut arguments = Arguments::default();
+        arguments.value("--expiredate", user.expires);
+        steps.push(arguments.of("usermod", name));
+    }
     steps.extend(ages(name, user.ages));
     steps.extend(user.password.as_ref().map(|_| Step::password(name, user.locked)));
     steps
@@ -196,6 +202,7 @@ mod tests {
             [
                 "useradd --system --uid 200 --no-user-group --gid www --groups adm,ssl --comment -r --home-dir /srv/web --create-home \
                  --shell /bin/false --expiredate 20000 web",
+                "usermod --expiredate 20000 web",
                 "chage --mindays 1 --maxdays 90 --warndays 7 --inactive 30 web",
                 "chpasswd -e < web:!HASH"
             ]

@@ -29,8 +29,13 @@ fn is_outside_effects<T>(result: Result<T, CallError>) -> bool {
 fn make_directory_effect_allows_nothing_else() {
     let mut attempt = Attempt::with(permissions("file.a", &["/srv"]));
     let handle = attempt.observed("/srv");
-    for given in [attributes(Some(0), None, None), attributes(None, Some(0), None), attributes(None, None, Some(0o755))] {
-        assert!(is_outside_effects(make(&mut attempt, handle, given)));
+    assert!(is_outside_effects(make(&mut attempt, handle, attributes(None, None, Some(0o755)))));
+    let mut foreign = permissions("file.a", &["/srv"]);
+    Arc::make_mut(&mut foreign.grant).builtin = false;
+    let mut foreign = Attempt::with(foreign);
+    let other = foreign.observed("/srv");
+    for given in [attributes(Some(0), None, None), attributes(None, Some(0), None)] {
+        assert!(is_outside_effects(make(&mut foreign, other, given)));
     }
     assert!(attempt.names("/").is_empty());
     attempt.context.forget_denials();

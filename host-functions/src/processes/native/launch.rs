@@ -5,7 +5,7 @@ use std::io::{self, Seek as _, Write as _};
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
+use std::sync::PoisonError;
 
 use nix::unistd::ForkResult;
 use rustix::event::{PollFd, PollFlags};
@@ -161,12 +161,16 @@ fn first_of_namespace(
         Err(failure) => return tell(ends.failures, &failure),
     };
     let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else { return };
-    let walls = Walls { view, enclosure, users, offer };
+    let (walls, processes) = (Walls { view, enclosure, users, offer }, confine::ProcessListWatch::new());
     match in_child(|| program(order, ends, Place::Copy(walls))) {
         Ok(child) => {
             drop(failures);
             let blocked = listener.answer(child, enclosure.open_sockets(view));
-            await_program(child, status, &blocked);
+            await_program(child, status, || {
+                let listed =
+                    processes.as_ref().filter(|watch| watch.was_listed()).map(|_| confine::ProcessListWatch::PATH.to_owned());
+                blocked.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().chain(listed).collect()
+            });
         }
         Err(failure) => tell(failures, &failure),
     }
@@ -182,7 +186,7 @@ fn first_in_root(order: &Order, ends: Ends) {
     match in_child(|| program(order, ends, Place::Root)) {
         Ok(child) => {
             drop(failures);
-            await_program(child, status, &Mutex::default());
+            await_program(child, status, Vec::new);
         }
         Err(failure) => tell(failures, &failure),
     }
@@ -194,12 +198,12 @@ fn enter_root(order: &Order) -> Result<(), Failure> {
     entered.map_err(|errno| Failure::other("changing to the root of the node", errno))
 }
 
-fn await_program(program: Pid, status: OwnedFd, blocked: &Mutex<Vec<String>>) {
+fn await_program(program: Pid, status: OwnedFd, blocked: impl Fn() -> Vec<String>) {
     loop {
         match rustix::process::wait(WaitOptions::empty()) {
             Ok(Some((pid, ended))) if pid == program => {
                 if let Some(ended) = ended_as(ended) {
-                    let blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                    let blocked = blocked();
                     let text = serde_json::to_vec(&ConfinedStatus { ended, blocked }).unwrap_or_default();
                     let _ = File::from(status).write_all(&text);
                     return;
@@ -257,6 +261,8 @@ fn start(order: &Order, ends: Ends, place: Place<'_>) -> Result<std::convert::In
     }
     become_user(order.identity.as_ref())?;
     follow_parent(ends.failures.as_fd())?;
+    // The private socket of systemd does not work from another process namespace.
+    let use_bus = matches!(place, Place::Copy(_)).then_some(("SYSTEMCTL_FORCE_BUS", "1"));
     if let Place::Copy(Walls { view, enclosure, users, offer }) = place {
         confine::restrict(view, enclosure, users.as_ref(), offer)?;
     } else if order.manner == Manner::NoNewRights {
@@ -266,7 +272,7 @@ fn start(order: &Order, ends: Ends, place: Place<'_>) -> Result<std::convert::In
     rustix::process::chdir(order.directory.as_str())
         .map_err(|errno| Failure::start(format!("entering the directory `{}`", order.directory), errno))?;
     let mut command = Command::new(&order.program);
-    command.env_clear().stdin(ends.stdin).stdout(ends.stdout).stderr(ends.stderr);
+    command.env_clear().envs(use_bus).stdin(ends.stdin).stdout(ends.stdout).stderr(ends.stderr);
     command.args(order.arguments.iter().map(|argument| os(argument)));
     command.envs(order.environment.iter().map(|(name, value)| (name, os(value))));
     Err(Failure::start(starting(&order.program), command.exec()))

@@ -188,23 +188,28 @@ pub struct FormatArgs {
     pub check: bool,
 }
 
-/// Fetch the roles that a manifest uses from git
+/// Fetch the roles of a manifest from git, and pin its downloads
 ///
 /// Copies each repository to `.runtime/roles` beside the manifest, and writes its commit and digest to
 /// `runtime.lock`. Add that file to your own repository. All other commands use the copies, and never access
 /// the network for roles. The user's own `git` must be installed.
+///
+/// Also downloads each URL that has no `checksum`, and writes its checksum to `runtime.lock`. If a URL depends on
+/// variables or facts, run it for each of their values.
 #[derive(Debug, Args)]
 #[command(after_long_help = "\
 Examples:
-  runtime fetch site.hcl
+  runtime fetch site.hcl --allow-url https://github.com/
   runtime fetch site.hcl --update")]
 pub struct FetchArgs {
     /// Manifest, or a directory with one
     #[arg(value_name = "SITE.hcl|DIR")]
     pub manifest: PathBuf,
-    /// Use the newest commit of each branch or tag instead of the one in `runtime.lock`
+    /// Use the newest commit of each branch or tag and the current content of each URL, instead of those in `runtime.lock`
     #[arg(long)]
     pub update: bool,
+    #[command(flatten)]
+    pub options: CompileOptions,
 }
 
 /// Serve an editor that uses the language server protocol

@@ -1,19 +1,22 @@
 //! `runtime fetch`.
 
+use std::sync::Arc;
+
 use serde_json::json;
 
 use crate::cli::args::FetchArgs;
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::observe::Downloads;
+use crate::cli::output::{Answer, Output};
 use crate::pipeline;
 use crate::report::line;
 
 /// Maximum number of files that are listed for a repository.
 const MAX_LISTED: usize = 10;
 
-pub(super) fn run(args: &FetchArgs, environment: &Environment) -> Result<Answer, CliError> {
-    let request = context::validate_request(&args.manifest, &Default::default(), environment)?;
+pub(super) fn run(args: &FetchArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+    let request = context::validate_request(&args.manifest, &args.options, environment)?;
     let fetched = pipeline::fetch(&request, args.update)?;
     let (mut text, mut roles) = (String::new(), Vec::new());
     for one in &fetched {
@@ -28,8 +31,14 @@ pub(super) fn run(args: &FetchArgs, environment: &Environment) -> Result<Answer,
         );
         roles.push(json!({ "source": one.source, "commit": one.commit, "new": one.is_new, "left_out": one.left_out }));
     }
-    if fetched.is_empty() {
-        text = "the manifest uses no roles from git\n".to_owned();
+    let mut downloads = Vec::new();
+    for one in pipeline::pin(&request, args.update, Arc::new(Downloads::new(output.speech())))? {
+        let word = if one.is_new { "pinned   " } else { "unchanged" };
+        text += &format!("{word}  {}  {}\n", line(&one.address), one.checksum.short());
+        downloads.push(json!({ "address": one.address, "checksum": one.checksum, "new": one.is_new }));
     }
-    Ok(Answer::data(text, json!({ "roles": roles })))
+    if text.is_empty() {
+        text = "the manifest has no roles from git, and no downloads without a checksum\n".to_owned();
+    }
+    Ok(Answer::data(text, json!({ "roles": roles, "downloads": downloads })))
 }

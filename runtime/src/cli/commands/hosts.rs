@@ -21,6 +21,7 @@ use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
 use crate::controller::manifest::{Host, select};
 use crate::controller::remote::{Program, Remote, RemoteError, RemoteRun};
+use crate::language::evaluate::may_drop_secret;
 use crate::model::catalog::{Resource, State};
 use crate::model::ids::SecretSlot;
 use crate::model::report::{Note, RunMode, Severity};
@@ -51,7 +52,7 @@ enum Subject {
     /// Each host gets a bundle of its own.
     Manifest(Box<Preparation>),
     /// All hosts get the same bundle.
-    Bundle { audience: Vec<String> },
+    Bundle { audience: Vec<String>, host: Option<String> },
 }
 
 impl Subject {
@@ -61,12 +62,16 @@ impl Subject {
         let holders: BTreeSet<_> = catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
         let is_exposed = |resource: &&Resource| {
             let is_sensitive = matches!(&resource.state, State::Compiled { semantics, .. } if semantics.sensitive);
-            resource.control.as_ref().is_some_and(|control| !control.is_constant())
-                && (is_sensitive || holders.contains(&resource.id))
+            let is_conditional = resource.control.as_ref().is_some_and(|control| !control.is_constant());
+            let mut attributes = resource.state.deferred_parts().into_iter().flat_map(|(_, attributes)| attributes.values());
+            (is_conditional && (is_sensitive || holders.contains(&resource.id))) || attributes.any(may_drop_secret)
         };
+        // These facts were not tracked, so any secret may be one that they have selected.
+        let is_for_facts = !catalog.target_facts.is_empty() && catalog.host.is_none();
+        let is_exposed = |resource: &&Resource| is_exposed(resource) || (is_for_facts && holders.contains(&resource.id));
         match catalog.resources.iter().find(is_exposed) {
             Some(resource) => Err(RemoteError::SecretOfOthers(resource.id.clone()).into()),
-            None => Ok(Self::Bundle { audience: catalog.audience }),
+            None => Ok(Self::Bundle { audience: catalog.audience, host: catalog.host }),
         }
     }
 }
@@ -229,7 +234,9 @@ impl Shared<'_> {
         let (exit, report) = match self.try_run(host) {
             Ok(RemoteRun { report: Ok(report), .. }) => (Exit::of_report(&report, self.args.detailed_exitcode), Ok(report)),
             Ok(RemoteRun { status, report }) => (Exit::of_status(status), report),
-            Err(error @ CliError::Remote(RemoteError::OtherAudience { .. })) => (Exit::Refused, Err(message(&error))),
+            Err(error @ CliError::Remote(RemoteError::OtherAudience { .. } | RemoteError::OtherHost(_))) => {
+                (Exit::Refused, Err(message(&error)))
+            }
             Err(error @ CliError::Remote(_)) => (Exit::Failed, Err(message(&error))),
             Err(error) => (error.exit(), Err(message(&error))),
         };
@@ -261,7 +268,10 @@ impl Shared<'_> {
     fn try_run(&self, target: &Host) -> Result<RemoteRun, CliError> {
         let audience = match &self.subject {
             Subject::Manifest(manifest) => manifest.audience(),
-            Subject::Bundle { audience } => audience,
+            Subject::Bundle { host: Some(host), .. } if *host != target.name => {
+                return Err(RemoteError::OtherHost(host.clone()).into());
+            }
+            Subject::Bundle { audience, .. } => audience,
         };
         if !target.is_in(audience) {
             return Err(RemoteError::OtherAudience { audience: audience.to_vec() }.into());
@@ -279,14 +289,25 @@ impl Shared<'_> {
                 (File::open(path).map_err(|source| CliError::Read { path: path.clone(), source })?, Vec::new())
             }
         };
-        let mut run = host.run(self.command, bundle, &self.options)?;
-        if let Ok(report) = &mut run.report {
-            report.notes.extend(warnings.into_iter().map(|warning| {
-                let position = warning.span.map(|span| format!(" ({span})")).unwrap_or_default();
-                Note { severity: Severity::Warning, message: warning.summary + &position, hint: warning.hint }
-            }));
+        let notes = warnings.into_iter().map(|warning| {
+            let position = warning.span.map(|span| format!(" ({span})")).unwrap_or_default();
+            Note { severity: Severity::Warning, message: warning.summary + &position, hint: warning.hint }
+        });
+        let run = host.run(self.command, bundle, &self.options);
+        if notes.len() == 0 {
+            return Ok(run?);
         }
-        Ok(run)
+        // The host has the bundle in any case, and must not be able to hide a warning about it.
+        let warned =
+            |error: String, notes: Vec<Note>| notes.iter().fold(error, |text, note| text + "\nwarning: " + &note.message);
+        match run {
+            Ok(RemoteRun { status, report: Ok(mut report) }) => {
+                report.notes.extend(notes);
+                Ok(RemoteRun { status, report: Ok(report) })
+            }
+            Ok(RemoteRun { status, report: Err(error) }) => Ok(RemoteRun { status, report: Err(warned(error, notes.collect())) }),
+            Err(error) => Err(RemoteError::Failed(warned(message(&CliError::from(error)), notes.collect())).into()),
+        }
     }
 }
 

@@ -30,7 +30,7 @@ pub fn run(command: &Command, environment: &Environment, output: &Output) -> Res
         Command::Test(args) => test::run(args, environment, output),
         Command::Format(args) => format::run(args),
         Command::LanguageServer(args) => language_server::run(args, environment),
-        Command::Fetch(args) => fetch::run(args, environment),
+        Command::Fetch(args) => fetch::run(args, environment, output),
         Command::Inspect(args) => inspect::run(args),
         Command::Graph(args) => graph::run(args),
         Command::Node(command) => run_on_node(command, environment, output),

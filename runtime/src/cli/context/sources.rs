@@ -9,6 +9,7 @@ use crate::controller::sources;
 
 pub(super) fn settings(options: &SourceOptions, environment: &Environment) -> Result<sources::Settings, CliError> {
     Ok(sources::Settings {
+        pins: Default::default(),
         directories: options.allowed_directories.iter().map(|directory| absolute(directory)).collect::<Result<_, _>>()?,
         addresses: options.allowed_addresses.clone(),
         max_size: options.max_source_size.unwrap_or(sources::DEFAULT_MAX_SIZE),

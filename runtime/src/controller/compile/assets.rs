@@ -51,23 +51,25 @@ impl Pending {
         match &self.origin {
             Origin::Secret(slot) => AssetRef::Secret(slot.clone()),
             Origin::Text(bytes) => AssetRef::Plain(AssetDigest::of(bytes)),
-            Origin::Local(_) | Origin::Url(_) => AssetRef::placeholder(&self.name),
+            Origin::Local(_) | Origin::Directory(_) | Origin::Url(_) => AssetRef::placeholder(&self.name),
         }
     }
 
     /// Returns true if the asset is read later, so that the draft has a placeholder for it.
     pub(super) fn is_open(&self) -> bool {
-        matches!(self.origin, Origin::Local(_) | Origin::Url(_))
+        matches!(self.origin, Origin::Local(_) | Origin::Directory(_) | Origin::Url(_))
     }
 }
 
 /// Source of an asset's bytes.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Origin {
     /// Text in the manifest.
     Text(Arc<[u8]>),
     /// File, relative to the manifest's directory.
     Local(String),
+    /// File or directory, relative to the manifest's directory. A directory becomes a tar archive.
+    Directory(String),
     /// An `https` address.
     Url(String),
     /// Sensitive text, by its slot.
@@ -109,7 +111,10 @@ impl Compiler {
     }
 
     fn acquire_one(&self, pending: &Pending) -> Option<(AssetDigest, u64, Content)> {
-        let acquired = match (&pending.origin, pending.checksum) {
+        let acquired = match (&pending.origin, self.checksum_of(pending)) {
+            (Origin::Directory(path), _) => {
+                self.acquire.directory(path).map(|got| (got.digest, got.size, Content::Stored(got.stored)))
+            }
             (Origin::Text(bytes), _) => Ok((AssetDigest::of(bytes), bytes.len() as u64, Content::Bytes(Arc::clone(bytes)))),
             (Origin::Local(path), _) => self.acquire.local(path).map(|got| (got.digest, got.size, Content::Stored(got.stored))),
             (Origin::Url(address), Some(checksum)) => {
@@ -135,13 +140,19 @@ impl Compiler {
         }
     }
 
+    /// Returns the checksum from the manifest, or else from the lock file.
+    fn checksum_of(&self, pending: &Pending) -> Option<AssetDigest> {
+        pending.checksum.or_else(|| if let Origin::Url(address) = &pending.origin { self.acquire.pinned(address) } else { None })
+    }
+
     /// Checks a source before anything is acquired: the address must be allowed and have a
     /// checksum.
     pub(super) fn check_pending(&self, pending: &Pending) -> Option<()> {
         let Origin::Url(address) = &pending.origin else { return Some(()) };
+        let checksum = self.checksum_of(pending);
         let refusal = match self.acquire.permits(address) {
             Err(error) => refused(pending, &error),
-            Ok(()) if pending.checksum.is_none() => without_checksum(&pending.span),
+            Ok(()) if checksum.is_none() => without_checksum(&pending.span),
             Ok(()) => return Some(()),
         };
         self.evaluation.add(refusal);
@@ -150,20 +161,22 @@ impl Compiler {
 }
 
 fn without_checksum(span: &SourceSpan) -> Diagnostic {
-    Diagnostic::error(span, "a file from a URL needs a checksum")
-        .label("missing checksum")
-        .hint("add the checksum: `sha256:` and the 64 hex digits that `sha256sum` prints".to_owned())
+    Diagnostic::error(span, "a file from a URL needs a checksum").label("missing checksum").hint(
+        "run `runtime fetch` to pin it in `runtime.lock`, or add `sha256:` and the 64 hex digits that `sha256sum` prints"
+            .to_owned(),
+    )
 }
 
 fn refused(pending: &Pending, error: &AcquireError) -> Diagnostic {
     let span = &pending.span;
     if let AcquireError::Mismatch { found } = error {
         let summary = pending.checksum_error.clone().unwrap_or_else(|| error.to_string());
-        return Diagnostic::error(span, summary).note(format!("the actual checksum is {found}"));
+        let hint = pending.checksum.is_none().then(|| "if the change is expected, run `runtime fetch --update`".to_owned());
+        return Diagnostic::error(span, summary).note(format!("the actual checksum is {found}")).hint(hint);
     }
     let summary = match &pending.origin {
         Origin::Text(_) | Origin::Secret(_) => "cannot read the content".to_owned(),
-        Origin::Local(path) => format!("cannot read the file `{path}`"),
+        Origin::Local(path) | Origin::Directory(path) => format!("cannot read the file `{path}`"),
         // Omit the query, which may contain a token.
         Origin::Url(address) => format!("cannot download `{}`", address.split(['?', '#']).next().unwrap_or_default()),
     };

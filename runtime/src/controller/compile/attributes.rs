@@ -18,7 +18,7 @@ use crate::language::slots::{RevealError, SlotPath, SlotValues};
 use crate::language::value::{Data, FileUse, Marks, Taint, Value, ValueError};
 use crate::language::{address_hint, slots};
 use crate::model::attribute_path::AttributePath;
-use crate::model::description::{Attribute, BlockKind, holds_reserved_key};
+use crate::model::description::{Attribute, AttributeType, BlockKind, holds_reserved_key};
 use crate::model::expression::{Expression, Kind, MAX_EXPRESSION_DEPTH, SourceSpan};
 use crate::model::ids::{ResourceId, SecretSlot};
 use crate::model::secret::{SecretValue, Secrets};
@@ -90,15 +90,19 @@ impl DeclaredAttributes {
         let value = evaluated.map_err(|_| self.fail())?.ok_or(ParameterError::Unknown)?;
         let attribute = self.descriptor(name)?;
         let span = compiler.span_of(&self.id, self.part, name);
-        let value = self.with_addresses(attribute, value, &span)?;
+        let value = self.with_addresses(attribute, value, &span)?.converted_for(attribute);
         let mut marks = value.marks();
         if attribute.sensitive {
             marks.join(&Marks::sensitive());
         }
         self.note(&marks, name);
-        let told = attribute.identity || attribute.source || attribute.checksum_of.is_some();
-        if told && marks.is_sensitive() && value.is_known() {
-            return Err(self.refuse(plain_only(attribute, &span)));
+        // A module decides on texts, alone or in an object. It gets only their slots.
+        let has_texts = matches!(attribute.attribute_type, AttributeType::String | AttributeType::Any);
+        if (attribute.source || attribute.checksum_of.is_some() || (attribute.identity && !has_texts))
+            && marks.is_sensitive()
+            && value.is_known()
+        {
+            return Err(self.refuse(marks.explain(plain_only(attribute, &span))));
         }
         self.check_selection(attribute, &value, &span).map_err(|message| self.refuse(*message))?;
         Ok(Some((value, span)))
@@ -115,7 +119,8 @@ impl DeclaredAttributes {
             let flag = (attribute.name != SENSITIVE).then(|| self.of(Part::Own).value(SENSITIVE));
             matches!(flag, Some(Ok(Some((flag, _)))) if *flag.data() != Data::Bool(false))
         };
-        if is_selected && (attribute.sensitive || has_controller_secret(value, span) || is_declared_sensitive()) {
+        let becomes_secret = (is_selected || marks.is_selected()) && (attribute.sensitive || is_declared_sensitive());
+        if becomes_secret || (is_selected && has_controller_secret(value, span)) {
             return Err(Box::new(selects_secret(span)));
         }
         Ok(())
@@ -137,6 +142,18 @@ impl DeclaredAttributes {
     fn note(&self, marks: &Marks, name: &str) {
         self.reads.marks.borrow_mut().join(marks);
         self.reads.origins.borrow_mut().note(marks, &self.scope.0.name_place_of(&self.id, self.part, name));
+    }
+
+    /// Returns the error for an attribute that identifies the object and is sensitive.
+    pub(super) fn sensitive_identity(&self, name: &str) -> Option<Diagnostic> {
+        let attribute = self.descriptor(name).ok().filter(|attribute| attribute.identity)?;
+        let (value, span) = self.value(name).ok()??;
+        let message = plain_only(attribute, &span);
+        let hint = "use a value without secrets; secrets are allowed in content and in attributes that accept them";
+        value
+            .marks()
+            .is_sensitive()
+            .then(|| value.marks().explain(if value.is_known() { message } else { message.hint(hint.to_owned()) }))
     }
 
     /// Returns the first output that the attribute depends on, as `TYPE.NAME.OUTPUT`.
@@ -289,6 +306,23 @@ impl Parameters for DeclaredAttributes {
             parameters: self.of(part),
         });
         Ok(children.collect())
+    }
+}
+
+/// Attributes for the claims of a resource. Sensitive parts are slots, even those that only the node knows.
+pub(super) struct Outlined(pub(super) Rc<DeclaredAttributes>);
+
+impl Parameters for Outlined {
+    fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
+        let deferred = self.0.value(name)?.filter(|(value, _)| !value.is_known());
+        match deferred.and_then(|(value, span)| slots::outline(&slots::travelling(&value, false, &span))) {
+            Some(json) => Ok(Some(json)),
+            None => self.0.read(name),
+        }
+    }
+
+    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+        self.0.children(block)
     }
 }
 

@@ -18,6 +18,7 @@ use crate::engine::{
     Validated,
 };
 use crate::language::diagnostic::Diagnostic;
+use crate::language::value::Taint;
 use crate::model::asset::AssetRef;
 use crate::model::catalog::Footprint;
 use crate::model::description::is_secret_slot;
@@ -34,6 +35,8 @@ pub(super) struct Compilation<'c> {
     pub(super) provider: Option<OptionsBlock<'c>>,
     /// Assets that the compiled state needs, in the order of its requests.
     pub(super) pending: Vec<Pending>,
+    /// True if the resource fills a directory, so that its source can be one.
+    pub(super) fills_directory: bool,
 }
 
 /// Options of one provider.
@@ -58,7 +61,14 @@ pub(super) enum NotCompiled {
 
 impl<'c> Compilation<'c> {
     pub(super) fn new(compiler: &'c Arc<Compiler>, declaration: &'c Declaration, provider: Option<OptionsBlock<'c>>) -> Self {
-        Self { compiler, declaration, attributes: compiler.attributes(declaration), provider, pending: Vec::new() }
+        Self {
+            compiler,
+            declaration,
+            attributes: compiler.attributes(declaration),
+            provider,
+            pending: Vec::new(),
+            fills_directory: false,
+        }
     }
 
     /// Checks the result of `identity`. All attributes that it reads must be known on the
@@ -149,7 +159,10 @@ impl<'c> Compilation<'c> {
     /// Returns a file that is named at `span`.
     pub(super) fn local(&self, path: &str, span: &SourceSpan) -> Result<Origin, NotCompiled> {
         let located = self.compiler.manifest().located(path, span);
-        located.map(Origin::Local).or_else(|error| {
+        // A directory may contain any file, so no fact selects one.
+        let is_constant =
+            || matches!(self.attributes.value("source"), Ok(Some((value, _))) if value.marks().taint() == Taint::None);
+        located.map(if self.fills_directory && is_constant() { Origin::Directory } else { Origin::Local }).or_else(|error| {
             self.report(Diagnostic::error(span, format!("cannot read the file `{path}`")).label(error.describe()))
         })
     }

@@ -1,6 +1,8 @@
 //! Checks the dependencies and claims of the whole catalog.
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
+use host_functions::access::PATH;
 use host_functions::text::escape;
 
 use super::resource::CompiledResource;
@@ -11,15 +13,24 @@ use crate::language::diagnostic::Diagnostic;
 use crate::model::catalog::{Claim, Edge, EdgeReason, Source, State};
 use crate::model::expression::SourceSpan;
 use crate::model::ids::ResourceId;
+use crate::model::properties::Properties;
 
 impl Compiler {
     /// Returns all edges, sorted: declared ones, references, and those that modules derive. Also
     /// returns the modules' advice for avoiding derived edges.
-    pub(super) fn edges(&self, built: &[CompiledResource]) -> (Vec<Edge>, WaysOut) {
-        let (mut edges, deaf) = (self.derived(built), without_refresh(built));
+    pub(super) fn edges(&self, built: &[CompiledResource], declared: Vec<Edge>) -> (Vec<Edge>, WaysOut) {
+        let mut edges = self.derived(built);
+        declared.into_iter().for_each(|edge| edges.add(edge));
+        let ways_out = edges.ways_out().clone();
+        (edges.into_sorted(), ways_out)
+    }
+
+    /// Returns the edges from `meta` blocks and references. `built` has all resources of the manifest.
+    pub(super) fn declared_edges(&self, built: &[CompiledResource]) -> Vec<Edge> {
+        let (mut edges, deaf) = (Vec::new(), without_refresh(built));
         let mut add = |prerequisite: &ResourceId, dependent: &ResourceId, reason, span| {
             let (prerequisite, dependent) = (prerequisite.clone(), dependent.clone());
-            edges.add(Edge { prerequisite, dependent, reason, source: Source::from(span) });
+            edges.push(Edge { prerequisite, dependent, reason, source: Source::from(span) });
         };
         for (built, declaration) in built.iter().zip(&self.manifest().resources) {
             let id = &built.resource.id;
@@ -36,8 +47,7 @@ impl Compiler {
                 add(other, id, if deaf.contains(id) { EdgeReason::Require } else { EdgeReason::Subscribe }, span);
             }
         }
-        let ways_out = edges.ways_out().clone();
-        (edges.into_sorted(), ways_out)
+        edges
     }
 
     /// Reports resources that act only on refresh, if no other resource refreshes them. Deferred
@@ -141,16 +151,30 @@ impl Compiler {
     /// Reports resources that claim the same object.
     pub(super) fn check_overlaps(&self, built: &[CompiledResource]) {
         let claims = built.iter().enumerate().flat_map(|(index, built)| built.resource.all_claims().map(move |c| (index, c)));
-        for (first, second, claim) in overlaps::find(claims) {
-            let (first, second) = (&self.manifest().resources[first], &self.manifest().resources[second]);
-            let summary = format!("`{}` and `{}` both manage the {}", first.id, second.id, object(claim));
+        let cached: Vec<OnceCell<Properties>> = built.iter().map(|_| OnceCell::new()).collect();
+        let properties = |index: usize| cached[index].get_or_init(|| Properties::of(&built[index].resource));
+        let conflict = |(index, claim): (usize, &Claim), (other, earlier): (usize, &Claim)| {
+            if claim.overlaps(earlier) && !claim.leaves_room(earlier) && !claim.is_object_and_part(earlier) {
+                return Some(object(claim));
+            }
+            let is_same_path = claim.domain == PATH && claim.key == earlier.key;
+            let property = is_same_path.then(|| properties(index).contradiction(claim, properties(other), earlier))??;
+            Some(format!("{property} of `{}`", claim.key.display().trim_end_matches("/**")))
+        };
+        for (first, second, object) in overlaps::find(claims, conflict) {
+            let (first, second) = (self.declaration(&built[first].resource.id), self.declaration(&built[second].resource.id));
+            let summary = format!("`{}` and `{}` both manage the {object}", first.id, second.id);
             let message = Diagnostic::error(&second.span, summary);
             self.evaluation.add(match first.span == second.span {
                 true => {
                     let name = if first.id.name.is_in_role() { "a variable of the role" } else { "`each.key`" };
                     message.hint(format!("use {name} in the attribute that identifies the object"))
                 }
-                false => message.label("declared again").related(&first.span, "first declared here"),
+                false => {
+                    let hint = (first.id.type_name == second.id.type_name)
+                        .then(|| "make both declarations equal, or remove one".to_owned());
+                    message.label("declared again").related(&first.span, "first declared here").hint(hint)
+                }
             });
         }
     }

@@ -24,7 +24,11 @@ impl Compiler {
                 let summary = format!("the module `{}` failed without a reason", declaration.id.type_name);
                 Diagnostic::error(&declaration.span, summary)
             }
-            DefinitionError::Invalid(message) => self.at_attribute(declaration, message),
+            DefinitionError::Invalid(message) => {
+                let refused = message.attribute.as_ref().filter(|_| message.message.ends_with("cannot be sensitive"));
+                let explained = refused.and_then(|name| attributes?.sensitive_identity(name));
+                explained.unwrap_or_else(|| self.at_attribute(declaration, message))
+            }
             DefinitionError::Call(call) => Diagnostic::error(&declaration.span, call.to_string()).hint(call.fault.hint()),
             error => Diagnostic::error(&declaration.span, error.to_string()),
         };

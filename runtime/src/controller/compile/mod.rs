@@ -12,6 +12,7 @@ mod attributes;
 mod compilation;
 mod declared;
 mod deferred;
+mod duplicates;
 mod edges;
 mod exports;
 mod finish;
@@ -151,9 +152,12 @@ impl Compiler {
         // Claims and edges of an incomplete catalog would cause misleading errors.
         let built: Vec<CompiledResource> = built.into_iter().collect::<Option<_>>()?;
         self.check_guards(&built);
-        self.check_overlaps(&built);
         self.check_subscriptions(&built);
-        let (edges, ways_out) = self.edges(&built);
+        let duplicates = duplicates::Duplicates::find(&built);
+        let declared = duplicates.redirect(self.declared_edges(&built));
+        let built: Vec<CompiledResource> = built.into_iter().filter(|one| !duplicates.contains(&one.resource.id)).collect();
+        self.check_overlaps(&built);
+        let (edges, ways_out) = self.edges(&built, declared);
         self.check_refreshed(&built, &edges);
         let order = self.order(&built, &edges, &ways_out)?;
         Some(Ordered { drafts: built, edges, order })
@@ -213,6 +217,7 @@ impl Compiler {
             owner: manifest.name.clone(),
             serial: manifest.serial,
             audience: manifest.audience.clone(),
+            host: None,
             target_facts: self.evaluation.facts_read(),
             modules: resources.iter().map(|r| (r.id.type_name.clone(), module(&r.id.type_name))).collect(),
             providers: self.candidates(&resources),

@@ -8,9 +8,12 @@ use crate::model::catalog::Claim;
 /// Maximum number of pairs to report. Many resources with equal claims would produce far more.
 const MAX_PAIRS: usize = 1000;
 
-/// Returns all pairs of indices whose claims overlap, sorted. Each pair is returned once, with one
-/// of the claims.
-pub(super) fn find<'a>(claims: impl IntoIterator<Item = (usize, &'a Claim)>) -> Vec<(usize, usize, &'a Claim)> {
+/// Returns all pairs of indices whose claims are on the same object and conflict, sorted. Each pair is returned once, with
+/// the result of `conflict`.
+pub(super) fn find<'a, T>(
+    claims: impl IntoIterator<Item = (usize, &'a Claim)>,
+    conflict: impl Fn((usize, &'a Claim), (usize, &'a Claim)) -> Option<T>,
+) -> Vec<(usize, usize, T)> {
     let mut sorted: Vec<(usize, &Claim)> = claims.into_iter().collect();
     sorted.sort_by(|left, right| sort_key(left.1).cmp(&sort_key(right.1)).then(left.0.cmp(&right.0)));
     let mut told = BTreeSet::new();
@@ -24,8 +27,11 @@ pub(super) fn find<'a>(claims: impl IntoIterator<Item = (usize, &'a Claim)>) -> 
         open.retain(|(_, earlier)| reaches(earlier, claim));
         for (other, earlier) in &open {
             let pair = (index.min(*other), index.max(*other));
-            if index != *other && claim.overlaps(earlier) && !claim.leaves_room(earlier) && told.insert(pair) {
-                found.push((pair.0, pair.1, claim));
+            if index != *other
+                && let Some(conflict) = conflict((index, claim), (*other, earlier))
+                && told.insert(pair)
+            {
+                found.push((pair.0, pair.1, conflict));
             }
         }
         open.push((index, claim));
@@ -60,7 +66,10 @@ mod tests {
     }
 
     fn pairs(claims: &[Claim]) -> Vec<(usize, usize)> {
-        find(claims.iter().enumerate()).into_iter().map(|(first, second, _)| (first, second)).collect()
+        find(claims.iter().enumerate(), |(_, left), (_, right)| left.overlaps(right).then_some(()))
+            .into_iter()
+            .map(|(first, second, ())| (first, second))
+            .collect()
     }
 
     #[test]

@@ -1,25 +1,25 @@
 //! Compiles one declaration: its claims, its desired state, and the options of its providers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use super::Compiler;
 use super::assets::{Origin, Pending};
-use super::attributes::no_value;
+use super::attributes::{Outlined, no_value};
 use super::compilation::{Compilation, NotCompiled};
 use super::exports::Scope;
 use super::finish::canonical;
 use super::origins::Origins;
-use crate::controller::manifest::Declaration;
-use crate::declaration::compile::CompileContext as _;
+use crate::controller::manifest::{Declaration, Repetition};
 use crate::engine::{Module, OneInstance};
 use crate::language::diagnostic::{Diagnostic, Severity};
 use crate::language::names::host_member;
 use crate::language::slots;
 use crate::language::value::{Data, Taint, Value};
 use crate::model::canonical::CanonicalJson;
-use crate::model::catalog::{Control, Footprint, Resource, Source, State};
-use crate::model::expression::{Expression, Kind};
+use crate::model::catalog::{Control, Footprint, REST, Resource, Source, State};
+use crate::model::expression::{Expression, Kind, Operator};
 use crate::model::ids::{ProviderName, ResourceId, SecretSlot};
 
 pub(super) struct CompiledResource {
@@ -55,18 +55,17 @@ impl CompiledResource {
         self.pending().any(|pending| matches!(pending.origin, Origin::Url(_)))
     }
 
-    fn pending(&self) -> impl Iterator<Item = &Pending> {
+    pub(super) fn pending(&self) -> impl Iterator<Item = &Pending> {
         std::iter::once(&self.draft).chain(self.options.values()).flat_map(|draft| &draft.pending)
     }
 }
 
-/// Returns true if `control` reads the file of hosts, about which a host cannot lie.
-fn reads_host(declaration: &Declaration) -> bool {
-    let mut is_found = false;
-    for condition in declaration.meta.control.iter().flat_map(|gate| gate.if_.iter().chain(&gate.unless)) {
-        condition.walk(&mut |part| is_found |= matches!(&part.kind, Kind::Variable(name) if name.starts_with(&host_member(""))));
+/// Returns the operands of a chain of `operator`, such as `a && b && c`.
+fn operands(expression: &Expression, chain: Operator) -> Vec<&Expression> {
+    match &expression.kind {
+        Kind::Binary { operator, left, right } if *operator == chain => [operands(left, chain), operands(right, chain)].concat(),
+        _ => vec![expression],
     }
-    is_found
 }
 
 impl Compiler {
@@ -75,7 +74,10 @@ impl Compiler {
         let module = self.modules.get(&declaration.id.type_name)?;
         let mut origins = Origins::default();
         // Check `control` first, because its errors do not depend on the rest.
-        let mut taint = Taint::None;
+        let mut taint = match &declaration.repetition {
+            Repetition::Instance { value, .. } => value.own_marks().taint(),
+            _ => Taint::None,
+        };
         let control = self.control(declaration, &mut origins, &mut taint);
         let is_sound = self.declared[&declaration.id].sound;
         let compiled = match &control {
@@ -90,8 +92,32 @@ impl Compiler {
         };
         compiled.resource.control = control?.map(Box::new);
         compiled.origins.join(&origins);
-        compiled.is_guarded_by_facts = taint != Taint::None && !reads_host(declaration);
+        compiled.is_guarded_by_facts = taint != Taint::None && !self.is_guarded_by_host(declaration);
         Some(compiled)
+    }
+
+    /// Returns true if one condition that must hold reads the file of hosts, and nothing about which a host can lie.
+    fn is_guarded_by_host(self: &Arc<Self>, declaration: &Declaration) -> bool {
+        let Some(gate) = &declaration.meta.control else { return false };
+        let required = gate.if_.iter().flat_map(|condition| operands(condition, Operator::And));
+        let forbidden = gate.unless.iter().flat_map(|condition| operands(condition, Operator::Or));
+        required.chain(forbidden).filter(|condition| self.reads_host(condition)).any(|condition| {
+            let value = self.evaluation.expression(declaration, condition, &Scope(Arc::clone(self)));
+            value.is_ok_and(|value| value.marks().taint() == Taint::None)
+        })
+    }
+
+    /// Returns true if the expression reads `host`, itself or through locals.
+    fn reads_host(&self, expression: &Expression) -> bool {
+        let (mut pending, mut seen, mut is_found) = (vec![expression], BTreeSet::new(), false);
+        while let Some(expression) = pending.pop() {
+            expression.walk(&mut |part| match &part.kind {
+                Kind::Variable(name) => is_found |= name.starts_with(&host_member("")),
+                Kind::Local(name) if seen.insert(name.clone()) => pending.extend(self.manifest().locals.get(name)),
+                _ => {}
+            });
+        }
+        is_found
     }
 
     /// Returns a resource without assets, providers and `control`.
@@ -121,7 +147,8 @@ impl Compiler {
         for CompiledResource { resource, .. } in built.iter().filter(|built| built.is_guarded_by_facts) {
             let is_sensitive = matches!(&resource.state, State::Compiled { semantics, .. } if semantics.sensitive);
             if is_sensitive || holders.contains(&resource.id) {
-                let summary = format!("only a `control` on facts keeps the secret of `{}` from other hosts", resource.id);
+                let guard = if resource.control.is_some() { "control" } else { "for_each" };
+                let summary = format!("only a `{guard}` on facts keeps the secret of `{}` from other hosts", resource.id);
                 let hint = "a host can lie about its facts: test `host.name` or `host.labels`".to_owned();
                 let message = Diagnostic::error(&self.declaration(&resource.id).span, summary).hint(hint);
                 self.evaluation.add(Diagnostic { severity: Severity::Warning, ..message });
@@ -132,8 +159,10 @@ impl Compiler {
     fn compiled(self: &Arc<Self>, declaration: &Declaration, module: &Module) -> Option<CompiledResource> {
         let mut compilation = Compilation::new(self, declaration, None);
         let instance = OneInstance::new(module);
-        let footprint = instance.call("identity", |session| session.footprint(&declaration.id, compilation.attributes()));
+        let outlined = || Rc::new(Outlined(Rc::clone(&compilation.attributes)));
+        let footprint = instance.call("identity", |session| session.footprint(&declaration.id, outlined()));
         let footprint = compilation.check_identity(footprint).ok()?;
+        compilation.fills_directory = footprint.claims.iter().any(|claim| claim.qualifier == REST);
         let (state, unassigned, only_refreshed) = match compilation.compile(&instance, &footprint) {
             Ok(compiled) => {
                 let state = State::Compiled { desired: canonical(&compiled.desired), semantics: compiled.validated.semantics };
@@ -170,7 +199,7 @@ impl Compiler {
         let value: Value = self.evaluation.expression(declaration, expression, &Scope(Arc::clone(self))).ok()?;
         *taint = value.marks().taint().max(*taint);
         let message = if value.marks().is_sensitive() {
-            Diagnostic::error(&expression.span, "a condition in `control` cannot be sensitive")
+            value.marks().explain(Diagnostic::error(&expression.span, "a condition in `control` cannot be sensitive"))
         } else if let Some(id) = value.resources().first() {
             no_value(id, &expression.span)
         } else if value.is_known() && !matches!(value.data(), Data::Bool(_)) {

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
 use super::Host;
+use crate::language::value::Value;
 
 #[derive(Deserialize)]
 struct Inventory {
@@ -46,6 +47,7 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
         // Only Ansible can evaluate its templates.
         let is_raw = |value: &Json| ["{{", "__ansible_vault"].iter().any(|mark| value.to_string().contains(mark));
         variables.retain(|name, value| !name.starts_with("ansible_") && !is_raw(value));
+        let variables = variables.into_iter().filter_map(|(name, json)| Some((name, Value::from_json(&json).ok()?))).collect();
         Host { name: name.to_owned(), address, labels, variables }
     };
     Ok(labels.into_iter().map(host).collect())
@@ -106,6 +108,9 @@ mod tests {
             hosts.iter().map(|host| format!("{} {} {}", host.name, host.address, host.labels.join(","))).collect();
         assert_eq!(short, ["db1 ssh://[fd00::5]:2222 all,db,site", "mail mail all,ungrouped", "web1 admin@web1 all,site,web"]);
         assert_eq!(hosts[0].network_address(), "fd00::5");
-        assert_eq!(Json::Object(hosts[2].variables.clone()), serde_json::json!({ "greeting": "Hello", "role": "front" }));
+        assert_eq!(
+            Value::object(hosts[2].variables.clone()).unwrap().json().unwrap(),
+            serde_json::json!({ "greeting": "Hello", "role": "front" })
+        );
     }
 }

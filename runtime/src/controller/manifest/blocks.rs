@@ -12,11 +12,12 @@ use serde_json::Value as Json;
 use crate::language::diagnostic::Diagnostic;
 use crate::language::names::Names;
 use crate::language::source::Source;
+use crate::language::value::Value;
 use crate::language::{Lowering, suggest};
-use crate::model::expression::{Kind, SourceSpan};
+use crate::model::expression::SourceSpan;
 
 /// Blocks that can occur several times. [`Reader::content`] returns only the last one.
-const REPEATED: [&str; 1] = ["validation"];
+const REPEATED: [&str; 2] = ["validation", "precondition"];
 
 /// Parser for the blocks of one text. It collects errors and continues.
 pub(in crate::controller) struct Reader<'s> {
@@ -127,6 +128,11 @@ impl Reader<'_> {
 
     /// Returns the value of an attribute that must be a constant.
     pub(in crate::controller) fn constant(&mut self, attribute: &Attribute) -> Option<(Json, SourceSpan)> {
+        self.constant_value(attribute).and_then(|(value, span)| Some((value.json()?, span)))
+    }
+
+    /// Like [`Self::constant`], with the notation of the value.
+    pub(super) fn constant_value(&mut self, attribute: &Attribute) -> Option<(Value, SourceSpan)> {
         let names = Names::default();
         let span = self.span(attribute.value.span());
         let mut lowering = Lowering::new(self.source, &names);
@@ -136,8 +142,8 @@ impl Reader<'_> {
             self.errors.extend(errors);
             return None;
         }
-        if let Some(Kind::Literal(json)) = value.map(|value| value.kind) {
-            return Some((json, span));
+        if let Some(value) = value.as_ref().and_then(Value::of_constant) {
+            return Some((value, span));
         }
         let name = attribute.key.as_str();
         let error = self.error(&span, format!("`{name}` must be a constant, without references, functions or templates"));

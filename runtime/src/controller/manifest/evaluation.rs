@@ -26,8 +26,9 @@ use super::evaluation::scope::Reader;
 use super::{Declaration, Files, Inputs, Manifest, Part, Repetition};
 use crate::language::diagnostic::{Diagnostic, Diagnostics};
 use crate::language::evaluate::{Budget, Evaluated, Failure, Scope as _, evaluate};
+use crate::language::names::parameter;
 use crate::language::source::Sources;
-use crate::language::value::{Marks, Value, ValueError};
+use crate::language::value::{Marks, Taint, Value, ValueError};
 use crate::model::expression::{EachPart, Expression, Kind, MAX_EXPRESSION_DEPTH};
 use crate::model::ids::ResourceId;
 use crate::model::node_query::NodeState;
@@ -104,8 +105,10 @@ struct State {
     templates: BTreeMap<String, Arc<Expression>>,
     files: BTreeMap<String, Arc<str>>,
     facts_read: BTreeMap<String, Json>,
-    /// Parts of `each` whose marks an expression cannot hold, by the name of the variable that stands for them.
+    /// Parts of `each` whose marks or notation an expression cannot hold, by the name of the variable that stands for them.
     carried: BTreeMap<String, Value>,
+    /// Blocks `role` whose `for_each` is empty.
+    empty_roles: Vec<Declaration>,
     /// Time that Jinja templates have taken.
     jinja_time: Duration,
     diagnostics: Vec<Diagnostic>,
@@ -167,6 +170,14 @@ impl Evaluation {
         let step = Step::Attribute(resource.clone(), declaration.path(part, name).to_string());
         let stack = stack.within(step, stack.depth());
         let value = self.settle(&attribute.value, &declaration.repetition, &stack, exports);
+        // Each resource gets a copy, and the host chooses both their number and its size.
+        let value = value.and_then(|value| {
+            let bytes = if value.marks().taint() == Taint::None { 0 } else { value.weight() };
+            self.spend((bytes / 16) as usize, &attribute.value.span).map(|()| value).map_err(|failure| {
+                self.report(failure);
+                Failed
+            })
+        });
         self.state().attributes.insert(key, value.clone());
         value.map(Some)
     }
@@ -183,7 +194,8 @@ impl Evaluation {
     /// Evaluates all locals, to find errors in unused ones too.
     pub fn check_locals(&self, exports: &dyn Exports) {
         let reader = Reader { evaluation: self, exports, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
-        for (name, expression) in &self.manifest.locals {
+        let is_replaced = |name: &str| name.strip_prefix(&parameter("")).is_some_and(|name| self.variables.contains_key(name));
+        for (name, expression) in self.manifest.locals.iter().filter(|(name, _)| !is_replaced(name)) {
             match reader.local(name, &expression.span, 0) {
                 Ok(value) => value.failures().into_iter().for_each(|error| self.add(error.clone())),
                 Err(failure) => self.report(failure),
@@ -194,9 +206,13 @@ impl Evaluation {
     /// Returns true if `declaration` may read an export of another resource. Call
     /// [`Evaluation::check_locals`] first.
     pub fn may_read_exports(&self, declaration: &Declaration) -> bool {
+        let local_may_read = |name: &str| !matches!(self.state().locals.get(name), Some(Ok(value)) if !value.has_resources());
         let may_read = |kind: &Kind| match (kind, &declaration.repetition) {
             (Kind::Export { .. } | Kind::Address(_) | Kind::Group(_), _) => true,
-            (Kind::Local(name), _) => !matches!(self.state().locals.get(name), Some(Ok(value)) if !value.has_resources()),
+            (Kind::Local(name), _) => local_may_read(name),
+            (Kind::Variable(name), _) if self.manifest.variables.contains_key(name) => {
+                !self.variables.contains_key(name) && local_may_read(&parameter(name))
+            }
             (Kind::Each(EachPart::Value), Repetition::Instance { value, .. }) => !value.is_known() || value.has_resources(),
             _ => false,
         };

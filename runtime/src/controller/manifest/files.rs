@@ -1,8 +1,10 @@
 //! Files for `file()`, `fileset()` and templates. Paths and symbolic links cannot leave the manifest's
-//! directory.
+//! directory, or a directory beside it that contains one of its roles.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
 use std::path::Path;
+use std::sync::{PoisonError, RwLock};
 
 use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions};
@@ -42,6 +44,8 @@ pub enum FileError {
     /// `fileset()` would look at more than `MAX_FILES`.
     #[error("it has more than {MAX_FILES} files, or more than {MAX_DEPTH} directories within each other")]
     TooMany,
+    #[error("its files have more than {0} bytes; pack them, and use `archive`")]
+    TooLargeToPack(u64),
     #[error("read failed")]
     Io(#[source] io::Error),
 }
@@ -79,6 +83,15 @@ pub trait Files: Send + Sync {
         Err(FileError::NotFound)
     }
 
+    /// Makes the sibling of the manifest's directory readable that contains the role in `directory`, if there is one.
+    ///
+    /// # Errors
+    /// If it cannot be opened.
+    fn add_role(&self, directory: &str) -> Result<(), FileError> {
+        let _ = directory;
+        Ok(())
+    }
+
     /// Returns true if `path` is a regular file.
     ///
     /// # Errors
@@ -108,11 +121,21 @@ impl Files for NoFiles {
 
 /// Directory of a manifest. It stays open, so that renaming it has no effect.
 #[derive(Debug)]
-pub struct Directory(Dir);
+pub struct Directory {
+    own: Dir,
+    /// Directories beside it that contain a role, by name.
+    siblings: RwLock<BTreeMap<String, Dir>>,
+}
+
+/// Returns the name of the sibling that a path such as `../roles/web` leads to, and the path in it.
+pub(super) fn split_sibling(path: &str) -> Option<(&str, &str)> {
+    let path = path.strip_prefix("../")?;
+    Some(path.split_once('/').unwrap_or((path, "."))).filter(|(name, _)| !name.starts_with('.') && !name.contains('\\'))
+}
 
 impl Directory {
     pub fn open(path: &Path) -> io::Result<Self> {
-        Dir::open_ambient_dir(path, ambient_authority()).map(Self)
+        Dir::open_ambient_dir(path, ambient_authority()).map(|own| Self { own, siblings: RwLock::default() })
     }
 
     /// Calls `access` with the directory that `path` must not leave, and the path in it. The copy of a git
@@ -121,12 +144,16 @@ impl Directory {
         if Path::new(path).is_absolute() || path.starts_with(['/', '\\']) {
             return Err(FileError::Outside);
         }
-        let Some((copy, rest)) = split_copy(path) else { return access(&self.0, path).map_err(from_io) };
+        if let Some((name, rest)) = split_sibling(path) {
+            let siblings = self.siblings.read().unwrap_or_else(PoisonError::into_inner);
+            return access(siblings.get(name).ok_or(FileError::Outside)?, rest).map_err(from_io);
+        }
+        let Some((copy, rest)) = split_copy(path) else { return access(&self.own, path).map_err(from_io) };
         // The digest of the copy does not cover these directories.
         if rest.split(['/', '\\']).rev().skip(1).any(|part| LEFT_OUT.iter().any(|name| part.eq_ignore_ascii_case(name))) {
             return Err(FileError::Outside);
         }
-        self.0.open_dir(copy).and_then(|copy| access(&copy, rest)).map_err(from_io)
+        self.own.open_dir(copy).and_then(|copy| access(&copy, rest)).map_err(from_io)
     }
 
     fn add_files(directory: &Dir, above: &str, depth: usize, files: &mut Vec<String>) -> Result<(), FileError> {
@@ -148,12 +175,64 @@ impl Directory {
         Ok(())
     }
 
+    /// Returns the directory at `path` as a tar archive that depends only on names, modes and content.
+    ///
+    /// # Errors
+    /// If it has a special file, or more than `max_size` bytes.
+    pub fn pack(&self, path: &str, max_size: u64) -> Result<Vec<u8>, FileError> {
+        if !self.metadata(path)?.is_dir() {
+            return Err(FileError::NotADirectory);
+        }
+        let top = self.within(&format!("{path}/."), |above, path| above.open_dir(path))?;
+        let (mut archive, mut pending, mut count) = (tar::Builder::new(Vec::new()), vec![String::from(".")], 0);
+        while let Some(name) = pending.pop() {
+            let found = top.symlink_metadata(&name).map_err(from_io)?;
+            count += 1;
+            if count > MAX_FILES || name.matches('/').count() > MAX_DEPTH {
+                return Err(FileError::TooMany);
+            }
+            if (archive.get_ref().len() as u64).saturating_add(found.len()) > max_size {
+                return Err(FileError::TooLargeToPack(max_size));
+            }
+            let mut header = tar::Header::new_gnu();
+            header.set_mode(mode_of(&found));
+            header.set_size(if found.is_file() { found.len() } else { 0 });
+            let appended = if found.is_dir() {
+                let names = top
+                    .read_dir(&name)
+                    .and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>());
+                let names = names.map_err(from_io)?.into_iter().map(|name| name.into_string().map_err(|_| FileError::NotText));
+                let names =
+                    names.collect::<Result<BTreeSet<_>, _>>()?.into_iter().filter(|inner| !LEFT_OUT.contains(&inner.as_str()));
+                pending.extend(names.rev().map(|inner| format!("{name}/{inner}")));
+                header.set_entry_type(tar::EntryType::Directory);
+                archive.append_data(&mut header, &name, io::empty())
+            } else if found.is_symlink() {
+                header.set_entry_type(tar::EntryType::Symlink);
+                top.read_link(&name).and_then(|target| archive.append_link(&mut header, &name, target))
+            } else if found.is_file() {
+                top.open(&name).and_then(|file| archive.append_data(&mut header, &name, file.take(found.len())))
+            } else {
+                return Err(FileError::NotAFile);
+            };
+            appended.map_err(from_io)?;
+        }
+        archive.into_inner().map_err(FileError::Io)
+    }
+
     fn metadata(&self, path: &str) -> Result<cap_std::fs::Metadata, FileError> {
         self.within(path, |directory, path| directory.metadata(path))
     }
 }
 
 impl Files for Directory {
+    fn add_role(&self, directory: &str) -> Result<(), FileError> {
+        let Some((name, _)) = split_sibling(directory) else { return Ok(()) };
+        let sibling = self.own.open_parent_dir(ambient_authority()).and_then(|parent| parent.open_dir(name)).map_err(from_io)?;
+        self.siblings.write().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), sibling);
+        Ok(())
+    }
+
     fn read(&self, path: &str) -> Result<Vec<u8>, FileError> {
         let mut content = Vec::new();
         self.open(path)?.take(MAX_FILE + 1).read_to_end(&mut content).map_err(FileError::Io)?;
@@ -189,6 +268,16 @@ impl Files for Directory {
             Err(error) => Err(error),
         }
     }
+}
+
+#[cfg(unix)]
+fn mode_of(found: &cap_std::fs::Metadata) -> u32 {
+    cap_std::fs::MetadataExt::mode(found) & 0o755
+}
+
+#[cfg(not(unix))]
+fn mode_of(found: &cap_std::fs::Metadata) -> u32 {
+    if found.is_dir() { 0o755 } else { 0o644 }
 }
 
 fn from_io(error: io::Error) -> FileError {

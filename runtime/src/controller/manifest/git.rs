@@ -46,7 +46,9 @@ impl Repository {
         let (address, query) = source.split_once('?').map_or((source, None), |(address, query)| (address, Some(query)));
         let reference = match query.map(|query| query.strip_prefix("ref=")) {
             None => None,
-            Some(Some(name)) if !name.is_empty() && !name.starts_with('-') && !name.contains(['&', '?']) => Some(name.to_owned()),
+            Some(Some(name)) if !name.is_empty() && !name.starts_with('-') && !name.contains(['&', '?', '~', '^', ':', '{']) => {
+                Some(name.to_owned())
+            }
             Some(_) => return Err("after `?`, only `ref=NAME` is allowed".to_owned()),
         };
         let host = address.find("://").map_or(0, |scheme| scheme + 3);
@@ -61,6 +63,15 @@ impl Repository {
             return Err("write `git::URL//DIRECTORY?ref=NAME`".to_owned());
         }
         Ok(Some((Self { url: url.to_owned(), reference }, directory.to_owned())))
+    }
+
+    /// Returns true if both addresses differ only in their last name, so that one owner has both repositories.
+    pub fn is_beside(&self, other: &Self) -> bool {
+        let is_name = |name: &str| {
+            name.starts_with(char::is_alphanumeric) && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c))
+        };
+        let [own, other] = [self, other].map(|it| it.url.trim_end_matches('/').rsplit_once('/'));
+        own.zip(other).is_some_and(|((owner, name), (other_owner, _))| owner == other_owner && is_name(name))
     }
 
     /// Returns the source without a directory: the key in the lock file.
@@ -84,6 +95,9 @@ impl Repository {
 pub struct Lock {
     /// Repositories by [`Repository::source`].
     pub roles: BTreeMap<String, Locked>,
+    /// Checksums of downloads for which the manifest has none, by address.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub downloads: BTreeMap<String, crate::model::digest::AssetDigest>,
 }
 
 /// Pinned content of a repository.

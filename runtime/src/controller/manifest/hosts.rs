@@ -1,13 +1,15 @@
 //! Parses `hosts.hcl`: the machines that `--on` can name.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde_json::{Map, Value as Json};
+use serde_json::Value as Json;
 
 use super::blocks::{Allowed, Reader};
 use crate::language::diagnostic::{Diagnostic, Diagnostics};
 use crate::language::parse;
 use crate::language::source::Source;
+use crate::language::value::Value;
 
 const TOP: Allowed = Allowed { block: "a file of hosts", attributes: &[], blocks: &["host"], later: &[] };
 
@@ -22,7 +24,7 @@ pub struct Host {
     pub address: String,
     pub labels: Vec<String>,
     /// Values for the variables of a manifest.
-    pub variables: Map<String, Json>,
+    pub variables: BTreeMap<String, Value>,
 }
 
 /// Omits the variables, which may be sensitive.
@@ -39,14 +41,19 @@ impl Host {
         let is_qualified = |long: &str, short: &str| {
             long.parse::<std::net::IpAddr>().is_err() && long.split_once('.').is_some_and(|(first, _)| first == short)
         };
-        let is_named =
-            |wanted: &String| names.iter().any(|name| name == wanted || is_qualified(name, wanted) || is_qualified(wanted, name));
+        // A short name stands for any domain, unless the address has one.
+        let is_short = |name: &str| !is_qualified(names[1], name);
+        let is_named = |wanted: &String| {
+            names
+                .iter()
+                .any(|name| name == wanted || is_qualified(name, wanted) || (is_qualified(wanted, name) && is_short(name)))
+        };
         audience.is_empty() || audience.iter().any(is_named)
     }
 
     /// Returns a host that no file describes.
     pub fn new(address: &str) -> Self {
-        Self { name: address.to_owned(), address: address.to_owned(), labels: Vec::new(), variables: Map::new() }
+        Self { name: address.to_owned(), address: address.to_owned(), labels: Vec::new(), variables: BTreeMap::new() }
     }
 
     /// Returns the address without the user and the port.
@@ -81,12 +88,14 @@ pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
         let found = reader.content(&block.body, &HOST);
         let texts = |json: &Json| json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect();
         let labels = reader.constant_as(&found, "labels", "a list of strings", texts);
-        let variables = reader.constant_as(&found, "variables", "an object", |json| json.as_object().cloned());
+        let variables = reader.constant_as(&found, "variables", "an object", |json| json.is_object().then_some(()));
+        let variables = variables.and_then(|_| reader.constant_value(found.attributes["variables"]));
+        let variables = variables.iter().flat_map(|(object, _)| object.ordered_members());
         let host = Host::new(label.as_str());
         let host = Host {
             address: reader.text(&found, "address").map_or(host.address, |(address, _)| address),
             labels: labels.map(|(labels, _)| labels).unwrap_or_default(),
-            variables: variables.map(|(variables, _)| variables).unwrap_or_default(),
+            variables: variables.map(|(name, value)| (name.clone(), value.clone())).collect(),
             name: host.name,
         };
         if hosts.iter().any(|other| other.name == host.name) {
@@ -140,7 +149,14 @@ host "web2" { labels = ["web", "new"] }
         };
         assert_eq!(selected(&["web"]), ["admin@10.0.0.5", "web2"]);
         assert_eq!(selected(&["new", "web", "root@db1"]), ["web2", "admin@10.0.0.5", "root@db1"]);
-        assert_eq!(hosts[0].variables["role"], "front");
+        assert_eq!(hosts[0].variables["role"].json().unwrap(), "front");
+    }
+
+    #[test]
+    fn audience_tells_domains_apart() {
+        let is_in = |address: &str, wanted: &str| Host { address: address.into(), ..Host::new("db1") }.is_in(&[wanted.into()]);
+        assert!(is_in("10.0.0.1", "db1.prod.example") && is_in("db1.test.example", "db1"));
+        assert!(!is_in("db1.test.example", "db1.prod.example"));
     }
 
     #[test]

@@ -12,11 +12,11 @@ use super::blocks::Reader;
 use super::{Host, Manifest, Type, Variable};
 use crate::language::diagnostic::{Diagnostic, Diagnostics};
 use crate::language::names::host_member;
+use crate::language::notation::Decoded;
 use crate::language::source::{Source, Sources};
-use crate::language::value::{Marks, Value, ValueError};
+use crate::language::value::{Data, Marks, Value, ValueError};
 use crate::language::{parse, suggest};
 use crate::model::expression::SourceSpan;
-use crate::model::kind::Unshown;
 use crate::model::node_query::NodeState;
 
 /// Value for a variable. Debug output does not show it.
@@ -25,14 +25,14 @@ enum Given {
     /// Text from the command line, to parse according to the variable's type.
     Text(String),
     /// Value from a variable file.
-    Value { json: Json, span: Option<SourceSpan> },
+    Value { value: Result<Value, ValueError>, span: Option<SourceSpan> },
 }
 
 impl fmt::Debug for Given {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text(_) => f.write_str("text"),
-            Self::Value { json, .. } => Unshown(json).fmt(f),
+            Self::Value { value, .. } => value.fmt(f),
         }
     }
 }
@@ -104,7 +104,7 @@ impl Inputs {
 
     /// Adds values of variables. `origin` names their source for messages.
     pub fn values_of(&mut self, origin: &str, values: Map<String, Json>) {
-        let given = |(name, json)| (name, origin.to_owned(), Given::Value { json, span: None });
+        let given = |(name, json)| (name, origin.to_owned(), Given::Value { value: Value::from_json(&json), span: None });
         self.given.extend(values.into_iter().map(given));
     }
 
@@ -120,8 +120,9 @@ impl Inputs {
         self.host = Some(Arc::new(host.clone()));
         let declared = host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
         let origin = format!("the host `{}`", host.name);
-        let given =
-            |(name, json): (&String, &Json)| (name.clone(), origin.clone(), Given::Value { json: json.clone(), span: None });
+        let given = |(name, value): (&String, &Value)| {
+            (name.clone(), origin.clone(), Given::Value { value: Ok(value.clone()), span: None })
+        };
         self.given.extend(declared.map(given));
     }
 
@@ -130,12 +131,14 @@ impl Inputs {
             return vec![Diagnostic::general(format!("`{}` is larger than {} MiB", source.name(), parse::MAX_SOURCE >> 20))];
         }
         match serde_json::from_str(source.text()) {
-            Ok(Json::Object(members)) => {
-                let origin = format!("`{}`", source.name());
-                let given = members.into_iter().map(|(name, json)| (name, origin.clone(), Given::Value { json, span: None }));
-                self.given.extend(given);
+            Ok(Decoded(Ok(object))) if matches!(object.data(), Data::Object(_)) => {
+                for (name, value) in object.ordered_members() {
+                    let given = Given::Value { value: Ok(value.clone()), span: None };
+                    self.given.push((name.clone(), format!("`{}`", source.name()), given));
+                }
                 Vec::new()
             }
+            Ok(Decoded(Err(error))) => vec![Diagnostic::general(format!("`{}`: {error}", source.name()))],
             Ok(_) => vec![Diagnostic::general(format!("`{}` must contain a JSON object", source.name()))],
             Err(error) => {
                 let at = format!("line {}, column {}", error.line(), error.column());
@@ -157,50 +160,36 @@ impl Inputs {
         }
         for attribute in body.attributes() {
             let span = reader.span(attribute.key.span());
-            if let Some((json, _)) = reader.constant(attribute) {
+            if let Some((value, _)) = reader.constant_value(attribute) {
                 let name = attribute.key.as_str().to_owned();
-                self.given.push((name, format!("`{}`", source.name()), Given::Value { json, span: Some(span) }));
+                self.given.push((name, format!("`{}`", source.name()), Given::Value { value: Ok(value), span: Some(span) }));
             }
         }
         reader.errors
     }
 
-    /// Returns the values of a manifest's variables with their marks, and all errors. Variables
+    /// Returns the given values of a manifest's variables with their marks, and all errors. Variables
     /// with errors are left out.
     pub(super) fn values(&self, manifest: &Manifest) -> (BTreeMap<String, Value>, Diagnostics) {
         let mut errors = Vec::new();
-        let mut values: BTreeMap<String, Json> = BTreeMap::new();
-        let mut refused = BTreeSet::new();
+        let mut marked = BTreeMap::new();
         for (name, origin, given) in &self.given {
-            let Some(variable) = manifest.variables.get(name) else {
-                errors.push(unknown(manifest, name, origin, given));
-                continue;
-            };
-            if variable.is_hole {
-                continue;
-            }
-            match take(name, variable, origin, given) {
-                Ok(json) => {
-                    values.insert(name.clone(), json);
-                }
-                Err(error) => {
-                    refused.insert(name);
-                    errors.push(*error);
+            match manifest.variables.get(name) {
+                None => errors.push(unknown(manifest, name, origin, given)),
+                Some(variable) if variable.is_hole => {}
+                Some(variable) => {
+                    let variable =
+                        Variable { sensitive: variable.sensitive || self.sensitive.contains(name), ..variable.clone() };
+                    match take(name, &variable, origin, given) {
+                        Ok(value) => drop(marked.insert(name.clone(), value)),
+                        Err(error) => errors.push(*error),
+                    }
                 }
             }
         }
-        let mut marked = BTreeMap::new();
-        for (name, variable) in manifest.variables.iter().filter(|(name, variable)| !variable.is_hole && !refused.contains(name))
-        {
-            match values.get(name).or(variable.default.as_ref()).map(Value::from_json) {
-                Some(Ok(value)) => {
-                    let marks =
-                        if variable.sensitive || self.sensitive.contains(name) { Marks::sensitive() } else { Marks::default() };
-                    marked.insert(name.clone(), value.marked(&marks));
-                }
-                Some(Err(error)) => errors.push(Diagnostic::error(&variable.span, format!("variable `{name}`: {error}"))),
-                None if self.is_draft => {}
-                None => errors.push(missing(name, variable)),
+        for (name, variable) in manifest.variables.iter().filter(|_| !self.is_draft) {
+            if !variable.has_default && !variable.is_hole && self.given.iter().all(|(given, ..)| given != name) {
+                errors.push(missing(name, variable));
             }
         }
         if let Some(host) = &self.host {
@@ -215,15 +204,15 @@ impl Inputs {
 
 /// Returns the members of `host`. A variable is sensitive unless the manifest declares it as not sensitive.
 fn host_values(host: &Host, manifest: &Manifest) -> Result<[(&'static str, Value); 4], ValueError> {
-    let variable = |(name, json): (&String, &Json)| {
+    let variable = |(name, value): (&String, &Value)| {
         let is_plain = manifest.variables.get(name).is_some_and(|variable| !variable.sensitive);
-        Ok((name.clone(), Value::from_json(json)?.marked(&if is_plain { Marks::default() } else { Marks::sensitive() })))
+        (name.clone(), value.clone().marked(&if is_plain { Marks::default() } else { Marks::sensitive() }))
     };
     Ok([
         ("address", Value::text(host.network_address())?),
         ("labels", Value::from_json(&json!(host.labels))?),
         ("name", Value::text(host.name.as_str())?),
-        ("variables", Value::object(host.variables.iter().map(variable).collect::<Result<_, ValueError>>()?)?),
+        ("variables", Value::object(host.variables.iter().map(variable).collect())?),
     ])
 }
 
@@ -242,27 +231,24 @@ fn unknown(manifest: &Manifest, name: &str, origin: &str, given: &Given) -> Diag
     message.hint(suggest::one_of(name, manifest.variables.keys().map(String::as_str)))
 }
 
-fn take(name: &str, variable: &Variable, origin: &str, given: &Given) -> Result<Json, Box<Diagnostic>> {
-    let (json, span) = match given {
-        Given::Text(text) => (read_text(text, &variable.type_), None),
-        Given::Value { json, span } => (Some(json.clone()), span.as_ref()),
+fn take(name: &str, variable: &Variable, origin: &str, given: &Given) -> Result<Value, Box<Diagnostic>> {
+    let (value, span) = match given {
+        Given::Text(text) => {
+            (read_text(text, &variable.type_).ok_or_else(|| "cannot parse the text as this type".to_owned()), None)
+        }
+        Given::Value { value, span } => (value.clone().map_err(String::from), span.as_ref()),
     };
     let wrong = |label: String| {
         let summary = format!("the value for `{name}` from {origin} does not match the type `{}`", variable.type_);
         Box::new(Diagnostic::error(span.unwrap_or(&variable.span), summary).label(label))
     };
-    let Some(json) = json else { return Err(wrong("cannot parse the text as this type".to_owned())) };
-    if json.is_null() && variable.default == Some(Json::Null) {
-        return Ok(json);
-    }
-    variable.type_.check(&json).map_err(|error| wrong(error.to_string()))?;
-    Ok(variable.type_.complete(json))
+    value.and_then(|value| variable.accept(value)).map_err(wrong)
 }
 
 /// Parses text from the command line: a string as it is, any other type as an HCL constant.
-fn read_text(text: &str, type_: &Type) -> Option<Json> {
+fn read_text(text: &str, type_: &Type) -> Option<Value> {
     if matches!(type_, Type::Any | Type::String) {
-        return Some(Json::String(text.to_owned()));
+        return Value::text(text).ok();
     }
     if text.len() > parse::MAX_SOURCE {
         return None;
@@ -272,8 +258,8 @@ fn read_text(text: &str, type_: &Type) -> Option<Json> {
     let mut attributes = body.attributes();
     let attribute = attributes.next().filter(|attribute| !matches!(attribute.value, Hcl::Variable(_)))?;
     let mut reader = Reader { source: &source, errors: Vec::new() };
-    let (json, _) = reader.constant(attribute)?;
-    (attributes.next().is_none() && body.blocks().next().is_none() && reader.errors.is_empty()).then_some(json)
+    let (value, _) = reader.constant_value(attribute)?;
+    (attributes.next().is_none() && body.blocks().next().is_none() && reader.errors.is_empty()).then_some(value)
 }
 
 #[cfg(test)]
@@ -315,10 +301,10 @@ mod tests {
 
     #[test]
     fn text_parses_by_type_last_wins() {
-        let values = values(&["name=a=b", "ports=[1]", "ports=[2, 3]"]).unwrap();
+        let values = values(&["name=a=b", "ports=[1]", "ports=[2, 3]", "token=t"]).unwrap();
         assert_eq!(values["name"].json(), Some(json!("a=b")));
         assert_eq!(values["ports"].json(), Some(json!([2, 3])));
-        assert_eq!(values["maybe"].json(), Some(Json::Null));
+        assert!(!values.contains_key("maybe"), "a default is evaluated later");
         assert!(values["token"].marks().is_sensitive());
         assert!(!values["name"].marks().is_sensitive());
     }

@@ -21,21 +21,17 @@ mod roles;
 mod types;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::fmt;
 use std::sync::Arc;
-
-use serde_json::Value as Json;
 
 use crate::language::diagnostic::Diagnostic;
 use crate::language::names::Names;
 use crate::language::source::Sources;
-use crate::language::value::Value;
+use crate::language::value::{Data, Marks, Value};
 use crate::model::attribute_path::AttributePath;
 use crate::model::catalog::Removed;
 use crate::model::expression::{Expression, SourceSpan};
 use crate::model::health::Health;
 use crate::model::ids::{OwnerName, ProviderName, ResourceId, TypeName};
-use crate::model::kind::Unshown;
 pub use ansible::hosts_of_inventory;
 pub use evaluation::{Evaluation, EvaluationStack, ExportError, Exported, Exports};
 pub use files::{Directory, FileError, Files, MAX_FILE, NoFiles};
@@ -101,11 +97,13 @@ impl Manifest {
 }
 
 /// A `variable` block. Debug output does not show the default value.
-#[derive(Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct Variable {
     pub type_: Type,
-    /// Value if no input sets the variable.
-    pub default: Option<Json>,
+    /// True if the variable has a default. Its expression is the local `var.NAME`.
+    pub has_default: bool,
+    /// True if the default is null. Only then is null a value of any type.
+    pub is_nullable: bool,
     /// True if values derived from it must not be shown.
     pub sensitive: bool,
     pub description: Option<String>,
@@ -116,14 +114,18 @@ pub struct Variable {
     pub is_hole: bool,
 }
 
-impl fmt::Debug for Variable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Variable")
-            .field("type_", &self.type_)
-            .field("default", &self.default.as_ref().map(Unshown))
-            .field("sensitive", &self.sensitive)
-            .field("span", &self.span)
-            .finish_non_exhaustive()
+impl Variable {
+    /// Returns the value that the variable has if it is given `value`: with defaults and marks.
+    ///
+    /// # Errors
+    /// If the value has another type.
+    fn accept(&self, value: Value) -> Result<Value, String> {
+        let value = if self.sensitive { value.marked(&Marks::sensitive_at(&self.span)) } else { value };
+        if self.is_nullable && *value.data() == Data::Null {
+            return Ok(value);
+        }
+        self.type_.check(&value).map_err(|error| error.to_string())?;
+        Ok(self.type_.complete(&value)?)
     }
 }
 

@@ -13,7 +13,7 @@ use super::health::HEALTH;
 use super::resource::{CONTROL, META};
 use super::{ChildBlock, Declaration, Host, Manifest, Type, Variable};
 use crate::language::diagnostic::{Diagnostic, Diagnostics};
-use crate::language::names::{Names, RESERVED, output};
+use crate::language::names::{Names, RESERVED, output, parameter};
 use crate::language::source::{Source, Sources};
 use crate::language::{Lowering, parse, suggest};
 use crate::model::catalog::Removed;
@@ -22,10 +22,13 @@ use crate::model::expression::{Expression, Kind, SourceSpan};
 use crate::model::ids::{NameError, OwnerName, ResourceId, ResourceName, TypeName};
 use crate::model::instance_key::FOR_EACH;
 
+/// `query "NAME"` is short for `resource "query" "NAME"`.
+const QUERY: &str = "query";
+
 const TOP: Allowed = Allowed {
     block: "a manifest",
     attributes: &[],
-    blocks: &["manifest", "variable", "locals", "resource", "role", "output", CONFIGURATION],
+    blocks: &["manifest", "variable", "locals", "resource", QUERY, "role", "output", CONFIGURATION],
     later: &[],
 };
 
@@ -42,6 +45,8 @@ const VARIABLE: Allowed = Allowed {
 const VALIDATION: Allowed =
     Allowed { block: "a `validation` block", attributes: &["condition", "error_message"], blocks: &[], later: &[] };
 
+const PRECONDITION: Allowed = Allowed { block: "a `precondition` block", ..VALIDATION };
+
 const OUTPUT: Allowed =
     Allowed { block: "an `output` block", attributes: &["value", "description"], blocks: &[], later: &["sensitive"] };
 
@@ -52,7 +57,7 @@ pub fn names_in(block: &str) -> Option<impl Iterator<Item = &'static str>> {
         "" => &TOP,
         "manifest" => &MANIFEST,
         "variable" => &VARIABLE,
-        "validation" => &VALIDATION,
+        "validation" | "precondition" => &VALIDATION,
         "output" => &OUTPUT,
         "meta" => &META,
         "control" => &CONTROL,
@@ -136,8 +141,12 @@ fn read_with_names(name: &str, texts: Vec<(String, String)>, mut names: Names, h
 /// those that only other manifests declare.
 fn entry(host: &Host, declared: &BTreeMap<String, Variable>) -> Json {
     let is_readable = |name: &str| declared.get(name).is_some_and(|variable| !variable.sensitive);
-    let variables: Map<String, Json> =
-        host.variables.iter().filter(|(name, _)| is_readable(name)).map(|(name, value)| (name.clone(), value.clone())).collect();
+    let variables: Map<String, Json> = host
+        .variables
+        .iter()
+        .filter(|(name, _)| is_readable(name))
+        .map(|(name, value)| (name.clone(), value.json().unwrap_or_default()))
+        .collect();
     json!({ "address": host.network_address(), "labels": host.labels, "variables": variables })
 }
 
@@ -158,7 +167,16 @@ impl<'s> Reader<'s> {
                 },
                 "variable" => self.sort_variable(block, blocks, names),
                 "locals" => self.sort_locals(block, blocks, names),
-                "resource" => self.sort_resource(block, blocks, names),
+                "resource" => {
+                    if let Some([type_label, name]) = self.labels::<2>(block) {
+                        self.sort_resource(block, (type_label.as_str(), self.span(type_label.span())), name, blocks, names);
+                    }
+                }
+                QUERY => {
+                    if let Some([name]) = self.labels::<1>(block) {
+                        self.sort_resource(block, (QUERY, self.header(block)), name, blocks, names);
+                    }
+                }
                 "role" => self.sort_role(block, blocks, names),
                 "output" => self.sort_output(block, blocks),
                 CONFIGURATION => self.sort_configuration(block, blocks),
@@ -266,14 +284,20 @@ impl<'s> Reader<'s> {
         }
     }
 
-    fn sort_resource(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut Names) {
-        let Some([type_label, name_label]) = self.labels::<2>(block) else { return };
-        let (type_span, name_span) = (self.span(type_label.span()), self.span(name_label.span()));
-        let type_name: Result<TypeName, _> = type_label.as_str().parse();
+    fn sort_resource(
+        &mut self,
+        block: &'s Block,
+        (type_label, type_span): (&str, SourceSpan),
+        name_label: &BlockLabel,
+        blocks: &mut Blocks<'s>,
+        names: &mut Names,
+    ) {
+        let name_span = self.span(name_label.span());
+        let type_name: Result<TypeName, _> = type_label.parse();
         let name: Result<ResourceName, _> = name_label.as_str().parse();
-        if RESERVED.contains(&type_label.as_str()) {
-            self.error(&type_span, format!("`{}` is reserved and cannot be a resource type", type_label.as_str()));
-            names.refused.insert((type_label.as_str().to_owned(), name_label.as_str().to_owned()));
+        if RESERVED.contains(&type_label) {
+            self.error(&type_span, format!("`{}` is reserved and cannot be a resource type", type_label));
+            names.refused.insert((type_label.to_owned(), name_label.as_str().to_owned()));
             return;
         }
         if let Err(error) = &type_name {
@@ -294,7 +318,7 @@ impl<'s> Reader<'s> {
         }
         let is_plain = |name: &ResourceName| !name.is_instance() && !name.is_in_role();
         let (Ok(type_name), Some(name)) = (type_name, name.ok().filter(is_plain)) else {
-            names.refused.insert((type_label.as_str().to_owned(), name_label.as_str().to_owned()));
+            names.refused.insert((type_label.to_owned(), name_label.as_str().to_owned()));
             return;
         };
         let id = ResourceId { type_name, name };
@@ -327,8 +351,11 @@ impl<'s> Reader<'s> {
         }
         for (name, block) in &blocks.variables {
             let block = self.enter(*block);
+            if let Some(default) = block.body.get_attribute("default") {
+                locals.insert(parameter(name), self.local(default, &names));
+            }
             for (index, validation) in block.body.get_blocks("validation").enumerate() {
-                if let Some(check) = self.validation(validation, &names) {
+                if let Some(check) = self.assertion(validation, |reader, condition| reader.local(condition, &names)) {
                     // All locals are evaluated, so this one reports an invalid value.
                     locals.insert(format!("validation.{name}.{index}"), check);
                 }
@@ -359,6 +386,7 @@ impl<'s> Reader<'s> {
         if let Some(resource) = deletes.filter(|_| !has_name(header)) {
             self.needs_name(&resource.span);
         }
+        let parameters = variables.iter().map(|(name, variable)| (parameter(name), variable.clone())).collect();
         let indices = resources.iter().enumerate().map(|(index, declaration)| (declaration.id.clone(), index)).collect();
         Manifest {
             errors: Vec::new(),
@@ -371,7 +399,7 @@ impl<'s> Reader<'s> {
             resources,
             roles,
             bodies: BTreeMap::new(),
-            parameters: BTreeMap::new(),
+            parameters,
             groups: Vec::new(),
             indices,
             sources,
@@ -449,14 +477,6 @@ impl<'s> Reader<'s> {
             self.errors.push(*error);
             Type::Any
         });
-        let default = found.attributes.get("default").and_then(|attribute| self.constant(attribute));
-        if let Some((default, span)) = &default
-            && !default.is_null()
-            && let Err(error) = type_.check(default)
-        {
-            let message = self.error(span, format!("the default does not match the type `{type_}`"));
-            message.label = error.to_string();
-        }
         let sensitive = self.constant_as(&found, "sensitive", "`true` or `false`", serde_json::Value::as_bool);
         if sensitive.as_ref().is_some_and(|(sensitive, _)| *sensitive) {
             let range = found.attributes.get("default").and_then(|attribute| attribute.value.span());
@@ -464,7 +484,8 @@ impl<'s> Reader<'s> {
         }
         let description = self.text(&found, "description");
         Variable {
-            default: default.map(|(default, _)| if default.is_null() { default } else { type_.complete(default) }),
+            has_default: found.attributes.contains_key("default"),
+            is_nullable: found.attributes.get("default").is_some_and(|default| default.value.is_null()),
             type_,
             sensitive: sensitive.is_some_and(|(sensitive, _)| sensitive),
             description: description.map(|(description, _)| description),
@@ -473,18 +494,23 @@ impl<'s> Reader<'s> {
         }
     }
 
-    /// Returns an expression that fails with the message of the block if its condition is false.
-    fn validation(&mut self, block: &Block, names: &Names) -> Option<Expression> {
-        let found = self.content(&block.body, &VALIDATION);
+    /// Returns an expression that fails with the message of the block if its condition is false. `lower` converts the
+    /// condition.
+    pub(super) fn assertion(
+        &mut self,
+        block: &Block,
+        lower: impl FnOnce(&mut Self, &Attribute) -> Expression,
+    ) -> Option<Expression> {
+        let found = self.content(&block.body, if block.has_ident("validation") { &VALIDATION } else { &PRECONDITION });
         let message = self.text(&found, "error_message");
         let (Some(condition), Some((message, _))) = (found.attributes.get("condition"), message) else {
             if found.attributes.len() < 2 {
                 let span = self.header(block);
-                self.error(&span, "a `validation` block needs `condition` and `error_message`");
+                self.error(&span, format!("a `{}` block needs `condition` and `error_message`", block.ident.as_str()));
             }
             return None;
         };
-        let condition = self.local(condition, names);
+        let condition = lower(self, condition);
         let span = condition.span.clone();
         let [then, otherwise] =
             [Kind::Literal(Json::Bool(true)), Kind::Fail(message)].map(|kind| Box::new(Expression::new(kind, &span)));

@@ -15,7 +15,7 @@ use crate::language::names::{Names, RESERVED};
 use crate::language::{Lowering, role_address};
 use crate::model::catalog::{MAX_TIMEOUT_MS, Removed};
 use crate::model::description::{LABEL_RULE, is_label};
-use crate::model::expression::{Expression, SourceSpan};
+use crate::model::expression::{Expression, Kind, Operator, SourceSpan};
 use crate::model::ids::{ProviderName, ResourceId};
 use crate::model::instance_key::FOR_EACH;
 use crate::model::units;
@@ -23,12 +23,23 @@ use crate::model::units;
 pub(super) const META: Allowed = Allowed {
     block: "a `meta` block",
     attributes: &["require", "before", "subscribe", "notify", "timeout", "provider", "removed"],
-    blocks: &["control", "health"],
+    blocks: &["control", "precondition", "health"],
     later: &[],
 };
 
 pub(super) const CONTROL: Allowed =
     Allowed { block: "a `control` block", attributes: &["if", "unless"], blocks: &[], later: &[] };
+
+/// Joins two conditions that may be missing.
+pub(super) fn joined(left: Option<Expression>, right: Option<Expression>, operator: Operator) -> Option<Expression> {
+    match (left, right) {
+        (Some(left), Some(right)) => {
+            let span = right.span.clone();
+            Some(Expression::new(Kind::Binary { operator, left: Box::new(left), right: Box::new(right) }, &span))
+        }
+        (left, right) => left.or(right),
+    }
+}
 
 impl Reader<'_> {
     /// Parses a resource block with a valid header.
@@ -151,6 +162,17 @@ impl Reader<'_> {
             removed: self.removed(&found),
             ..Meta::default()
         };
+        for precondition in block.body.get_blocks("precondition") {
+            let Some(assertion) =
+                self.assertion(precondition, |reader, condition| reader.expression(&condition.value, id, names))
+            else {
+                continue;
+            };
+            // It becomes the last part of `if`, so it is tested only if neither condition skips the resource.
+            let Gate { if_, unless } = meta.control.as_deref().cloned().unwrap_or(Gate { if_: None, unless: None });
+            let if_ = joined(if_, joined(unless.clone(), Some(assertion), Operator::Or), Operator::And);
+            meta.control = Some(Arc::new(Gate { if_, unless }));
+        }
         for relation in Relation::ALL {
             self.addresses(&found, relation, id, names, &mut meta);
         }

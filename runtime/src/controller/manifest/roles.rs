@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
+use super::files::split_sibling;
 use super::git::split_copy;
 use super::read::read_role;
 use super::{Declaration, FileError, Files, Lock, Manifest, Repository};
@@ -14,6 +15,10 @@ use crate::model::expression::{Kind, SourceSpan};
 
 /// Maximum number of roles within each other.
 const MAX_NESTING: usize = 32;
+
+/// Maximum size of the text of all roles, in bytes. Each counts with at least `MIN_SIZE`.
+const MAX_SIZE: usize = 16 << 20;
+const MIN_SIZE: usize = 8 << 10;
 
 /// Attribute of a `role` block with its directory.
 pub const SOURCE: &str = "source";
@@ -53,6 +58,7 @@ pub fn add_roles(manifest: &mut Manifest, files: &dyn Files) {
         errors: Vec::new(),
         sources,
         is_cyclic: false,
+        size: 0,
     };
     reader.add(&manifest.roles);
     manifest.errors.extend(reader.errors);
@@ -75,6 +81,8 @@ struct Roles<'f> {
     sources: Sources,
     /// True if a role uses itself, or too many others. Its content would have no end.
     is_cyclic: bool,
+    /// Size of the roles that were read, in bytes.
+    size: usize,
 }
 
 impl Roles<'_> {
@@ -97,10 +105,12 @@ impl Roles<'_> {
             self.is_cyclic = true;
             return Err(Box::new(Diagnostic::error(&role.span, format!("roles are nested more than {MAX_NESTING} levels deep"))));
         }
-        if self.bodies.contains_key(&directory) {
-            return Ok(());
-        }
         if let Some((repository, _)) = repository_of(role)? {
+            if !may_name(role, &repository, self.checked.keys()) {
+                let error = Diagnostic::error(source_span(role), "a role from git can only use repositories beside its own");
+                let error = error.label("git would read this one with your rights and keys");
+                return Err(Box::new(error.hint("use that role in your own manifest, and pass its outputs".to_owned())));
+            }
             let check = |repository: &Repository| Lock::read(self.files)?.check(repository, self.files);
             if let Err(reason) = self.checked.entry(repository).or_insert_with_key(check) {
                 let error =
@@ -108,10 +118,23 @@ impl Roles<'_> {
                 return Err(Box::new(error.hint("run `runtime fetch` with the same manifest".to_owned())));
             }
         }
+        if self.bodies.contains_key(&directory) {
+            return Ok(());
+        }
         let unreadable = |error: FileError| {
             Diagnostic::error(source_span(role), format!("cannot read the role `{directory}`")).label(error.describe())
         };
-        let texts = texts_of(&directory, self.files).map_err(unreadable)?;
+        if self.size > MAX_SIZE {
+            return Ok(());
+        }
+        let texts = self.files.add_role(&directory).and_then(|()| texts_of(&directory, self.files)).map_err(unreadable)?;
+        self.size += texts.iter().map(|(_, text)| text.len()).sum::<usize>().max(MIN_SIZE);
+        if self.size > MAX_SIZE {
+            self.is_cyclic = true;
+            let summary =
+                format!("the roles exceed the limit of {} MiB, or of {} directories", MAX_SIZE >> 20, MAX_SIZE / MIN_SIZE);
+            return Err(Box::new(Diagnostic::error(&role.span, summary)));
+        }
         match read_role(texts, split_copy(&directory).is_none().then_some(self.hosts)) {
             Ok(mut body) => {
                 self.errors.append(&mut body.errors);
@@ -138,7 +161,18 @@ fn source_span(role: &Declaration) -> &SourceSpan {
 pub fn repositories(manifest: &Manifest) -> BTreeSet<Repository> {
     let manifests = manifest.bodies.values().map(AsRef::as_ref).chain([manifest]);
     let roles = manifests.flat_map(|manifest| &manifest.roles);
-    roles.filter_map(|role| Some(repository_of(role).ok()??.0)).collect()
+    let named: Vec<_> = roles.filter_map(|role| Some((role, repository_of(role).ok()??.0))).collect();
+    let all = || named.iter().map(|(_, repository)| repository);
+    named
+        .iter()
+        .filter(|(role, repository)| may_name(role, repository, all()))
+        .map(|(_, repository)| repository.clone())
+        .collect()
+}
+
+/// Returns true if the file with the `role` block may use `repository`. If that file comes from git, it is in one of `known`.
+fn may_name<'r>(role: &Declaration, repository: &Repository, mut known: impl Iterator<Item = &'r Repository>) -> bool {
+    split_copy(&role.span.file).is_none_or(|(copy, _)| known.any(|own| own.copy() == copy && repository.is_beside(own)))
 }
 
 /// Returns the git repository of a role, and its directory in there.
@@ -206,6 +240,11 @@ fn join(directory: &str, path: &str) -> String {
 }
 
 impl Manifest {
+    /// Returns the directories beside the manifest's own that contain its roles, such as `../roles`.
+    pub fn sibling_directories(&self) -> BTreeSet<String> {
+        self.bodies.keys().filter_map(|directory| Some(format!("../{}", split_sibling(directory)?.0))).collect()
+    }
+
     /// Returns the path of a file relative to the manifest's directory. Paths that are written in a role
     /// are relative to its directory.
     ///

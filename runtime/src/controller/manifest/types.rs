@@ -5,21 +5,19 @@ use std::fmt;
 
 use hcl_edit::Span;
 use hcl_edit::expr::{Expression, FuncCall, Object, ObjectKey};
-use serde_json::Value as Json;
 
 use crate::language::Lowering;
 use crate::language::diagnostic::Diagnostic;
 use crate::language::names::Names;
-use crate::language::number;
 use crate::language::source::Source;
 use crate::language::suggest;
-use crate::model::expression::Kind;
+use crate::language::value::{Data, Value, ValueError};
 
 const SIMPLE: [&str; 5] = ["string", "number", "integer", "bool", "any"];
 const COMPOSITE: [&str; 3] = ["list", "map", "object"];
 
 /// Type of a variable. Values are checked against it and never converted.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum Type {
     Any,
     String,
@@ -33,7 +31,7 @@ pub enum Type {
     /// `object({a = T})`: an object with exactly these keys.
     Object(BTreeMap<String, Type>),
     /// `optional(T, DEFAULT)`: a member of an object that can be missing or null.
-    Optional(Box<Type>, Json),
+    Optional(Box<Type>, Value),
 }
 
 /// Mismatch between a value and its type. It does not contain the value.
@@ -66,8 +64,8 @@ impl fmt::Display for Type {
                 let members: Vec<String> = members.iter().map(|(name, of)| format!("{name} = {of}")).collect();
                 write!(f, "object({{ {} }})", members.join(", "))
             }
-            Self::Optional(of, Json::Null) => write!(f, "optional({of})"),
-            Self::Optional(of, default) => write!(f, "optional({of}, {default})"),
+            Self::Optional(of, default) if *default.data() == Data::Null => write!(f, "optional({of})"),
+            Self::Optional(of, default) => write!(f, "optional({of}, {})", default.json().unwrap_or_default()),
         }
     }
 }
@@ -149,13 +147,14 @@ impl Type {
         };
         let of = Self::parse(source, of)?;
         let names = Names::default();
-        let default = default.map(|default| Lowering::new(source, &names).root(default).kind);
+        let default = default.map(|default| Lowering::new(source, &names).root(default));
         let default = match default {
-            None => Json::Null,
-            Some(Kind::Literal(default)) => default,
-            Some(_) => return Err(wrong("the default of a member must be a constant".to_owned())),
+            None => Value::null(),
+            Some(default) => {
+                Value::of_constant(&default).ok_or_else(|| wrong("the default of a member must be a constant".to_owned()))?
+            }
         };
-        if !default.is_null()
+        if *default.data() != Data::Null
             && let Err(error) = of.check(&default)
         {
             return Err(wrong(format!("the default does not match its type: {error}")));
@@ -163,53 +162,86 @@ impl Type {
         Ok(Self::Optional(Box::new(of), default))
     }
 
-    /// Returns a value of this type with the defaults of missing members.
-    #[must_use]
-    pub fn complete(&self, value: Json) -> Json {
-        match (self, value) {
-            (Self::Optional(of, default), Json::Null) => of.complete(default.clone()),
-            (Self::Optional(of, _), value) => of.complete(value),
-            (Self::List(of), Json::Array(items)) => items.into_iter().map(|item| of.complete(item)).collect(),
-            (Self::Map(of), Json::Object(members)) => {
-                Json::Object(members.into_iter().map(|(key, value)| (key, of.complete(value))).collect())
+    /// Returns a value of this type with the defaults of missing members. All parts keep their marks.
+    ///
+    /// # Errors
+    /// If the result is too large.
+    pub fn complete(&self, value: &Value) -> Result<Value, ValueError> {
+        let members = value.ordered_members().into_iter();
+        let completed = match (self, value.data()) {
+            (Self::Optional(of, default), Data::Null) => of.complete(default)?,
+            (Self::Optional(of, _), _) => of.complete(value)?,
+            (Self::List(of), Data::List(items)) => {
+                Value::list(items.iter().map(|item| of.complete(item)).collect::<Result<_, _>>()?)?
             }
-            (Self::Object(types), Json::Object(mut members)) => {
-                let complete = |(name, of): (&String, &Self)| {
-                    let value = members.remove(name).unwrap_or(Json::Null);
-                    (name.clone(), of.complete(value))
-                };
-                Json::Object(types.iter().map(complete).collect())
+            (Self::Map(of), Data::Object(_)) => {
+                let members = members.map(|(key, member)| Ok((key.clone(), of.complete(member)?)));
+                Value::ordered_object(members.collect::<Result<Vec<_>, ValueError>>()?)?
             }
-            (_, value) => value,
-        }
+            (Self::Object(types), Data::Object(given)) => {
+                let null = Value::null();
+                let missing = types.keys().filter(|name| !given.contains_key(*name)).map(|name| (name, &null));
+                let members = members
+                    .chain(missing)
+                    .map(|(name, member)| Ok((name.clone(), types.get(name).unwrap_or(&Self::Any).complete(member)?)));
+                Value::ordered_object(members.collect::<Result<Vec<_>, ValueError>>()?)?
+            }
+            _ => value.clone(),
+        };
+        Ok(completed.marked(value.own_marks()))
     }
 
-    /// Checks that `value` has this type.
+    /// Checks that the known parts of `value` have this type.
     ///
     /// # Errors
     /// Returns the first mismatch.
-    pub fn check(&self, value: &Json) -> Result<(), TypeError> {
-        self.check_at(value, "")
+    pub fn check(&self, value: &Value) -> Result<(), TypeError> {
+        self.check_at(value, "", false)
     }
 
-    fn check_at(&self, value: &Json, path: &str) -> Result<(), TypeError> {
-        match (self, value) {
-            (Self::Any, _) | (Self::String, Json::String(_)) | (Self::Number, Json::Number(_)) | (Self::Bool, Json::Bool(_)) => {
+    /// `is_sensitive` is true inside a sensitive value. The error then names no key of the value.
+    fn check_at(&self, value: &Value, path: &str, is_sensitive: bool) -> Result<(), TypeError> {
+        let is_sensitive = is_sensitive || value.own_marks().is_sensitive();
+        match (self, value.data()) {
+            (Self::Any, _) | (_, Data::Deferred(_) | Data::Failed(_) | Data::Resource(_)) | (Self::Optional(..), Data::Null) => {
                 Ok(())
             }
-            (Self::Integer, Json::Number(found)) if number::from_json(found).is_ok_and(|found| found.fract() == 0.0) => Ok(()),
-            (Self::List(of), Json::Array(items)) => {
-                items.iter().enumerate().try_for_each(|(index, item)| of.check_at(item, &format!("{path}[{index}]")))
-            }
-            (Self::Map(of), Json::Object(members)) => {
-                // Keys of a map may be sensitive, so the path omits them.
-                members.values().try_for_each(|value| of.check_at(value, &format!("{path}[…]")))
-            }
-            (Self::Object(types), Json::Object(members)) => check_members(types, members, path),
-            (Self::Optional(..), Json::Null) => Ok(()),
-            (Self::Optional(of, _), value) => of.check_at(value, path),
-            _ => Err(TypeError { path: path.to_owned(), wanted: self.with_article(), found: found(value).to_owned() }),
+            (Self::String, Data::Text(_)) | (Self::Number, Data::Number(_)) | (Self::Bool, Data::Bool(_)) => Ok(()),
+            (Self::Integer, Data::Number(found)) if found.fract() == 0.0 => Ok(()),
+            (Self::List(of), Data::List(items)) => items
+                .iter()
+                .enumerate()
+                .try_for_each(|(index, item)| of.check_at(item, &format!("{path}[{index}]"), is_sensitive)),
+            (Self::Map(of), Data::Object(members)) => members.iter().try_for_each(|(key, member)| {
+                let key = if is_sensitive { "…".to_owned() } else { format!("{key:?}") };
+                of.check_at(member, &format!("{path}[{key}]"), is_sensitive)
+            }),
+            (Self::Object(types), Data::Object(members)) => self.check_members(types, members, path, is_sensitive),
+            (Self::Optional(of, _), _) => of.check_at(value, path, is_sensitive),
+            _ => Err(TypeError { path: path.to_owned(), wanted: self.with_article(), found: value.type_name().to_owned() }),
         }
+    }
+
+    fn check_members(
+        &self,
+        types: &BTreeMap<String, Type>,
+        members: &BTreeMap<String, Value>,
+        path: &str,
+        is_sensitive: bool,
+    ) -> Result<(), TypeError> {
+        if let Some(unknown) = members.keys().find(|name| !types.contains_key(*name)) {
+            let hint = suggest::did_you_mean(unknown, types.keys().map(String::as_str)).map(|hint| format!(" ({hint})"));
+            let found = match is_sensitive {
+                true => "an object with other members".to_owned(),
+                false => format!("the unknown member `{}`{}", unknown.escape_debug(), hint.unwrap_or_default()),
+            };
+            return Err(TypeError { path: path.to_owned(), wanted: self.with_article(), found });
+        }
+        types.iter().try_for_each(|(name, of)| match (members.get(name), format!("{path}.{name}")) {
+            (Some(value), path) => of.check_at(value, &path, is_sensitive),
+            (None, _) if matches!(of, Type::Optional(..)) => Ok(()),
+            (None, path) => Err(TypeError { path, wanted: of.with_article(), found: "nothing".to_owned() }),
+        })
     }
 
     fn with_article(&self) -> String {
@@ -226,42 +258,20 @@ impl Type {
     }
 }
 
-fn check_members(types: &BTreeMap<String, Type>, members: &serde_json::Map<String, Json>, path: &str) -> Result<(), TypeError> {
-    for (name, of) in types {
-        let path = format!("{path}.{name}");
-        match members.get(name) {
-            Some(value) => of.check_at(value, &path)?,
-            None if matches!(of, Type::Optional(..)) => {}
-            None => return Err(TypeError { path, wanted: of.with_article(), found: "nothing".to_owned() }),
-        }
-    }
-    if members.keys().all(|name| types.contains_key(name)) {
-        return Ok(());
-    }
-    let wanted = Type::Object(types.clone()).with_article();
-    Err(TypeError { path: path.to_owned(), wanted, found: "an object with other members".to_owned() })
-}
-
-fn found(value: &Json) -> &'static str {
-    match value {
-        Json::Null => "null",
-        Json::Bool(_) => "a boolean",
-        Json::Number(_) => "a number",
-        Json::String(_) => "a string",
-        Json::Array(_) => "a list",
-        Json::Object(_) => "an object",
-    }
-}
-
 fn example() -> String {
     "valid types: `string`, `number`, `integer`, `bool`, `any`, `list(T)`, `map(T)` and `object({ name = T })`".to_owned()
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value as Json, json};
 
     use super::*;
+    use crate::language::value::Marks;
+
+    fn value(json: Json) -> Value {
+        Value::from_json(&json).unwrap()
+    }
 
     fn parse(text: &str) -> Result<Type, Box<Diagnostic>> {
         Type::parse(&Source::new("a", text.to_owned()), &text.parse().unwrap())
@@ -285,10 +295,13 @@ mod tests {
             "list(object({ a = string, b = optional(integer, 80), c = optional(object({ d = optional(bool, true) }), {}) }))";
         let of = parse(text).unwrap();
         assert_eq!(parse(&of.to_string()).unwrap(), of);
-        let given = json!([{"a": "x"}, {"a": "y", "b": 1, "c": null}]);
+        let given = value(json!([{"a": "x"}, {"a": "y", "b": 1, "c": null}]));
         assert_eq!(of.check(&given), Ok(()));
-        assert_eq!(of.complete(given), json!([{"a": "x", "b": 80, "c": {"d": true}}, {"a": "y", "b": 1, "c": {"d": true}}]));
-        assert!(of.check(&json!([{"a": "x", "b": "1"}])).is_err());
+        assert_eq!(
+            of.complete(&given).unwrap().json().unwrap(),
+            json!([{"a": "x", "b": 80, "c": {"d": true}}, {"a": "y", "b": 1, "c": {"d": true}}])
+        );
+        assert!(of.check(&value(json!([{"a": "x", "b": "1"}]))).is_err());
         for bad in ["optional(string)", "object({ a = optional() })", "object({ a = optional(string, 1) })"] {
             assert!(parse(bad).is_err(), "{bad}");
         }
@@ -296,7 +309,9 @@ mod tests {
 
     #[test]
     fn type_errors_do_not_quote_values() {
-        let of = |text: &str, value: Json| parse(text).unwrap().check(&value).map_err(|error| error.to_string());
+        let of = |text: &str, json: Json| {
+            parse(text).unwrap().check(&value(json).marked(&Marks::sensitive())).map_err(|error| error.to_string())
+        };
         assert_eq!(of("list(string)", json!(["a"])), Ok(()));
         assert_eq!(of("integer", json!(1)), Ok(()));
         assert_eq!(of("integer", json!(1.5)), Err("expected a whole number, found a number".into()));
@@ -305,6 +320,8 @@ mod tests {
         assert_eq!(of("object({ a = string })", json!({})), Err("expected a string at `.a`, found nothing".into()));
         let more = of("object({ a = string })", json!({"a": "x", "secret": 1})).unwrap_err();
         assert_eq!(more, "expected an `object({ a = string })`, found an object with other members");
+        let misspelt = parse("object({ name = string })").unwrap().check(&value(json!({"nmae": "x"}))).unwrap_err();
+        assert_eq!(misspelt.found, "the unknown member `nmae` (did you mean `name`?)");
         assert_eq!(of("string", Json::Null), Err("expected a string, found null".into()));
     }
 }

@@ -37,6 +37,9 @@ impl Meter {
             (b'{', false) => 640,
             (b'[', false) => 128,
             (b',', false) => 32,
+            // A message shows these as escapes.
+            (0x7f, _) => 16,
+            (0x80.., _) => 6,
             _ => 1,
         };
         self.total += cost;
@@ -69,7 +72,7 @@ mod tests {
     fn structure_costs_more_than_text() {
         let fits = |unit: &str| read(unit.repeat(1_000).as_bytes(), 20_000).unwrap().is_some();
         assert!(fits(r#""{,[\"{""#));
-        assert!(!fits(r#"{"":0},"#) && !fits("0,") && !fits("\n") && !fits(r#""\n""#));
+        assert!(!fits(r#"{"":0},"#) && !fits("0,") && !fits("\n") && !fits(r#""\n""#) && !fits("\x7f\x7f"));
         assert!(read(io::repeat(b'x'), u64::MAX).unwrap().is_none(), "one record is limited too");
     }
 }

@@ -3,11 +3,15 @@
 //! The text of a path determines its directory. Opening the file then checks that symbolic links
 //! do not leave that directory.
 
+use std::io::{Cursor, Read};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use super::{AcquireError, Acquired, Settings, Stored, hash};
-use crate::controller::manifest::{Directory, Files};
+use crate::controller::manifest::{Directory, FileError, Files};
+
+/// Maximum size of a packed directory, in bytes. It stays in memory.
+const MAX_PACKED: u64 = 256 << 20;
 
 /// Directories that files may be read from.
 pub(super) struct Local {
@@ -33,6 +37,17 @@ impl Local {
         let (directory, inner) = self.find(path)?;
         let (digest, size) = hash(directory.open(&inner).map_err(AcquireError::File)?, self.max_size)?;
         let open = move || directory.open(&inner).map_err(std::io::Error::other);
+        Ok(Acquired { digest, size, stored: Stored { path: self.base.join(path), open: Arc::new(open) } })
+    }
+
+    pub(super) fn pack(&self, path: &str) -> Result<Acquired, AcquireError> {
+        let (directory, inner) = self.find(path)?;
+        let bytes: Arc<[u8]> = match directory.pack(&inner, self.max_size.min(MAX_PACKED)) {
+            Err(FileError::NotADirectory) => return self.acquire(path),
+            packed => packed.map_err(AcquireError::File)?.into(),
+        };
+        let (digest, size) = hash(&*bytes, u64::MAX)?;
+        let open = move || Ok(Box::new(Cursor::new(Arc::clone(&bytes))) as Box<dyn Read + Send>);
         Ok(Acquired { digest, size, stored: Stored { path: self.base.join(path), open: Arc::new(open) } })
     }
 
@@ -104,7 +119,7 @@ mod tests {
         let found = place.local.acquire("files/../files/a").unwrap();
         assert_eq!((found.digest, found.size), (AssetDigest::of(b"site/files/a"), 12));
         let mut text = String::new();
-        std::io::Read::read_to_string(&mut (found.stored.open)().unwrap(), &mut text).unwrap();
+        Read::read_to_string(&mut (found.stored.open)().unwrap(), &mut text).unwrap();
         assert_eq!(text, "site/files/a", "it can be read again");
     }
 

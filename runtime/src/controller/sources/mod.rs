@@ -14,10 +14,11 @@ mod local;
 #[cfg(test)]
 mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
@@ -50,6 +51,8 @@ pub struct Settings {
     /// PEM file with trusted certificates, in addition to the system's.
     pub ca_file: Option<PathBuf>,
     pub proxy: ProxySettings,
+    /// Checksums from the lock file, by address.
+    pub pins: BTreeMap<String, AssetDigest>,
 }
 
 impl Default for Settings {
@@ -61,6 +64,7 @@ impl Default for Settings {
             timeout: DEFAULT_TIMEOUT,
             ca_file: None,
             proxy: ProxySettings::default(),
+            pins: BTreeMap::new(),
         }
     }
 }
@@ -116,6 +120,15 @@ pub trait Acquire: Send + Sync {
     /// If it is not allowed, or cannot be read.
     fn local(&self, path: &str) -> Result<Acquired, AcquireError>;
 
+    /// Packs the directory at `path` as a tar archive. Reads a file like [`local`](Self::local).
+    ///
+    /// # Errors
+    /// If it is not allowed, or cannot be read.
+    fn directory(&self, path: &str) -> Result<Acquired, AcquireError>;
+
+    /// Returns the checksum of an address for which the manifest has none, if the lock file has it.
+    fn pinned(&self, address: &str) -> Option<AssetDigest>;
+
     /// Fetches the content at `address`, which must have this checksum.
     ///
     /// # Errors
@@ -151,6 +164,9 @@ impl Progress for Silent {
 pub struct Acquirer {
     local: local::Local,
     fetcher: fetch::Fetcher,
+    pins: BTreeMap<String, AssetDigest>,
+    /// Addresses for which the manifest has no checksum.
+    unchecked: Mutex<BTreeSet<String>>,
 }
 
 impl Acquirer {
@@ -161,7 +177,21 @@ impl Acquirer {
     /// If an allowed directory cannot be opened.
     pub fn new(directory: &Path, settings: Settings, places: Places, progress: Arc<dyn Progress>) -> Result<Self, AcquireError> {
         let local = local::Local::new(directory, &settings)?;
-        Ok(Self { local, fetcher: fetch::Fetcher::new(settings, places, progress) })
+        let pins = settings.pins.clone();
+        Ok(Self { local, fetcher: fetch::Fetcher::new(settings, places, progress), pins, unchecked: Mutex::default() })
+    }
+
+    /// Returns the addresses for which a compilation has asked the lock file.
+    pub fn unchecked(&self) -> BTreeSet<String> {
+        self.unchecked.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Downloads an address to the cache, and returns the checksum of what it has now.
+    ///
+    /// # Errors
+    /// If it is not allowed, or cannot be fetched.
+    pub fn checksum_of(&self, address: &str) -> Result<AssetDigest, AcquireError> {
+        self.fetcher.fetch_unknown(address)
     }
 }
 
@@ -172,6 +202,15 @@ impl Acquire for Acquirer {
 
     fn local(&self, path: &str) -> Result<Acquired, AcquireError> {
         self.local.acquire(path)
+    }
+
+    fn directory(&self, path: &str) -> Result<Acquired, AcquireError> {
+        self.local.pack(path)
+    }
+
+    fn pinned(&self, address: &str) -> Option<AssetDigest> {
+        self.unchecked.lock().unwrap_or_else(PoisonError::into_inner).insert(address.to_owned());
+        self.pins.get(address).copied()
     }
 
     fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<Acquired, AcquireError> {

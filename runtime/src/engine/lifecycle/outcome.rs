@@ -36,7 +36,7 @@ impl Attempt {
             unchanged: from.unchanged,
             output: from.output.map(|text| {
                 let end = text.floor_char_boundary(MAX_OUTPUT_BYTES);
-                escape(&text[..end])
+                text[..end].lines().map(escape).collect::<Vec<_>>().join("\n")
             }),
         })
     }

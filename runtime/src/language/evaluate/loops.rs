@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use indexmap::IndexMap;
+
 use super::{Evaluated, Evaluator, Failure, selected};
 use crate::language::functions::Text;
 use crate::language::value::{Data, FileUse, Marks, Taint, Value};
@@ -10,7 +12,7 @@ use crate::model::expression::{Expression, For, ForForm, Kind, SourceSpan};
 /// Results collected so far from the elements of a known collection.
 enum Made {
     List(Vec<Value>),
-    Object(BTreeMap<String, Value>),
+    Object(IndexMap<String, Value>),
     Groups(BTreeMap<String, Vec<Value>>),
 }
 
@@ -35,7 +37,7 @@ impl Evaluator<'_> {
         let mut marks = of.own_marks().clone();
         let mut made = match &each.form {
             ForForm::List | ForForm::Text => Made::List(Vec::new()),
-            ForForm::Object { group: false, .. } => Made::Object(BTreeMap::new()),
+            ForForm::Object { group: false, .. } => Made::Object(IndexMap::new()),
             ForForm::Object { group: true, .. } => Made::Groups(BTreeMap::new()),
         };
         // A list that only combines facts and secrets does not let the host choose among them.
@@ -106,7 +108,7 @@ impl Evaluator<'_> {
         match made {
             Made::List(items) if matches!(each.form, ForForm::Text) => self.join(items, each, span),
             Made::List(items) => self.made(Value::list(items), span),
-            Made::Object(members) => self.made(Value::object(members), span),
+            Made::Object(members) => self.made(Value::ordered_object(members), span),
             Made::Groups(groups) => {
                 let lists = groups.into_iter().map(|(key, items)| Ok((key, self.made(Value::list(items), span)?)));
                 let lists = lists.collect::<Result<_, Failure>>()?;

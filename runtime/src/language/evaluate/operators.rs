@@ -1,7 +1,6 @@
 //! Operators, conditionals, templates and objects.
 
-use std::collections::BTreeMap;
-
+use indexmap::IndexMap;
 use serde_json::Value as Json;
 
 use super::{Evaluated, Evaluator, Failure, selected, whole};
@@ -46,6 +45,9 @@ impl Evaluator<'_> {
                 return selected(self.deferred(Kind::If { condition, then, otherwise }, span, marks)?, taint, &test.span);
             }
         };
+        if !self.in_template {
+            marks.join(&Marks::picked(taint));
+        }
         Ok(selected(chosen, taint, &test.span)?.marked(&marks))
     }
 
@@ -70,11 +72,17 @@ impl Evaluator<'_> {
         if matches!(operator, Operator::And | Operator::Or) {
             return self.logical(operator, left, right, span);
         }
-        let (a, b) = (whole(self.value(left)?)?, whole(self.value(right)?)?);
+        let (a, b) = (self.value(left)?, self.value(right)?);
+        let equality = matches!(operator, Operator::Equal | Operator::NotEqual);
+        // Whether a value is null depends on none of its members, and reveals no secret.
+        let tests_null = equality && (*a.data() == Data::Null || *b.data() == Data::Null);
+        let (a, b) = if tests_null { (a, b) } else { (whole(a)?, whole(b)?) };
         let mut marks = a.marks();
         marks.join(&b.marks());
-        let equality = matches!(operator, Operator::Equal | Operator::NotEqual);
-        let deferred = |value: &Value| matches!(value.data(), Data::Deferred(_)) || equality && !value.is_known();
+        if tests_null {
+            marks = marks.without_sensitivity();
+        }
+        let deferred = |value: &Value| matches!(value.data(), Data::Deferred(_)) || equality && !tests_null && !value.is_known();
         if !equality {
             self.operand(operator, &a, &left.span)?;
             self.operand(operator, &b, &right.span)?;
@@ -224,7 +232,7 @@ impl Evaluator<'_> {
             evaluated.push((name, value));
         }
         let mut marks = Marks::default();
-        let mut object = BTreeMap::new();
+        let mut object = IndexMap::new();
         for ((key, value), (written, _)) in evaluated.iter().zip(members) {
             marks.join(&key.marks());
             match key.data() {
@@ -237,7 +245,7 @@ impl Evaluator<'_> {
                 _ => return Err(Failure::wrong(&written.span, format!("a key must be a string, not {}", key.type_name()))),
             }
         }
-        Ok(self.made(Value::object(object), span)?.marked(&marks))
+        Ok(self.made(Value::ordered_object(object), span)?.marked(&marks))
     }
 
     fn left_over_object(

@@ -52,10 +52,13 @@ impl Token<'_> {
     }
 }
 
+/// More strings within each other than the parser accepts.
+const MAX_STRING_DEPTH: usize = 128;
+
 /// Returns the tokens of a text, without spaces.
 pub fn tokens(text: &str) -> Vec<Token<'_>> {
     let (mut tokens, mut rest) = (Vec::new(), text);
-    while let Some((token, after)) = next(rest) {
+    while let Some((token, after)) = next(rest, 0) {
         let start = text.len() - after.len() - token.text.len();
         tokens.push(Token { start, ..token });
         rest = after;
@@ -63,8 +66,8 @@ pub fn tokens(text: &str) -> Vec<Token<'_>> {
     tokens
 }
 
-/// Returns the first token of a text, and the text after it.
-fn next(text: &str) -> Option<(Token<'_>, &str)> {
+/// Returns the first token of a text, and the text after it. `depth` is the number of strings around it.
+fn next(text: &str, depth: usize) -> Option<(Token<'_>, &str)> {
     let text = text.trim_start_matches([' ', '\t', '\r']);
     let first = text.chars().next()?;
     let (kind, length) = match first {
@@ -72,7 +75,8 @@ fn next(text: &str) -> Option<(Token<'_>, &str)> {
         '#' => (Kind::LineComment, line(text)),
         '/' if text.starts_with("//") => (Kind::LineComment, line(text)),
         '/' if text.starts_with("/*") => (Kind::BlockComment, text.find("*/").map_or(text.len(), |end| end + 2)),
-        '"' => (Kind::Text, string(text)),
+        '"' if depth > MAX_STRING_DEPTH => (Kind::Text, text.len()),
+        '"' => (Kind::Text, string(text, depth + 1)),
         '<' if text.starts_with("<<") => (Kind::Heredoc, heredoc(text)),
         c if c.is_ascii_digit() => (Kind::Word, number(text)),
         c if c != '-' && is_word(c) => (Kind::Word, text.find(|c| !is_word(c)).unwrap_or(text.len())),
@@ -111,7 +115,7 @@ fn number(text: &str) -> usize {
 }
 
 /// Returns the length of the string at the start of a text, with its quotes and templates.
-fn string(text: &str) -> usize {
+fn string(text: &str, depth: usize) -> usize {
     let (mut rest, mut directives) = (&text[1..], 0_usize);
     while let Some(c) = rest.chars().next() {
         if let Some(directive) = rest.strip_prefix("%{") {
@@ -127,7 +131,7 @@ fn string(text: &str) -> usize {
             '"' if directives == 0 => return text.len() - rest.len() + 1,
             '\\' => rest.get(2..).unwrap_or_default(),
             _ if ["$${", "%%{"].iter().any(|escape| rest.starts_with(escape)) => &rest[3..],
-            _ if ["${", "%{"].iter().any(|open| rest.starts_with(open)) => template(&rest[2..]),
+            _ if ["${", "%{"].iter().any(|open| rest.starts_with(open)) => template(&rest[2..], depth),
             c => &rest[c.len_utf8()..],
         };
     }
@@ -135,9 +139,9 @@ fn string(text: &str) -> usize {
 }
 
 /// Returns the text after the `}` that ends a template.
-fn template(mut text: &str) -> &str {
+fn template(mut text: &str, depth: usize) -> &str {
     let mut open = 1_usize;
-    while let Some((token, rest)) = next(text) {
+    while let Some((token, rest)) = next(text, depth) {
         text = rest;
         match token.text {
             "{" => open += 1,

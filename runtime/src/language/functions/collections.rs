@@ -1,7 +1,8 @@
 //! Functions on lists and objects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use indexmap::IndexMap;
 use unicode_segmentation::UnicodeSegmentation as _;
 
 use super::function::{Arguments, Function, Outcome};
@@ -34,6 +35,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("values", &["object"], "Returns the values, in the order of their keys.", |a| Ok(Value::list(a.object(0)?.values().cloned().collect())?)),
     Function::new("lookup", &["object", "key", "default"], "Returns the value of a key, or the default if the key does not exist. Without a default, a missing key is an error.", lookup).optional(1),
     Function::new("merge", &["object"], "Merges all objects into one. For a duplicate key, the last object wins. Ignores null arguments.", merge).rest("objects"),
+    Function::new("deepmerge", &["object"], "Like `merge`, but also merges two objects that have the same key. Lists are replaced.", merge).rest("objects"),
     Function::new("zipmap", &["keys", "values"], "Creates an object from a list of keys and a list of values of the same length.", zipmap),
     Function::new("coalesce", &["value"], "Returns the first value that is neither null nor an empty string.", |a| {
             let first = a.from(0).iter().find(|value| !is_empty(value));
@@ -192,13 +194,25 @@ fn lookup(a: &Arguments<'_>) -> Outcome {
 }
 
 fn merge(a: &Arguments<'_>) -> Outcome {
-    let mut merged = BTreeMap::new();
-    for (index, value) in a.from(0).iter().enumerate() {
-        if *value.data() != Data::Null {
-            merged.extend(a.object(index)?.iter().map(|(key, value)| (key.clone(), value.clone())));
-        }
+    let objects: Vec<&Value> = a.from(0).iter().filter(|value| *value.data() != Data::Null).collect();
+    match objects.iter().find(|value| !matches!(value.data(), Data::Object(_))) {
+        Some(other) => Err(a.wrong(0, "an object", other)),
+        None => merge_objects(&objects, a.function_name() == "deepmerge"),
     }
-    Ok(Value::object(merged)?)
+}
+
+fn merge_objects(objects: &[&Value], is_deep: bool) -> Outcome {
+    let mut merged: IndexMap<String, Value> = IndexMap::new();
+    for (key, new) in objects.iter().flat_map(|object| object.ordered_members()) {
+        let value = match merged.get(key) {
+            Some(old) if is_deep && matches!((old.data(), new.data()), (Data::Object(_), Data::Object(_))) => {
+                merge_objects(&[old, new], true)?.marked(old.own_marks()).marked(new.own_marks())
+            }
+            _ => new.clone(),
+        };
+        merged.insert(key.clone(), value);
+    }
+    Ok(Value::ordered_object(merged)?)
 }
 
 fn zipmap(a: &Arguments<'_>) -> Outcome {
@@ -206,14 +220,14 @@ fn zipmap(a: &Arguments<'_>) -> Outcome {
     if keys.len() != values.len() {
         return Err("`keys` and `values` must have the same length".to_owned());
     }
-    let mut members = BTreeMap::new();
+    let mut members = IndexMap::new();
     for (key, value) in keys.iter().zip(values) {
         match key.data() {
             Data::Text(key) => members.insert(key.to_string(), value.clone()),
             _ => return Err(format!("`keys` must contain only strings, not {}", key.type_name())),
         };
     }
-    Ok(Value::object(members)?)
+    Ok(Value::ordered_object(members)?)
 }
 
 #[cfg(test)]
@@ -248,6 +262,7 @@ mod tests {
             ("lookup", json!([{"a": 1}, "a"]), json!(1)),
             ("lookup", json!([{"a": 1}, "b", 2]), json!(2)),
             ("merge", json!([{"a": 1, "b": 1}, null, {"b": 2}]), json!({"a": 1, "b": 2})),
+            ("deepmerge", json!([{"a": {"x": 1, "y": [1]}}, {"a": {"y": [2]}}]), json!({"a": {"x": 1, "y": [2]}})),
             ("zipmap", json!([["a", "b"], [1, 2]]), json!({"a": 1, "b": 2})),
             ("coalesce", json!([null, "", "x"]), json!("x")),
             ("coalescelist", json!([[], ["a"], ["b"]]), json!(["a"])),

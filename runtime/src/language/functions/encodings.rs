@@ -15,6 +15,7 @@ use serde_json::ser::{PrettyFormatter, Serializer};
 
 use super::function::{Arguments, Function, Outcome};
 use super::yaml;
+use crate::language::notation::Decoded;
 use crate::language::value::{MAX_WEIGHT, Value, ValueError};
 
 /// Maximum number of spaces with which `jsonencode` indents.
@@ -144,17 +145,17 @@ fn json_encode(a: &Arguments<'_>) -> Outcome {
 
 fn json_decode(a: &Arguments<'_>) -> Outcome {
     // The message of the parser can quote the text.
-    let json = serde_json::from_str(a.text(0)?)
+    let Decoded(value) = serde_json::from_str(a.text(0)?)
         .map_err(|error| format!("invalid JSON at line {}, column {}", error.line(), error.column()))?;
-    Ok(Value::from_json(&json)?)
+    Ok(value?)
 }
 
 fn yaml_decode(a: &Arguments<'_>) -> Outcome {
-    let json: Json = serde_saphyr::from_str(a.text(0)?).map_err(|error| match error.location() {
+    let Decoded(value) = serde_saphyr::from_str(a.text(0)?).map_err(|error| match error.location() {
         Some(location) => format!("invalid YAML at line {}, column {}", location.line(), location.column()),
         None => "invalid YAML".to_owned(),
     })?;
-    Ok(Value::from_json(&json)?)
+    Ok(value?)
 }
 
 fn csv_decode(a: &Arguments<'_>) -> Outcome {

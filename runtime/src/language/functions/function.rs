@@ -180,6 +180,10 @@ pub struct Arguments<'a> {
 }
 
 impl<'a> Arguments<'a> {
+    pub(super) fn function_name(&self) -> &'static str {
+        self.function.name
+    }
+
     pub(super) fn count(&self) -> usize {
         self.values.len()
     }

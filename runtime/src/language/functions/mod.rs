@@ -16,12 +16,14 @@ mod numbers;
 mod patterns;
 mod sets;
 mod special;
+mod structure;
 mod text;
 mod times;
 mod versions;
 mod yaml;
 
 pub use function::{Function, Run, SLOW_STEPS, Special, Text, scalar_text};
+pub use structure::{compares_members, inspected};
 
 const TABLES: [&[Function]; 13] = [
     text::FUNCTIONS,

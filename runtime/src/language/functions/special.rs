@@ -84,7 +84,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     Function::special(
         "jinjafile",
         &["path", "variables"],
-        "Renders a file in the manifest's directory as a Jinja template. The variables must be known on the controller. Beside the usual filters, it has these of Ansible: `b64decode`, `b64encode`, `basename`, `bool`, `combine`, `difference`, `dirname`, `flatten`, `from_json`, `from_yaml`, `intersect`, `quote`, `regex_replace`, `ternary`, `to_json`, `to_nice_json`, `to_nice_yaml`, `to_yaml`, `union`.",
+        "Renders a file in the manifest's directory as a [Jinja template](jinja.md), as Ansible does. The variables must be known on the controller.",
         Special::JinjaFile,
     ),
     Function::special(

@@ -10,8 +10,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("lower", &["string"], "Converts all letters to lower case.", |a| Ok(Value::text(a.text(0)?.to_lowercase())?)),
     Function::new("title", &["string"], "Converts the first letter of each word to upper case.", title),
     Function::new("trim", &["string", "characters"], "Removes the given characters from both ends of the string.", |a| {
-        let characters = a.text(1)?;
-        Ok(Value::text(a.text(0)?.trim_matches(|c| characters.contains(c)))?)
+        let characters: std::collections::BTreeSet<char> = a.text(1)?.chars().collect();
+        Ok(Value::text(a.text(0)?.trim_matches(|c| characters.contains(&c)))?)
     }),
     Function::new("trimspace", &["string"], "Removes white space from both ends of the string.", |a| {
         Ok(Value::text(a.text(0)?.trim())?)

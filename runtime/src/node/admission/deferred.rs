@@ -7,10 +7,10 @@ use serde_json::Value as Json;
 
 use super::AdmissionError;
 use crate::engine::{Child, Module, ParameterError, Parameters};
-use crate::language::check_travelled;
+use crate::language::{check_travelled, slots};
 use crate::model::catalog::{DeferredBlock, Resource, State};
 use crate::model::description::{Attribute, BlockKind, Description};
-use crate::model::expression::{Expression, Kind};
+use crate::model::expression::Expression;
 use crate::model::provider::ProviderDescription;
 
 /// Checks the blocks, the attributes and the footprint of a deferred resource.
@@ -105,14 +105,11 @@ impl Parameters for OptionLiterals {
     }
 }
 
-/// Returns the value of a literal. Other expressions are deferred, because their values depend on
-/// the node.
+/// Returns the value of a literal, with slots for its sensitive parts. Other expressions are deferred, because their values
+/// depend on the node.
 fn literal(expression: Option<&Expression>) -> Result<Option<Json>, ParameterError> {
-    match expression.map(|expression| &expression.kind) {
-        None | Some(Kind::Literal(Json::Null)) => Ok(None),
-        Some(Kind::Literal(value)) => Ok(Some(value.clone())),
-        Some(_) => Err(ParameterError::Deferred),
-    }
+    let value = expression.map(|expression| slots::outline(expression).ok_or(ParameterError::Deferred)).transpose()?;
+    Ok(value.filter(|value| !value.is_null()))
 }
 
 /// Checks that the type has every block, and that the number and the labels of the blocks match

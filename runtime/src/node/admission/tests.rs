@@ -80,6 +80,7 @@ fn sample() -> Catalog {
         owner: "site".parse().unwrap(),
         serial: 1,
         audience: Vec::new(),
+        host: None,
         target_facts: BTreeMap::new(),
         providers: BTreeMap::new(),
         modules: BTreeMap::from([("file".parse().unwrap(), module)]),

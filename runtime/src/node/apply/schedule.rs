@@ -54,6 +54,18 @@ impl Schedule {
         Some(next)
     }
 
+    /// Returns the resources that must end before the one at `index`, directly or through others.
+    pub(super) fn required_by(&self, index: usize) -> BTreeSet<usize> {
+        let mut required = BTreeSet::new();
+        // The catalog has each resource after those that it requires.
+        for other in (0..index).rev() {
+            if self.dependents[other].iter().any(|dependent| *dependent == index || required.contains(dependent)) {
+                required.insert(other);
+            }
+        }
+        required
+    }
+
     /// Returns true if every resource has ended.
     #[cfg(test)]
     pub(super) fn is_over(&self) -> bool {
@@ -145,6 +157,7 @@ mod tests {
             owner: "m".parse().unwrap(),
             serial: 0,
             audience: vec![],
+            host: None,
             target_facts: BTreeMap::new(),
             providers: BTreeMap::new(),
             modules: BTreeMap::new(),

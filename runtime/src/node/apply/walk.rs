@@ -5,18 +5,21 @@
 //! the next. One lock protects the shared state. No thread holds it while it processes a resource.
 //! Further threads take the places of resources that wait for a package transaction.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use host_functions::access::{ANY, Domain, PATH};
 use tokio::runtime::Handle;
 
 use super::resource::Ended;
 use super::run::Run;
 use super::schedule::{Schedule, Unmet};
 use super::{Observer, resource};
-use crate::model::catalog::Catalog;
+use crate::model::catalog::{Catalog, Claim, DIRECTORY, Effect, Resource};
 use crate::model::key::Key;
+use crate::model::properties::Properties;
 use crate::model::report::{Action, Outcome, ResourceReport, RunMode};
 use crate::node::journal::JournalError;
 use crate::node::resolve::{DeferredResource, NodeResource, ResolvedCatalog, ResolvedResource};
@@ -56,6 +59,8 @@ pub fn walk(
         reports: vec![None; count],
         at_work: 0,
         edited: BTreeSet::new(),
+        runs_command: false,
+        missing_directories: BTreeMap::new(),
         changed: 0,
         postponed: VecDeque::new(),
         broken: None,
@@ -149,13 +154,13 @@ impl Drop for AtWork<'_, '_> {
         let mut walk = self.shared.lock();
         walk.at_work -= 1;
         let catalog = walk.catalog;
+        walk.runs_command &= !walk.is_serial(self.job.index);
         for file in edited_files(catalog, self.job.index) {
             walk.edited.remove(file);
         }
         match self.ended.take() {
-            Some(Ok(ended)) if ended.has_obstacle && !walk.fail_fast => {
-                let changed = walk.changed;
-                walk.postponed.push_back((self.job.clone(), ended, changed));
+            Some(Ok(ended)) if (ended.has_obstacle || walk.is_unknown(&ended)) && !walk.fail_fast => {
+                walk.postponed.push_back((self.job.clone(), ended));
             }
             Some(ended) => walk.ended(self.job.index, ended),
             None => walk.stop(),
@@ -170,6 +175,8 @@ struct Job {
     /// Index in the catalog.
     index: usize,
     task: Task,
+    /// Number of changes before its start. It may have missed any later one.
+    changed: usize,
 }
 
 #[derive(Clone)]
@@ -182,7 +189,24 @@ enum Task {
 /// the same time.
 fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
     let claims = catalog.resources[index].claims.iter();
-    claims.filter(|claim| claim.is_on_part_of_file()).map(|claim| &claim.key)
+    claims.filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY).map(|claim| &claim.key)
+}
+
+/// Returns true if a resource may run any program, and does not say that others may run at the same time.
+fn runs_any_program(catalog: &Catalog, index: usize) -> bool {
+    let is_any = |effect: &&Effect| effect.domain == Domain::Process.as_str() && effect.key.0 == ANY.as_bytes();
+    let mut effects = catalog.resources[index].effects.iter().filter(is_any);
+    effects.any(|effect| effect.actions.iter().any(|action| action == "run") && effect.qualifier.as_deref() != Some("parallel"))
+}
+
+fn changes(effect: &Effect) -> bool {
+    effect.actions.iter().any(|action| !matches!(action.as_str(), "read" | "query" | "connect"))
+}
+
+/// Returns true if the resource may put a link above `directory`.
+fn is_link_above(resource: &Resource, directory: &[u8]) -> bool {
+    let is_above = resource.affected_paths.iter().any(|path| directory.starts_with(&path.0));
+    is_above && Properties::of(resource).declares("target")
 }
 
 struct Walk<'a> {
@@ -195,11 +219,15 @@ struct Walk<'a> {
     at_work: usize,
     /// Files of which resources in progress change a part.
     edited: BTreeSet<&'a Key>,
+    /// True while a [serial](Self::is_serial) resource is in progress.
+    runs_command: bool,
+    /// Directories of new objects in a plan. True for one that nothing creates.
+    missing_directories: BTreeMap<Vec<u8>, bool>,
     /// Number of resources that have changed the node.
     changed: usize,
-    /// Resources that an obstacle stopped, with their result and the number of changes before it. They
+    /// Resources that an obstacle stopped, with their result. They
     /// are retried once all others have ended, if there were further changes.
-    postponed: VecDeque<(Job, Ended, usize)>,
+    postponed: VecDeque<(Job, Ended)>,
     broken: Option<JournalError>,
     stopping: bool,
     fail_fast: bool,
@@ -214,8 +242,11 @@ impl Walk<'_> {
             self.stop();
         }
         while !self.stopping {
-            let (catalog, edited) = (self.catalog, &self.edited);
-            let is_free = |index| edited_files(catalog, index).all(|file| !edited.contains(file));
+            let (catalog, edited, runs_command) = (self.catalog, &self.edited, self.runs_command);
+            let is_free = |index| {
+                edited_files(catalog, index).all(|file| !edited.contains(file))
+                    && !(runs_command && runs_any_program(catalog, index))
+            };
             let Some(index) = self.schedule.next(is_free) else { return self.next_postponed() };
             let task = match self.planned[index].take().expect("each resource starts once") {
                 NodeResource::Ended(report) => {
@@ -229,10 +260,16 @@ impl Walk<'_> {
             };
             self.observer.started(&self.catalog.resources[index].id);
             self.at_work += 1;
+            self.runs_command |= self.is_serial(index);
             self.edited.extend(edited_files(self.catalog, index));
-            return Some(Job { index, task });
+            return Some(Job { index, task, changed: self.changed });
         }
         None
+    }
+
+    /// Returns true if the resource must not run beside another such one. Two commands may change the same thing unseen.
+    fn is_serial(&self, index: usize) -> bool {
+        self.run.mode == RunMode::Apply && runs_any_program(self.catalog, index)
     }
 
     /// Starts no further resource.
@@ -243,10 +280,10 @@ impl Walk<'_> {
 
     fn next_postponed(&mut self) -> Option<Job> {
         while self.at_work == 0 {
-            let (job, ended, changed) = self.postponed.pop_front()?;
-            if changed < self.changed {
+            let (job, ended) = self.postponed.pop_front()?;
+            if job.changed < self.changed {
                 self.at_work += 1;
-                return Some(job);
+                return Some(Job { changed: self.changed, ..job });
             }
             self.ended(job.index, Ok(ended));
         }
@@ -255,7 +292,7 @@ impl Walk<'_> {
 
     /// Returns all reports. Call this once no resource is in progress.
     fn over(mut self) -> Result<Vec<ResourceReport>, JournalError> {
-        for (job, ended, _) in std::mem::take(&mut self.postponed) {
+        for (job, ended) in std::mem::take(&mut self.postponed) {
             self.ended(job.index, Ok(ended));
         }
         for index in self.schedule.abandon() {
@@ -270,7 +307,14 @@ impl Walk<'_> {
 
     fn ended(&mut self, index: usize, ended: Result<Ended, JournalError>) {
         match ended {
-            Ok(ended) => {
+            Ok(mut ended) => {
+                if self.is_unknown(&ended) && self.is_provided(index, ended.report.reason.as_deref().unwrap_or_default()) {
+                    (ended.report.outcome, ended.report.incomplete_preview) = (Outcome::WouldChange, ended.report.reason.take());
+                }
+                if self.run.mode == RunMode::Noop {
+                    self.mark_outdated_query(index, &mut ended);
+                    self.check_directory(index, &mut ended.report);
+                }
                 let report = self.run.note_outputs(ended);
                 let outcome = report.outcome;
                 self.changed += usize::from(outcome == Outcome::Changed);
@@ -290,6 +334,76 @@ impl Walk<'_> {
                 self.broken.get_or_insert(error);
             }
         }
+    }
+
+    /// Hides the outputs of a resource that only reads and comes after a change of this plan, because the apply may get another one.
+    fn mark_outdated_query(&self, index: usize, ended: &mut Ended) {
+        let only_reads = self.catalog.resources[index].all_claims().next().is_none()
+            && !self.catalog.resources[index].effects.iter().any(changes);
+        if !only_reads || ended.outputs.is_none() || ended.report.outcome != Outcome::Unchanged {
+            return;
+        }
+        let mut required = self.schedule.required_by(index).into_iter().filter_map(|other| self.reports[other].as_ref());
+        if let Some(changing) = required.find(|report| report.outcome == Outcome::WouldChange) {
+            ended.report.incomplete_preview = Some(format!("the answer is known only after the change of `{}`", changing.id));
+            (ended.report.outcome, ended.outputs) = (Outcome::WouldChange, None);
+        }
+    }
+
+    /// Reports a new object whose directory neither exists nor can come from the manifest.
+    fn check_directory(&mut self, index: usize, report: &mut ResourceReport) {
+        let (resources, node) = (&self.catalog.resources, &self.run.node);
+        let is_new = report.outcome == Outcome::WouldChange && report.action == Action::Create;
+        let [path] = resources[index].affected_paths.as_slice() else { return };
+        let is_file = resources[index].claims.iter().any(|claim| claim.key == *path);
+        let Some(slash) = path.0.iter().rposition(|byte| *byte == b'/').filter(|slash| is_new && is_file && *slash > 0) else {
+            return;
+        };
+        let directory = &path.0[..slash];
+        let real = LazyCell::new(|| node.real_directory(directory).unwrap_or_default());
+        let may_create = |effect: &Effect| match effect.domain.as_str() {
+            PATH => {
+                let tree = effect.key.0.strip_suffix(b"**").filter(|tree| directory.starts_with(tree));
+                changes(effect) && (effect.key.0 == directory || effect.key.0 == *real || tree.is_some())
+            }
+            _ => changes(effect),
+        };
+        let is_missing = self.missing_directories.entry(directory.to_vec()).or_insert_with(|| {
+            matches!(node.path_exists(directory), Ok(false))
+                && !resources.iter().any(|resource| {
+                    resource.providers.is_some() || resource.effects.iter().any(may_create) || is_link_above(resource, directory)
+                })
+        });
+        if *is_missing {
+            let directory = Key(directory.to_vec());
+            report.reason = Some(format!("the directory `{directory}` does not exist; declare it as well"));
+            (report.outcome, report.action, report.changes) = (Outcome::CannotPlan, Action::Skip, Vec::new());
+        }
+    }
+
+    /// Returns true if a plan cannot tell what the resource needs.
+    fn is_unknown(&self, ended: &Ended) -> bool {
+        self.run.mode == RunMode::Noop && ended.report.outcome == Outcome::CannotPlan
+    }
+
+    /// Returns true if a change of this plan may bring what the resource at `index` lacks for this `reason`: the change of
+    /// a resource that it requires, that claims the missing object, or that installs a package.
+    fn is_provided(&self, index: usize, reason: &str) -> bool {
+        let lacks_file = reason.contains("`/") && reason.contains("does not exist");
+        let provides = |claim: &Claim| {
+            reason.contains(&format!("`{}`", claim.key)) || (lacks_file && claim.domain == Domain::Package.as_str())
+        };
+        let required = self.schedule.required_by(index);
+        let would_change =
+            |other: &usize| self.reports[*other].as_ref().is_some_and(|report| report.outcome == Outcome::WouldChange);
+        let is_provider = |other: usize| {
+            let is_own = |claim: &Claim| {
+                claim.is_on_part_of_file() && self.catalog.resources[index].claims.iter().any(|own| own.key == claim.key)
+            };
+            required.contains(&other)
+                || self.catalog.resources[other].claims.iter().any(|claim| provides(claim) && !is_own(claim))
+        };
+        (0..self.reports.len()).filter(would_change).any(is_provider)
     }
 
     fn unmet(&mut self, unmet: &Unmet) {

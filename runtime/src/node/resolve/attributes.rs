@@ -242,7 +242,9 @@ impl DeferredAttributes {
         let sensitive = settled.sensitive || attribute.sensitive;
         self.reads.sensitive.set(self.reads.sensitive.get() || sensitive);
         // Check the real value. The module receives a slot in place of each sensitive part.
-        let value = attribute.check(settled.json).map_err(|mismatch| self.fail(mismatch.to_string()))?;
+        let converted = settled.value.converted_for(attribute);
+        let value =
+            attribute.check(converted.json().unwrap_or(settled.json)).map_err(|mismatch| self.fail(mismatch.to_string()))?;
         let mut addresses = value.iter().flat_map(|value| attribute.attribute_type.addresses(value));
         if addresses.any(|address| !self.goes_after(address)) {
             return Err(self.fail(format!("`{name}` names a resource that the bundle does not order before this one")));
@@ -251,7 +253,7 @@ impl DeferredAttributes {
             return Ok(None);
         }
         let path = SlotPath::attribute(&self.id, &self.path(name));
-        let concealed = slots::conceal(&settled.value, attribute.sensitive, &path, &mut self.reads.slots.borrow_mut());
+        let concealed = slots::conceal(&converted, attribute.sensitive, &path, &mut self.reads.slots.borrow_mut());
         concealed.map_err(|_| self.fail(format!("a sensitive part of `{name}` is nested too deep, or its keys are too long")))
     }
 

@@ -12,10 +12,12 @@ use host_functions::tree::{Holder, PathClaims};
 use serde::{Deserialize, Serialize};
 
 use super::NodeResource;
-use crate::model::catalog::{Catalog, Claim};
+use crate::model::catalog::{Catalog, Claim, DIRECTORY, PERMISSIONS, REST};
+use crate::model::ids::TypeName;
 use crate::model::key::Key;
+use crate::model::properties::{OWNERSHIP, Properties};
 use crate::model::report::Outcome;
-use crate::node::admission::Admitted;
+use crate::node::admission::{Admitted, AdmittedModule};
 
 /// Suffix of a claim on a tree.
 const TREE: &[u8] = b"/**";
@@ -66,7 +68,17 @@ pub(super) struct CatalogClaims {
     catalog: Arc<Catalog>,
     /// True for each resource that takes its claims, in the order of the catalog.
     takes: Vec<bool>,
-    by_path: OnceLock<BTreeMap<Vec<u8>, Vec<usize>>>,
+    by_path: OnceLock<BTreeMap<Vec<u8>, Vec<Entry>>>,
+    properties: Vec<OnceLock<Properties>>,
+    /// For owner, group and mode, whether a type has that attribute.
+    attributes: BTreeMap<TypeName, [bool; 3]>,
+}
+
+/// A claim of the resource at `index`, or a file of its `tree`.
+#[derive(Debug)]
+struct Entry {
+    index: usize,
+    qualifier: String,
 }
 
 impl CatalogClaims {
@@ -75,31 +87,87 @@ impl CatalogClaims {
             NodeResource::Ended(report) => !matches!(report.outcome, Outcome::Skipped | Outcome::NoProvider),
             NodeResource::Resolved(_) | NodeResource::Deferred(_) => true,
         };
-        let takes = resources.iter().map(takes).collect();
-        Self { catalog: Arc::clone(&admitted.catalog), takes, by_path: OnceLock::new() }
+        let (takes, properties) = resources.iter().map(|resource| (takes(resource), OnceLock::new())).unzip();
+        let has =
+            |module: &AdmittedModule, name| module.module.description().attributes.iter().any(|attribute| attribute.name == name);
+        let attributes =
+            admitted.modules.iter().map(|(type_name, module)| (type_name.clone(), OWNERSHIP.map(|name| has(module, name))));
+        Self {
+            catalog: Arc::clone(&admitted.catalog),
+            takes,
+            by_path: OnceLock::new(),
+            properties,
+            attributes: attributes.collect(),
+        }
     }
 
-    fn by_path(&self) -> &BTreeMap<Vec<u8>, Vec<usize>> {
+    fn properties(&self, index: usize) -> &Properties {
+        self.properties[index].get_or_init(|| Properties::of(&self.catalog.resources[index]))
+    }
+
+    fn by_path(&self) -> &BTreeMap<Vec<u8>, Vec<Entry>> {
         self.by_path.get_or_init(|| {
-            let mut by_path = BTreeMap::<_, Vec<usize>>::new();
+            let mut by_path = BTreeMap::<_, Vec<Entry>>::new();
             for (index, resource) in self.catalog.resources.iter().enumerate().filter(|(index, _)| self.takes[*index]) {
-                for claim in resource.all_claims().filter(|claim| claim.domain == "path") {
-                    by_path.entry(claim.key.0.clone()).or_default().push(index);
+                for Claim { key, qualifier, .. } in resource.all_claims().filter(|claim| claim.domain == "path") {
+                    by_path.entry(key.0.clone()).or_default().push(Entry { index, qualifier: qualifier.clone() });
+                    let Some(directory) = key.0.strip_suffix(b"**").filter(|_| qualifier == REST) else { continue };
+                    for name in self.properties(index).files.iter().flatten() {
+                        let entry = Entry { index, qualifier: String::new() };
+                        by_path.entry([directory, name.as_bytes()].concat()).or_default().push(entry);
+                    }
                 }
             }
             by_path
         })
     }
+
+    /// Returns the entries on `path` and then those on the trees around it, nearest first, each with its key.
+    fn around<'c>(&'c self, path: &'c [u8]) -> impl Iterator<Item = (&'c [u8], &'c Entry)> {
+        let slashes = path.iter().enumerate().rev().filter(|(_, byte)| **byte == b'/');
+        let keys = std::iter::once(path.to_vec()).chain(slashes.map(|(slash, _)| [&path[..slash], TREE].concat()));
+        let found = keys.filter_map(|key| self.by_path().get_key_value(&key));
+        found.flat_map(|(key, entries)| entries.iter().map(move |entry| (key.as_slice(), entry)))
+    }
+
+    fn address(&self, entry: &Entry) -> String {
+        self.catalog.resources[entry.index].id.to_string()
+    }
 }
 
 impl PathClaims for CatalogClaims {
     fn other_holder(&self, path: &[u8], resource: &str) -> Option<Holder> {
-        let slashes = path.iter().enumerate().filter(|(_, byte)| **byte == b'/').map(|(at, _)| at);
-        let around = slashes.map(|slash| [&path[..slash], TREE].concat());
-        std::iter::once(path.to_vec()).chain(around).find_map(|key| {
-            let holders = self.by_path().get(&key)?.iter().map(|index| self.catalog.resources[*index].id.to_string());
-            holders.into_iter().find(|holder| holder != resource).map(|resource| Holder { resource, path: key })
-        })
+        let holders = self.around(path).filter(|(_, entry)| entry.qualifier != PERMISSIONS);
+        holders
+            .map(|(key, entry)| Holder { resource: self.address(entry), path: key.to_vec() })
+            .find(|holder| holder.resource != resource)
+    }
+
+    fn declared_by_others(&self, directory: &[u8], path: &[u8], resource: &str) -> Option<[bool; 3]> {
+        let own = self.by_path().get(&[directory, TREE].concat())?.iter().find(|entry| self.address(entry) == resource)?;
+        let mut declared = None;
+        for (key, entry) in self.around(path).filter(|(_, entry)| entry.index != own.index) {
+            let (theirs, is_tree) = (self.properties(entry.index), key.ends_with(TREE));
+            let is_nearer = key.strip_suffix(TREE).unwrap_or(key).len() > directory.len();
+            // An archive leaves to `permissions` what it does not declare itself.
+            let fills_in = is_tree && entry.qualifier == PERMISSIONS && own.qualifier != PERMISSIONS;
+            let is_specific = match entry.qualifier.as_str() {
+                DIRECTORY => false,
+                REST => is_nearer && theirs.files.is_none(),
+                PERMISSIONS => is_nearer,
+                _ => true,
+            };
+            if is_specific || fills_in {
+                let described =
+                    self.attributes.get(&self.catalog.resources[entry.index].id.type_name).copied().unwrap_or_default();
+                for ((flag, name), is_described) in declared.get_or_insert([false; 3]).iter_mut().zip(OWNERSHIP).zip(described) {
+                    // A type without the attribute has its own idea of it.
+                    *flag |= !is_tree && !is_described;
+                    *flag |= theirs.declares(name) && (is_specific || !self.properties(own.index).declares(name));
+                }
+            }
+        }
+        declared
     }
 }
 

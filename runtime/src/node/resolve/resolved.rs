@@ -144,7 +144,9 @@ impl ResolvedResource {
 
     /// Returns the files that the resource may write its secrets to.
     pub(super) fn secret_files(&self) -> impl Iterator<Item = SecretFile> {
-        let has_secret = self.semantics().assets.iter().any(|asset| asset.slot().is_some());
+        let is_editor = self.semantics().capabilities.iter().any(|name| name == host_functions::access::READ_SECRET_FILES);
+        let has_secret =
+            self.semantics().assets.iter().any(|asset| asset.slot().is_some()) || (is_editor && !self.secrets.is_empty());
         let paths = policy::secret_paths(self.resource()).filter(move |path| has_secret && !path.ends_with(b"/**"));
         paths.map(|path| SecretFile { path: path.to_vec(), widest_mode: self.secret_limit.as_ref().map(|limit| limit.mode) })
     }

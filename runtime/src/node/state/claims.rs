@@ -8,7 +8,7 @@ use host_functions::text::escape;
 use serde_json::Value as Json;
 
 use crate::model::canonical::CanonicalJson;
-use crate::model::catalog::{Claim, REST};
+use crate::model::catalog::{Claim, DIRECTORY, REST};
 use crate::model::ids::{OwnerName, ResourceId};
 
 /// Maximum number of conflicts in a list. One is enough to refuse a run. The limit keeps a hostile
@@ -141,7 +141,9 @@ impl ClaimIndex {
     pub(super) fn check(&self, wanted: &Held, conflicts: &mut Conflicts) {
         for index in self.overlapping(&wanted.claim) {
             let held = &self.held[index];
-            let can_share = held.resource == wanted.resource || held.claim.leaves_room(&wanted.claim);
+            let can_share = held.resource == wanted.resource
+                || held.claim.leaves_room(&wanted.claim)
+                || held.claim.is_object_and_part(&wanted.claim);
             if held.owner == wanted.owner && can_share {
                 continue;
             }
@@ -165,9 +167,9 @@ impl ClaimIndex {
     fn overlapping<'a>(&'a self, claim: &'a Claim) -> Box<dyn Iterator<Item = usize> + 'a> {
         let of_qualifier = |qualifier: &str| self.by_qualifier.get(&(claim.domain.clone(), qualifier.to_owned()));
         let maps = match (claim.is_on_whole(), claim.domain == PATH) {
-            (true, _) => [self.all.get(&claim.domain), None, None, None],
-            (false, false) => [of_qualifier(&claim.qualifier), of_qualifier("*"), None, None],
-            (false, true) => [of_qualifier(&claim.qualifier), of_qualifier("*"), of_qualifier(""), of_qualifier(REST)],
+            (true, _) => vec![self.all.get(&claim.domain)],
+            (false, false) => [&claim.qualifier, "*"].map(of_qualifier).into(),
+            (false, true) => [&claim.qualifier, "*", "", REST, DIRECTORY].map(of_qualifier).into(),
         };
         Box::new(maps.into_iter().flatten().flat_map(move |map| overlapping_keys(map, claim)))
     }

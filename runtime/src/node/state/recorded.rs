@@ -68,6 +68,15 @@ impl View {
 }
 
 impl View {
+    /// Returns the end of the last apply of `owner`, in Unix milliseconds.
+    ///
+    /// # Errors
+    /// If the database cannot be read.
+    pub fn last_applied(&self, owner: &OwnerName) -> Result<Option<i64>, StoreError> {
+        let sql = "SELECT max(ended_at) FROM runs WHERE owner = ?1 AND kind = 'apply' AND ending != 'refused'";
+        self.connection.query_row(sql, [owner.as_str()], |row| row.get(0)).map_err(self.failed("read the runs"))
+    }
+
     /// Returns true if a manifest wants the objects of its resources deleted once they are no longer declared.
     ///
     /// # Errors

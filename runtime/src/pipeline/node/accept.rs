@@ -1,6 +1,6 @@
 //! Reads the values on the node that differ from a manifest, so that the manifest can take them over.
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::context::RunContext;
 use super::error::NodeError;
@@ -17,7 +17,7 @@ use crate::pipeline::error::RunError;
 pub struct Observed {
     pub outcome: Outcome,
     pub action: Action,
-    /// Attributes that differ, with their value on the node. Null if it has none, or a sensitive one.
+    /// Attributes that differ, with their value on the node. An object has only the members that differ. Null if it has none, or a sensitive one.
     /// Empty if the object would not be updated, but created or replaced.
     pub values: Vec<(String, Json)>,
 }
@@ -36,13 +36,24 @@ pub fn observe(request: &NodeRequest, id: &ResourceId) -> Result<Option<Observed
     let declared = catalog.resources.iter().find(|resource| resource.id == *id);
     // A resource that manages a part of a file must not take over the rest.
     let claim = declared.and_then(|resource| own_claim(id, &resource.claims)).filter(|claim| claim.qualifier.is_empty());
-    let value = |change: &Change| match (&change.diff, claim) {
-        (Some(diff), Some(claim)) => content(request, diff, &claim.key.0),
-        (Some(_), None) => Ok(Json::Null),
-        _ => Ok(change.before.clone().filter(|value| !is_masked(&value.to_string())).unwrap_or_default()),
-    };
-    let values = resource.changes.iter().map(|change| Ok((change.attribute.clone(), value(change)?)));
-    let values = values.collect::<Result<_, RunError>>()?;
+    let is_known = |value: &Json| !is_masked(&value.to_string());
+    let mut values = Vec::new();
+    for Change { attribute, before, diff, .. } in &resource.changes {
+        match (diff, before.clone().filter(is_known)) {
+            // The type has read these attributes from its file.
+            (Some(diff), Some(Json::Object(attributes))) if !is_masked(diff) => values.extend(attributes),
+            (Some(diff), _) => {
+                let text = claim.filter(|_| attribute == "content").map(|claim| content(request, diff, &claim.key.0));
+                values.push((attribute.clone(), text.transpose()?.unwrap_or_default()));
+            }
+            // The time follows from the schedule.
+            (None, None) if attribute == "next_run" => {}
+            (None, before) => values.push(match (attribute.split_once('.'), before) {
+                (Some((name, member)), Some(before)) => (name.to_owned(), json!({ member: before })),
+                (_, before) => (attribute.clone(), before.unwrap_or_default()),
+            }),
+        }
+    }
     Ok(Some(Observed { outcome: resource.outcome, action: resource.action, values }))
 }
 

@@ -9,9 +9,10 @@ use host_functions::access::PATH;
 
 use super::undeclared::own_claim;
 use crate::engine::Module;
-use crate::model::catalog::{Claim, Resource};
+use crate::model::catalog::{Claim, DIRECTORY, PERMISSIONS, REST, Resource};
 use crate::model::digest::AssetDigest;
 use crate::model::ids::ResourceId;
+use crate::model::properties::Properties;
 use crate::node::admission::Admitted;
 use crate::node::journal::{Recorded, Removal};
 use crate::node::resolve::{RealDirectories, listed_parts};
@@ -56,7 +57,7 @@ fn address(id: &ResourceId, held: &Claim) -> Option<ResourceId> {
 }
 
 /// Returns the claims of one resource, with their declared paths and with symbolic links resolved.
-fn with_real_paths<'c>(node: &Node, claims: impl IntoIterator<Item = &'c Claim>) -> Vec<Claim> {
+pub(super) fn with_real_paths<'c>(node: &Node, claims: impl IntoIterator<Item = &'c Claim>) -> Vec<Claim> {
     let mut claims = claims.into_iter().cloned().collect();
     RealDirectories::default().add_claims(node, &mut claims);
     claims
@@ -65,6 +66,16 @@ fn with_real_paths<'c>(node: &Node, claims: impl IntoIterator<Item = &'c Claim>)
 /// Returns the claims of all resources, [`with_real_paths`].
 pub(super) fn declared_claims(admitted: &Admitted, node: &Node) -> BTreeSet<Claim> {
     admitted.catalog.resources.iter().flat_map(|resource| with_real_paths(node, resource.all_claims())).collect()
+}
+
+/// Returns the claims that decide what is in a file. Others only set its owner and mode, or fill a directory above it.
+pub(super) fn content_claims(resource: &Resource) -> impl Iterator<Item = &Claim> {
+    let has_no_content = LazyCell::new(|| Properties::of(resource).has_no_content());
+    resource.all_claims().filter(move |claim| match claim.qualifier.as_str() {
+        REST | PERMISSIONS | DIRECTORY => false,
+        "" => claim.domain != PATH || !*has_no_content,
+        _ => true,
+    })
 }
 
 /// Returns the parts of files that runs have added and that no resource lists now, such as SSH keys. Each
@@ -77,7 +88,7 @@ pub(super) fn dropped_parts(
     module: impl Fn(&ResourceId) -> Option<Module>,
 ) -> Vec<DroppedPart> {
     let resources = &admitted.catalog.resources;
-    let listed = LazyCell::new(|| declared_claims(admitted, node));
+    let listed = LazyCell::new(|| BTreeSet::from_iter(with_real_paths(node, resources.iter().flat_map(content_claims))));
     let is_listed = |claim: &Claim| listed.iter().any(|other| other.overlaps(claim));
     let is_used = |claim: &Claim| listed.contains(claim) || with_real_paths(node, [claim]).iter().any(is_listed);
     let mut dropped = Vec::new();

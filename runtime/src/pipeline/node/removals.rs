@@ -8,17 +8,19 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use host_functions::Node;
 use host_functions::access::PATH;
 use serde_json::Value as Json;
 
 use super::context::RunContext;
 use super::error::NodeError;
 use super::migration::records;
-use super::old_objects::{ClaimsOf, declared_claims, dropped_parts, moved};
+use super::old_objects::{ClaimsOf, content_claims, declared_claims, dropped_parts, moved, with_real_paths};
 use super::undeclared::own_claim;
-use crate::model::catalog::{Claim, Edge, EdgeReason, Module, REST, Resource};
+use crate::model::catalog::{Claim, DIRECTORY, Edge, EdgeReason, Module, REST, Resource};
 use crate::model::description::CONFIGURATION;
 use crate::model::ids::{OwnerName, ProviderName, ResourceId};
+use crate::model::properties::Properties;
 use crate::model::report::{Note, Outcome, ResourceReport, Severity};
 use crate::node::admission::{Admitted, AdmittedModule, AdmittedProvider, Builtins, builtin_modules};
 use crate::node::apply::Unresolved;
@@ -79,11 +81,19 @@ pub(super) fn add(
         return Ok(kept);
     }
     let in_use = declared_claims(admitted, &context.node);
+    let contents = with_real_paths(&context.node, admitted.catalog.resources.iter().flat_map(content_claims));
     let (mut removals, mut notes) = (Vec::new(), Vec::new());
+    let last_applied = view.last_applied(&owner)?.unwrap_or_default();
+    let is_new = |resource: &&Resource| {
+        recorded.get(&resource.id).is_none_or(|recorded| resource.state.desired() != Some(&recorded.inputs))
+    };
     for (&id, recorded) in &gone {
         // Without a claim, the object may belong to somebody else.
         let Some(claims) = own.get(id) else { continue };
-        let is_used = |claim: &Claim| in_use.iter().any(|other| other.overlaps(claim) && !other.leaves_room(claim));
+        let is_used = |claim: &Claim| match claim.is_on_part_of_file() {
+            true => contents.iter().any(|other| other.overlaps(claim)),
+            false => in_use.iter().any(|other| other.overlaps(claim) && !other.leaves_room(claim)),
+        };
         if claims.iter().any(is_used) {
             continue;
         }
@@ -92,6 +102,13 @@ pub(super) fn add(
             kept.denied.insert(id.clone());
             kept.noted.insert(id.clone());
             notes.push(keeps(id, &format!("`{}` lies in it", inner.key)));
+            continue;
+        }
+        let mut heirs = admitted.catalog.resources.iter().filter(|resource| may_take_over(resource, id, claims));
+        let doubt = heirs.find(is_new).map(|heir| format!("`{}` may declare it now", heir.id));
+        if let Some(why) = doubt.or_else(|| foreign_content(&context.node, recorded, claims, last_applied)) {
+            kept.noted.insert(id.clone());
+            notes.push(keeps(id, &why));
             continue;
         }
         let removal = match others.iter().find(is_shared) {
@@ -138,6 +155,48 @@ pub(super) fn add(
     Ok(kept)
 }
 
+/// Returns true if a resource of another type may declare the object of `id` in other words: it edits the same file, or fills
+/// the directory with that file.
+fn may_take_over(resource: &Resource, id: &ResourceId, held: &[Claim]) -> bool {
+    let lists = |directory: &Claim, file: &Claim| {
+        let name = directory.key.0.strip_suffix(b"**").and_then(|directory| file.key.0.strip_prefix(directory));
+        let name = name.filter(|name| !name.ends_with(b"**")).map(String::from_utf8_lossy);
+        name.is_some_and(|name| Properties::of(resource).files.is_none_or(|files| files.contains(&*name)))
+    };
+    let meets = |own: &Claim, old: &Claim| match own.qualifier.as_str() {
+        REST => old.domain == PATH && lists(own, old),
+        _ => own.is_on_part_of_file() && old.is_on_part_of_file() && own.key == old.key,
+    };
+    resource.id.type_name != id.type_name && resource.all_claims().any(|own| held.iter().any(|old| meets(own, old)))
+}
+
+/// Returns the reason to keep a file whose content its module cannot judge, because the record has none, or only a secret.
+fn foreign_content(node: &Node, recorded: &Recorded, held: &[Claim], last_applied: i64) -> Option<String> {
+    let (inputs, properties) = (recorded.inputs.json(), Properties::of_desired(&recorded.inputs.json()));
+    let path = inputs["path"].as_str().filter(|_| held.iter().any(|claim| claim.domain == PATH))?;
+    let inner = properties.files.iter().flatten().map(|name| format!("{path}/{name}"));
+    inner.chain([path.to_owned()]).find_map(|path| match node.size_and_time(path.as_bytes())? {
+        (1.., _) if properties.has_no_content() && properties.files.is_none() => {
+            Some(format!("`{path}` has content that it did not declare"))
+        }
+        (_, written) if recorded.secrets.is_some() && written > last_applied => {
+            Some(format!("somebody has changed `{path}` since the last run"))
+        }
+        _ => None,
+    })
+}
+
+/// Returns true if `edges` lead from one resource to another.
+fn leads(edges: &[Edge], from: &ResourceId, to: &ResourceId) -> bool {
+    let (mut open, mut seen) = (vec![from], BTreeSet::new());
+    while let Some(id) = open.pop() {
+        open.extend(
+            edges.iter().filter(|edge| edge.prerequisite == *id).map(|edge| &edge.dependent).filter(|id| seen.insert(*id)),
+        );
+    }
+    seen.contains(to)
+}
+
 /// Gives the old objects of declared resources their own records and claims.
 fn separate_old_objects(
     admitted: &Admitted,
@@ -178,7 +237,7 @@ fn keeps(id: &ResourceId, why: &str) -> Note {
 
 /// Returns true if `inner` is a path in the directory of `outer`, which is more than a part of it.
 fn lies_in(inner: &Claim, outer: &Claim) -> bool {
-    let is_directory = outer.domain == PATH && matches!(outer.qualifier.as_str(), "" | REST);
+    let is_directory = outer.domain == PATH && matches!(outer.qualifier.as_str(), "" | REST | DIRECTORY);
     let path = inner.key.0.strip_prefix(outer.key.0.as_slice());
     is_directory && inner.domain == PATH && path.is_some_and(|path| path.starts_with(b"/"))
 }
@@ -335,6 +394,15 @@ fn extend(admitted: &mut Admitted, removals: Vec<Deletion>, recorded: &BTreeMap<
             admitted.providers.entry(resource.id.type_name.clone()).or_insert(providers);
         }
         catalog.resources.push(resource);
+    }
+    // A resource that declares the same value in other words then finds it missing, and adds it in this run.
+    for removal in catalog.resources.iter().filter(|resource| resource.is_removal) {
+        for heir in catalog.resources.iter().filter(|it| !it.is_removal && may_take_over(it, &removal.id, &removal.claims)) {
+            if !leads(&catalog.edges, &heir.id, &removal.id) && !leads(&catalog.edges, &removal.id, &heir.id) {
+                let (prerequisite, dependent, source) = (removal.id.clone(), heir.id.clone(), removal.source.clone());
+                catalog.edges.push(Edge { prerequisite, dependent, reason: EdgeReason::Require, source });
+            }
+        }
     }
     catalog.edges.sort_by(|left, right| left.key().cmp(&right.key()));
 }

@@ -2,7 +2,6 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -26,10 +25,16 @@ pub(super) fn write(request: &NodeRequest, view: &View, report: &Report) -> Resu
     let Some(path) = &request.save_plan else { return Ok(()) };
     let plan = SavedPlan::new(report, machine(&request.root)?, &view.recorded_by(&report.owner)?);
     let text = serde_json::to_string_pretty(&plan).expect("a plan is plain data") + "\n";
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true);
-    options.mode(0o600);
-    let written = options.open(path).and_then(|mut file| file.write_all(text.as_bytes()));
+    // A new file takes the name, since another user may have put a link or a file of their own there.
+    let replace = || {
+        let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(path.parent().unwrap_or(path))?;
+        staged.write_all(text.as_bytes())?;
+        staged.persist(path).map(drop).map_err(|error| error.error)
+    };
+    let written = match path.parent() == Some(Path::new("/dev")) || path.starts_with("/dev/fd") {
+        true => OpenOptions::new().write(true).open(path).and_then(|mut device| device.write_all(text.as_bytes())),
+        false => replace(),
+    };
     Ok(written.map_err(|source| NodeError::SavePlan { path: path.clone(), source })?)
 }
 

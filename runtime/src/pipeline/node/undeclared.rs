@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host_functions::access::PATH;
 
+use super::old_objects::content_claims;
 use crate::model::catalog::{Claim, Removed, Resource};
 use crate::model::ids::ResourceId;
 use crate::model::report::{Action, Note, Outcome, ResourceReport, Severity};
@@ -72,7 +73,7 @@ pub(super) fn notes(
     let mut parts: BTreeMap<(ResourceId, String), Claim> = BTreeMap::new();
     let is_dropped_part = |claim: &Claim| {
         let is_part = claim.is_on_part_of_file() && !claims.contains(claim);
-        is_part && !claims.iter().any(|other| other.covers(claim))
+        is_part && !admitted.catalog.resources.iter().flat_map(content_claims).any(|other| other.covers(claim))
     };
     for Holding { held: HeldClaim { resource, claim }, .. } in view.holdings(Some(&admitted.catalog.owner), None)? {
         if unresolved.contains_key(&resource) || noted.contains(&resource) {
@@ -84,8 +85,11 @@ pub(super) fn notes(
             same.insert(resource.clone());
         }
         if is_managed && is_dropped_part(&claim) {
-            // Sorted by path, so the file replaces its directory.
-            parts.insert((resource, claim.qualifier.clone()), claim);
+            // Sorted by path, so the file replaces its directory, but `authorized_keys2` does not replace `authorized_keys`.
+            let named = parts.entry((resource, claim.qualifier.clone())).or_insert_with(|| claim.clone());
+            if claim.key.0.strip_prefix(named.key.0.as_slice()).is_none_or(|rest| rest.starts_with(b"/")) {
+                *named = claim;
+            }
         } else if objects.get(&resource).is_none_or(|other| rank(&resource, &claim) < rank(&resource, other)) {
             objects.insert(resource, claim);
         }

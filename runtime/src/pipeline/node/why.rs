@@ -1,5 +1,9 @@
 //! Explains who manages an object, and which run changed it last.
 
+use std::collections::BTreeSet;
+
+use host_functions::Node;
+
 use super::on_record::StateRequest;
 use super::stored_report;
 use crate::model::catalog::Claim;
@@ -31,13 +35,24 @@ pub struct Managed {
 pub fn why(request: &StateRequest, wanted: &str) -> Result<Vec<Managed>, RunError> {
     let snapshot = request.look()?;
     let view = snapshot.view();
-    let holdings = view.holdings(None, None)?.into_iter().filter(|holding| is_wanted(&holding.held.claim, wanted));
-    holdings.map(|holding| managed(view, holding)).collect()
+    let names: Vec<String> = [wanted.to_owned()].into_iter().chain(real_path(request, wanted)).collect();
+    let mut holdings = view.holdings(None, None)?;
+    holdings.retain(|holding| names.iter().any(|name| is_wanted(&holding.held.claim, name)));
+    let mut seen = BTreeSet::new();
+    holdings.retain(|holding| seen.insert((holding.owner.clone(), holding.held.resource.clone())));
+    holdings.into_iter().map(|holding| managed(view, holding)).collect()
+}
+
+/// Returns `path` without the links in its directory.
+fn real_path(request: &StateRequest, path: &str) -> Option<String> {
+    let (directory, name) = path.rsplit_once('/').filter(|(directory, _)| directory.starts_with('/'))?;
+    let real = Node::open(&request.root, &[]).ok()?.real_directory(directory.as_bytes())?;
+    Some(format!("{}/{name}", String::from_utf8(real).ok()?.trim_end_matches('/')))
 }
 
 fn is_wanted(claim: &Claim, wanted: &str) -> bool {
     if wanted.starts_with('/') {
-        let object = Claim { domain: "path".into(), key: Key::from(wanted), qualifier: String::new() };
+        let object = Claim { domain: "path".into(), key: Key::from(wanted), qualifier: claim.qualifier.clone() };
         return claim.domain == "path" && claim.covers(&object);
     }
     let (domain, name) = wanted.split_once(':').map_or((None, wanted), |(domain, name)| (Some(domain), name));

@@ -113,9 +113,10 @@ const NEW_NAMESPACES: libc::c_int = libc::CLONE_NEWNS
 /// false, also denies sending to an address.
 pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), Failure> {
     let mut denied = always_denied();
-    denied.insert(libc::SYS_socket, other_domains(network));
-    if network == Network::Node {
-        denied.extend(DENIED_IN_NODE_NETWORK.iter().map(|call| (*call, vec![])));
+    match network {
+        // The listener or `deny_connections` refuses the sockets.
+        Network::Node => denied.extend(DENIED_IN_NODE_NETWORK.iter().map(|call| (*call, vec![]))),
+        Network::Own => drop(denied.insert(libc::SYS_socket, other_domains(network))),
     }
     if !reaches_nobody {
         denied.extend([(libc::SYS_sendmsg, vec![]), (libc::SYS_sendmmsg, vec![])]);
@@ -127,9 +128,9 @@ pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), Fai
     apply(denied, libc::EPERM)
 }
 
-/// Denies every connection.
-pub(super) fn deny_connections() -> Result<(), Failure> {
-    apply(BTreeMap::from([(libc::SYS_connect, vec![])]), libc::EACCES)
+/// Denies every connection, and the sockets that the program does not need in this network.
+pub(super) fn deny_connections(network: Network) -> Result<(), Failure> {
+    apply(BTreeMap::from([(libc::SYS_connect, vec![]), (libc::SYS_socket, other_domains(network))]), libc::EACCES)
 }
 
 fn apply(rules: BTreeMap<c_long, Vec<SeccompRule>>, errno: libc::c_int) -> Result<(), Failure> {

@@ -20,6 +20,7 @@ use rustix::io::Errno;
 use rustix::mount::{FsMountFlags, FsOpenFlags, MountAttrFlags, fsconfig_create, fsmount, fsopen};
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
+use super::super::view::Network;
 use crate::text::escape_bytes;
 
 /// `SIOCSIFFLAGS`, whose type differs between C libraries.
@@ -93,8 +94,10 @@ impl Offer {
     /// Makes each `connect` of this process, and of everything that it starts, wait for the
     /// listener. Returns false if the kernel refuses, as it does beneath another filter of this
     /// kind.
-    pub(super) fn make(self) -> bool {
-        let Ok(listener) = install() else { return false };
+    ///
+    /// In the network of the node, the listener also refuses each socket that is not local.
+    pub(super) fn make(self, network: Network) -> bool {
+        let Ok(listener) = install(network) else { return false };
         let number = listener.as_raw_fd().to_ne_bytes();
         // If the other end is gone, this process will end in a moment.
         let _ = rustix::io::write(&self.number, &number);
@@ -152,7 +155,9 @@ fn answer_one(listener: &OwnedFd, open: &OpenSockets, blocked: &Mutex<Vec<String
         Err(Errno::NOENT | Errno::INTR) => return Ok(()),
         Err(errno) => return Err(errno),
     }
-    if let Some(address) = address(&asked).and_then(|bytes| unreachable(&bytes, open)) {
+    let is_socket = libc::c_long::from(asked.data.nr) == libc::SYS_socket;
+    let wanted = if is_socket { network_of(&asked) } else { address(&asked).and_then(|bytes| unreachable(&bytes, open)) };
+    if let Some(address) = wanted {
         let mut blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner);
         if blocked.len() < MAX_BLOCKED && !blocked.contains(&address) {
             blocked.push(address);
@@ -160,13 +165,22 @@ fn answer_one(listener: &OwnedFd, open: &OpenSockets, blocked: &Mutex<Vec<String
     }
     // The program can still change the address after it was read here. So the call only continues
     // if every address is harmless.
-    let (error, flags) = match open.reaches_nobody {
+    let (error, flags) = match open.reaches_nobody && !is_socket {
         true => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
         false => (-libc::EACCES, 0),
     };
     let mut answer = seccomp_notif_resp { id: asked.id, val: 0, error, flags };
     let _ = request(listener, libc::SECCOMP_IOCTL_NOTIF_SEND, &mut answer);
     Ok(())
+}
+
+/// Returns a name for the report if a `socket` call is for the network, or for the kernel's knowledge of it.
+fn network_of(asked: &seccomp_notif) -> Option<String> {
+    let [domain, _, protocol] = [0, 1, 2].map(|index| asked.data.args[index] as libc::c_int);
+    // `su` and others work without their audit log.
+    let is_network =
+        matches!(domain, libc::AF_INET | libc::AF_INET6) || (domain == libc::AF_NETLINK && protocol != libc::NETLINK_AUDIT);
+    is_network.then(|| "the network".to_owned())
 }
 
 /// Reads the address that a `connect` call names.
@@ -215,13 +229,18 @@ fn request<T>(listener: &OwnedFd, request: libc::Ioctl, value: &mut T) -> Result
 /// Installs the filter on this process and returns its listener, which closes when the program
 /// starts.
 #[allow(unsafe_code, reason = "no dependency has filters with a listener")]
-fn install() -> Result<OwnedFd, Errno> {
+fn install(network: Network) -> Result<OwnedFd, Errno> {
     let statement = |code: u32, k: u32| sock_filter { code: code as u16, jt: 0, jf: 0, k };
-    let connect = u32::try_from(libc::SYS_connect).map_err(|_| Errno::INVAL)?;
+    let [connect, socket] = [libc::SYS_connect, libc::SYS_socket].map(|number| number as u32);
+    let load = |offset: usize| statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32);
+    let jump = |k, jt, jf| sock_filter { jt, jf, ..statement(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, k) };
+    let low_half = if cfg!(target_endian = "big") { 4 } else { 0 };
     let filter = [
-        // Load the number of the system call.
-        statement(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0),
-        sock_filter { jf: 1, ..statement(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, connect) },
+        load(std::mem::offset_of!(seccomp_data, nr)),
+        jump(connect, 3, 0),
+        jump(socket, if network == Network::Node { 0 } else { 3 }, 3),
+        load(std::mem::offset_of!(seccomp_data, args) + low_half),
+        jump(libc::AF_UNIX.cast_unsigned(), 1, 0),
         statement(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_USER_NOTIF),
         statement(libc::BPF_RET | libc::BPF_K, libc::SECCOMP_RET_ALLOW),
     ];
@@ -250,7 +269,7 @@ mod tests {
 
     #[test]
     fn listener_ends_with_program() {
-        let program = std::thread::spawn(|| rustix::thread::set_no_new_privs(true).and_then(|()| install()));
+        let program = std::thread::spawn(|| rustix::thread::set_no_new_privs(true).and_then(|()| install(Network::Node)));
         let listener = program.join().unwrap().unwrap();
         let open = OpenSockets { named: Vec::new(), reaches_nobody: true };
         assert_eq!(answer_one(&listener, &open, &Mutex::default()), Err(Errno::PIPE));

@@ -10,8 +10,8 @@ use nix::sched::CloneFlags;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, chmodat, chownat, fstat};
 use rustix::io::Errno;
 use rustix::mount::{
-    MountFlags, MountPropagationFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags, mount, mount_change, move_mount, open_tree,
-    unmount,
+    FsMountFlags, FsOpenFlags, MountAttrFlags, MountFlags, MountPropagationFlags, MoveMountFlags, OpenTreeFlags, UnmountFlags,
+    fsconfig_create, fsmount, fsopen, mount, mount_change, move_mount, open_tree, unmount,
 };
 
 use super::super::order::Failure;
@@ -97,10 +97,12 @@ pub(in super::super) fn enclose(root: Option<&Path>, view: &View, watch: Option<
         view.sockets.iter().filter_map(|path| Some((path, clone_mount(&beneath(root, path)).ok()?))).collect::<Vec<_>>();
     let mountinfo = std::fs::read("/proc/self/mountinfo").map_err(|error| Failure::confine("listing the mounts", error))?;
     let [hidden, watched] = [&view.hidden, &view.watched].map(|paths| with_aliases(paths, root, &mountinfo));
+    // In a user namespace, the kernel mounts `/proc` only while another one is visible.
+    let proc = new_proc().map_err(|errno| Failure::confine("creating `/proc`", errno))?;
     let hides_sockets = build(root, &mountinfo).map_err(|errno| Failure::confine("copying the node's mounts", errno))?;
     enter().map_err(|errno| Failure::confine("entering the copy of the node's mounts", errno))?;
-    furnish(devices).map_err(|errno| Failure::confine("mounting `/dev` and `/proc`", errno))?;
-    planned::make(view);
+    furnish(&proc, devices).map_err(|errno| Failure::confine("mounting `/dev` and `/proc`", errno))?;
+    planned::make(view).map_err(|error| Failure::confine("showing the planned files", error))?;
     for (watch, path) in watch.into_iter().flat_map(|watch| watched.iter().map(move |path| (watch, path))) {
         watch.add(path).map_err(|errno| Failure::other(format!("watching `{}`", path.display()), errno))?;
     }
@@ -278,10 +280,17 @@ fn enter() -> Result<(), Errno> {
     rustix::process::chdir("/")
 }
 
+/// Returns a detached, read-only `/proc` for the process namespace of this process.
+fn new_proc() -> Result<OwnedFd, Errno> {
+    let proc = fsopen("proc", FsOpenFlags::FSOPEN_CLOEXEC)?;
+    fsconfig_create(&proc)?;
+    let flags = MountAttrFlags::MOUNT_ATTR_RDONLY | MountAttrFlags::MOUNT_ATTR_NOSUID | MountAttrFlags::MOUNT_ATTR_NODEV;
+    fsmount(&proc, FsMountFlags::FSMOUNT_CLOEXEC, flags | MountAttrFlags::MOUNT_ATTR_NOEXEC)
+}
+
 /// Mounts a separate `/dev` and `/proc` for the program, if the root has these directories.
-fn furnish(devices: [(&str, Result<OwnedFd, Errno>); DEVICES.len()]) -> Result<(), Errno> {
-    let flags = MountFlags::RDONLY | MountFlags::NOSUID | MountFlags::NODEV | MountFlags::NOEXEC;
-    match mount("proc", "/proc", "proc", flags, None::<&std::ffi::CStr>) {
+fn furnish(proc: &OwnedFd, devices: [(&str, Result<OwnedFd, Errno>); DEVICES.len()]) -> Result<(), Errno> {
+    match move_mount(proc, "", CWD, "/proc", MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH) {
         Ok(()) | Err(Errno::NOENT) => {}
         Err(errno) => return Err(errno),
     }

@@ -27,7 +27,7 @@ use super::view::View;
 pub(super) use connections::{Offer, pair};
 pub(super) use copy::{Enclosure, enclose};
 pub(super) use rights::{UserNamespace, enter};
-pub(super) use watch::FileWatch;
+pub(super) use watch::{FileWatch, ProcessListWatch};
 
 /// Drops every right outside the copy, in the process that becomes the program. Call it after all
 /// steps that need such rights.
@@ -35,8 +35,8 @@ pub(super) fn restrict(view: &View, enclosure: Enclosure, users: Option<&UserNam
     rights::restrict(users)?;
     let reaches_nobody = enclosure.reaches_nobody(view);
     calls::restrict(view.network, reaches_nobody)?;
-    if !offer.make() && !reaches_nobody {
-        calls::deny_connections()?;
+    if !offer.make(view.network) && !reaches_nobody {
+        calls::deny_connections(view.network)?;
     }
     Ok(())
 }

@@ -13,17 +13,21 @@ const UNITS: [&str; 3] = ["/usr/lib/systemd/system", "/lib/systemd/system", "/et
 
 /// Creates the planned objects in the copy that this process is in, and the runtime directories of
 /// all services. An object that cannot be created is left out, so the program finds it missing.
+///
+/// # Errors
+/// If the copy is read-only, because the kernel has put no overlay on it. The program would judge the old files.
 #[allow(clippy::disallowed_methods, reason = "this process is in a private copy of the node")]
-pub(super) fn make(view: &View) {
+pub(super) fn make(view: &View) -> io::Result<()> {
     if view.objects.is_empty() {
-        return;
+        return Ok(());
     }
     for name in UNITS.iter().flat_map(|directory| runtime_directories(Path::new(directory))) {
         let _ = fs::create_dir_all(Path::new("/run").join(name));
     }
-    for object in &view.objects {
-        let _ = make_object(object);
-    }
+    let mut errors = view.objects.iter().filter_map(|object| make_object(object).err());
+    errors
+        .find(|error| matches!(error.kind(), io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::StorageFull))
+        .map_or(Ok(()), Err)
 }
 
 #[allow(clippy::disallowed_methods, reason = "this process is in a private copy of the node")]

@@ -1,4 +1,4 @@
-//! Detects that a program has opened, moved or linked one of some files of its copy.
+//! Detects that a program has touched one of some files of its copy, or has listed its processes.
 
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
@@ -39,5 +39,24 @@ impl FileWatch {
                 Ok(_) | Err(_) => return true,
             }
         }
+    }
+}
+
+/// Watch on `/proc` in the copy. A program that lists it looks for processes, and misses those of the node.
+pub(in super::super) struct ProcessListWatch(OwnedFd);
+
+impl ProcessListWatch {
+    pub(in super::super) const PATH: &str = "/proc";
+
+    pub(in super::super) fn new() -> Option<Self> {
+        let queue = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok()?;
+        inotify::add_watch(&queue, Self::PATH, WatchFlags::ACCESS).ok().map(|_| Self(queue))
+    }
+
+    pub(in super::super) fn was_listed(&self) -> bool {
+        let mut buffer = [MaybeUninit::uninit(); 4096];
+        let mut events = inotify::Reader::new(&self.0, &mut buffer);
+        // Events with a name are about files such as `/proc/meminfo`.
+        std::iter::from_fn(|| Some(events.next().ok()?.file_name().is_none())).any(|is_directory| is_directory)
     }
 }

@@ -22,6 +22,7 @@ impl fmt::Display for Step {
         match self {
             Self::Local(name) => match split_local(name) {
                 Some((role, name)) => write!(f, "{role}.{name}"),
+                None if name.starts_with("var.") => f.write_str(name),
                 None => write!(f, "local.{name}"),
             },
             Self::ForEach(id) => write!(f, "{id}.for_each"),

@@ -13,7 +13,7 @@ use super::{Evaluation, ExportError, Exported, Exports};
 use crate::controller::manifest::{Attribute, ChildBlock, Declaration, Manifest, Relation, Repetition, TARGET_HINT};
 use crate::language::diagnostic::Diagnostic;
 use crate::language::evaluate::{Failure, evaluate};
-use crate::language::value::{Data, Marks, Value};
+use crate::language::value::{Data, Marks, Taint, Value};
 use crate::model::description::{LABEL_RULE, is_label};
 use crate::model::expression::{Expression, Kind, SourceSpan};
 use crate::model::ids::ResourceId;
@@ -55,29 +55,63 @@ impl Evaluation {
         if self.manifest.roles.is_empty() && self.manifest.resources.iter().all(is_plain) {
             return self;
         }
-        let (mut resources, mut groups) = (Vec::new(), Vec::new());
+        let (mut resources, mut groups, mut empty) = (Vec::new(), Vec::new(), std::mem::take(&mut self.state().empty_roles));
         for declaration in &self.manifest.resources {
             if !matches!(declaration.repetition, Repetition::Group(_)) {
                 resources.push(declaration.clone());
                 continue;
             }
             groups.push(declaration.clone());
-            if let Err(failure) = self.add_instances(declaration, &mut resources) {
-                self.report(failure);
+            let count = resources.len();
+            match self.add_instances(declaration, &mut resources) {
+                Ok(()) if resources.len() == count => empty.push(declaration.clone()),
+                Ok(()) => {}
+                Err(failure) => self.report(failure),
             }
         }
+        // An empty `for_each` stays as one resource for a moment, to pass its place in the order on.
+        let first_empty = resources.len();
+        resources.extend(empty.into_iter().map(without_each));
         for declaration in &mut resources {
             self.relate(declaration);
             if let Err(failure) = self.repeat_blocks(declaration) {
                 self.report(failure.map(|message| message.within(Some(&declaration.id))));
             }
         }
-        relate_to_roles(&mut resources);
+        relate_to_roles(&mut resources, |count, span| {
+            self.spend(STEPS_OF_ORDER * count, span).map_err(|failure| self.report(failure)).is_ok()
+        });
+        while resources.len() > first_empty {
+            if let Err(failure) = self.bridge_last(&mut resources) {
+                self.report(failure);
+            }
+        }
         // Discard locals whose reads of other resources were deferred.
         self.state().locals.clear();
         let indices = resources.iter().enumerate().map(|(index, declaration)| (declaration.id.clone(), index)).collect();
         let manifest = Arc::unwrap_or_clone(self.manifest);
         Self { manifest: Arc::new(Manifest { resources, groups, indices, ..manifest }), ..self }
+    }
+
+    /// Removes the last resource. Those that came after it then require those that came before it.
+    fn bridge_last(&self, resources: &mut Vec<Declaration>) -> Result<(), Failure> {
+        let Some(Declaration { id, span, meta, .. }) = resources.pop() else { return Ok(()) };
+        let mut earlier = [meta.require, meta.subscribe, meta.subscribe_role].concat();
+        let mut later: BTreeSet<ResourceId> =
+            [meta.before, meta.notify, meta.notify_role].into_iter().flatten().map(|(id, _)| id).collect();
+        self.spend(resources.len() / 16, &span)?;
+        for Declaration { id: other, meta, .. } in resources.iter_mut() {
+            let take = |list: &mut Vec<(ResourceId, SourceSpan)>| list.extract_if(.., |(named, _)| *named == id).last();
+            let precedes = [&mut meta.before, &mut meta.notify, &mut meta.notify_role].map(take).into_iter().flatten();
+            earlier.extend(precedes.map(|(_, span)| (other.clone(), span)));
+            let follows = [&mut meta.require, &mut meta.subscribe, &mut meta.subscribe_role].map(take).into_iter().flatten();
+            later.extend(follows.map(|_| other.clone()));
+        }
+        self.spend(STEPS_OF_ORDER * earlier.len() * later.len(), &span)?;
+        for resource in resources.iter_mut().filter(|resource| later.contains(&resource.id)) {
+            resource.meta.require.extend(earlier.iter().filter(|(other, _)| *other != resource.id && *other != id).cloned());
+        }
+        Ok(())
     }
 
     fn add_instances(&self, declaration: &Declaration, resources: &mut Vec<Declaration>) -> Result<(), Failure> {
@@ -159,7 +193,10 @@ impl Evaluation {
             let repetition = &declaration.repetition;
             let reader = Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition };
             let named = evaluate(expression, &reader, 0).and_then(|value| {
-                let named = addresses(*relation, &value, &expression.span)?;
+                let mut named = addresses(*relation, &value, &expression.span)?;
+                if let (Kind::Group(group), true) = (&expression.kind, named.is_empty()) {
+                    named.insert(group.clone());
+                }
                 self.spend(STEPS_OF_ORDER * named.len(), &expression.span)?;
                 Ok(named)
             });
@@ -179,6 +216,16 @@ impl Evaluation {
             }
         }
     }
+}
+
+/// Returns a declaration with an empty `for_each`, without the parts that need a member.
+fn without_each(mut declaration: Declaration) -> Declaration {
+    Arc::make_mut(&mut declaration.meta.computed).retain(|(_, expression)| {
+        let mut reads_each = false;
+        expression.walk(&mut |part| reads_each |= matches!(part.kind, Kind::Each(_)));
+        !reads_each
+    });
+    Declaration { blocks: Arc::default(), ..declaration }
 }
 
 /// Returns the addresses in an item of `require`, `before`, `subscribe` or `notify`. It can be one
@@ -213,14 +260,19 @@ fn group_of(id: &ResourceId, value: &Value, span: &SourceSpan) -> Result<Group, 
         })?;
         instances.insert(key.clone(), Value::resource(&instance));
     }
-    let value = Value::object(instances).map_err(|error| Failure::fatal(span, error.to_string()))?;
-    Ok(Group { members: Arc::new(members), value })
+    let instances = Value::object(instances).map_err(|error| Failure::fatal(span, error.to_string()))?;
+    Ok(Group { members: Arc::new(members), value: instances.marked(&Marks::tainted(taint_of_keys(value))) })
+}
+
+/// Returns the say that a host has in which instances exist.
+pub(super) fn taint_of_keys(for_each: &Value) -> Taint {
+    if let Data::List(_) = for_each.data() { for_each.marks().taint() } else { for_each.own_marks().taint() }
 }
 
 /// Returns the members of a map. In a list, each string is its own key.
 pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<String, Value>, Failure> {
     if value.own_marks().is_sensitive() {
-        return Err(sensitive(span));
+        return Err(sensitive(value, span));
     }
     let tainted = |member: &Value| {
         member.clone().marked(&Marks::tainted(value.own_marks().taint())).marked(&Marks::of_file(value.own_marks().file()))
@@ -238,7 +290,7 @@ pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<Strin
     let mut members = BTreeMap::new();
     for item in items.iter() {
         let key = match item.data() {
-            Data::Text(_) if item.own_marks().is_sensitive() => return Err(sensitive(span)),
+            Data::Text(_) if item.own_marks().is_sensitive() => return Err(sensitive(item, span)),
             Data::Text(key) => key.to_string(),
             Data::Deferred(expression) => return Err(unknown("for_each", expression)),
             Data::Failed(error) => return Err(Failure::Fatal(Box::new(error.as_ref().clone()))),
@@ -270,9 +322,10 @@ fn no_key(item: &Value, span: &SourceSpan) -> Failure {
     wrong(span, &format!("`for_each` must be a map or a list of strings, but the list contains {}", item.type_name()), hint)
 }
 
-fn sensitive(span: &SourceSpan) -> Failure {
+fn sensitive(value: &Value, span: &SourceSpan) -> Failure {
     let hint = "if only the values of a map are secret, write `for_each = nonsensitive(keys(MAP))` and read `MAP[each.key]`";
     wrong(span, "the keys of `for_each` cannot be sensitive: addresses show them", hint)
+        .map(|message| value.own_marks().explain(message))
 }
 
 /// Returns the error for a value that only the node knows, at the subexpression that causes it.

@@ -10,15 +10,16 @@ use serde_json::Value as Json;
 
 use super::Evaluation;
 use super::evaluation_stack::EvaluationStack;
-use super::instances::{Later, key_of, members};
+use super::instances::{Later, key_of, members, taint_of_keys};
 use super::scope::Reader;
+use crate::controller::manifest::resource::joined;
 use crate::controller::manifest::roles::{SOURCE, directory_of};
 use crate::controller::manifest::{Attribute, AttributeMap, ChildBlock, Declaration, Gate, Manifest, Meta, Repetition};
 use crate::language::diagnostic::Diagnostic;
 use crate::language::evaluate::{Failure, evaluate};
 use crate::language::names::{local_of, output, parameter};
 use crate::language::suggest;
-use crate::language::value::Value;
+use crate::language::value::{Marks, Taint, Value};
 use crate::model::expression::{EachPart, Expression, Kind, Operator, SourceSpan};
 use crate::model::ids::ResourceId;
 use crate::model::instance_key::FOR_EACH;
@@ -38,6 +39,9 @@ pub(super) struct Member {
     /// Replacement for `each.value`.
     value: Kind,
 }
+
+/// Address of a role, and its member if it has `for_each`.
+type Instance = (ResourceId, Option<Member>);
 
 /// What roles have added to a manifest so far. Each role can use others twice, so the numbers can explode.
 #[derive(Default)]
@@ -69,7 +73,15 @@ impl Evaluation {
         let body = directory_of(role).ok().and_then(|directory| self.manifest.bodies.get(&directory).cloned());
         let Some(body) = body else { return Ok(()) };
         self.check_role(role, &body);
-        let instances = self.instances_of(role)?;
+        let (instances, taint) = self.instances_of(role)?;
+        // A host that chooses the instances also decides if their resources exist, and what the outputs are.
+        let host_decides =
+            (taint != Taint::None).then(|| self.carried(&Value::bool(true).marked(&Marks::tainted(taint)), &role.span));
+        let guarded = host_decides.clone().map(|condition| with_condition(role, condition));
+        let role = guarded.as_ref().unwrap_or(role);
+        if instances.is_empty() {
+            self.state().empty_roles.push(role.clone());
+        }
         for (id, member) in &instances {
             added.roles += 1;
             added.items += body.resources.len() + body.roles.len() + body.locals.len() + body.variables.len();
@@ -91,7 +103,11 @@ impl Evaluation {
                 Expression::new(Kind::Object(names.map(|name| (text(name), value(name))).collect()), &expression.span)
             };
             let all = instances.iter().filter_map(|(id, member)| Some((text(&member.as_ref()?.name), outputs(id)))).collect();
-            let all = Expression::new(Kind::Object(all), &expression.span);
+            let mut all = Expression::new(Kind::Object(all), &expression.span);
+            if let Some(condition) = host_decides {
+                let [condition, then, otherwise] = [condition, all, text("")].map(Box::new);
+                all = Expression::new(Kind::If { condition, then, otherwise }, &expression.span);
+            }
             Arc::make_mut(&mut self.manifest).locals.insert(local_of(&role.id, &output("")), all);
         }
         Ok(())
@@ -111,7 +127,7 @@ impl Evaluation {
                 let error = Diagnostic::error(&variable.span, format!("a variable of a role cannot be called `{name}`"));
                 self.add(error.hint("choose another name: the attribute of a `role` block has a meaning of its own".to_owned()));
             }
-            if variable.default.is_none() && !variable.is_hole && !role.attributes.contains_key(name) {
+            if !variable.has_default && !variable.is_hole && !role.attributes.contains_key(name) {
                 let error = Diagnostic::error(&role.span, format!("`{id}` needs the variable `{name}`"));
                 self.add(error.related(&variable.span, "declared here"));
             }
@@ -126,16 +142,17 @@ impl Evaluation {
         }
     }
 
-    fn instances_of(&self, role: &Declaration) -> Result<Vec<(ResourceId, Option<Member>)>, Failure> {
-        let Repetition::Group(expression) = &role.repetition else { return Ok(vec![(role.id.clone(), None)]) };
+    fn instances_of(&self, role: &Declaration) -> Result<(Vec<Instance>, Taint), Failure> {
+        let Repetition::Group(expression) = &role.repetition else { return Ok((vec![(role.id.clone(), None)], Taint::None)) };
         let reader =
             Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
-        let members = evaluate(expression, &reader, 0).and_then(|value| members(&value, &expression.span))?;
+        let for_each = evaluate(expression, &reader, 0)?;
         let instance = |(key, value): (String, Value)| match role.id.instance(&key) {
             Ok(id) => Ok((id, Some(self.member((key, value), &expression.span)))),
             Err(_) => Err(Failure::fatal(&expression.span, "a key of `for_each` is empty or too long")),
         };
-        members.into_iter().map(instance).collect()
+        let instances = members(&for_each, &expression.span)?.into_iter().map(instance).collect::<Result<_, _>>()?;
+        Ok((instances, taint_of_keys(&for_each)))
     }
 
     /// Adds one instance of a role to the manifest.
@@ -147,6 +164,12 @@ impl Evaluation {
         body: &Manifest,
         rest: &mut VecDeque<Declaration>,
     ) {
+        let Meta { require, before, notify, notify_role, subscribe, subscribe_role, .. } = &role.meta;
+        let orders: usize = [require, before, notify, notify_role, subscribe, subscribe_role].map(Vec::len).iter().sum();
+        if let Err(failure) = self.spend(orders * (body.resources.len() + body.roles.len()), &role.span) {
+            self.report(failure);
+            return;
+        }
         let mut too_long = Vec::new();
         let mut declare = |one: &Declaration| {
             let declared = in_role(one, id, role, member);
@@ -174,25 +197,36 @@ impl Evaluation {
         manifest.locals.extend(locals);
         for (name, variable) in &body.variables {
             let given = role.attributes.get(name).map(|attribute| with_member(&attribute.value, member));
-            let default = variable.default.clone().map(|json| Expression::new(Kind::Literal(json), &variable.span));
-            let value = given.or(default).unwrap_or_else(|| Expression::new(Kind::Hole, &variable.span));
             let local = local_of(id, &parameter(name));
-            manifest.locals.insert(local.clone(), value);
+            let missing = (!variable.has_default).then(|| Expression::new(Kind::Hole, &variable.span));
+            manifest.locals.extend(given.or(missing).map(|value| (local.clone(), value)));
             manifest.parameters.insert(local, variable.clone());
         }
         too_long.into_iter().for_each(|error| self.add(error));
     }
 }
 
-/// Replaces roles in `require` and similar lists by their resources.
-pub(super) fn relate_to_roles(resources: &mut [Declaration]) {
+/// Returns the role with one more condition in `control`.
+fn with_condition(role: &Declaration, condition: Expression) -> Declaration {
+    let (if_, unless) = role.meta.control.as_ref().map(|gate| (gate.if_.clone(), gate.unless.clone())).unwrap_or_default();
+    let control = Some(Arc::new(Gate { if_: joined(if_, Some(condition), Operator::And), unless }));
+    Declaration { meta: Meta { control, ..role.meta.clone() }, ..role.clone() }
+}
+
+/// Replaces roles in `require` and similar lists by their resources. `may_add` gets the number of new orders.
+pub(super) fn relate_to_roles(resources: &mut [Declaration], may_add: impl Fn(usize, &SourceSpan) -> bool) {
     let ids: Vec<ResourceId> = resources.iter().map(|resource| resource.id.clone()).collect();
     let mut known: BTreeMap<ResourceId, Vec<ResourceId>> = BTreeMap::new();
     let mut take = |own: &ResourceId, list: &mut Vec<(ResourceId, SourceSpan)>| {
         let roles: Vec<_> = list.extract_if(.., |(id, _)| id.is_role()).collect();
         let mut found = Vec::new();
         for (role, span) in roles {
-            let members = known.entry(role).or_insert_with_key(|role| ids.iter().filter(|id| id.is_in(role)).cloned().collect());
+            let members = known
+                .entry(role)
+                .or_insert_with_key(|role| ids.iter().filter(|id| id.is_in(role) || *id == role).cloned().collect());
+            if !may_add(members.len(), &span) {
+                break;
+            }
             found.extend(members.iter().filter(|id| *id != own).map(|id| (id.clone(), span.clone())));
         }
         found
@@ -260,16 +294,6 @@ fn meta_in_role(own: &Meta, id: &ResourceId, outer: &Meta, member: Option<&Membe
         control: (if_.is_some() || unless.is_some()).then(|| Arc::new(Gate { if_, unless })),
         removed: own.removed.or(outer.removed),
         ..own.clone()
-    }
-}
-
-fn joined(left: Option<Expression>, right: Option<Expression>, operator: Operator) -> Option<Expression> {
-    match (left, right) {
-        (Some(left), Some(right)) => {
-            let span = right.span.clone();
-            Some(Expression::new(Kind::Binary { operator, left: Box::new(left), right: Box::new(right) }, &span))
-        }
-        (left, right) => left.or(right),
     }
 }
 

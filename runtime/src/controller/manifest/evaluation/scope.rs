@@ -10,8 +10,8 @@ use super::instances::key_of;
 use super::{Evaluation, EvaluationStack, ExportError, Exported, Exports};
 use crate::controller::manifest::{FileError, Manifest, Repetition, Variable};
 use crate::language::diagnostic::Diagnostic;
-use crate::language::evaluate::{Budget, Evaluated, Failure, Scope, evaluate};
-use crate::language::names::{host_member, local_of, output, split_local};
+use crate::language::evaluate::{Budget, Evaluated, Failure, Scope, evaluate, selects_secret};
+use crate::language::names::{host_member, local_of, output, parameter, split_local};
 use crate::language::source::Source;
 use crate::language::value::{Data, Marks, Taint, Value};
 use crate::language::{Lowering, jinja, parse, suggest};
@@ -59,9 +59,12 @@ impl Scope for Reader<'_> {
         &self.evaluation.budget
     }
 
-    fn variable(&self, name: &str, span: &SourceSpan) -> Evaluated {
+    fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
         match self.evaluation.variables.get(name) {
             Some(value) => Ok(value.clone()),
+            None if self.evaluation.manifest.variables.get(name).is_some_and(|variable| variable.has_default) => {
+                self.local(&parameter(name), span, depth)
+            }
             // The variable has no valid value. Its error is already reported.
             None if self.evaluation.manifest.variables.contains_key(name) => Err(Failure::Reported),
             None if name.starts_with(&host_member("")) && self.evaluation.is_draft => Err(Failure::Reported),
@@ -105,7 +108,7 @@ impl Scope for Reader<'_> {
         let reader = Reader { stack: &stack, repetition: &Repetition::Single, ..*self };
         let value = evaluate(expression, &reader, depth);
         let value = match manifest.parameters.get(name) {
-            Some(variable) => value.and_then(|value| parameter(variable, value, &expression.span)),
+            Some(variable) => value.and_then(|value| accepted(variable, value, &expression.span)),
             None => value,
         };
         self.evaluation.state().locals.insert(name.to_owned(), value.clone());
@@ -117,27 +120,29 @@ impl Scope for Reader<'_> {
             let fact = Expression::new(Kind::Fact(path.to_vec()), span);
             return Value::deferred(fact, Marks::default()).map_err(|error| Failure::fatal(span, error.to_string()));
         };
-        let mut found = Some(facts);
-        let mut siblings = Vec::new();
+        let member = |value: &'_ Value, name: &String| {
+            if let Data::Object(members) = value.data() { members.get(name).cloned() } else { None }
+        };
+        let (mut above, mut found) = (None, Some(facts.clone()));
         for step in path {
-            let members = found.and_then(|value| match value.data() {
-                Data::Object(members) => Some(members),
-                _ => None,
-            });
-            siblings = members.into_iter().flat_map(|members| members.keys().map(String::as_str)).collect();
-            found = members.and_then(|members| members.get(step));
-            if found.is_none() {
-                break;
-            }
+            let Some(value) = found else { break };
+            (found, above) = (member(&value, step), Some(value));
         }
         let dotted = path.join(".");
-        let json = found.and_then(Value::json).unwrap_or(Json::Null);
-        self.evaluation.state().facts_read.insert(dotted.clone(), json);
-        let last = path.last().map(String::as_str).unwrap_or_default();
-        found.map(|fact| self.evaluation.tainted(path, fact)).ok_or_else(|| {
-            let failure = Failure::wrong(span, format!("the target has no fact `{dotted}`"));
-            failure.map(|message| message.hint(suggest::did_you_mean(last, siblings.iter().copied())))
-        })
+        if !self.evaluation.state().facts_read.contains_key(&dotted) {
+            let json = found.as_ref().and_then(Value::json).unwrap_or(Json::Null);
+            self.evaluation.state().facts_read.insert(dotted.clone(), json);
+        }
+        if let Some(fact) = found {
+            // Each part of a fact about the system gets a mark of its own.
+            let marked_bytes = if self.evaluation.taint(path) == Taint::System { fact.weight() } else { 0 };
+            self.evaluation.spend((marked_bytes / 64) as usize, span)?;
+            return Ok(self.evaluation.tainted(path, &fact));
+        }
+        let siblings = above.as_ref().map(Value::ordered_members).unwrap_or_default();
+        self.evaluation.spend(siblings.len(), span)?;
+        let hint = suggest::did_you_mean(path.last().map_or("", String::as_str), siblings.iter().map(|(name, _)| name.as_str()));
+        Err(Failure::wrong(span, format!("the target has no fact `{dotted}`")).map(|message| message.hint(hint)))
     }
 
     fn query(&self, query: NodeQuery, subject: &str, _span: &SourceSpan) -> Result<Option<Json>, Failure> {
@@ -246,20 +251,15 @@ fn unknown(manifest: &Manifest, name: &str, span: &SourceSpan) -> Failure {
     failure.map(|message| message.hint(suggest::one_of(wanted, outputs.iter().copied())))
 }
 
-/// Returns the value of a role's variable. `span` is the position of the value.
-fn parameter(variable: &Variable, mut value: Value, span: &SourceSpan) -> Evaluated {
-    if let Some(json) = value.json().filter(|json| Some(json) != variable.default.as_ref()) {
-        if let Err(error) = variable.type_.check(&json) {
-            let failure = Failure::fatal(span, format!("the value does not match the type `{}` of the variable", variable.type_));
-            return Err(failure.map(|message| message.label(error.to_string()).related(&variable.span, "declared here")));
-        }
-        let complete = variable.type_.complete(json.clone());
-        if complete != json {
-            let completed = Value::from_json(&complete).map_err(|error| Failure::fatal(span, error.to_string()))?;
-            value = completed.marked(&value.marks());
-        }
+/// Returns the value of a variable from its default, or from a `role` block. `span` is the position of the value.
+fn accepted(variable: &Variable, value: Value, span: &SourceSpan) -> Evaluated {
+    if variable.sensitive && !value.marks().is_sensitive() && value.marks().is_selected() {
+        return Err(Failure::Fatal(Box::new(selects_secret(span))));
     }
-    Ok(if variable.sensitive { value.marked(&Marks::sensitive()) } else { value })
+    variable.accept(value).map_err(|mismatch| {
+        let failure = Failure::fatal(span, format!("the value does not match the type `{}` of the variable", variable.type_));
+        failure.map(|message| message.label(mismatch).related(&variable.span, "declared here"))
+    })
 }
 
 fn unreadable(path: &str, error: &FileError, span: &SourceSpan) -> Failure {

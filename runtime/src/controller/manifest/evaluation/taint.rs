@@ -12,6 +12,8 @@ use crate::model::expression::{Expression, Kind, SourceSpan};
 /// Facts that describe the system. Hosts of one kind share them, so they identify no host.
 const SYSTEM_FACTS: [&str; 2] = ["os", "architecture"];
 
+const ARCHITECTURES: [&str; 9] = ["x86_64", "aarch64", "amd64", "arm64", "armv7l", "i686", "ppc64le", "riscv64", "s390x"];
+
 impl Evaluation {
     /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any answer of the host.
     pub fn taint(&self, path: &[String]) -> Taint {
@@ -53,10 +55,9 @@ impl Evaluation {
     pub(super) fn carried(&self, value: &Value, span: &SourceSpan) -> Expression {
         let marks = value.marks();
         let member = |member: &Value| self.carried(&member.clone().marked(value.own_marks()), span);
+        let is_tracked = self.private_files.is_some() && (marks.taint() != Taint::None || marks.file() != FileUse::None);
         let kind = match value.data() {
-            _ if self.private_files.is_none() || (marks.taint() == Taint::None && marks.file() == FileUse::None) => {
-                return travelling(value, false, span);
-            }
+            _ if !(is_tracked || value.is_known() && value.has_notation()) => return travelling(value, false, span),
             _ if value.is_known() => {
                 let carried = &mut self.state().carried;
                 let name = format!("each.{}", carried.len());
@@ -80,17 +81,20 @@ impl Evaluation {
     }
 }
 
-/// Taints a fact that describes the system. A text that is not one plain name counts as any other fact.
+/// Returns true for a word, a version or the name of an architecture. Files for one host, such as `db1.key`, have other names.
+fn is_plain(text: &str) -> bool {
+    let is_word = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_alphabetic() || c == ' ');
+    let is_version = text.split('.').all(|number| !number.is_empty() && number.chars().all(|c| c.is_ascii_digit()));
+    is_word(text.strip_prefix("opensuse-").unwrap_or(text)) || is_version || ARCHITECTURES.contains(&text)
+}
+
+/// Taints a fact that describes the system. A text that is not plain counts as any other fact.
 fn system_fact(fact: &Value) -> Value {
-    let is_plain = |text: &str| {
-        text.starts_with(|c: char| c.is_ascii_alphanumeric())
-            && text.chars().all(|c| c.is_ascii_alphanumeric() || "._+- ".contains(c))
-    };
     let plain = match fact.data() {
         Data::Null | Data::Bool(_) | Data::Number(_) => Some(fact.clone()),
         Data::Text(text) if is_plain(text) => Some(fact.clone()),
         Data::List(items) => Value::list(items.iter().map(system_fact).collect()).ok(),
-        Data::Object(members) if members.keys().all(|key| is_plain(key)) => {
+        Data::Object(members) if members.keys().all(|key| key.split('_').all(is_plain)) => {
             Value::object(members.iter().map(|(key, member)| (key.clone(), system_fact(member))).collect()).ok()
         }
         _ => None,

@@ -55,7 +55,7 @@ impl Fetcher {
         let session = self.session()?;
         let size = match session.keep.size(checksum, self.settings.max_size)? {
             Some(size) => size,
-            None => self.download(&session, &address, checksum)?,
+            None => self.download(&session, &address, Some(checksum))?.1,
         };
         let keep = Arc::clone(&session.keep);
         let open = move || keep.open_file(checksum);
@@ -63,7 +63,18 @@ impl Fetcher {
         Ok(Acquired { digest: checksum, size, stored })
     }
 
-    fn download(&self, session: &Session, address: &Address, checksum: AssetDigest) -> Result<u64, AcquireError> {
+    /// Downloads an address whose checksum is not known, and returns that.
+    pub(super) fn fetch_unknown(&self, text: &str) -> Result<AssetDigest, AcquireError> {
+        let address = self.permitted(text)?;
+        self.download(&*self.session()?, &address, None).map(|(checksum, _)| checksum)
+    }
+
+    fn download(
+        &self,
+        session: &Session,
+        address: &Address,
+        checksum: Option<AssetDigest>,
+    ) -> Result<(AssetDigest, u64), AcquireError> {
         let limits = download::Limits {
             max_size: self.settings.max_size,
             timeout: self.settings.timeout,
@@ -75,11 +86,11 @@ impl Fetcher {
         let downloaded = download::run(&source, &limits, self.progress.as_ref(), part.as_file_mut());
         self.progress.ended();
         let (found, size) = downloaded?;
-        if found != checksum {
+        if checksum.is_some_and(|checksum| found != checksum) {
             return Err(AcquireError::Mismatch { found });
         }
-        session.keep.put(part, checksum).map_err(|source| AcquireError::Keep { source })?;
-        Ok(size)
+        session.keep.put(part, found).map_err(|source| AcquireError::Keep { source })?;
+        Ok((found, size))
     }
 
     fn session(&self) -> Result<Arc<Session>, AcquireError> {

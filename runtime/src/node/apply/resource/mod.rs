@@ -322,7 +322,7 @@ impl<'a> Turn<'a> {
     fn not_approved(&self) -> Option<Verdict> {
         let plan = self.run.approved.as_ref().filter(|_| !self.is_replacement && self.replaced.is_none())?;
         let selectors = &self.ready.module().description().selectors;
-        let reason = plan.forbids(self.ready.id(), self.report.action, &self.report.changes, selectors)?;
+        let reason = plan.forbids(&self.report, selectors)?;
         let hint = Some("plan again, and apply the new plan".to_owned());
         Some(verdict::refused(self.module(), Phase::Check, reason, hint, &verdict::Seen::default()))
     }
@@ -387,9 +387,11 @@ impl<'a> Turn<'a> {
 /// content.
 fn told(change: &GuestChange, show: bool, attempt: &mut Attempt) -> Change {
     let diff = change.content.as_ref().filter(|_| show).and_then(|content| denials::text_diff(attempt, content));
+    // Values from a file are as private as its difference.
+    let is_hidden = change.content.is_some() && !diff.as_ref().is_some_and(|diff| diff.starts_with("@@"));
     Change {
         attribute: change.attribute.clone(),
-        before: change.before.clone(),
+        before: change.before.clone().filter(|before| !(is_hidden && before.is_object())),
         after: change.after.clone(),
         reason: change.reason.clone(),
         diff,

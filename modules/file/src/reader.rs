@@ -1,0 +1,26 @@
+//! Asks the program that reads a well-known file.
+
+use runtime_sdk::readers::{self, Reader};
+use runtime_sdk::text_file::{MAX_BYTES, read_text};
+use runtime_sdk::{HostCall as _, NodeResult, Validation, assets};
+
+use crate::desired::Desired;
+
+/// Answers of the program.
+#[derive(Debug, Clone, Default)]
+pub struct Answers {
+    /// Reason why a value of the content would not be in force.
+    pub overridden: Option<String>,
+    /// Command that must accept the content, if the resource names none.
+    pub validation: Option<Validation>,
+}
+
+pub fn ask(desired: &Desired) -> NodeResult<Answers> {
+    let (Some(content), path) = (desired.content_name(), &desired.path) else { return Ok(Answers::default()) };
+    let validation = if desired.validate.is_none() { readers::validation(path)? } else { None };
+    let Some(reader) = Reader::of(path).filter(|reader| !reader.has_defaults_in(path) && !desired.is_sensitive()) else {
+        return Ok(Answers { overridden: None, validation });
+    };
+    let bytes = assets::read(content, 0, MAX_BYTES as u32).before_change("read the content")?;
+    Ok(Answers { overridden: reader.overridden(path, &String::from_utf8_lossy(&bytes), &|_| true, read_text)?, validation })
+}

@@ -1,0 +1,223 @@
+//! Methods of Python's strings, lists and dictionaries.
+
+use std::cell::RefCell;
+
+use super::object::{Arguments, Dict, Object, Outcome, position};
+use super::operators::position_in;
+use super::{formats, sequences};
+
+const OF_TEXT: &str = "capitalize casefold center count encode endswith expandtabs find format index isalnum isalpha isascii \
+    isdecimal isdigit islower isnumeric isspace istitle isupper join ljust lower lstrip partition removeprefix removesuffix replace \
+    rfind rindex rjust rpartition rsplit rstrip split splitlines startswith strip swapcase title translate upper zfill";
+const OF_LIST: &str = "append clear copy count extend index insert pop remove reverse sort";
+const OF_DICT: &str = "clear copy fromkeys get items keys pop popitem setdefault update values";
+
+/// Fails if `name` is a method of the object. Ansible would give the method itself, even if a key has that name.
+pub(super) fn refuse_uncalled(object: &Object, name: &str) -> Outcome<()> {
+    let methods = match object {
+        Object::Text(_) => OF_TEXT,
+        Object::List(_) => OF_LIST,
+        Object::Tuple(_) => "count index",
+        Object::Dict(_) => OF_DICT,
+        Object::Bool(_) | Object::Integer(_) | Object::Float(_) => "denominator hex imag numerator real",
+        _ => "",
+    };
+    if methods.split_whitespace().any(|method| method == name) {
+        return Err(format!("`{name}` is a method of `{}`: call it, or write `['{name}']` for a key", object.type_name()));
+    }
+    Ok(())
+}
+
+pub(super) fn call(object: &Object, name: &str, arguments: &Arguments) -> Outcome {
+    match (object, name) {
+        (Object::Text(text), _) => of_text(text, name, arguments),
+        (Object::Dict(dict), _) => of_dict(dict, name, arguments),
+        (Object::Namespace(_), "cycle") => {
+            let index = object.member(&"index0".into())?.count()?.checked_rem(arguments.positional.len());
+            Ok(arguments.positional[index.ok_or("expected values")?].clone())
+        }
+        (_, "index") => {
+            let [item] = arguments.bind(["value"])?;
+            Ok(position(&object.items()?, &item)?.ok_or("the list does not have the value")?.into())
+        }
+        (_, "count") => {
+            let [item] = arguments.bind(["value"])?;
+            Ok(object.items()?.iter().map(|other| other.equals(&item).map(usize::from)).sum::<Outcome<usize>>()?.into())
+        }
+        (Object::List(items), _) => {
+            // An argument can be the list itself, so the method works on a copy.
+            let mut changed = items.borrow().clone();
+            let result = of_list(&mut changed, name, arguments)?;
+            items.replace(changed);
+            Ok(result)
+        }
+        _ => unsupported(),
+    }
+}
+
+fn unsupported() -> Outcome {
+    Err("the method is not supported".to_owned())
+}
+
+fn of_list(items: &mut Vec<Object>, name: &str, arguments: &Arguments) -> Outcome {
+    match (name, arguments.positional.as_slice()) {
+        ("sort", []) => {
+            let [reverse] = arguments.bind(["reverse"])?;
+            *items = sequences::sorted(items.iter().map(|item| (item.clone(), item.clone())).collect(), reverse.flag()?)?;
+        }
+        _ if !arguments.named.is_empty() => return unsupported(),
+        ("append", [item]) => items.push(item.clone()),
+        ("extend", [more]) => items.extend(more.items()?),
+        ("insert", [index, item]) => {
+            let end = if index.integer()? < 0 { 0 } else { items.len() };
+            items.insert(position_in(items.len(), index.integer()?).unwrap_or(end), item.clone());
+        }
+        ("remove", [item]) => drop(items.remove(position(items, item)?.ok_or("the list does not have the value")?)),
+        ("pop", index @ ([] | [_])) => {
+            let index = position_in(items.len(), index.first().map_or(Ok(-1), Object::integer)?);
+            return Ok(items.remove(index.ok_or("the list has no element at this index")?));
+        }
+        ("reverse", []) => items.reverse(),
+        ("clear", []) => items.clear(),
+        ("copy", []) => return Ok(items.clone().into()),
+        _ => return unsupported(),
+    }
+    Ok(Object::None)
+}
+
+fn of_dict(dict: &RefCell<Dict>, name: &str, arguments: &Arguments) -> Outcome {
+    match name {
+        "items" => arguments.none(Object::from_iter(dict.borrow().pairs())),
+        "keys" => arguments.none(dict.borrow().pairs().into_iter().map(|(key, _)| key).collect::<Object>()),
+        "values" => arguments.none(dict.borrow().pairs().into_iter().map(|(_, value)| value).collect::<Object>()),
+        "copy" => arguments.none(dict.borrow().clone()),
+        "update" => {
+            let pairs = arguments.to_dict()?.pairs();
+            pairs.into_iter().try_for_each(|(key, value)| dict.borrow_mut().insert(key, value)).map(|()| Object::None)
+        }
+        "get" | "setdefault" | "pop" | "__setitem__" => {
+            let [key, default] = arguments.bind(["key", "default"])?;
+            let mut dict = dict.borrow_mut();
+            let value = dict.get(&key)?.unwrap_or_else(|| default.or(Object::None));
+            match name {
+                "setdefault" => dict.insert(key, value.clone()).map(|()| value),
+                "__setitem__" => dict.insert(key, default).map(|()| Object::None),
+                "pop" if dict.remove(&key)?.is_none() && !default.is_defined() => Err("the key does not exist".to_owned()),
+                _ => Ok(value),
+            }
+        }
+        _ => unsupported(),
+    }
+}
+
+fn is_space(c: char) -> bool {
+    c.is_whitespace() || ('\x1c'..='\x1f').contains(&c)
+}
+
+/// Returns the lines of a text, without their ends.
+pub(super) fn split_lines(text: &str) -> Vec<String> {
+    let is_break = |c: char| matches!(c, '\n' | '\r' | '\x0b' | '\x0c' | '\x1c'..='\x1e' | '\u{85}' | '\u{2028}' | '\u{2029}');
+    text.replace("\r\n", "\n").split_terminator(is_break).map(str::to_owned).collect()
+}
+
+/// Returns a text in lower case, with a capital letter first and after each character that `ends_word` accepts.
+pub(super) fn capitalise(text: &str, ends_word: fn(char) -> bool) -> String {
+    let starts = [true].into_iter().chain(text.chars().map(ends_word));
+    text.chars()
+        .zip(starts)
+        .map(|(c, is_start)| if is_start { c.to_uppercase().to_string() } else { c.to_lowercase().to_string() })
+        .collect()
+}
+
+fn split(text: &str, is_from_end: bool, arguments: &Arguments) -> Outcome {
+    let [separator, limit] = arguments.bind(["sep", "maxsplit"])?;
+    let parts = usize::try_from(limit.or(-1_i64).integer()?).map_or(usize::MAX, |limit| limit + 1);
+    Ok(match (separator.given().map(Object::text).transpose()?, is_from_end) {
+        (Some(""), _) => return Err("the separator is empty".to_owned()),
+        (Some(separator), false) => text.splitn(parts, separator).collect(),
+        (Some(separator), true) => text.rsplitn(parts, separator).collect::<Vec<_>>().into_iter().rev().collect(),
+        (None, true) if parts < usize::MAX => return Err("`maxsplit` needs a separator".to_owned()),
+        (None, _) => {
+            let (mut words, mut rest) = (Vec::new(), text.trim_start_matches(is_space));
+            while !rest.is_empty() {
+                let (word, after) = rest.split_once(is_space).filter(|_| words.len() + 1 < parts).unwrap_or((rest, ""));
+                words.push(word);
+                rest = after.trim_start_matches(is_space);
+            }
+            words.into_iter().collect()
+        }
+    })
+}
+
+pub(super) fn of_text(text: &str, name: &str, arguments: &Arguments) -> Outcome {
+    let all = |test: fn(char) -> bool| arguments.none(!text.is_empty() && text.chars().all(test));
+    let has = |test: fn(char) -> bool| text.chars().any(test);
+    match name {
+        "lower" => arguments.none(text.to_lowercase()),
+        "upper" => arguments.none(text.to_uppercase()),
+        "capitalize" => arguments.none(capitalise(text, |_| false)),
+        "title" => arguments.none(capitalise(text, |c| !c.is_lowercase() && !c.is_uppercase())),
+        "isdigit" | "isdecimal" | "isnumeric" if text.is_ascii() => all(|c| c.is_ascii_digit()),
+        "isalpha" => all(char::is_alphabetic),
+        "isalnum" => all(char::is_alphanumeric),
+        "isspace" => all(is_space),
+        "islower" => arguments.none(has(char::is_lowercase) && !has(char::is_uppercase)),
+        "isupper" => arguments.none(has(char::is_uppercase) && !has(char::is_lowercase)),
+        "splitlines" => arguments.none(Object::from_iter(split_lines(text))),
+        "split" | "rsplit" => split(text, name == "rsplit", arguments),
+        "format" => formats::braces(text, arguments).map(Object::from),
+        "strip" | "lstrip" | "rstrip" => {
+            let [characters] = arguments.bind(["chars"])?;
+            let characters = characters.given().map(Object::text).transpose()?;
+            let is_stripped = |c: char| characters.map_or(is_space(c), |characters| characters.contains(c));
+            let text = if name == "rstrip" { text } else { text.trim_start_matches(is_stripped) };
+            Ok(if name == "lstrip" { text } else { text.trim_end_matches(is_stripped) }.into())
+        }
+        "replace" => {
+            let [old, new, count] = arguments.bind(["old", "new", "count"])?;
+            let count = count.given().map_or(Ok(-1), Object::integer)?;
+            Ok(text.replacen(old.text()?, new.text()?, usize::try_from(count).unwrap_or(usize::MAX)).into())
+        }
+        "ljust" | "rjust" | "center" | "zfill" => {
+            let [width, fill] = arguments.bind(["width", "fillchar"])?;
+            let (width, fill) = (width.count()?, fill.or(if name == "zfill" { "0" } else { " " }));
+            let missing = width.saturating_sub(text.chars().count());
+            let before = match name {
+                "ljust" => 0,
+                "center" => missing / 2 + (missing & width & 1),
+                _ => missing,
+            };
+            let (sign, rest) = text.split_at(usize::from(name == "zfill" && text.starts_with(['+', '-'])));
+            Ok(format!("{sign}{}{rest}{}", fill.text()?.repeat(before), fill.text()?.repeat(missing - before)).into())
+        }
+        _ => with_one_argument(text, name, arguments),
+    }
+}
+
+fn with_one_argument(text: &str, name: &str, arguments: &Arguments) -> Outcome {
+    let [argument] = arguments.bind(["value"])?;
+    let index = |offset: Option<usize>| offset.map_or(Object::Integer(-1), |offset| text[..offset].chars().count().into());
+    Ok(match name {
+        "join" => argument.items()?.iter().map(Object::text).collect::<Outcome<Vec<_>>>()?.join(text).into(),
+        "startswith" | "endswith" => {
+            let affixes = if argument.is_list() { argument.items()? } else { vec![argument] };
+            let matches = |affix: &str| if name == "startswith" { text.starts_with(affix) } else { text.ends_with(affix) };
+            affixes.iter().map(Object::text).collect::<Outcome<Vec<_>>>()?.into_iter().any(matches).into()
+        }
+        "removeprefix" => text.strip_prefix(argument.text()?).unwrap_or(text).into(),
+        "removesuffix" => text.strip_suffix(argument.text()?).unwrap_or(text).into(),
+        "count" => text.matches(argument.text()?).count().into(),
+        "find" => index(text.find(argument.text()?)),
+        "rfind" => index(text.rfind(argument.text()?)),
+        "index" => index(Some(text.find(argument.text()?).ok_or("the string does not have the value")?)),
+        "partition" | "rpartition" => {
+            let separator = argument.text()?;
+            let parts = match name {
+                "partition" => text.split_once(separator).map_or([text, "", ""], |(before, after)| [before, separator, after]),
+                _ => text.rsplit_once(separator).map_or(["", "", text], |(before, after)| [before, separator, after]),
+            };
+            Object::Tuple(parts.map(Object::from).into())
+        }
+        _ => return unsupported(),
+    })
+}

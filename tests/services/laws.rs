@@ -1,0 +1,161 @@
+//! Laws that hold for the samples of every built-in type, alone and in pairs on one path, from random earlier states:
+//!
+//! 1. After an apply that succeeds, the plan is empty.
+//! 2. The plan has named what the apply did.
+//! 3. No file changes that no effect names.
+//!
+//! `RUNTIME_TEST_SEED` chooses other states and pairs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use runtime::builtins;
+use runtime::bundle::Bundle;
+use runtime::model::catalog::{Catalog, Effect};
+use serde_json::Value as Json;
+
+use crate::services::on::On;
+
+const BUNDLE: &str = "/root/site/site.wasm.tar";
+
+/// What the samples expect of a machine.
+const FIXTURE: &str = r"
+    for name in app web deploy alice bob git postgres; do useradd --create-home $name; done; groupadd wheel; groupadd ssl-cert
+    for name in app initdb fc-cache psql; do cp /bin/true /usr/bin/$name; done
+    printf '#!/bin/sh\nmkdir -p /srv/site; touch /srv/site/index.html\n' > /usr/bin/make; chmod +x /usr/bin/make
+    mkdir -p /srv/data /srv/app /etc/php; echo '# mounts' > /etc/fstab
+    cd /root/site; mkdir -p files app/bin app/share/doc; echo a | tee app/bin/a app/share/doc/README files/banner.txt > files/docker.asc
+    tar -czf files/tool.tar.gz app; cp files/tool.tar.gz files/app.zip";
+
+/// Things that happen to a file between two runs. `$1` is its path.
+const ACCIDENTS: [&str; 7] = [
+    "true",
+    "rm -rf $1",
+    "chmod 604 $1",
+    "chown bob $1",
+    "test -f $1 && echo '# added' >> $1",
+    r"test -f $1 && sed -i 's/$/\r/' $1",
+    "test -d $1 && echo foreign > $1/foreign",
+];
+
+/// Numbers that depend only on the seed.
+struct Random(u64);
+
+impl Random {
+    fn choose<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        &items[(self.0 >> 33) as usize % items.len()]
+    }
+}
+
+/// Returns the samples of a type that end by themselves and stay inside a machine.
+fn samples(builtin: &builtins::Builtin) -> Vec<String> {
+    let blocks = builtin.samples.split("\nresource ").skip(1).map(|block| format!("resource {block}\n"));
+    let is_outside =
+        |block: &String| ["https://example.com", "always", "only_if", "confirm ", "GiB"].iter().any(|word| block.contains(word));
+    blocks.filter(|block| !is_outside(block)).collect()
+}
+
+/// Returns the line of a sample with its path.
+fn path_line(sample: &str) -> Option<&str> {
+    sample.lines().find(|line| line.trim_start().starts_with("path "))
+}
+
+fn compile(on: &On, manifest: &str) -> Option<Catalog> {
+    on.machine.write("/root/site/site.hcl", manifest);
+    let compiled = on.run(&["compile", "/root/site/site.hcl", "-o", BUNDLE]);
+    (compiled.code == Some(0)).then(|| Bundle::open(&on.machine.path(BUNDLE)).unwrap().catalog().unwrap())
+}
+
+/// Returns the exit code of a run, and the reports of its resources.
+fn run(on: &On, command: &str) -> (Option<i32>, Vec<Json>) {
+    let finished = on.run(&[command, BUNDLE, "--json", "--detailed-exitcode"]);
+    let records = finished.stdout.lines().map(|line| serde_json::from_str::<Json>(line).unwrap());
+    (finished.code, records.filter(|record| record["record"] == "resource").map(|mut record| record["resource"].take()).collect())
+}
+
+/// Returns the metadata of all files that the samples could reach, by path.
+fn files(on: &On) -> BTreeMap<String, String> {
+    let found = on.machine.shell("find /etc /home /mnt /opt /srv -type d -printf '%p\\t%m %U %G\\n' -o -printf '%p\\t%i %C@\\n'");
+    found.lines().filter_map(|line| line.split_once('\t')).map(|(path, state)| (path.to_owned(), state.to_owned())).collect()
+}
+
+fn permits(effect: &Effect, path: &str) -> bool {
+    let (key, changes) =
+        (effect.key.to_string(), effect.actions.iter().any(|action| !matches!(action.as_str(), "read" | "query" | "connect")));
+    changes
+        && match effect.domain.as_str() {
+            "path" => path == key || key.strip_suffix("**").is_some_and(|tree| path.starts_with(tree)),
+            // With the ids of a user, `usermod` changes those of the files in its home.
+            "user" if format!("{path}/").starts_with(&format!("/home/{key}/")) => true,
+            "user" | "group" => ["/etc/passwd", "/etc/group", "/etc/shadow", "/etc/gshadow", "/etc/sub", "/etc/.pwd"]
+                .iter()
+                .any(|file| path.starts_with(file)),
+            "unit" => path.starts_with("/etc/systemd/") || path.starts_with("/etc/rc"),
+            "package" => true,
+            "process" => key == "*",
+            _ => false,
+        }
+}
+
+/// Checks the laws for the compiled manifest. Returns true if its apply has succeeded.
+fn check(on: &On, catalog: &Catalog, case: &str) -> bool {
+    let before = files(on);
+    let (_, planned) = run(on, "plan");
+    assert_eq!(files(on), before, "the plan has changed files: {case}");
+    let (code, applied) = run(on, "apply");
+    let (after, case) = (files(on), format!("{case}\n{}\n{}", Json::from(planned.clone()), Json::from(applied.clone())));
+    let changed: BTreeSet<&String> =
+        before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path)).collect();
+    // The effects of a provider are not in the catalog's list.
+    let has_provider = catalog.resources.iter().any(|resource| resource.providers.is_some());
+    let is_declared = |path: &str| {
+        has_provider || catalog.resources.iter().flat_map(|resource| &resource.effects).any(|effect| permits(effect, path))
+    };
+    assert!(changed.iter().all(|path| is_declared(path)), "not all of {changed:?} are declared: {case}");
+    assert!(code != Some(0) || changed.is_empty(), "{changed:?} have changed silently: {case}");
+    for done in applied.iter().filter(|done| done["outcome"] == "changed") {
+        let plan = planned.iter().find(|plan| plan["id"] == done["id"]).unwrap();
+        // A plan looks at each resource alone, so the first of a pair may change what the second has to do.
+        let is_named =
+            plan["outcome"] == "would-change" && (plan["action"] == done["action"] || !plan["incomplete_preview"].is_null());
+        let is_second = applied.len() > 1 && planned.iter().any(|other| other["outcome"] == "would-change");
+        assert!(is_named || is_second, "the plan has not named the change: {case}");
+    }
+    let has_succeeded = matches!(code, Some(0 | 2));
+    let again = has_succeeded.then(|| run(on, "plan"));
+    assert!(again.as_ref().is_none_or(|(code, _)| *code == Some(0)), "the next plan is {again:?}: {case}");
+    has_succeeded
+}
+
+#[test]
+fn samples_keep_the_laws() {
+    let seed = std::env::var("RUNTIME_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let (mut random, on) = (Random(seed), On::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
+    on.machine.shell(FIXTURE);
+    let types: Vec<_> =
+        builtins::all().iter().filter(|builtin| builtin.samples.contains(&format!("resource \"{}\"", builtin.name))).collect();
+    let with_path: Vec<String> =
+        types.iter().flat_map(|builtin| samples(builtin)).filter(|sample| path_line(sample).is_some()).collect();
+    for builtin in types {
+        let mut successes = 0;
+        for sample in samples(builtin) {
+            let partner = random.choose(&with_path);
+            let pair =
+                path_line(&sample).zip(path_line(partner)).map(|(own, theirs)| sample.clone() + &partner.replace(theirs, own));
+            for manifest in [Some(sample.clone()), Some(sample), pair].into_iter().flatten() {
+                // Most pairs contradict each other.
+                let Some(catalog) = compile(&on, &manifest) else { continue };
+                let mut case = format!("seed {seed}\n{manifest}");
+                let claimed =
+                    catalog.resources.iter().flat_map(|resource| &resource.claims).filter(|claim| claim.domain == "path");
+                for path in claimed.map(|claim| claim.key.to_string()).filter(|path| !path.ends_with("/**")) {
+                    let script = format!("mkdir -p $(dirname $1); {}", random.choose(&ACCIDENTS));
+                    let _ = on.machine.run(&["sh", "-c", &script, "sh", &path]);
+                    case += &format!("{path}: {script}\n");
+                }
+                successes += usize::from(check(&on, &catalog, &case));
+            }
+        }
+        assert!(successes > 0, "no sample of `{}` has converged, so the laws say nothing about it", builtin.name);
+    }
+}

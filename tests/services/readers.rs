@@ -1,0 +1,369 @@
+//! What a resource reports is what the program that reads its files does.
+
+use crate::services::on::{On, resource, says};
+
+#[test]
+fn value_that_sshd_overrides_is_reported() {
+    let on = On::without_init().with_packages("openssh-server");
+    let in_force = |options: &str| {
+        on.machine.shell(&format!("sshd -T {options} | grep -E '^(passwordauthentication|x11forwarding) ' | xargs"))
+    };
+    on.machine.write("/etc/ssh/sshd_config.d/50-cloud.conf", "\nPasswordAuthentication yes\n");
+    let setting = |path: &str| {
+        resource("setting", "a", &format!(r#"path = "{path}"; create = true; values = {{ PasswordAuthentication = "no" }}"#))
+    };
+    let line = resource("line", "a", r#"path = "/etc/ssh/sshd_config"; line = "PasswordAuthentication no""#);
+    for manifest in [setting("/etc/ssh/sshd_config"), setting("/etc/ssh/sshd_config.d/60-own.conf"), line] {
+        says(&on.manifest("apply", &manifest).exits_with(3), "from `/etc/ssh/sshd_config.d/50-cloud.conf`, line 2");
+    }
+    let _ = on.converges(&setting("/etc/ssh/sshd_config.d/10-own.conf"));
+    assert_eq!(in_force(""), "passwordauthentication no x11forwarding yes\n");
+
+    let removal = resource("file", "cloud", r#"path = "/etc/ssh/sshd_config.d/10-own.conf"; ensure = "absent""#);
+    let values = r#"{ PasswordAuthentication = "yes", "Match User git" = { X11Forwarding = "no" } }"#;
+    let manifest = resource("setting", "b", &format!("path = \"/etc/ssh/sshd_config\"; values = {values}")) + &removal;
+    on.compile(&manifest);
+    let _ = on.site("plan").exits_with(2);
+    let _ = on.converges(&manifest);
+    assert_eq!(in_force("-C user=git"), "passwordauthentication yes x11forwarding no\n");
+}
+
+#[test]
+fn parameter_that_the_next_boot_overrides_is_reported() {
+    let on = On::without_init();
+    on.machine.write("/etc/sysctl.d/90-later.conf", "vm.swappiness=1\n");
+    let sysctl =
+        |name: &str| resource("sysctl", "a", &format!(r#"name = "{name}"; values = {{ "vm.swappiness" = 7 }}; live = false"#));
+    says(&on.manifest("apply", &sysctl("50-own")).exits_with(3), "from `/etc/sysctl.d/90-later.conf`, line 1");
+    let _ = on.converges(&sysctl("95-own"));
+    assert_eq!(on.machine.shell("/usr/lib/systemd/systemd-sysctl --cat-config | grep ^vm.swap | tail -1"), "vm.swappiness = 7\n");
+}
+
+#[test]
+fn source_that_would_break_apt_is_not_written() {
+    let on = On::without_init();
+    on.machine.write("/etc/apt/sources.list.d/vendor.list", "deb [signed-by=/old.gpg] http://a.example/ stable main\n");
+    on.machine.write("/root/site/key.asc", "key");
+    on.machine.write("/root/site/key.gpg", [0x99, 0xff]);
+    let repository = |key: &str| {
+        let attributes =
+            format!(r#"name = "a"; url = "http://a.example"; suites = ["stable"]; components = ["main"]; key = "{key}""#);
+        on.manifest("apply", &resource("repository", "a", &attributes))
+    };
+    says(&repository("key.asc").exits_with(3), "`/etc/apt/sources.list.d/vendor.list`, line 1");
+    says(&repository("key.gpg").exits_with(1), "gpg --armor");
+    on.machine.shell("apt-cache policy");
+}
+
+#[test]
+fn table_returns_after_nftables_flushes_it() {
+    let on = On::systemd().with_packages("nftables");
+    on.machine.shell("systemctl start nftables");
+    let _ = on.converges(&resource("firewall", "a", r#"name = "own"; rules = "chain a {}""#));
+    for verb in ["restart", "reload"] {
+        let wait = "while systemctl list-jobs | grep -q firewall; do sleep 0.1; done";
+        assert!(on.machine.shell(&format!("systemctl {verb} nftables; {wait}; nft list tables")).contains("inet own"), "{verb}");
+    }
+}
+
+#[test]
+fn timer_hides_no_service() {
+    let on = On::systemd();
+    let timer = resource("timer", "a", r#"name = "dbus"; schedule = "daily"; command = ["/bin/true"]"#);
+    says(&on.manifest("apply", &timer).exits_with(1), "would hide the service");
+}
+
+#[test]
+fn first_plan_counts_on_what_the_manifest_provides() {
+    let on = On::systemd().with_packages("cron");
+    let site = [
+        resource("user", "job", r#"name = "job"; system = true; expires = "2040-01-01""#),
+        resource("package", "ssh", r#"name = "openssh-server""#),
+        resource("cron", "a", r#"name = "job"; schedule = "@daily"; command = "true"; user = "job""#),
+        resource("setting", "a", r#"path = "/etc/ssh/sshd_config"; values = { MaxAuthTries = 3 }"#),
+        resource("service", "ssh", r#"name = "ssh"; ensure = "running"; meta { subscribe = [setting.a] }"#),
+    ];
+    on.compile(&site.concat());
+    says(&on.site("plan").exits_with(2), "the preview is incomplete");
+    let _ = on.converges(&site.concat());
+
+    on.compile(&(site[2].replace("user = \"job\"", "user = \"typo\"") + &resource("file", "a", r#"path = "/srv/a""#)));
+    let _ = on.site("plan").exits_with(3);
+}
+
+#[test]
+fn commands_run_one_at_a_time() {
+    let on = On::without_init();
+    let commands =
+        |attributes: &str| resource("exec", "a", &format!(r#"for_each = ["1", "2", "3"]; always = true; {attributes}"#));
+    let apply = |manifest: String| {
+        on.compile(&manifest);
+        let _ = on.run(&["apply", "/root/site/site.wasm.tar", "--parallelism=3"]).success();
+    };
+    apply(commands(r#"shell = "mkdir /srv/lock && sleep 0.2 && rmdir /srv/lock""#));
+    let meet = "touch /srv/${each.key} && until test -e /srv/1 -a -e /srv/2 -a -e /srv/3\\ndo sleep 0.1\\ndone";
+    apply(commands(&format!(r#"shell = "{meet}"; parallel = true; timeout = 60"#)));
+}
+
+#[test]
+fn lines_around_a_change_stay_private() {
+    let on = On::without_init();
+    on.machine.shell("printf 'user=a\\npassword=hunter2\\n' > /srv/a.ini; chmod 600 /srv/a.ini");
+    let applied = on.converges(&resource("setting", "a", r#"path = "/srv/a.ini"; values = { user = "b" }"#)).to_string();
+    assert!(applied.contains("+user=b") && !applied.contains("hunter2"), "{applied}");
+}
+
+#[test]
+fn mount_comes_first_and_gets_its_options() {
+    let on = On::without_init();
+    on.machine.shell("mkdir /srv/a; mount -t tmpfs -o size=1m tmpfs /srv/a");
+    let mount = |name: &str| {
+        resource("mount", name, &format!(r#"path = "/srv/{name}"; device = "tmpfs"; fstype = "tmpfs"; options = ["size=50m"]"#))
+    };
+    let directory = resource("file", "b", r#"path = "/srv/b"; ensure = "directory"; mode = "0700""#);
+    let _ = on.converges(&[directory, mount("a"), mount("b")].concat());
+    assert_eq!(on.machine.shell("findmnt -no SIZE /srv/a | xargs; stat -c %a /srv/b"), "50M\n700\n");
+}
+
+#[test]
+fn file_that_would_break_its_reader_is_not_written() {
+    let on = On::without_init().with_packages("openssh-server sudo");
+    for (type_name, attributes) in [
+        ("file", r#"path = "/etc/ssh/sshd_config.d/a.conf"; content = "Prot 22\n""#),
+        ("setting", r#"path = "/etc/ssh/sshd_config"; values = { MaxAuthTries = "many" }"#),
+        ("line", r#"path = "/etc/sudoers"; line = "ann ALL""#),
+        ("tree", r#"path = "/etc/ssh/sshd_config.d"; files = { "a.conf" = "Prot 22\n" }"#),
+        ("tree", r#"path = "/etc/sudoers.d"; files = { a = "ann ALL\n" }"#),
+        ("file", r#"path = "/etc/apt/sources.list.d/a.list"; content = "deb\n""#),
+    ] {
+        says(&on.manifest("apply", &resource(type_name, "a", attributes)).exits_with(1), "`validate` failed");
+        on.machine.shell("sshd -t; visudo -c; apt-cache policy");
+    }
+    let ignored = resource("file", "a", r#"path = "/etc/sudoers.d/a.conf"; content = "ann ALL=(ALL) ALL\n""#);
+    says(&on.manifest("apply", &ignored).exits_with(65), "sudo ignores");
+    on.machine.write("/etc/ssh/sshd_config.d/50-cloud.conf", "PasswordAuthentication yes\n");
+    let late = resource("file", "a", r#"path = "/etc/ssh/sshd_config.d/60-a.conf"; content = "PasswordAuthentication no\n""#);
+    says(&on.manifest("apply", &late).exits_with(3), "50-cloud.conf`, line 1");
+    let late =
+        resource("tree", "a", r#"path = "/etc/ssh/sshd_config.d"; files = { "60-a.conf" = "PasswordAuthentication no\n" }"#);
+    let _ = on.manifest("apply", &late).exits_with(1);
+    says(&on.manifest("apply", &late).exits_with(3), "50-cloud.conf`, line 1");
+}
+
+#[test]
+fn missing_directory_shows_in_plan() {
+    let on = On::without_init();
+    says(&on.manifest("plan", &resource("file", "a", r#"path = "/srv/none/a""#)).exits_with(3), "`/srv/none` does not exist");
+}
+
+#[test]
+fn swap_file_is_formatted_and_listed() {
+    // The kernel has no namespace for swap, so no test turns it on.
+    let on = On::without_init();
+    let swap = |attributes: &str| resource("swap", "a", &format!(r#"path = "/srv/swap"; live = false; {attributes}"#));
+    let found =
+        || on.machine.shell("blkid -p -o value -s TYPE /srv/swap; stat -c '%a %s' /srv/swap; findmnt -snt swap -o SOURCE");
+    let _ = on.converges(&swap(r#"size = "1MiB""#));
+    let _ = on.converges(&swap(r#"size = "2MiB""#));
+    assert_eq!(found(), "swap\n600 2097152\n/srv/swap\n");
+    let _ = on.converges(&swap(r#"ensure = "absent""#));
+    on.machine.shell("test ! -e /srv/swap && ! grep swap /etc/fstab && echo data > /srv/swap");
+    for attributes in [r#"size = "1MiB""#, r#"ensure = "absent""#] {
+        says(&on.manifest("apply", &swap(attributes)).exits_with(1), "is no swap file");
+    }
+}
+
+#[test]
+fn mount_point_may_have_spaces() {
+    let on = On::without_init();
+    let _ = on.converges(&resource("mount", "a", r#"path = "/srv/My Files"; device = "my disk"; fstype = "tmpfs""#));
+    on.machine.shell("umount '/srv/My Files'; mount -a; mountpoint '/srv/My Files'");
+    let root = resource("mount", "b", r#"path = "/"; device = "/dev/other"; fstype = "ext4"; options = ["noatime"]"#);
+    says(&on.manifest("apply", &root).exits_with(3), "another `device`");
+}
+
+#[test]
+fn revoked_key_does_not_log_in() {
+    let on = On::without_init().with_packages("openssh-server");
+    let key =
+        on.machine.shell("useradd -md /srv/deploy -p '*' deploy; ssh-keygen -qN '' -t ed25519 -f /root/key; cat /root/key.pub");
+    let (key, path) = (key.trim(), "/srv/deploy/.ssh/authorized_keys");
+    let ssh = "ssh -o BatchMode=yes -o StrictHostKeyChecking=no -o 'ProxyCommand=/usr/sbin/sshd -i' -i /root/key deploy@a true";
+    let logs_in = || on.machine.run(&["sh", "-c", ssh]).code == Some(0);
+    let keys = |attributes: &str| resource("ssh_key", "a", &format!(r#"user = "deploy"; {attributes}"#));
+    let at_path = |attributes: &str| keys(&format!(r#"path = "{path}"; {attributes}"#));
+    says(&on.manifest("apply", &keys("keys = []; exclusive = true")).exits_with(1), path);
+    for revocation in [
+        format!(r#"keys = ["from=\"10.0.0.1\" {key}"]; exclusive = true"#),
+        format!(r#"keys = ["{key}"]; ensure = "absent""#),
+        "keys = []; exclusive = true".to_owned(),
+    ] {
+        let _ = on.converges(&at_path(&format!(r#"keys = ["cert-authority {key}", "{key}"]"#)));
+        assert_eq!(on.machine.read(path).lines().count(), 2);
+        on.machine.shell(&format!("echo '{key}' | tee -a {path} {path}2"));
+        assert!(logs_in());
+        let _ = on.converges(&at_path(&revocation));
+        assert!(!logs_in(), "{revocation}");
+    }
+}
+
+#[test]
+fn cron_runs_the_declared_command() {
+    let on = On::without_init().with_packages("cron");
+    let job = |command: &str| resource("cron", "a", &format!(r#"name = "a"; schedule = "@reboot"; command = "{command}""#));
+    says(&on.manifest("apply", &job(r"date +\\%Y")).exits_with(65), "without a backslash");
+    let _ = on.converges(&job("date -ud @0 +%Y > /srv/year"));
+    let run = "rm -f /run/crond.*; timeout 60 cron -f & until test -s /srv/year; do kill -0 $! || exit; sleep 0.1; done; kill $!";
+    assert_eq!(on.machine.shell(&format!("{run}; cat /srv/year")), "1970\n");
+}
+
+#[test]
+fn mariadb_reads_the_declared_options() {
+    let on = On::without_init().with_packages("mariadb-server-core");
+    let path = "/etc/mysql/mariadb.conf.d/50-server.cnf";
+    on.machine.write(path, "[mysqld] # ours\nlog-bin\n[client]\nport=1\n[mysqld]\nbind_address = 0.0.0.0\nskip-grant-tables\n");
+    let values = r#"{ bind-address = "::1", log-bin = "/var/log/bin", skip-grant-tables = null, skip-name-resolve = "" }"#;
+    let manifest = resource("setting", "a", &format!(r#"path = "{path}"; values = {{ mysqld = {values} }}"#));
+    let _ = on.converges(&manifest);
+    let _ = on.converges(&resource("line", "a", &format!(r#"path = "{path}"; line = "port=1"; after = "[mysqld]""#)));
+    let options = on.machine.shell("mariadbd --print-defaults | tail -1 | xargs -n1 | grep -v socket | sort | xargs");
+    assert_eq!(options, "--bind_address=::1 --log-bin=/var/log/bin --port=1 --skip-name-resolve\n");
+    on.machine.write("/etc/mysql/mariadb.conf.d/99-late.cnf", "[server]\nbind-address=*\n");
+    says(&on.manifest("apply", &manifest).exits_with(3), "99-late.cnf`, line 2");
+}
+
+#[test]
+fn php_reads_the_declared_values() {
+    let on = On::without_init().with_packages("php-cli");
+    let values = r#"{ upload_max_filesize = "64M", PHP = { "session.gc_maxlifetime" = 60, user_agent = "a (b)!" } }"#;
+    let manifest = resource("setting", "a", &format!(r#"path = "/etc/php/8.2/cli/php.ini"; values = {values}"#));
+    let _ = on.converges(&manifest);
+    assert_eq!(on.machine.shell(r#"php -r 'echo ini_get("upload_max_filesize"), ini_get("session.gc_maxlifetime");'"#), "64M60");
+    on.machine.write("/etc/php/8.2/cli/conf.d/99-late.ini", "upload_max_filesize = 1M\n");
+    says(&on.manifest("apply", &manifest).exits_with(3), "99-late.ini`, line 1");
+}
+
+#[test]
+fn sudo_reads_the_replaced_line() {
+    let on = On::without_init().with_packages("sudo");
+    on.machine.shell(r"printf '# caf\351\n' >> /etc/sudoers");
+    let line = r#"path = "/etc/sudoers"; pattern = "^Defaults\\s+secure_path="; line = "Defaults secure_path=/opt:/usr/bin""#;
+    let _ = on.converges(&resource("line", "a", line));
+    assert_eq!(
+        on.machine.shell(r"sudo printenv PATH; LC_ALL=C grep -cP 'secure_path|caf\xe9' /etc/sudoers"),
+        "/opt:/usr/bin\n2\n"
+    );
+}
+
+#[test]
+fn kernel_prints_values_in_its_own_form() {
+    let on = On::systemd();
+    let values = r#"{ "net.ipv4.ip_local_reserved_ports" = "8080,8081,9000", "net.ipv4.tcp_fastopen" = "0x3", "net.ipv4.route.flush" = 1 }"#;
+    let _ = on.converges(&resource("sysctl", "a", &format!(r#"name = "90-a"; values = {values}"#)));
+    assert_eq!(on.machine.shell("sysctl -n net.ipv4.ip_local_reserved_ports net.ipv4.tcp_fastopen"), "8080-8081,9000\n3\n");
+}
+
+#[test]
+fn certificate_gets_its_new_validity() {
+    let on = On::without_init().with_packages("openssl");
+    for days in [3650, 90] {
+        let attributes = format!(r#"path = "/srv/a.pem"; key = "/srv/a.key"; names = ["a.example"]; days = {days}"#);
+        let _ = on.converges(&resource("certificate", "a", &attributes));
+    }
+    on.machine.shell("! openssl x509 -in /srv/a.pem -noout -checkend $((91 * 86400))");
+}
+
+#[test]
+fn sshd_reads_what_a_resource_reports() {
+    let on = On::without_init().with_packages("openssh-server");
+    let setting = |values: &str| resource("setting", "a", &format!(r#"path = "/etc/ssh/sshd_config"; values = {{ {values} }}"#));
+    for (rival, values) in [
+        ("echo ChallengeResponseAuthentication yes > a.conf", "KbdInteractiveAuthentication = false"),
+        ("echo Include /srv/more > a.conf", "MaxAuthTries = 3"),
+        ("echo AllowUsers eve > a.conf", r#"AllowUsers = "bob""#),
+        ("ln -s /srv/more a.conf", "MaxAuthTries = 3"),
+        (r"printf 'Match all\nMaxAuthTries 9\n' > a.conf", "MaxAuthTries = 3"),
+    ] {
+        on.machine.shell(&format!("echo MaxAuthTries 9 > /srv/more; cd /etc/ssh/sshd_config.d; {rival}"));
+        says(&on.manifest("apply", &setting(values)).exits_with(3), "a.conf");
+        on.machine.shell("rm /etc/ssh/sshd_config.d/a.conf");
+    }
+    says(&on.manifest("apply", &setting(r#"Ciphers = ["aes256-ctr", "aes128-ctr"]"#)).exits_with(65), "only one of its lines");
+    let block = |name: &str, content: &str| {
+        resource("block", name, &format!(r#"path = "/etc/ssh/sshd_config"; name = "{name}"; content = "{content}""#))
+    };
+    let for_user = block("a", r"Match User bob\nX11Forwarding no");
+    let _ = on.converges(&for_user);
+    let _ = on.converges(
+        &[for_user, block("b", "PermitRootLogin no"), setting("ChrootDirectory = \"/srv\", SetEnv = \"A=1\"")].concat(),
+    );
+    assert_eq!(on.machine.shell("sshd -T | grep -cE '^(permitrootlogin no|setenv A=1)'"), "2\n");
+}
+
+#[test]
+fn keys_that_sshd_ignores_are_reported() {
+    let on = On::without_init().with_packages("openssh-server");
+    let key = on.machine.shell("useradd -m ann; ssh-keygen -qN '' -t ed25519 -f /root/key; cat /root/key.pub");
+    let keys = |options: &str| resource("ssh_key", "a", &format!(r#"user = "ann"; keys = ["{options}{}"]"#, key.trim()));
+    says(&on.manifest("apply", &keys("no-ptty ")).exits_with(65), "the option `no-ptty`");
+    let _ = on.converges(&keys("no-pty "));
+    for (change, undo) in [("chmod o+w .", "chmod o-w ."), ("chown root .ssh", "chown ann .ssh")] {
+        on.machine.shell(&format!("cd /home/ann; {change}"));
+        says(&on.site("apply").exits_with(3), "sshd ignores the keys");
+        on.machine.shell(&format!("cd /home/ann; {undo}"));
+    }
+    on.machine.write("/etc/ssh/sshd_config.d/a.conf", "AuthorizedKeysFile /etc/ssh/keys/%u\n");
+    says(&on.site("apply").exits_with(1), "from `/etc/ssh/keys/ann`");
+}
+
+#[test]
+fn what_overrides_a_resource_is_reported() {
+    let on = On::systemd().with_packages("cron");
+    let timer = ("timer", r#"name = "app"; schedule = "daily"; command = ["/bin/true"]"#);
+    let repository = r#"name = "a"; url = "http://a.example"; suites = ["b"]; components = ["main"]; priority = 900"#;
+    let units = "cd /etc/systemd/system";
+    for (state, (type_name, attributes), message) in [
+        (format!("{units}; echo [Service] > app.service"), timer, "belongs to no timer"),
+        (
+            format!("{units}; rm app.service; mkdir app.timer.d; echo OnCalendar=yearly > app.timer.d/a.conf"),
+            timer,
+            "a.conf`, line 1",
+        ),
+        (
+            "install -o daemon /dev/null /etc/cron.d/a".into(),
+            ("cron", r#"name = "a"; schedule = "@daily"; command = "true""#),
+            "cron ignores",
+        ),
+        ("echo 10.0.0.1 db > /etc/hosts".into(), ("host", r#"entries = { "10.0.0.5" = ["db"] }"#), "`/etc/hosts`, line 1"),
+        (
+            "echo net/ipv4/conf/all/forwarding=0 > /etc/sysctl.d/90-b.conf".into(),
+            ("sysctl", r#"name = "50-a"; values = { "net.ipv4.ip_forward" = 1 }"#),
+            "90-b.conf`, line 1",
+        ),
+        ("echo deb http://a.example a main > /etc/apt/sources.list.d/a.list".into(), ("repository", repository), "the same host"),
+        ("true".into(), ("repository", r#"name = "a"; ensure = "absent""#), "still has the repository"),
+        ("true".into(), ("repository", r#"name = "b"; url = "http://b.example"; suites = ["b"]"#), "`components` together"),
+        ("echo LC_ALL=POSIX > /etc/locale.conf".into(), ("host", r#"locale = "C.UTF-8""#), "sets `LC_ALL`"),
+        ("true".into(), ("file", r#"path = "/etc/cron.d/a.cron"; content = "a""#), "cron of Debian ignores"),
+        ("true".into(), ("setting", r##"path = "/etc/environment"; values = { A = "x#y" }"##), "a login reads no"),
+        (
+            "mkdir /srv/a; mount -t tmpfs tmpfs /srv/a".into(),
+            ("mount", r#"path = "/srv/a"; device = "tmpfs"; fstype = "tmpfs"; options = ["mode=0700"]"#),
+            "still differs",
+        ),
+    ] {
+        on.machine.shell(&state);
+        let refused = on.manifest("apply", &resource(type_name, "a", attributes));
+        assert_ne!(refused.code, Some(0), "{refused}");
+        says(&refused, message);
+    }
+}
+
+#[test]
+fn locked_account_stays_locked() {
+    let on = On::without_init();
+    on.machine.shell("useradd -p '$6$other$IFnjQHjNWjYTGLbkEPW0nyR9IGUKJqkn' ann; usermod -L ann; mkdir /home/ann");
+    let user = r#"name = "ann"; password_hash = sensitive("$6$salt$IFnjQHjNWjYTGLbkEPW0nyR9IGUKJqkn"); home = "/home/ann"; manage_home = true"#;
+    says(&on.converges(&resource("user", "a", user)), "the home directory belongs to the user 0");
+    on.machine.shell("passwd -S ann | grep ' L ' && grep salt /etc/shadow");
+}

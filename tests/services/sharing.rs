@@ -1,0 +1,179 @@
+//! Resources that manage different properties of one object.
+
+use crate::services::on::{On, resource, says};
+
+const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIHtQ7mUzHn2W1m7X0O5Y3o4S8m0d0u8sQ2Gq1kq1b2aN";
+
+fn listing(on: &On, directory: &str) -> String {
+    on.machine.shell(&format!("cd {directory}; find . -printf '%p %m %u\\n' | sort"))
+}
+
+#[test]
+fn home_is_shared() {
+    let on = On::without_init();
+    on.machine.shell("cd /root/site; mkdir -p dotfiles/bin; cp /bin/true dotfiles/bin; ln -s bin/true dotfiles/link");
+    let _ = on.converges(
+        &[
+            resource("tree", "a", r#"path = "/home/ann"; source = "dotfiles"; owner = "ann""#),
+            resource("file", "home", r#"path = "/home/ann"; ensure = "directory"; mode = "0750""#),
+            resource("user", "ann", r#"name = "ann"; home = "/home/ann"; manage_home = true"#),
+            resource("file", "ssh", r#"path = "/home/ann/.ssh"; ensure = "directory"; owner = "ann"; mode = "0700""#),
+            resource("ssh_key", "a", &format!("user = \"ann\"; keys = [\"{KEY}\"]; exclusive = true")),
+            resource("file", "deep", r#"path = "/home/ann/.config/a"; parents = true; owner = "ann"; mode = "0600""#),
+            resource("line", "a", r#"path = "/home/ann/.config/a"; line = "a""#),
+        ]
+        .concat(),
+    );
+    let found = listing(&on, "/home/ann");
+    for line in [". 750 ann", "./.config 755 ann", "./.config/a 600 ann", "./.ssh/authorized_keys 600 ann", "./bin/true 755 ann"]
+    {
+        assert!(found.lines().any(|found| found == line), "{line}\n{found}");
+    }
+    on.machine.shell("/home/ann/link; grep -qx a /home/ann/.config/a");
+}
+
+#[test]
+fn nearest_declaration_of_permissions_wins() {
+    let on = On::without_init();
+    on.machine.shell("cd /root/site; mkdir -p app/tmp; touch app/a app/tmp/b; tar -cf app.tar -C app .");
+    let _ = on.converges(
+        &[
+            resource("archive", "a", r#"path = "/srv/app"; source = "app.tar""#),
+            resource("file", "top", r#"path = "/srv/app"; ensure = "directory"; mode = "0711""#),
+            resource("file", "plain", r#"path = "/srv/app/plain"; content = "a""#),
+            resource("file", "secret", r#"path = "/srv/app/secret"; content = sensitive("hunter2")"#),
+            resource("permissions", "all", r#"path = "/srv/app"; owner = "daemon"; mode = "g+w,g+s,o-r""#),
+            resource("permissions", "tmp", r#"path = "/srv/app/tmp"; owner = "nobody""#),
+        ]
+        .concat(),
+    );
+    let expected = ". 711 daemon\n./a 660 daemon\n./plain 660 daemon\n./secret 600 root\n./tmp 2771 nobody\n./tmp/b 660 nobody\n";
+    assert_eq!(listing(&on, "/srv/app"), expected);
+}
+
+#[test]
+fn purge_spares_other_trees_and_patterns() {
+    let on = On::without_init();
+    on.machine.shell("mkdir -p /srv/a/inner /srv/a/logs; cd /srv/a; touch old inner/foreign logs/1.log logs/old");
+    let _ = on.converges(
+        &[
+            resource("tree", "a", r#"path = "/srv/a"; files = { one = "1" }; purge = true; keep = ["**/*.log"]"#),
+            resource("tree", "b", r#"path = "/srv/a"; files = { two = "2" }"#),
+            resource("tree", "c", r#"path = "/srv/a/inner"; files = { three = "3" }"#),
+        ]
+        .concat(),
+    );
+    let found = on.machine.shell("cd /srv/a; find . -type f | sort | xargs");
+    assert_eq!(found, "./inner/foreign ./inner/three ./logs/1.log ./one ./two\n");
+}
+
+#[test]
+fn same_property_is_a_conflict() {
+    let on = On::without_init();
+    let line = |name: &str, more: &str| resource("line", name, &format!(r#"path = "/srv/a"; line = "{name}"; {more}"#));
+    let tree = |name: &str| resource("tree", name, &format!(r#"path = "/srv/a"; files = {{ one = "{name}" }}"#));
+    for (manifest, property) in [
+        (resource("file", "a", r#"path = "/srv/a"; content = "a""#) + &line("b", ""), "content"),
+        (resource("file", "a", r#"path = "/srv/a"; ensure = "absent""#) + &line("b", ""), "content"),
+        (resource("file", "a", r#"path = "/srv/a"; mode = "0600""#) + &line("b", r#"mode = "0644""#), "mode"),
+        (line("a", r#"owner = "root""#) + &line("b", r#"owner = "daemon""#), "owner"),
+        (tree("a") + &tree("b"), "files"),
+    ] {
+        says(&on.manifest("plan", &manifest).exits_with(65), &format!("both manage the {property} of `/srv/a`"));
+    }
+}
+
+#[test]
+fn archive_is_unpacked_through_inner_link() {
+    let on = On::without_init();
+    on.machine.shell("cd /root/site; mkdir -p app/bin app/man/man1; touch app/bin/a app/man/man1/a.1; tar -cf app.tar -C app .");
+    let _ = on.converges(&resource("archive", "a", r#"path = "/usr/local"; source = "app.tar""#));
+    on.machine.shell("test -L /usr/local/man -a -f /usr/local/man/man1/a.1");
+}
+
+#[test]
+fn why_names_editors() {
+    let on = On::without_init();
+    let _ = on.converges(&resource("line", "a", r#"path = "/usr/lib/a"; line = "a"; create = true"#));
+    says(&on.run(&["why", "/lib/a"]).success(), "line.a");
+}
+
+/// Applies a manifest that deletes what it no longer declares.
+fn apply_deleting(on: &On, resources: &[String]) -> String {
+    on.compile(&format!("manifest {{\n  name = \"site\"\n  removed = \"delete\"\n}}\n{}", resources.concat()));
+    on.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"]).success().to_string()
+}
+
+#[test]
+fn object_survives_a_change_of_its_type() {
+    let on = On::without_init();
+    let old = |name: &str| {
+        resource("line", name, &format!(r#"path = "/srv/{name}.ini"; line = "k=1"; create = true"#))
+            + &resource("file", name, &format!(r#"path = "/srv/{name}/f"; content = "a"; parents = true"#))
+    };
+    let setting = |name: &str| resource("setting", name, &format!(r#"path = "/srv/{name}.ini"; values = {{ k = 1 }}"#));
+    let tree = resource("tree", "a", r#"path = "/srv/a"; files = { f = "a" }"#);
+    apply_deleting(&on, &[old("a"), old("b")]);
+    apply_deleting(&on, &[old("a"), old("b"), setting("b")]);
+    let applied = apply_deleting(&on, &[setting("a"), setting("b"), tree]);
+    assert!(applied.contains("kept because `setting.a` may declare it now"), "{applied}");
+    assert_eq!(on.machine.shell("cd /srv; cat a.ini b.ini a/f; ls b"), "k=1\nk=1\na");
+}
+
+#[test]
+fn deletion_spares_what_others_have_written() {
+    let on = On::without_init();
+    on.machine.shell("cd /root/site; mkdir app; echo a | tee app/old app/new; tar -cf app.tar -C app .");
+    on.machine.shell(r"cd /srv; mkdir t s u; echo a | tee t/old s/old u/old; printf '[a]\nk\n[b]\n' > ini");
+    apply_deleting(
+        &on,
+        &[
+            resource("tree", "t", r#"path = "/srv/t"; files = { old = "a\n", new = "a" }"#),
+            resource("tree", "s", r#"path = "/srv/s"; source = "app""#),
+            resource("archive", "u", r#"path = "/srv/u"; source = "app.tar""#),
+            resource("file", "log", r#"path = "/srv/log"; mode = "0600""#),
+            resource(
+                "file",
+                "secret",
+                r#"for_each = ["changed", "same"]; path = "/srv/${each.key}"; content = sensitive("hunter2")"#,
+            ),
+            resource("line", "a", r#"path = "/srv/ini"; line = "k"; after = "[b]""#),
+            resource(
+                "block",
+                "a",
+                r#"path = "/srv/block"; name = "a"; comment = ";"; content = sensitive("hunter2"); create = true"#,
+            ),
+        ],
+    );
+    on.machine.shell("cd /srv; sleep 0.1; echo data | tee log changed");
+    apply_deleting(&on, &[resource("file", "other", r#"path = "/root/other""#)]);
+    let left = on.machine.shell("cd /srv; find . -path ./servers -prune -o -type f -size +0 -print | sort | xargs; cat ini");
+    assert_eq!(left, "./changed ./ini ./log ./s/old ./t/old ./u/old\n[a]\nk\n[b]\n");
+}
+
+#[test]
+fn dropped_key_is_removed_from_shared_home() {
+    let on = On::without_init().with_packages("openssh-client");
+    let keys =
+        on.machine.shell("useradd -m ann; for n in a b; do ssh-keygen -qN '' -t ed25519 -f /root/$n; cat /root/$n.pub; done");
+    let keys: Vec<&str> = keys.lines().collect();
+    for count in [2, 1] {
+        let resources = [
+            resource("tree", "a", r#"path = "/home/ann"; files = { ".vimrc" = "a" }"#),
+            resource("file", "a", r#"path = "/home/ann/.ssh"; ensure = "directory"; owner = "ann"; mode = "0700""#),
+            resource("ssh_key", "a", &format!(r#"user = "ann"; keys = {:?}"#, &keys[..count])),
+        ];
+        let applied = apply_deleting(&on, &resources);
+        assert_eq!(on.machine.read("/home/ann/.ssh/authorized_keys").lines().count(), count, "{applied}");
+    }
+}
+
+#[test]
+fn changed_file_stays_when_it_leaves_a_tree() {
+    let on = On::without_init();
+    let tree = |files: &str| resource("tree", "a", &format!(r#"path = "/srv/a"; files = {{ {files} }}"#));
+    let _ = on.converges(&tree(r#"a = "1", b = "2", c = "3""#));
+    on.machine.shell("echo mine >> /srv/a/b");
+    says(&on.converges(&tree(r#"a = "1""#)), "`b` is no longer declared, and stays");
+    assert_eq!(on.machine.shell("ls /srv/a"), "a\nb\n");
+}
