@@ -193,8 +193,8 @@ fn exact_pattern(path: &[u8]) -> String {
         match c {
             '*' => pattern += "[*]",
             c if !c.is_control() && c != char::REPLACEMENT_CHARACTER => pattern.push(c),
-            _ if pattern.ends_with('*') => {}
-            _ => pattern.push('*'),
+            // After a `[`, the wildcard could read as an escaped `*`.
+            _ => pattern = format!("{}*", pattern.trim_end_matches(['[', '*'])),
         }
     }
     pattern

@@ -412,6 +412,7 @@ proptest! {
         paths in prop::collection::vec("(/[^/\\x00]{1,6}){1,4}(/\\*\\*)?", 0..24),
         bytes in prop::collection::vec("/[a-b]{1,3}", 0..2),
     ) {
+        let paths = [paths, vec!["/srv/[\u{1}]".to_owned()]].concat();
         let plain = |path: &String| path.split('/').all(|part| part != "." && part != "..") && !path.starts_with("/dev/");
         let mut required: BTreeSet<RequiredAccess> = paths.iter().filter(|path| plain(path)).map(|path| access(Access::Write, path)).collect();
         required.extend(bytes.iter().map(|path| RequiredAccess::Path { access: Access::Read, path: Key([path.as_bytes(), b"/\xff"].concat()) }));
