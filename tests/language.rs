@@ -247,6 +247,9 @@ fn deferred_expressions_keep_their_meaning() {
         "can([facts.none])",
         "[for x in [1, 2] : x == 1 ? 5 : upper(facts.n)][0]",
         "length([1 / 0])",
+        "length(concat(facts.l, [1 / 0]))",
+        "merge(facts.o, { z = 1 / 0 }).a",
+        "flatten([facts.l, [1 / 0]])",
     ] {
         compare(case).unwrap_or_else(|message| panic!("{message}"));
     }

@@ -113,6 +113,12 @@ impl HostContext {
         (self.provider, self.is_reused) = (None, true);
     }
 
+    /// Extends the effects to the real home of a user, if they ask for that.
+    pub(crate) fn follow_home(&mut self, user: &str, home: &str) {
+        let moved = Effect::in_home(&self.permissions.effects, user, home);
+        self.permissions.effects.extend(moved);
+    }
+
     /// Sets the phase. The engine calls this before each call into the guest.
     pub fn set_phase(&mut self, phase: Phase) {
         self.phase = phase;

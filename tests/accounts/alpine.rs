@@ -28,7 +28,7 @@ fn busybox_manages_user_and_group() {
     let alpine = Alpine::new();
     alpine.compile(
         "resource \"group\" \"www\" {\n  name = \"www\"\n  gid  = 813\n}\n\
-         resource \"user\" \"web\" {\n  name = \"web\"\n  uid = 812\n  group = \"www\"\n  groups = [\"adm\"]\n  home = \"/srv/web\"\n\
+         resource \"user\" \"web\" {\n  name = \"web\"\n  uid = 812\n  group = \"www\"\n  groups = [\"adm\"]\n  home = \"/srv/www/web\"\n\
          \x20 manage_home = true\n  shell = \"/bin/sh\"\n  comment = \"The server\"\n}\n",
     );
     let _ = alpine.site("plan").exits_with(2);
@@ -36,8 +36,8 @@ fn busybox_manages_user_and_group() {
     let _ = alpine.site("apply").exits_with(2);
     // busybox lists users in their primary group too.
     assert_eq!(alpine.0.shell("id -u web; id -gn web; id -Gn web | tr ' ' '\\n' | sort -u"), "812\nwww\nadm\nwww\n");
-    assert_eq!(alpine.0.shell("grep ^web: /etc/passwd"), "web:x:812:813:The server:/srv/web:/bin/sh\n");
-    assert_eq!(alpine.0.shell("stat -c '%U %G' /srv/web"), "web www\n");
+    assert_eq!(alpine.0.shell("grep ^web: /etc/passwd"), "web:x:812:813:The server:/srv/www/web:/bin/sh\n");
+    assert_eq!(alpine.0.shell("stat -c '%U %G' /srv/www/web"), "web www\n");
     let _ = alpine.site("plan").success();
 
     alpine.0.shell("delgroup web adm");

@@ -196,7 +196,10 @@ fn link_that_leads_to_an_object_stays() {
     let _ = node.apply("site");
     node.compile("site", &manifest(&[others]));
     let report = node.apply("site");
-    assert_eq!(notes(&report), ["no longer declared: file.link, kept because it also manages `/srv/real`"]);
+    assert_eq!(
+        notes(&report),
+        ["no longer declared: file.link, kept because a symbolic link leads from its path to `/srv/real`"]
+    );
     assert!(node.rooted("/srv/link").is_symlink() && node.rooted("/srv/real").exists());
 }
 
@@ -300,6 +303,9 @@ fn object_below_moving_link_stays() {
     node.compile("site", &manifest(&[link("old"), file("x", "").replace("/x", "/link/x")]));
     let _ = node.apply("site");
     node.compile("site", &manifest(&[link("new")]));
-    assert_eq!(notes(&node.apply("site")), ["no longer declared: file.x, kept because it also manages `/srv/old/x`"]);
+    assert_eq!(
+        notes(&node.apply("site")),
+        ["no longer declared: file.x, kept because a symbolic link leads from its path to `/srv/old/x`"]
+    );
     assert!(node.rooted("/srv/old/x").exists() && node.rooted("/srv/new/x").exists());
 }

@@ -192,7 +192,12 @@ fn revoked_key_does_not_log_in() {
     let logs_in = || on.machine.run(&["sh", "-c", ssh]).code == Some(0);
     let keys = |attributes: &str| resource("ssh_key", "a", &format!(r#"user = "deploy"; {attributes}"#));
     let at_path = |attributes: &str| keys(&format!(r#"path = "{path}"; {attributes}"#));
-    says(&on.manifest("apply", &keys("keys = []; exclusive = true")).exits_with(1), path);
+    on.machine.shell(&format!("mkdir -p /home/deploy/.ssh; echo '{key}' > /home/deploy/.ssh/authorized_keys"));
+    let _ = on.converges(&keys(&format!(r#"keys = ["{key}"]"#)));
+    assert!(logs_in());
+    let _ = on.converges(&keys("keys = []; exclusive = true"));
+    assert!(!logs_in());
+    assert_eq!(on.machine.read("/home/deploy/.ssh/authorized_keys").trim(), key);
     for revocation in [
         format!(r#"keys = ["from=\"10.0.0.1\" {key}"]; exclusive = true"#),
         format!(r#"keys = ["{key}"]; ensure = "absent""#),
@@ -212,9 +217,39 @@ fn cron_runs_the_declared_command() {
     let on = On::without_init().with_packages("cron");
     let job = |command: &str| resource("cron", "a", &format!(r#"name = "a"; schedule = "@reboot"; command = "{command}""#));
     says(&on.manifest("apply", &job(r"date +\\%Y")).exits_with(65), "without a backslash");
-    let _ = on.converges(&job("date -ud @0 +%Y > /srv/year"));
+    let secret = r#"name = "a"; schedule = "@reboot"; environment = { AT = sensitive("@86400123") }"#;
+    let applied = on.converges(&resource("cron", "a", &format!(r#"{secret}; command = "date -ud $AT +%Y > /srv/year""#)));
+    assert!(!applied.to_string().contains("86400123"), "{applied}");
+    assert_eq!(on.machine.shell("stat -c %a /etc/cron.d/a"), "600\n");
     let run = "rm -f /run/crond.*; timeout 60 cron -f & until test -s /srv/year; do kill -0 $! || exit; sleep 0.1; done; kill $!";
-    assert_eq!(on.machine.shell(&format!("{run}; cat /srv/year")), "1970\n");
+    assert_eq!(on.machine.shell(&format!("{run}; cat /srv/year")), "1972\n");
+}
+
+#[test]
+fn timer_passes_secret_and_options() {
+    let on = On::systemd();
+    let timer = |value: &str| {
+        let job = r#"name = "a"; schedule = "yearly"; command = ["/bin/sh", "-c", "(printenv A && nice) > /srv/a"]"#;
+        resource("timer", "a", &format!(r#"{job}; environment = {{ A = {value} }}; service_options = {{ Nice = "7" }}"#))
+    };
+    let run = || on.machine.shell("systemctl start a; cat /srv/a");
+    let applied = on.converges(&timer(r#"sensitive(" hunter2 \"'\\$x` #")"#));
+    assert_eq!(run(), " hunter2 \"'\\$x` #\n7\n");
+    let public = on.machine.shell("systemctl show a; runuser -u nobody -- grep -rsh hunter /etc/systemd || true");
+    assert!(!format!("{applied}{public}").contains("hunter2"), "{applied}{public}");
+    let applied = on.converges(&timer(r#""plain""#));
+    assert!(!applied.to_string().contains("hunter2") && !on.machine.has("/etc/systemd/system/a.timer-environment"), "{applied}");
+    assert_eq!(run(), "plain\n7\n");
+}
+
+#[test]
+fn package_can_leave_the_start_to_its_service() {
+    let on = On::systemd().with_packages("cron");
+    let package = "resource \"package\" \"a\" {\n  name = \"memcached\"\n  apt { start_services = false }\n}\n";
+    let _ = on.converges(package);
+    assert_eq!(on.states("memcached"), "inactive enabled");
+    let _ = on.converges(&(resource("service", "a", r#"name = "memcached"; ensure = "running""#) + package));
+    assert_eq!(on.states("memcached"), "active enabled");
 }
 
 #[test]
@@ -344,6 +379,18 @@ fn what_overrides_a_resource_is_reported() {
         ("true".into(), ("repository", r#"name = "a"; ensure = "absent""#), "still has the repository"),
         ("true".into(), ("repository", r#"name = "b"; url = "http://b.example"; suites = ["b"]"#), "`components` together"),
         ("echo LC_ALL=POSIX > /etc/locale.conf".into(), ("host", r#"locale = "C.UTF-8""#), "sets `LC_ALL`"),
+        ("rm /etc/locale.conf".into(), ("host", r#"locale = "de_DE.UTF-8""#), "does not list the locale"),
+        (
+            format!("{units}; mkdir a.service.d; printf '[Service]\\nUser=b\\n' > a.service.d/z.conf"),
+            ("setting", r#"path = "/etc/systemd/system/a.service"; create = true; values = { Service = { User = "a" } }"#),
+            "z.conf`, line 2",
+        ),
+        (
+            format!("{units}; echo ExecStart= >> a.service.d/z.conf"),
+            ("file", r#"path = "/etc/systemd/system/a.service.d/b.conf"; content = "[Service]\nExecStart=/bin/true""#),
+            "z.conf`, line 3",
+        ),
+        ("true".into(), ("exec", r#"shell = "touch /srv/half && false"; creates = "/srv/half""#), "it has left `/srv/half`"),
         ("true".into(), ("file", r#"path = "/etc/cron.d/a.cron"; content = "a""#), "cron of Debian ignores"),
         ("true".into(), ("setting", r##"path = "/etc/environment"; values = { A = "x#y" }"##), "a login reads no"),
         (

@@ -1,7 +1,7 @@
 //! Refreshes of services when a subscribed resource changes, and unit files that systemd has not
 //! reloaded yet.
 
-use crate::services::on::{On, says, unit};
+use crate::services::on::{On, resource, says, unit};
 
 /// Lines for `[Service]` that log each start to `/var/starts` and each reload to `/var/reloads`.
 const COUNTED: &str = "ExecStartPre=/bin/sh -c 'echo started >> /var/starts'\nExecStart=/bin/sleep infinity\n\
@@ -66,6 +66,17 @@ fn on_refresh_reload_reloads_service() {
     let failed = on.site("apply").exits_with(1);
     says(&failed, "service.demo");
     on.converges(&site("three", "  ensure = \"running\"\n  on_refresh = \"reload_or_restart\""));
+}
+
+#[test]
+fn cause_decides_between_reload_and_restart() {
+    let on = On::systemd();
+    on.unit("demo.service", COUNTED);
+    for (conf, page, expected) in [(1, 1, (1, 0)), (1, 2, (1, 1)), (2, 2, (2, 1)), (3, 3, (3, 1))] {
+        let page = resource("file", "page", &format!(r#"path = "/srv/page"; content = "{page}""#));
+        on.converges(&(site(&conf.to_string(), "  ensure = \"running\"\n  reload_on = [file.page]") + &page));
+        assert_eq!((on.starts(), on.lines("/var/reloads")), expected);
+    }
 }
 
 /// Returns a manifest with a unit file, and a service that restarts when the file changes.

@@ -31,7 +31,7 @@ Commands:
   check       check format, lints, dependencies and documentation
   package     build a static program and a Debian package, in target/package
   prerelease  run the long checks (as root), or only the named parts:
-              package, slow-tests, fuzz, soak-times, soak-steps, cross
+              package, slow-tests, properties, fuzz, soak-times, soak-steps, cross
   fuzz        fuzz the code that reads untrusted input, each target for a minute
               TARGET: only this target; --seconds N: duration of each target;
               --seed N: repeat the same inputs; TARGET --replay FILE: run one input

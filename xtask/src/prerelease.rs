@@ -6,9 +6,10 @@ use crate::{Failure, cross, fuzz, package, test};
 
 type Part = (&'static str, fn() -> Result<(), Failure>);
 
-const PARTS: [Part; 6] = [
+const PARTS: [Part; 7] = [
     ("package", static_package),
     ("slow-tests", slow_tests),
+    ("properties", properties),
     ("fuzz", || fuzz::run(&[])),
     ("soak-times", || soak("recovery::soak::killed_runs_recover_without_loss")),
     ("soak-steps", || soak("recovery::killed_at_steps::killed_recoveries_end_converged")),
@@ -17,6 +18,10 @@ const PARTS: [Part; 6] = [
 
 /// Selects the ignored tests that other tests start, inside machines.
 const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tests::/))";
+
+/// Selects the modules with property tests.
+const PROPERTY_FILTER: &str = "test(/^language::[a-z_]+$/) | package(runtime-sdk) | kind(lib) & \
+    test(/path_pattern|bundle::attacks|render::graph|overlaps|language::(edit|members)|^model::|journal::|policy::|state::claims/)";
 
 /// Runs the parts with these names, or all parts if there are no names.
 pub(crate) fn run(names: &[&str]) -> Result<(), Failure> {
@@ -48,6 +53,12 @@ fn slow_tests() -> Result<(), Failure> {
     test::build()?;
     let filter = format!("not {IN_MACHINE_FILTER} & not {}", test::GUIDE_FILTER);
     test::run_long(&["--run-ignored", "only", "--filterset", &filter], &[])
+}
+
+/// Repeats the property tests, with new cases each time.
+fn properties() -> Result<(), Failure> {
+    test::build()?;
+    test::run_long(&["--stress-count=20", "--status-level=fail", "--filterset", PROPERTY_FILTER], &[])
 }
 
 /// Runs a test that kills runs and checks their recovery, with thousands of kills.

@@ -28,7 +28,9 @@ pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
     let report = workspace().join("target/nextest").join(profile).join("junit.xml");
     // A run that fails to start must not show the times of an earlier one.
     let _ = std::fs::remove_file(&report);
-    let result = command::run(&nextest("run", profile, arguments)?);
+    // The same commit gives the same result. `prerelease properties` tries new cases.
+    let seed = std::env::var("PROPTEST_RNG_SEED").unwrap_or_else(|_| "1".to_owned());
+    let result = command::run_with(&nextest("run", profile, arguments)?, &[("PROPTEST_RNG_SEED", &seed)]);
     let junit = std::fs::read_to_string(&report).map_err(failed(&report));
     let mut durations = parse_durations(junit.as_deref().unwrap_or_default());
     durations.sort_by(|(left, _), (right, _)| right.total_cmp(left));

@@ -69,6 +69,22 @@ impl Effect {
         (writes && self.tree().is_none()).then_some(&self.key[..])
     }
 
+    /// Returns what `effects` allow in `/home/USER`, moved to the real `home`, if one of them asks for that.
+    pub(crate) fn in_home(effects: &[Self], user: &str, home: &str) -> Vec<Self> {
+        let asks =
+            |effect: &Self| effect.permits_object(Domain::User, "read", user) && effect.qualifier.as_deref() == Some("home");
+        let usual = format!("/home/{user}");
+        let moved = |effect: &Self| {
+            let rest = effect.key.strip_prefix(usual.as_bytes()).filter(|rest| rest.is_empty() || rest.starts_with(b"/"))?;
+            let moved = Self { key: [home.trim_end_matches('/').as_bytes(), rest].concat(), ..effect.clone() };
+            (effect.domain == PATH && !effects.contains(&moved)).then_some(moved)
+        };
+        // A home beneath the usual one would be moved again at each call.
+        let is_nested = is_beneath(home.as_bytes(), usual.as_bytes());
+        let originals = effects.iter().filter(|effect| !(is_nested && effect.key.starts_with(home.as_bytes())));
+        if effects.iter().any(asks) { originals.filter_map(moved).collect() } else { Vec::new() }
+    }
+
     fn has(&self, path: &[u8]) -> bool {
         self.key == path || self.tree().is_some_and(|tree| is_beneath(path, tree))
     }
@@ -136,6 +152,18 @@ mod tests {
         assert_eq!(of(Domain::Process, "/bin/true", "run").claim(), None, "a program is nobody's");
         assert_eq!(of(Domain::User, "web", "read").claim(), None);
         assert_eq!(of(Domain::Group, "web", "join").claim(), None, "many may be in one group");
+    }
+
+    #[test]
+    fn effects_follow_home_only_on_request() {
+        let user = Effect { domain: "user".into(), qualifier: Some("home".into()), ..effect("git", &["read"]) };
+        let mut effects = vec![effect("/home/git/a", &["write"]), effect("/home/gitea/a", &["write"])];
+        assert_eq!(Effect::in_home(&effects, "git", "/srv"), []);
+        effects.push(user);
+        assert_eq!(Effect::in_home(&effects, "git", "/srv/"), [effect("/srv/a", &["write"])]);
+        assert_eq!(Effect::in_home(&effects, "gitea", "/srv"), []);
+        effects.extend(Effect::in_home(&effects, "git", "/home/git/x"));
+        assert_eq!(Effect::in_home(&effects, "git", "/home/git/x"), []);
     }
 
     #[test]

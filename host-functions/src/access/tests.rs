@@ -108,7 +108,7 @@ fn installation() -> packages::Change {
 
 fn removal() -> packages::Transaction {
     let changes = vec![packages::Change { subject: package(), kind: packages::ChangeKind::Remove }];
-    packages::Transaction { changes, configuration_files: KEEP, change_held: false, recommends: None }
+    packages::Transaction { changes, configuration_files: KEEP, change_held: false, recommends: None, start_services: true }
 }
 
 fn archive() -> archives::Archive {
@@ -186,7 +186,7 @@ fn every_method(attempt: &mut Attempt) -> BTreeMap<&'static str, bool> {
         ("packages#index", refused(context.index(WitManager::Apt))),
         ("packages#compare-versions", refused(context.compare_versions(WitManager::Apt, "1".into(), "2".into()))),
         ("packages#apply", refused(packages::Host::apply(context, WitManager::Apt, removal()))),
-        ("packages#install-file", refused(context.install_file(WitManager::Apt, digest(), installation(), KEEP))),
+        ("packages#install-file", refused(context.install_file(WitManager::Apt, digest(), installation(), KEEP, true))),
         ("packages#refresh-index", refused(context.refresh_index(WitManager::Apt))),
         // Without an error in the WIT, a refusal is a trap.
         ("facts#get", context.get("os".into()).is_err()),

@@ -164,6 +164,9 @@ impl HostContext {
         self.authorize(&requests::read_user(&truncate(name, MAX_ACCOUNT_NAME)))?;
         let user = self.node().accounts().user(self.node().root(), name)?;
         self.trace_answer(&user, || Call::ReadUser { name: name.to_owned() });
+        if let Some(user) = &user {
+            self.follow_home(name, &user.home);
+        }
         Ok(user)
     }
 

@@ -79,7 +79,8 @@ impl Ticket {
     fn fits(&self, other: &Self) -> bool {
         let (a, b) = (&self.transaction, &other.transaction);
         self.manager == other.manager
-            && (a.configuration_files, a.change_held, a.recommends) == (b.configuration_files, b.change_held, b.recommends)
+            && (a.configuration_files, a.change_held, a.recommends, a.start_services)
+                == (b.configuration_files, b.change_held, b.recommends, b.start_services)
     }
 
     fn names(&self) -> impl Iterator<Item = &Subject> {
@@ -225,7 +226,7 @@ mod tests {
     fn ticket(names: &[&str], change_held: bool) -> Arc<Ticket> {
         let changes = names.iter().map(|name| change(Verb::Install, name, None)).collect();
         let configuration_files = ConfigurationFiles::Keep;
-        let transaction = Transaction { changes, configuration_files, change_held, recommends: None };
+        let transaction = Transaction { changes, configuration_files, change_held, recommends: None, start_services: true };
         Ticket::new(Manager::Apt, transaction, Instant::now() + Duration::from_secs(60))
     }
 

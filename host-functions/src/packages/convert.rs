@@ -71,8 +71,8 @@ impl From<packages::ConfigurationFiles> for ConfigurationFiles {
 
 impl From<packages::Transaction> for Transaction {
     fn from(transaction: packages::Transaction) -> Self {
-        let packages::Transaction { changes, configuration_files, change_held, recommends } = transaction;
+        let packages::Transaction { changes, configuration_files, change_held, recommends, start_services } = transaction;
         let changes = changes.into_iter().map(Into::into).collect();
-        Self { changes, configuration_files: configuration_files.into(), change_held, recommends }
+        Self { changes, configuration_files: configuration_files.into(), change_held, recommends, start_services }
     }
 }

@@ -106,7 +106,13 @@ pub(super) fn transaction_of<'n>(changes: impl IntoIterator<Item = (&'n str, Ver
         version: None,
     };
     let changes = changes.into_iter().map(change).collect();
-    Transaction { changes, configuration_files: ConfigurationFiles::Keep, change_held: false, recommends: None }
+    Transaction {
+        changes,
+        configuration_files: ConfigurationFiles::Keep,
+        change_held: false,
+        recommends: None,
+        start_services: true,
+    }
 }
 
 #[cfg(test)]

@@ -87,6 +87,7 @@ impl packages::Host for HostContext {
         asset: String,
         change: packages::Change,
         configuration_files: packages::ConfigurationFiles,
+        start_services: bool,
     ) -> Result<Vec<packages::Changed>, CallError> {
         let manager = Manager::from(manager);
         let asset: AssetName = asset.parse().map_err(|error: AssetNameError| CallError::invalid(error.to_string()))?;
@@ -107,8 +108,13 @@ impl packages::Host for HostContext {
         let path = file.path();
         check_file(&change, manager, &manager.driver().inspect_file(&self.tools(&node), &path)?)?;
         let changes = vec![change];
-        let transaction =
-            Transaction { changes, configuration_files: configuration_files.into(), change_held: false, recommends: None };
+        let transaction = Transaction {
+            changes,
+            configuration_files: configuration_files.into(),
+            change_held: false,
+            recommends: None,
+            start_services,
+        };
         let work = Work { manager, transaction: &transaction, file: Some(&path), begun: &Cell::new(false) };
         let changed = self.change(&work);
         self.note_still_at_work(changed)

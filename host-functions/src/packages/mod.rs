@@ -176,6 +176,8 @@ pub struct Transaction {
     pub change_held: bool,
     /// True to install recommended packages too. `None` uses the manager's configuration.
     pub recommends: Option<bool>,
+    /// False keeps the scripts of packages from starting services.
+    pub start_services: bool,
 }
 
 /// Package whose installed version has changed.

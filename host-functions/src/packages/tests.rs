@@ -148,6 +148,7 @@ fn transaction(changes: Vec<Change>) -> packages::Transaction {
         configuration_files: packages::ConfigurationFiles::Keep,
         change_held: false,
         recommends: None,
+        start_services: true,
     }
 }
 

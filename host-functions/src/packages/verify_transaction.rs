@@ -231,7 +231,13 @@ mod tests {
     }
 
     fn transaction(changes: Vec<Change>) -> Transaction {
-        Transaction { changes, configuration_files: ConfigurationFiles::Keep, change_held: false, recommends: None }
+        Transaction {
+            changes,
+            configuration_files: ConfigurationFiles::Keep,
+            change_held: false,
+            recommends: None,
+            start_services: true,
+        }
     }
 
     fn step(name: &str, after: Option<&str>) -> Step {

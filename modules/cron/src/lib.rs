@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::civil::DateTime;
+use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::is_variable_name;
-use runtime_sdk::text_file::{observe, read_text};
+use runtime_sdk::text_file::{observe, read_text, reveal};
 use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Effect, FileName,
-    Footprint, FoundFile, HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress,
-    Semantics, StateType, TestedState, Value, kernel, owned_files,
+    FileText, Footprint, FoundFile, HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence,
+    Progress, Semantics, StateType, TestedState, Value, kernel, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -43,8 +44,9 @@ pub struct Attributes {
     /// User who runs the command.
     #[attribute(default = "root")]
     pub user: AccountName,
-    /// Environment variables, such as `MAILTO`. cron itself sets only a short `PATH`.
-    pub environment: Option<BTreeMap<String, String>>,
+    /// Environment variables, such as `MAILTO`. cron itself sets only a short `PATH`. Each value may be sensitive: only root can
+    /// then read the file.
+    pub environment: Option<BTreeMap<String, FileText>>,
     /// `absent` removes the file.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
@@ -68,7 +70,7 @@ pub struct Job {
     pub command: String,
     pub user: AccountName,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub environment: Option<BTreeMap<String, String>>,
+    pub environment: Option<BTreeMap<String, FileText>>,
 }
 
 impl Job {
@@ -87,7 +89,7 @@ impl Job {
             );
         }
         let is_value = |value: &str| !value.contains(char::is_control) && !value.contains('"') && value.len() < MAX_LINE;
-        if self.environment.iter().flatten().all(|(name, value)| is_variable_name(name) && is_value(value)) {
+        if self.environment.iter().flatten().all(|(name, value)| is_variable_name(name) && is_value(value.as_str())) {
             return Ok(());
         }
         Err(Diagnostic::at("environment", "`environment` has an invalid name, or a value with a line break or `\"`"))
@@ -122,14 +124,18 @@ impl Job {
     }
 
     fn text(&self) -> String {
-        let variables = self.environment.iter().flatten().map(|(name, value)| format!("{name}=\"{value}\"\n"));
+        let variables = self.environment.iter().flatten().map(|(name, value)| format!("{name}=\"{}\"\n", value.as_str()));
         variables.chain([self.line()]).collect()
     }
 }
 
 impl Desired {
-    fn file(&self) -> [OwnedFile; 1] {
-        [OwnedFile::text(path(&self.name), "command", self.job.as_ref().map(Job::text))]
+    fn file(&self) -> NodeResult<[OwnedFile; 1]> {
+        let revealed = reveal(self)?;
+        let job = revealed.as_ref().unwrap_or(self).job.as_ref();
+        job.map(Job::check).transpose().map_err(unchanged)?;
+        let file = OwnedFile::text(path(&self.name), "command", job.map(Job::text));
+        Ok([if revealed.is_some() { OwnedFile { mode: 0o600, ..file } } else { file }])
     }
 
     fn ensure(&self) -> Presence {
@@ -186,7 +192,7 @@ impl Definition for Cron {
         desired.name.check("name")?;
         desired.job.iter().try_for_each(Job::check)?;
         let semantics = Semantics::new(footprint(&desired.name), TIMEOUT);
-        Ok(semantics.capability("files.read").capability("files.write").capability("accounts.read"))
+        Ok(semantics.capability("files.read").capability("files.write").capability("files.secrets").capability("accounts.read"))
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
@@ -231,15 +237,17 @@ impl StateType for Cron {
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
         let now = kernel::local_time().before_change("read the time")?;
         let obstacle = desired.job.as_ref().map(|job| job.user.obstacle()).transpose()?.flatten();
-        let files = owned_files::read(&desired.file())?;
-        let text = if files[0].is_desired { None } else { read_text(&path(&desired.name))? };
+        let files = owned_files::read(&desired.file()?)?;
+        let has_secret =
+            desired.job.iter().flat_map(|job| job.environment.iter().flatten()).any(|(_, value)| value.is_sensitive());
+        let text = if files[0].is_desired || has_secret { None } else { read_text(&path(&desired.name))? };
         let found = desired.job.as_ref().zip(text).and_then(|(job, text)| job.differing(&text));
         let ignored = if desired.job.is_some() { wrong_owner(&path(&desired.name))? } else { None };
         Ok(State { files, found, now: now.parse().ok(), obstacle: obstacle.or_else(|| ignored.clone()), ignored })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let mut changes = owned_files::changes(&desired.file(), &state.files)?;
+        let mut changes = owned_files::changes(&desired.file()?, &state.files)?;
         owned_files::note_found(&mut changes, state.found.clone())?;
         if let (false, Some(job), Some(now)) = (changes.is_empty(), &desired.job, state.now) {
             let next =
@@ -259,7 +267,7 @@ impl StateType for Cron {
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        owned_files::apply(&desired.file(), &state.files, &mut Progress::new())?;
+        owned_files::apply(&desired.file()?, &state.files, &mut Progress::new())?;
         Ok(Outcome::changed())
     }
 

@@ -140,7 +140,7 @@ fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
             Status::Exited(_) | Status::Killed(_) if tries < desired.tries => {
                 log::info(&format!("attempt {tries} of {}: {}", desired.tries, finished.status.words()));
             }
-            _ => return Err(failed(desired, &finished, tries)),
+            _ => return Err(with_leftover(desired, failed(desired, &finished, tries))),
         }
         tries += 1;
         processes::pause(u64::from(desired.try_sleep) * 1000).map_err(|error| did_not_run(&command.program, &error, tries))?;
@@ -190,6 +190,16 @@ fn failed(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError 
         None => diagnostic,
     };
     LifecycleError::Failed(Failure { effect_class: EffectClass::UnknownOutcome, diagnostic })
+}
+
+/// Adds a warning if the failed command has left the path in `creates`, which makes the next run skip it.
+fn with_leftover(desired: &Desired, mut error: LifecycleError) -> LifecycleError {
+    if let (Some(path), LifecycleError::Failed(failure)) = (&desired.creates, &mut error)
+        && guard::is_there(path).unwrap_or(false)
+    {
+        failure.diagnostic.message += &format!("; it has left `{path}`, and does not run again until you remove that");
+    }
+    error
 }
 
 /// Returns the output of a failed command, as far as it may be shown.

@@ -1,6 +1,7 @@
 //! Desired state and footprint of a file.
 
 use runtime_sdk::files::Obstacles;
+use runtime_sdk::readers::Reader;
 use runtime_sdk::{Asset, Effect, Footprint, Mode, Principal, ValidationProgram, readers};
 use serde::{Deserialize, Serialize};
 
@@ -65,7 +66,9 @@ impl Identity<'_> {
         let own = places.fold(Footprint::empty(), |own, place| self.place(own, place));
         let parents = directories_above(self.path).filter(|_| self.parents);
         let own = parents.fold(own, |own, directory| own.effect(Effect::make_directory(directory)));
-        let of_reader = (self.ensure == Ensure::File).then(|| readers::effects(self.path, self.validate.is_some()));
+        let has_defaults = Reader::of(self.path).is_some_and(|reader| reader.has_defaults_in(self.path));
+        let of_reader =
+            (self.ensure == Ensure::File && !has_defaults).then(|| readers::effects(self.path, self.validate.is_some()));
         let own = of_reader.into_iter().flatten().fold(own, Footprint::effect);
         match self.validate {
             Some(program) => own.effect(Effect::program(program, &["query"])),

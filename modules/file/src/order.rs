@@ -102,7 +102,7 @@ mod tests {
     fn reason(peers: &Peers, name: &str) -> String {
         match peers.relationships::<File>(name).unwrap().remove(0).reason {
             EdgeReason::Order(words) => words,
-            EdgeReason::Action(key) => panic!("the action `{key}`"),
+            other => panic!("{other:?}"),
         }
     }
 

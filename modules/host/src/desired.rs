@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use runtime_sdk::processes::Command;
 use runtime_sdk::text_file::Lines;
-use runtime_sdk::{DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Semantics, TestedState};
+use runtime_sdk::{DefinitionResult, Diagnostic, Effect, Footprint, Parameters, Program, Semantics, TestedState};
 use serde::{Deserialize, Serialize};
 
 use crate::Attributes;
@@ -20,6 +21,12 @@ pub const LOCALTIME: &str = "/etc/localtime";
 
 /// Directory of all time zones.
 pub const ZONES: &str = "/usr/share/zoneinfo";
+
+pub const LOCALE_PROGRAM: &str = "/usr/bin/locale";
+
+pub fn list_locales() -> Command {
+    Command::new(LOCALE_PROGRAM).argument("-a")
+}
 
 /// Files that may contain the locale. The first that exists is used.
 pub const LOCALES: [&str; 2] = ["/etc/locale.conf", "/etc/default/locale"];
@@ -112,6 +119,11 @@ impl Desired {
         Ok(())
     }
 
+    /// Returns true if the declared locale is none of those that the C library always has.
+    pub fn needs_installed_locale(&self) -> bool {
+        self.locale.as_deref().is_some_and(|locale| !matches!(locale.split('.').next(), Some("C" | "POSIX")))
+    }
+
     pub fn footprint(&self) -> Footprint {
         let file = |footprint: Footprint, path: &str| footprint.effect(Effect::write_path(path)).affects(path);
         let mut footprint = Footprint::empty();
@@ -123,6 +135,9 @@ impl Desired {
         }
         if self.locale.is_some() {
             footprint = LOCALES.iter().fold(footprint, |footprint, path| footprint.effect(Effect::edit_path(*path, "LANG")));
+        }
+        if self.needs_installed_locale() {
+            footprint = footprint.effect(Effect::program(LOCALE_PROGRAM, &["query"]));
         }
         if self.entries.is_some() {
             footprint = footprint.effect(Effect::edit_path("/etc/hosts", "block host")).affects("/etc/hosts");
@@ -187,6 +202,10 @@ impl Desired {
         self.check()?;
         let semantics = Semantics::new(self.footprint(), TIMEOUT).capability("files.read").capability("files.write");
         let semantics = if self.timezone.is_some() { semantics.capability("files.links") } else { semantics };
+        let semantics = match self.needs_installed_locale() {
+            true => semantics.capability("processes.query").program(Program::new(false, &list_locales())),
+            false => semantics,
+        };
         if self.hostname.is_none() {
             return Ok(semantics);
         }

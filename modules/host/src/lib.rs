@@ -10,7 +10,7 @@ use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Footprint, HostCall as _, HostError,
     InterruptedOperation, NodeResult, Outcome, Parameters, Progress, Semantics, StateType, TestedState, TextFile, kernel,
-    owned_files,
+    owned_files, processes,
 };
 use serde::Serialize;
 
@@ -52,6 +52,7 @@ impl Definition for Host {
             Capability::new("files", "read", "/etc/default/locale", "to compare the locale"),
             Capability::new("files", "write", "/etc/default/locale", "to change the locale"),
             Capability::new("files", "read", "/usr/share/zoneinfo/**", "to check that the time zone exists"),
+            Capability::new("processes", "query", desired::LOCALE_PROGRAM, "to check that the locale exists"),
             Capability::new("kernel", "read", HOSTNAME, "to compare the name of the running machine"),
             Capability::new("kernel", "write", HOSTNAME, "to change the name of the running machine"),
         ]
@@ -82,6 +83,8 @@ pub struct State {
     timezone: bool,
     /// True if the running machine has the declared name.
     hostname: bool,
+    #[serde(skip)]
+    lacks_locale: bool,
 }
 
 /// A text file with a part of the state.
@@ -133,6 +136,19 @@ fn has_zone(zone: &str) -> NodeResult<bool> {
     Ok(found.is_some_and(|target| target.ends_with(format!("{ZONES}/{zone}").as_bytes())))
 }
 
+/// Returns true if the C library is known not to have the locale. Programs would then fall back to `C`.
+fn lacks_locale(locale: &str) -> NodeResult<bool> {
+    let listed = match processes::query(&desired::list_locales()) {
+        Err(HostError::NotFound | HostError::Unsupported(_)) => return Ok(false),
+        finished => finished.before_change("list the locales")?.stdout,
+    };
+    let normal = |name: &str| {
+        name.split_once('.')
+            .map_or_else(|| name.to_owned(), |(language, set)| format!("{language}.{}", set.replace('-', "").to_lowercase()))
+    };
+    Ok(!String::from_utf8_lossy(&listed).lines().any(|name| normal(name) == normal(locale)))
+}
+
 fn has_name(name: &str) -> NodeResult<bool> {
     match kernel::read_parameter(HOSTNAME) {
         // Another root than `/` has no running machine.
@@ -154,6 +170,11 @@ impl StateType for Host {
             texts: paths(desired)?.into_iter().map(text).collect::<NodeResult<_>>()?,
             timezone: desired.timezone.as_deref().map_or(Ok(true), has_zone)?,
             hostname: desired.hostname.as_deref().map_or(Ok(true), has_name)?,
+            lacks_locale: desired
+                .locale
+                .as_deref()
+                .filter(|_| desired.needs_installed_locale())
+                .map_or(Ok(false), lacks_locale)?,
         })
     }
 
@@ -168,7 +189,12 @@ impl StateType for Host {
         let name = desired.hostname.as_ref().filter(|_| !state.hostname);
         let name =
             name.map(|name| Change::new("hostname", None, Some(name.as_str().into()), "the running machine has another name"));
-        texts.chain(zone).chain(name).collect()
+        let locale = state.lacks_locale.then(|| Change::new("locale", None, None, "the node does not have this locale"));
+        texts.chain(zone).chain(name).chain(locale).collect()
+    }
+
+    fn obstacle(_desired: &Desired, state: &State) -> Option<String> {
+        state.lacks_locale.then(|| "`locale -a` does not list the locale; install it, or run `locale-gen`".to_owned())
     }
 
     fn action(_desired: &Desired, _state: &State) -> Action {

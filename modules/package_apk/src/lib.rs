@@ -20,7 +20,7 @@ impl Native for Apk {
     const SYSTEMS: &'static [&'static str] = &["alpine"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch")];
-    const OFFERS: Offers = Offers { recommends: false, files: None };
+    const OFFERS: Offers = Offers { recommends: false, start_services: false, files: None };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)?;

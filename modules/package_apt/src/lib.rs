@@ -21,7 +21,7 @@ impl Native for Apt {
     const SYSTEMS: &'static [&'static str] = &["debian", "ubuntu"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("x86_64", "amd64"), ("aarch64", "arm64"), ("noarch", "all"), ("i686", "i386")];
-    const OFFERS: Offers = Offers { recommends: true, files: Some(".deb") };
+    const OFFERS: Offers = Offers { recommends: true, start_services: true, files: Some(".deb") };
 
     /// Checks only the package name, since apt supports all attributes of the resource type.
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {

@@ -21,7 +21,7 @@ impl Native for Dnf {
     const SYSTEMS: &'static [&'static str] = &["fedora", "rhel", "centos", "rocky", "almalinux", "amzn"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch"), ("i386", "i686")];
-    const OFFERS: Offers = Offers { recommends: true, files: Some(".rpm") };
+    const OFFERS: Offers = Offers { recommends: true, start_services: false, files: Some(".rpm") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)

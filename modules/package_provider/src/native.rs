@@ -64,6 +64,7 @@ impl<N: Native> Provider<N> {
             manager: N::MANAGER,
             index_max_age: options.index_max_age,
             recommends: options.recommends,
+            start_services: options.start_services.unwrap_or(true),
             source: options.source.as_ref().and_then(Asset::name),
         }
     }

@@ -20,6 +20,8 @@ const SUFFIX: &str = ".SUFFIX";
 pub struct Offers {
     /// True if it has `recommends`.
     pub recommends: bool,
+    /// True if it has `start_services`.
+    pub start_services: bool,
     /// Extension of its package files (`.deb`), if it has `source` and `checksum`.
     pub files: Option<&'static str>,
 }
@@ -39,6 +41,14 @@ struct Recommending {
     /// If true, recommended packages are installed too. If omitted, the configuration of the node's
     /// package manager decides.
     recommends: Option<bool>,
+}
+
+/// Option of providers whose packages start their services.
+#[derive(Attributes)]
+struct Starting {
+    /// If false, installing or upgrading the package and its dependencies starts and restarts no unit of systemd. They are
+    /// still enabled. A `service` can then start it with its configuration in place. The default is true.
+    start_services: Option<bool>,
 }
 
 /// Options of providers that can install a package file.
@@ -64,6 +74,9 @@ pub struct Options {
     /// True if recommended packages are installed too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recommends: Option<bool>,
+    /// False if packages do not start their services.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub start_services: Option<bool>,
     /// Package file to install from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<Asset>,
@@ -75,6 +88,9 @@ impl Offers {
         let mut attributes = Index::attributes();
         if self.recommends {
             attributes.extend(Recommending::attributes());
+        }
+        if self.start_services {
+            attributes.extend(Starting::attributes());
         }
         if let Some(suffix) = self.files {
             attributes.extend(FromFile::attributes().into_iter().map(|attribute| {
@@ -96,7 +112,8 @@ impl Offers {
             return Err(Diagnostic::at("checksum", "`checksum` has no effect without `source`").into());
         }
         let recommends = if self.recommends { Recommending::recommends(parameters)? } else { None };
-        let options = Options { index_max_age, recommends, source: source.as_ref().map(|_| Asset::pending()) };
+        let start_services = if self.start_services { Starting::start_services(parameters)? } else { None };
+        let options = Options { index_max_age, recommends, start_services, source: source.as_ref().map(|_| Asset::pending()) };
         self.check(&options)?;
         let compiled = Compiled::new(options);
         match source {
@@ -112,6 +129,7 @@ impl Offers {
         }
         for (option, is_offered, is_given) in [
             ("recommends", self.recommends, options.recommends.is_some()),
+            ("start_services", self.start_services, options.start_services.is_some()),
             ("source", self.files.is_some(), options.source.is_some()),
         ] {
             if is_given && !is_offered {
@@ -155,8 +173,8 @@ mod tests {
 
     #[test]
     fn provider_has_only_offered_options() {
-        assert_eq!(names(Offers { recommends: false, files: None }), ["index_max_age"]);
-        let files = Offers { recommends: false, files: Some(".deb") };
+        assert_eq!(names(Offers { recommends: false, start_services: false, files: None }), ["index_max_age"]);
+        let files = Offers { recommends: false, start_services: false, files: Some(".deb") };
         assert_eq!(names(files), ["index_max_age", "source", "checksum"]);
         let all = Offers { recommends: true, ..files };
         assert_eq!(names(all), ["index_max_age", "recommends", "source", "checksum"]);
@@ -168,8 +186,8 @@ mod tests {
 
     #[test]
     fn check_rejects_unoffered_options() {
-        let none = Offers { recommends: false, files: None };
-        let plain = Options { index_max_age: None, recommends: None, source: None };
+        let none = Offers { recommends: false, start_services: false, files: None };
+        let plain = Options { index_max_age: None, recommends: None, start_services: None, source: None };
         assert!(none.check(&plain).is_ok());
         assert!(none.check(&Options { recommends: Some(false), ..plain.clone() }).is_err());
         assert!(none.check(&Options { source: Some(Asset::pending()), ..plain }).is_err());

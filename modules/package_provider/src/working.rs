@@ -19,6 +19,8 @@ pub struct Working<'o> {
     pub index_max_age: Option<u64>,
     /// True to install recommended packages too. `None` leaves the choice to the package manager.
     pub recommends: Option<bool>,
+    /// False keeps packages from starting their services.
+    pub start_services: bool,
     /// Name of the asset with the package file to install from.
     pub source: Option<&'o str>,
 }
@@ -123,7 +125,8 @@ impl Working<'_> {
             return apply(changes);
         };
         let rest: Vec<Change> = changes.into_iter().filter(|change| !installs_kind(change)).collect();
-        let mut changed = packages::install_file(self.manager, asset, &change, configuration_files(desired))?;
+        let mut changed =
+            packages::install_file(self.manager, asset, &change, configuration_files(desired), self.start_services)?;
         if !rest.is_empty() {
             changed.extend(apply(rest)?);
         }
@@ -141,7 +144,15 @@ impl Working<'_> {
 
     fn transaction(&self, desired: &Desired, changes: Vec<Change>) -> Transaction {
         let change_held = desired.when_held == crate::WhenHeld::Change;
-        Transaction { changes, configuration_files: configuration_files(desired), change_held, recommends: self.recommends }
+        // A service must stop with its package.
+        let start_services = self.start_services || !desired.ensure.installs();
+        Transaction {
+            changes,
+            configuration_files: configuration_files(desired),
+            change_held,
+            recommends: self.recommends,
+            start_services,
+        }
     }
 
     fn query(&self, desired: &Desired, detail: Detail) -> NodeResult<packages::Observation> {

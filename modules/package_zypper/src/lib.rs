@@ -20,7 +20,7 @@ impl Native for Zypper {
     const SYSTEMS: &'static [&'static str] = &["suse", "opensuse", "sles", "opensuse-leap", "opensuse-tumbleweed"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch"), ("i386", "i686")];
-    const OFFERS: Offers = Offers { recommends: true, files: Some(".rpm") };
+    const OFFERS: Offers = Offers { recommends: true, start_services: false, files: Some(".rpm") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)

@@ -158,6 +158,11 @@ impl Edge {
         Self { prerequisite: prerequisite.clone(), dependent: dependent.clone(), reason, way_out: None }
     }
 
+    /// Creates an order in which `dependent` is refreshed once `prerequisite` has changed, as with `subscribe`.
+    pub fn refresh(dependent: &ResourceId, prerequisite: &ResourceId) -> Self {
+        Self { prerequisite: prerequisite.clone(), dependent: dependent.clone(), reason: EdgeReason::Refresh, way_out: None }
+    }
+
     /// Adds advice for avoiding this order in a manifest. The host shows it when orders form a
     /// cycle.
     #[must_use]

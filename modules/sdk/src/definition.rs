@@ -262,6 +262,12 @@ impl Effect {
         Self::on("user", name, actions)
     }
 
+    /// Extends the effects in `/home/NAME` to the real home of that user, once `accounts::read_user` has returned it.
+    /// The policy must grant those paths too. They are not claimed.
+    pub fn home(name: &str) -> Self {
+        Self { qualifier: Some("home".into()), ..Self::user(name, &["read"]) }
+    }
+
     /// Allows these actions on the group with this name: `read`, `create`, `modify`, `delete` and
     /// `join`. `join` allows adding a user to the group and creates no claim.
     pub fn group(name: &str, actions: &[&str]) -> Self {

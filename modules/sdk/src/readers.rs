@@ -36,6 +36,57 @@ const OTHER_LISTS: [&str; 7] =
 /// Names in the configuration of systemd's daemons whose values add up.
 const SYSTEMD_LISTS: [&str; 6] = ["DNS", "FallbackDNS", "Domains", "NTP", "FallbackNTP", "DefaultEnvironment"];
 
+/// Beginnings of the names in units whose values add up.
+const UNIT_LISTS: [&str; 44] = [
+    "After",
+    "Alias",
+    "Also",
+    "Ambient",
+    "Assert",
+    "Before",
+    "Bind",
+    "CacheDirectory",
+    "Capability",
+    "Condition",
+    "ConfigurationDirectory",
+    "Conflicts",
+    "CPUAffinity",
+    "DeviceAllow",
+    "Documentation",
+    "Environment",
+    "Exec",
+    "Import",
+    "Inaccessible",
+    "IO",
+    "IPAddress",
+    "Listen",
+    "Load",
+    "LogsDirectory",
+    "NoExec",
+    "On",
+    "PartOf",
+    "Pass",
+    "Path",
+    "Read",
+    "Require",
+    "Requisite",
+    "Restrict",
+    "RuntimeDirectory",
+    "Set",
+    "Socket",
+    "StateDirectory",
+    "SuccessExit",
+    "Supplementary",
+    "SystemCall",
+    "Temporary",
+    "Unset",
+    "Upholds",
+    "Want",
+];
+
+/// Directory of the units that the owner of the node writes.
+const UNITS: &str = "/etc/systemd/system/";
+
 /// Commands that judge well-known files: the main file, the directory of further ones, the command, and a file that the
 /// command needs.
 const VALIDATORS: [(&str, &str, &[&str], Option<&str>); 4] = [
@@ -158,7 +209,11 @@ impl Reader {
                 ".conf",
             )
         });
-        known.into_iter().chain(debian_php).chain(daemon).find(|reader| {
+        let unit = path.strip_prefix(UNITS).and_then(|rest| rest.split('/').next()).map(|name| name.trim_end_matches(".d"));
+        let unit = unit.filter(|name| matches!(name.rsplit_once('.'), Some((_, "service" | "socket" | "timer"))));
+        let unit = unit
+            .map(|name| reader("systemd", Dialect::Systemd, &format!("{UNITS}{name}"), &[&format!("{UNITS}{name}.d")], ".conf"));
+        known.into_iter().chain(debian_php).chain(daemon).chain(unit).find(|reader| {
             let is_in = |(directory, _): (&str, &str)| reader.has_directory(directory);
             path == reader.main || (path.ends_with(reader.extension) && path.rsplit_once('/').is_some_and(is_in))
         })
@@ -279,6 +334,7 @@ impl Reader {
         let name = self.dialect.key(name);
         match self.dialect {
             Dialect::Ssh => SSH_LISTS.contains(&name.as_str()),
+            Dialect::Systemd if self.main.starts_with(UNITS) => UNIT_LISTS.iter().any(|list| name.starts_with(list)),
             Dialect::Systemd => SYSTEMD_LISTS.contains(&name.as_str()),
             _ => OTHER_LISTS.iter().any(|list| name.starts_with(list)),
         }
@@ -338,9 +394,14 @@ impl Reader {
             let text = self.dialect.unquoted(assignment.value.as_deref().unwrap_or_default());
             text.split_whitespace().collect::<Vec<_>>().join(" ")
         };
-        let wanted = Some(self.key(own)).filter(|(_, name)| !self.adds_up(name))?;
+        let wanted = self.key(own);
         let mut rivals = all.iter().filter(|(_, other)| self.key(other) == wanted);
         let (file, winner) = match self.dialect {
+            // An empty value drops all earlier ones of a list.
+            Dialect::Systemd if self.adds_up(&wanted.1) => {
+                rivals.rfind(|(_, other)| value(other).is_empty() || value(other) == value(own))?
+            }
+            _ if self.adds_up(&wanted.1) => return None,
             Dialect::Ssh => {
                 // The files of crypto-policies have only lists of algorithms, which they are meant to decide.
                 let is_unknown = |other: &Assignment| {

@@ -1,6 +1,6 @@
 //! Attributes of a declaration.
 
-use runtime_sdk::{DefinitionResult, Parameters};
+use runtime_sdk::{DefinitionResult, Parameters, ResourceId};
 use service_provider::{Desired, Ensure, OnRefresh, ServiceName};
 
 /// Attributes of a declaration. They determine what the resource may do with the service, so all
@@ -26,6 +26,10 @@ pub struct Attributes {
     /// refreshed, so it accepts only the default, `restart`.
     #[attribute(identity, default = "restart")]
     pub on_refresh: OnRefresh,
+    /// Resources whose changes need only a reload, such as `[file.site]`. The service subscribes to them. It restarts
+    /// instead if another subscribed resource has changed too.
+    #[attribute(identity)]
+    pub reload_on: Option<Vec<ResourceId>>,
     /// If true, changed service definitions are loaded (`systemctl daemon-reload`) before the
     /// service is started or enabled, and the service comes after the resources that write such
     /// definitions.
@@ -40,6 +44,7 @@ pub fn desired(parameters: &Parameters) -> DefinitionResult<Desired> {
         enabled: Attributes::enabled(parameters)?,
         masked: Attributes::masked(parameters)?,
         on_refresh: Attributes::on_refresh(parameters)?,
+        reload_on: Attributes::reload_on(parameters)?,
         daemon_reload: Attributes::daemon_reload(parameters)?,
     };
     desired.check()?;

@@ -17,7 +17,7 @@ use runtime_sdk::{
     Footprint, InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading, ResourceId, ResourceType, Safety,
     Semantics, TestedState, Value, Verification, selected_provider,
 };
-use service_provider::{DAEMON_RELOAD, Desired, Identity, Observation, Step, steps};
+use service_provider::{DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, Step, steps};
 
 use attributes::Attributes;
 
@@ -58,15 +58,16 @@ impl Definition for Service {
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
-        let Desired { name, ensure, enabled, masked, on_refresh, daemon_reload } = desired;
+        let Desired { name, ensure, enabled, masked, on_refresh, reload_on, daemon_reload } = desired;
         TestedState::new(&serde_json::json!({
             "name": name, "ensure": ensure, "enabled": enabled, "masked": masked, "on_refresh": on_refresh,
-            "daemon_reload": daemon_reload,
+            "reload_on": reload_on, "daemon_reload": daemon_reload,
         }))
     }
 
     fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
-        Ok(order::edges(id, desired, catalog))
+        let reloads = desired.and_then(|desired| desired.reload_on.as_ref()).into_iter().flatten();
+        Ok(reloads.map(|source| Edge::refresh(id, source)).chain(order::edges(id, desired, catalog)).collect())
     }
 }
 
@@ -104,8 +105,13 @@ impl ResourceType for Service {
         selected_provider::perform(action, desired)
     }
 
-    fn refresh(desired: &Desired, _context: &Context) -> NodeResult<Outcome> {
-        selected_provider::refresh(desired)
+    fn refresh(desired: &Desired, context: &Context) -> NodeResult<Outcome> {
+        match &desired.reload_on {
+            Some(sources) if context.changed.iter().all(|changed| sources.contains(changed)) => {
+                selected_provider::refresh(&Desired { on_refresh: OnRefresh::Reload, reload_on: None, ..desired.clone() })
+            }
+            _ => selected_provider::refresh(desired),
+        }
     }
 
     fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {

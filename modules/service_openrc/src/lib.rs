@@ -214,6 +214,7 @@ mod tests {
             enabled: Some(true),
             masked: None,
             on_refresh: OnRefresh::Restart,
+            reload_on: None,
             daemon_reload: true,
         }
     }

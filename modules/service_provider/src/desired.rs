@@ -1,6 +1,6 @@
 //! Desired state of a service.
 
-use runtime_sdk::{AttributeType, Diagnostic, Effect, Footprint};
+use runtime_sdk::{AttributeType, Diagnostic, Effect, Footprint, ResourceId};
 use serde::{Deserialize, Serialize};
 
 use crate::name::ServiceName;
@@ -28,7 +28,7 @@ pub enum OnRefresh {
 }
 
 /// Desired state of a service. `None` keeps the value on the node.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Desired {
     pub name: ServiceName,
@@ -41,6 +41,9 @@ pub struct Desired {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub masked: Option<bool>,
     pub on_refresh: OnRefresh,
+    /// Resources whose changes need only a reload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reload_on: Option<Vec<ResourceId>>,
     /// True if systemd loads changed unit files before this service is started.
     pub daemon_reload: bool,
 }
@@ -73,6 +76,7 @@ impl Desired {
                     OnRefresh::Restart | OnRefresh::ReloadOrRestart => "restart",
                     OnRefresh::Reload => "reload",
                 });
+                verbs.extend(self.reload_on.as_ref().map(|_| "reload"));
             }
             Some(Ensure::Stopped) => verbs.push("stop"),
             None => {}
@@ -86,6 +90,12 @@ impl Desired {
     pub fn check(&self) -> Result<(), Diagnostic> {
         if ServiceName::parse("name", self.name.unit())? != self.name {
             return Err(Diagnostic::at("name", "`name` is not in its canonical form"));
+        }
+        if self.reload_on.is_some() && (!self.runs() || self.on_refresh != OnRefresh::Restart) {
+            return Err(Diagnostic::at(
+                "reload_on",
+                "`reload_on` needs `ensure = \"running\"`, and no other `on_refresh` than `restart`",
+            ));
         }
         let contradicts = |what: &str| {
             Err(Diagnostic::at("masked", format!("a masked service cannot be {what}"))
@@ -110,7 +120,7 @@ pub(crate) mod tests {
 
     pub(crate) fn desired(ensure: Option<Ensure>, enabled: Option<bool>, masked: Option<bool>) -> Desired {
         let name = ServiceName::parse("name", "demo").unwrap();
-        Desired { name, ensure, enabled, masked, on_refresh: OnRefresh::Restart, daemon_reload: true }
+        Desired { name, ensure, enabled, masked, on_refresh: OnRefresh::Restart, reload_on: None, daemon_reload: true }
     }
 
     fn verbs(desired: &Desired) -> String {

@@ -39,7 +39,7 @@ pub struct Attributes {
     /// `absent` removes the keys, also as `cert-authority`.
     #[attribute(ensure, identity, exported)]
     pub ensure: Presence,
-    /// Path of the file. The default is `.ssh/authorized_keys` in `/home/USER`, or in `/root`. Keys then also
+    /// Path of the file. The default is `.ssh/authorized_keys` in the home of the user. Keys then also
     /// leave `authorized_keys2`, which sshd reads too.
     #[attribute(identity)]
     pub path: Option<AbsolutePath>,
@@ -92,6 +92,18 @@ impl Desired {
         Ok(())
     }
 
+    /// Returns the desired state with the path in the home that the user has on this node.
+    fn located(&self) -> NodeResult<Self> {
+        let user = accounts::read_user(&self.user.0).before_change("look up the user")?;
+        let Some(user) = user.filter(|user| self.in_home && user.home != home(&self.user)) else { return Ok(self.clone()) };
+        let path = format!("{}/.ssh/authorized_keys", user.home.trim_end_matches('/'));
+        if self.user.0 == "root" {
+            let hint = format!("set `path` to `{path}`");
+            return Err(unchanged(Diagnostic::at("path", "root has another home directory than `/root`").hint(hint)));
+        }
+        Ok(Self { path, ..self.clone() })
+    }
+
     /// Returns the names of the parts of the file that the resource manages.
     fn parts(&self) -> Vec<String> {
         match self.exclusive {
@@ -119,6 +131,7 @@ impl Desired {
         effects
             .chain(sshd)
             .chain(home.map(Effect::read_path))
+            .chain((self.in_home && self.user.0 != "root").then(|| Effect::home(&self.user.0)))
             .fold(TextFile::footprint(&self.path, None, self.parts()), Footprint::effect)
     }
 
@@ -221,6 +234,7 @@ impl StateType for SshKey {
     type State = Vec<KeyFile>;
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<Vec<KeyFile>> {
+        let desired = &desired.located()?;
         check_place(desired)?;
         let read = |path: String| {
             let text = key_file(&path).read()?;
@@ -257,25 +271,21 @@ impl StateType for SshKey {
     fn apply(desired: &Desired, files: &Vec<KeyFile>, _context: &Context) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         for file in files.iter().filter(|file| file.after != file.before) {
-            let attributes = if file.exists { UNCHANGED } else { prepare(desired, &mut progress)? };
+            let attributes = if file.exists { UNCHANGED } else { prepare(&desired.located()?, &mut progress)? };
             key_file(&file.path).write(&file.before, file.after.clone(), attributes, &mut progress)?;
         }
         Ok(Outcome::changed())
     }
 
     fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
-        owned_files::recover(&desired.paths(), operation)
+        owned_files::recover(&desired.located()?.paths(), operation)
     }
 }
 
-/// Fails if the file is not in the home of the user, or if a third user could add keys to it.
+/// Fails if sshd does not read the file, or if a third user could add keys to it.
 fn check_place(desired: &Desired) -> NodeResult<()> {
     let (path, user) = (&desired.path, accounts::read_user(&desired.user.0).before_change("look up the user")?);
     let Some(user) = user else { return Ok(()) };
-    if desired.in_home && user.home != home(&desired.user) {
-        let hint = format!("set `path` to `{}/.ssh/authorized_keys`", user.home);
-        return Err(unchanged(Diagnostic::at("path", "the user has another home directory").hint(hint)));
-    }
     if let Some(sshd) = Reader::of(SSHD_CONFIG).filter(|_| desired.in_home)
         && let Some(patterns) = sshd.value_for_user("AuthorizedKeysFile", &desired.user.0, text_file::read_text)?
     {
@@ -285,7 +295,7 @@ fn check_place(desired: &Desired) -> NodeResult<()> {
                 .replace("%h", &user.home)
                 .replace("%u", &desired.user.0)
                 .replace("%U", &user.id.to_string());
-            if path.starts_with('/') { path } else { format!("{}/{path}", user.home) }
+            if path.starts_with('/') { path } else { format!("{}/{path}", user.home.trim_end_matches('/')) }
         };
         let read: Vec<String> = patterns.split_whitespace().map(expand).collect();
         let revokes = desired.exclusive || desired.ensure == Presence::Absent;

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::is_variable_name;
+use runtime_sdk::text_file::reveal;
 use runtime_sdk::{
-    AccountName, DefinitionResult, Diagnostic, Effect, FileName, Footprint, OwnedFile, Presence, Program, Semantics, TestedState,
-    path,
+    AccountName, DefinitionResult, Diagnostic, Effect, FileName, FileText, Footprint, NodeResult, OwnedFile, Presence, Program,
+    Semantics, TestedState, path,
 };
 use serde::{Deserialize, Serialize};
 
@@ -37,26 +39,43 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<AccountName>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub environment: Option<BTreeMap<String, String>>,
+    pub environment: Option<BTreeMap<String, FileText>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service_options: Option<BTreeMap<String, String>>,
     pub persistent: bool,
     pub random_delay: u32,
 }
 
 impl Job {
+    pub fn has_secret(&self) -> bool {
+        self.environment.iter().flatten().any(|(_, value)| value.is_sensitive())
+    }
+
     pub fn check(&self) -> Result<(), Diagnostic> {
-        let is_text = |text: &String| text.len() <= MAX_TEXT && !text.contains(|c: char| c.is_control() && c != '\t');
+        let is_text = |text: &str| text.len() <= MAX_TEXT && !text.contains(|c: char| c.is_control() && c != '\t');
         if self.schedule.trim().is_empty() || !is_text(&self.schedule) {
             return Err(Diagnostic::at("schedule", "`schedule` is empty, or has several lines"));
         }
         let Some(program) = self.command.first() else { return Err(Diagnostic::at("command", "`command` is empty")) };
         path::check(program).map_err(|error| error.at("command"))?;
-        if !self.command.iter().all(is_text) {
+        if !self.command.iter().all(|word| is_text(word)) {
             return Err(Diagnostic::at("command", "`command` has a line break, or is too long").hint("put it into a script"));
         }
         if self.user.as_ref().is_some_and(|user| !user.is_valid()) {
             return Err(AccountName::refusal("user"));
         }
-        if self.environment.iter().flatten().all(|(name, value)| is_variable_name(name) && is_text(value)) {
+        for (name, value) in self.service_options.iter().flatten() {
+            let reason = match name.as_str() {
+                "ExecStart" | "User" | "Environment" | "Type" => "is set by the timer itself",
+                _ if !name.starts_with(|c: char| c.is_ascii_uppercase()) || !name.chars().all(|c| c.is_ascii_alphanumeric()) => {
+                    "is not the name of an option of systemd"
+                }
+                _ if !is_text(value) || value.trim_end().ends_with('\\') => "has several lines",
+                _ => continue,
+            };
+            return Err(Diagnostic::at("service_options", format!("`{name}` {reason}")));
+        }
+        if self.environment.iter().flatten().all(|(name, value)| is_variable_name(name) && is_text(value.as_str())) {
             return Ok(());
         }
         Err(Diagnostic::at("environment", "`environment` has an invalid name, or a value with several lines"))
@@ -66,6 +85,12 @@ impl Job {
 /// Returns the paths of the service and of the timer.
 pub fn paths(FileName(name): &FileName) -> [String; 2] {
     ["service", "timer"].map(|kind| format!("/etc/systemd/system/{name}.{kind}"))
+}
+
+/// Returns the paths of the file with sensitive variables, of the service and of the timer. Each needs the one before it.
+pub fn all_paths(name: &FileName) -> [String; 3] {
+    let [service, timer] = paths(name);
+    [format!("{timer}-environment"), service, timer]
 }
 
 /// Returns the path of a package's service that the one of the timer would hide.
@@ -79,7 +104,7 @@ pub fn footprint(name: &FileName) -> Footprint {
     let drop_ins = paths(name).into_iter().flat_map(|path| [format!("{path}.d"), format!("{path}.d/**")]);
     drop_ins
         .map(Effect::read_path)
-        .fold(OwnedFile::footprint(&paths(name)), Footprint::effect)
+        .fold(OwnedFile::footprint(&all_paths(name)), Footprint::effect)
         .effect(Effect::read_path(installed_service(name)))
         .effect(timer)
         .effect(service)
@@ -97,14 +122,18 @@ impl Desired {
         format!("{}.timer", self.name.0)
     }
 
-    /// Returns the unit files: first the service, then the timer that needs it.
-    pub fn files(&self) -> [OwnedFile; 2] {
-        let [service, timer] = paths(&self.name);
+    /// Returns the files at [`all_paths`].
+    pub fn files(&self) -> NodeResult<[OwnedFile; 3]> {
+        let [environment, service, timer] = all_paths(&self.name);
         let job = self.job.as_ref();
-        [
-            OwnedFile::text(service, "command", job.map(|job| units::service(&self.name, job))),
+        let revealed = reveal(self)?.and_then(|revealed| revealed.job);
+        revealed.iter().try_for_each(Job::check).map_err(unchanged)?;
+        let service_text = job.map(|job| units::service(&self.name, job, &environment));
+        Ok([
+            OwnedFile { mode: 0o600, ..OwnedFile::text(environment, "environment", revealed.as_ref().map(units::environment)) },
+            OwnedFile::text(service, "command", service_text),
             OwnedFile::text(timer, "schedule", job.map(|job| units::timer(&self.name, job))),
-        ]
+        ])
     }
 
     pub fn ensure(&self) -> Presence {
@@ -114,7 +143,7 @@ impl Desired {
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
         self.name.check("name")?;
         let semantics = Semantics::new(footprint(&self.name), TIMEOUT);
-        let capabilities = ["files.read", "files.write", "systemd.read"];
+        let capabilities = ["files.read", "files.write", "files.secrets", "systemd.read"];
         let semantics = capabilities.into_iter().fold(semantics, Semantics::capability);
         let Some(job) = &self.job else { return Ok(semantics.capability("systemd.stop").capability("systemd.disable")) };
         job.check()?;
@@ -133,6 +162,7 @@ impl Desired {
             "command": job.map(|job| &job.command),
             "user": job.and_then(|job| job.user.as_ref()),
             "environment": job.map(|job| &job.environment),
+            "service_options": job.map(|job| &job.service_options),
             "persistent": job.map(|job| job.persistent),
             "random_delay": job.map(|job| job.random_delay),
         }))
@@ -163,6 +193,8 @@ mod tests {
             backup().set("command", json!(["backup"])),
             backup().set("command", json!(["/a", "b\nc"])),
             backup().set("schedule", " "),
+            backup().set("service_options", json!({ "User": "x" })),
+            backup().set("service_options", json!({ "Nice": "1\\" })),
             backup().set("environment", json!({ "A-B": "x" })),
             Declaration::new().set("name", "backup"),
         ];

@@ -11,9 +11,9 @@ use runtime_sdk::readers::files_in;
 use runtime_sdk::systemd::{self, ActiveState, FileState, JobResult};
 use runtime_sdk::text_file::{Lines, read_text};
 use runtime_sdk::{
-    AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, FileName, Footprint,
-    FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, Semantics,
-    StateType, TestedState, node::unchanged, owned_files,
+    AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, FileName, FileText,
+    Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress,
+    Semantics, StateType, TestedState, node::unchanged, owned_files,
 };
 use serde::Serialize;
 
@@ -37,8 +37,10 @@ pub struct Attributes {
     pub command: Option<Vec<String>>,
     /// User who runs the command. The default is `root`.
     pub user: Option<AccountName>,
-    /// Environment variables.
-    pub environment: Option<BTreeMap<String, String>>,
+    /// Environment variables. Each value may be sensitive: all are then in a file that only root can read.
+    pub environment: Option<BTreeMap<String, FileText>>,
+    /// Further lines of the section `[Service]`, such as `{ Nice = "10", ProtectSystem = "strict" }`.
+    pub service_options: Option<BTreeMap<String, String>>,
     /// If true, a run that was missed while the machine was off is made up for after the boot.
     #[attribute(default = true)]
     pub persistent: bool,
@@ -89,6 +91,7 @@ impl Definition for Timer {
             command: Attributes::command(parameters)?.ok_or_else(|| missing("command"))?,
             user: Attributes::user(parameters)?,
             environment: Attributes::environment(parameters)?,
+            service_options: Attributes::service_options(parameters)?,
             persistent: Attributes::persistent(parameters)?,
             random_delay: Attributes::random_delay(parameters)?,
         };
@@ -155,12 +158,16 @@ fn next_run(job: &Job) -> NodeResult<Option<String>> {
     Ok(text.lines().find_map(|line| line.trim().strip_prefix("Next elapse: ")).map(str::to_owned))
 }
 
-/// Returns a message if a drop-in changes the schedule, the command or its user.
-fn overridden(name: &FileName) -> NodeResult<Option<String>> {
+/// Returns a message if a drop-in changes the schedule, the command, its user or a declared option.
+fn overridden(name: &FileName, job: &Job) -> NodeResult<Option<String>> {
     for unit in desired::paths(name) {
         for path in files_in(&format!("{unit}.d"))?.into_iter().filter(|path| path.rsplit('.').next() == Some("conf")) {
             let values = Dialect::Systemd.parse(&Lines::of(&read_text(&path)?.unwrap_or_default()).list).assignments;
-            if let Some(value) = values.iter().find(|value| matches!(value.name.as_str(), "OnCalendar" | "ExecStart" | "User")) {
+            let is_declared = |name: &String| {
+                matches!(name.as_str(), "OnCalendar" | "ExecStart" | "User")
+                    || job.service_options.iter().any(|it| it.contains_key(name))
+            };
+            if let Some(value) = values.iter().find(|value| is_declared(&value.name)) {
                 let (name, line) = (&value.name, value.lines.start + 1);
                 return Ok(Some(format!("systemd takes `{name}` from `{path}`, line {line}; change or remove that line")));
             }
@@ -173,7 +180,7 @@ impl StateType for Timer {
     type State = State;
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        let files = owned_files::read(&desired.files())?;
+        let files = owned_files::read(&desired.files()?)?;
         let installed = desired::installed_service(&desired.name);
         if desired.job.is_some() && read_text(&installed)?.is_some() {
             return Err(unchanged(
@@ -181,7 +188,7 @@ impl StateType for Timer {
             ));
         }
         let [service, _] = desired::paths(&desired.name);
-        if !files[1].exists && read_text(&service)?.is_some_and(|text| !text.starts_with(&units::service_header(&desired.name))) {
+        if !files[2].exists && read_text(&service)?.is_some_and(|text| !text.starts_with(&units::service_header(&desired.name))) {
             return Err(unchanged(
                 Diagnostic::at("name", format!("`{service}` belongs to no timer")).hint("choose another name"),
             ));
@@ -192,12 +199,12 @@ impl StateType for Timer {
         };
         let user = desired.job.as_ref().and_then(|job| job.user.as_ref());
         let obstacle = user.map(AccountName::obstacle).transpose()?.flatten();
-        let overridden = if desired.job.is_some() { overridden(&desired.name)? } else { None };
+        let overridden = desired.job.as_ref().map(|job| overridden(&desired.name, job)).transpose()?.flatten();
         Ok(State { files, live: Live::read(&desired.timer())?, next, obstacle, overridden })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let mut changes = owned_files::changes(&desired.files(), &state.files)?;
+        let mut changes = owned_files::changes(&desired.files()?, &state.files)?;
         if let Some(next) = &state.next {
             let is_rescheduled = state.files.last().is_some_and(|timer| timer.exists && !timer.is_desired);
             let next = if is_rescheduled {
@@ -237,7 +244,7 @@ impl StateType for Timer {
             finish(&mut progress, "stop the timer", systemd::stop(&timer))?;
             progress.stepwise("disable the timer", systemd::disable(&timer))?;
         }
-        owned_files::apply(&desired.files(), &state.files, &mut progress)?;
+        owned_files::apply(&desired.files()?, &state.files, &mut progress)?;
         if desired.job.is_some() && is_live {
             // A service without an `[Install]` section cannot be enabled, but systemd reads its changed file.
             progress.stepwise("load the service", systemd::enable(&desired.service()))?;
@@ -248,7 +255,7 @@ impl StateType for Timer {
     }
 
     fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
-        owned_files::recover(&desired::paths(&desired.name), operation)
+        owned_files::recover(&desired::all_paths(&desired.name), operation)
     }
 }
 

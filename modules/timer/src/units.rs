@@ -18,16 +18,27 @@ pub fn service_header(FileName(name): &FileName) -> String {
     format!("[Unit]\nDescription={name}\n\n[Service]\nType=oneshot")
 }
 
-pub fn service(name: &FileName, job: &Job) -> String {
+pub fn service(name: &FileName, job: &Job, environment_path: &str) -> String {
     let mut lines = vec![service_header(name)];
     lines.extend(job.user.as_ref().map(|user| format!("User={}", user.0)));
-    lines.extend(
-        job.environment.iter().flatten().map(|(name, value)| format!("Environment={}", quoted(&format!("{name}={value}")))),
-    );
+    // Every user can ask systemd for the values of `Environment`.
+    if job.has_secret() {
+        lines.push(format!("EnvironmentFile={environment_path}"));
+    } else {
+        let variables = job.environment.iter().flatten().map(|(name, value)| format!("{name}={}", value.as_str()));
+        lines.extend(variables.map(|variable| format!("Environment={}", quoted(&variable))));
+    }
+    lines.extend(job.service_options.iter().flatten().map(|(name, value)| format!("{name}={value}")));
     // systemd also replaces variables in a command.
     let words: Vec<String> = job.command.iter().map(|word| quoted(word).replace('$', "$$")).collect();
     lines.push(format!("ExecStart={}", words.join(" ")));
     text(&lines)
+}
+
+pub fn environment(job: &Job) -> String {
+    let escaped = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"");
+    let variables = job.environment.iter().flatten().map(|(name, value)| format!("{name}=\"{}\"", escaped(value.as_str())));
+    text(&variables.collect::<Vec<_>>())
 }
 
 pub fn timer(FileName(name): &FileName, job: &Job) -> String {
@@ -52,6 +63,8 @@ fn quoted(word: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::{FileText, Sensitive};
+
     use super::*;
 
     #[test]
@@ -61,14 +74,15 @@ mod tests {
             schedule: "daily".into(),
             command: words.map(str::to_owned).into(),
             user: None,
-            environment: Some([("A".into(), "b c".into())].into()),
+            environment: Some([("A".into(), FileText(Sensitive::Plain("b c".into())))].into()),
+            service_options: None,
             persistent: true,
             random_delay: 60,
         };
         let name = FileName("backup".into());
         let expected = "[Unit]\nDescription=backup\n\n[Service]\nType=oneshot\nEnvironment=\"A=b c\"\n\
                         ExecStart=\"/opt/a b/run\" \"\" 100%% $$HOME \"\\\"x\\\\\"\n";
-        assert_eq!(service(&name, &job), expected);
+        assert_eq!(service(&name, &job, ""), expected);
         assert!(timer(&name, &job).contains("OnCalendar=daily\nPersistent=true\nRandomizedDelaySec=60\n"));
     }
 }

@@ -145,7 +145,7 @@ pub struct DerivedEdge {
     pub prerequisite: ResourceId,
     /// Resource that is applied after it.
     pub dependent: ResourceId,
-    /// Either [`EdgeReason::Derived`] or [`EdgeReason::Action`].
+    /// A reason for which [`EdgeReason::is_derived`] holds.
     pub reason: EdgeReason,
     /// Advice for the author of the manifest on how to avoid this order.
     pub way_out: Option<String>,

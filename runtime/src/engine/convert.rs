@@ -264,6 +264,7 @@ pub(super) fn derived_edges(id: &ResourceId, from: Vec<wit::Edge>) -> Result<Vec
             reason: match edge.reason {
                 wit::EdgeReason::Order(words) => EdgeReason::Derived(message(&words)),
                 wit::EdgeReason::Action(key) => EdgeReason::Action(message(&key)),
+                wit::EdgeReason::Refresh => EdgeReason::Refresh,
             },
             way_out: edge.way_out.as_deref().map(message),
         };

@@ -60,10 +60,11 @@ fn normal_effect(mut effect: Effect) -> Result<Effect, String> {
         return Err(format!("an effect has the action `{action}`, which the domain `{}` does not support", effect.domain));
     }
     // The qualifier limits the actions to one version of a package, or the claim to a part of a file. `parallel` lets
-    // a command run beside others.
+    // a command run beside others. `home` moves the effects in the usual home of a user to the real one.
     let is_invalid = effect.qualifier.as_ref().is_some_and(|qualifier| qualifier.is_empty() || qualifier.len() > 256);
     let has_qualifiers = matches!(domain, None | Some(Domain::Package))
-        || (domain == Some(Domain::Process) && effect.qualifier.as_deref() == Some("parallel"));
+        || (domain == Some(Domain::Process) && effect.qualifier.as_deref() == Some("parallel"))
+        || (domain == Some(Domain::User) && effect.qualifier.as_deref() == Some("home"));
     if effect.actions.is_empty() || is_invalid || (effect.qualifier.is_some() && !has_qualifiers) {
         return Err(format!("an effect in the domain `{}` has no action or an invalid qualifier", effect.domain));
     }

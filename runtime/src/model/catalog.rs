@@ -614,20 +614,22 @@ pub enum EdgeReason {
     /// The module of a resource type derived it: the dependent needs this shared action after the
     /// prerequisite changes.
     Action(String),
+    /// The module of a resource type derived it: the same as `subscribe`.
+    Refresh,
 }
 
 impl EdgeReason {
     /// Returns true if a module derived the edge. A node can then derive it again to check it.
     pub fn is_derived(&self) -> bool {
         match self {
-            Self::Derived(_) | Self::Action(_) => true,
+            Self::Derived(_) | Self::Action(_) | Self::Refresh => true,
             Self::Require | Self::Before | Self::Subscribe | Self::Notify | Self::Reference => false,
         }
     }
 
     /// Returns true if the dependent is refreshed when the prerequisite changes.
     pub fn is_subscription(&self) -> bool {
-        matches!(self, Self::Subscribe | Self::Notify)
+        matches!(self, Self::Subscribe | Self::Notify | Self::Refresh)
     }
 }
 
@@ -640,6 +642,7 @@ impl fmt::Display for EdgeReason {
             Self::Subscribe => f.write_str("`subscribe`"),
             Self::Notify => f.write_str("`notify`"),
             Self::Reference => f.write_str("reference"),
+            Self::Refresh => f.write_str("refresh"),
             Self::Derived(words) => f.write_str(&escape(words)),
             Self::Action(key) => write!(f, "the action `{}` runs in between", escape(key)),
         }

@@ -38,7 +38,13 @@ fn upgrade(version: Option<&str>) -> Change {
 }
 
 fn of_packages(changes: Vec<Change>) -> Transaction {
-    Transaction { changes, configuration_files: ConfigurationFiles::Keep, change_held: false, recommends: None }
+    Transaction {
+        changes,
+        configuration_files: ConfigurationFiles::Keep,
+        change_held: false,
+        recommends: None,
+        start_services: true,
+    }
 }
 
 /// Returns one request for each kind of host call, with a name for it.

@@ -53,7 +53,11 @@ fn create_user(name: &str, user: &NewUser) -> Result<Vec<Step>, CallError> {
     }
     arguments.push(name.to_owned());
     let own_group = user.group.is_none().then(|| Step::new("addgroup", own_group(name, user)));
-    let mut steps: Vec<Step> = own_group.into_iter().chain([Step::new("adduser", arguments)]).collect();
+    // Unlike `useradd`, `adduser` creates no directories above the home.
+    let parent = user.home.as_deref().filter(|_| user.make_home).and_then(|home| home.rsplit_once('/'));
+    let parent =
+        parent.filter(|(parent, _)| !matches!(*parent, "" | "/home")).map(|(parent, _)| Step::new("mkdir", ["-p", parent]));
+    let mut steps: Vec<Step> = parent.into_iter().chain(own_group).chain([Step::new("adduser", arguments)]).collect();
     steps.extend(user.groups.iter().map(|group| Step::new("addgroup", [name, group])));
     steps.extend(user.password.as_ref().map(|_| Step::password(name, user.locked)));
     Ok(steps)

@@ -26,7 +26,11 @@ const DPKG_DEB: &[&str] = &["/usr/bin/dpkg-deb"];
 const EXTENDED_STATES: (&[u8], u64) = (b"/var/lib/apt/extended_states", 64 * 1024 * 1024);
 
 /// Environment that disables questions and automatic restarts of services.
-const ENVIRONMENT: &[(&str, &str)] = &[
+const ENVIRONMENT: &[(&str, &str)] = OFFLINE_ENVIRONMENT.split_at(1).1;
+
+/// The same, and `systemctl` ignores all requests to the running systemd. Unlike `policy-rc.d`, a crash leaves nothing behind.
+const OFFLINE_ENVIRONMENT: &[(&str, &str)] = &[
+    ("SYSTEMD_OFFLINE", "1"),
     ("DEBIAN_FRONTEND", "noninteractive"),
     ("DEBIAN_PRIORITY", "critical"),
     ("APT_LISTCHANGES_FRONTEND", "none"),
@@ -96,7 +100,7 @@ impl Driver for Apt {
                 // packages may have changed since.
                 order = order.and(["--no-remove"]);
             }
-            changed(tools, order.and(words(transaction)))?;
+            changed_in(tools, order.and(words(transaction)), environment(transaction))?;
         }
         purge_rest(tools, transaction)?;
         mark(tools, "hold", of(transaction, Verb::Hold))
@@ -138,7 +142,7 @@ impl Driver for Apt {
 
     fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), CallError> {
         let order = Order::new(Mode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
-        changed(tools, order.and(["--no-remove", "--", path]))
+        changed_in(tools, order.and(["--no-remove", "--", path]), environment(transaction))
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -208,14 +212,26 @@ fn simulated(tools: &dyn Tools, mut order: Order) -> Result<Vec<Step>, CallError
     }
 }
 
-fn changed(tools: &dyn Tools, mut order: Order) -> Result<(), CallError> {
-    order.environment = ENVIRONMENT;
+fn environment(transaction: &Transaction) -> &'static [(&'static str, &'static str)] {
+    if transaction.start_services { ENVIRONMENT } else { OFFLINE_ENVIRONMENT }
+}
+
+fn changed(tools: &dyn Tools, order: Order) -> Result<(), CallError> {
+    changed_in(tools, order, ENVIRONMENT)
+}
+
+fn changed_in(
+    tools: &dyn Tools,
+    mut order: Order,
+    environment: &'static [(&'static str, &'static str)],
+) -> Result<(), CallError> {
+    order.environment = environment;
     let mut finished = tools.run(&order)?;
     if finished.everything().contains("dpkg was interrupted") {
         // apt refuses all changes until this is done. If a package's script fails again, the
         // second attempt reports it.
         let mut configure = Order::new(Mode::Change, DPKG, &["--force-confdef", "--force-confold", "--configure", "-a"]);
-        configure.environment = ENVIRONMENT;
+        configure.environment = environment;
         tools.run(&configure)?;
         finished = tools.run(&order)?;
     }

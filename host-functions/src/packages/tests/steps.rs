@@ -208,7 +208,7 @@ fn apt_installs_a_package_file() {
     let keep = packages::ConfigurationFiles::Keep;
     let mut install = |name: &str, version: Option<&str>| {
         let change = change(name, ChangeKind::Install(version.map(str::to_owned)));
-        context.install_file(Manager::Apt, asset.to_string(), change, keep)
+        context.install_file(Manager::Apt, asset.to_string(), change, keep, true)
     };
     assert!(matches!(install("demo", None), Err(CallError::InvalidArgument(text)) if text.contains("other 1.0")));
     assert!(matches!(install("other", Some("2.0")), Err(CallError::InvalidArgument(_))));

@@ -13,7 +13,7 @@ impl Native for Whole {
     const MANAGER: Manager = Manager::Apt;
     const SYSTEMS: &'static [&'static str] = &["one", "other"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] = &[("x86_64", "amd64"), ("noarch", "all")];
-    const OFFERS: Offers = Offers { recommends: true, files: Some(".deb") };
+    const OFFERS: Offers = Offers { recommends: true, start_services: false, files: Some(".deb") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         if desired.name == "refused" { Err(Diagnostic::at("name", "it is refused")) } else { Ok(()) }
@@ -34,7 +34,7 @@ fn validated(options: &Options, desired: &Desired) -> bool {
 fn options_are_optional() {
     let compiled = It::compile(&Declaration::new().parameters()).unwrap();
     assert!(compiled.assets.is_empty());
-    assert_eq!(compiled.desired, Options { index_max_age: None, recommends: None, source: None });
+    assert_eq!(compiled.desired, Options { index_max_age: None, recommends: None, start_services: None, source: None });
     assert!(validated(&compiled.desired, &desired("demo")));
     assert!(!validated(&compiled.desired, &desired("refused")), "what the manager cannot do is refused before anything is done");
     assert!(It::validate(&compiled.desired, &Footprint::empty(), None).is_ok(), "the desired state may wait for the node");
@@ -78,7 +78,7 @@ fn architecture_names_are_translated() {
 fn options_reach_package_manager() {
     let options =
         It::compile(&Declaration::new().set("index_max_age", 90).set("recommends", false).parameters()).unwrap().desired;
-    let Working { manager, index_max_age, recommends, source } = It::working(&options);
+    let Working { manager, index_max_age, recommends, source, .. } = It::working(&options);
     assert_eq!((manager, index_max_age, recommends, source), (Manager::Apt, Some(90), Some(false), None));
     let systems: Vec<String> = It::systems().into_iter().map(|system| system.id).collect();
     assert_eq!(systems, ["one", "other"]);

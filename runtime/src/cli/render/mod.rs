@@ -23,6 +23,7 @@ fn reason(reason: &EdgeReason) -> String {
         EdgeReason::Subscribe => "subscribe".to_owned(),
         EdgeReason::Notify => "notify".to_owned(),
         EdgeReason::Reference => "reference".to_owned(),
+        EdgeReason::Refresh => "refresh".to_owned(),
         EdgeReason::Derived(words) => line(words),
         EdgeReason::Action(key) => format!("action {}", line(key)),
     }

@@ -41,6 +41,8 @@ pub struct Reason {
     pub staging_name: Option<String>,
     /// State recorded by the last run.
     pub prior: Option<Prior>,
+    /// Resources whose changes cause a refresh.
+    pub changed: Vec<ResourceId>,
 }
 
 /// A difference of one attribute, reported by the module.

@@ -25,6 +25,7 @@ pub(super) fn context(remaining_ms: u64, reason: &Reason) -> Result<wit::Context
         reason: operation_reason(reason.reason.unwrap_or(OperationReason::Converge)),
         staging_name: reason.staging_name.clone(),
         prior: reason.prior.as_ref().map(prior).transpose()?,
+        changed: reason.changed.iter().map(convert::resource_id).collect(),
     })
 }
 

@@ -23,7 +23,7 @@ mod versions;
 mod yaml;
 
 pub use function::{Function, Run, SLOW_STEPS, Special, Text, scalar_text};
-pub use structure::{compares_members, inspected};
+pub use structure::{compares_members, inspected, may_skip_members};
 
 const TABLES: [&[Function]; 13] = [
     text::FUNCTIONS,

@@ -4,6 +4,15 @@ use std::collections::BTreeMap;
 
 use crate::language::value::{Data, Value};
 
+/// Functions that read only the outermost level of all their arguments.
+const SHALLOW: [&str; 12] =
+    ["chunklist", "coalescelist", "concat", "element", "keys", "length", "merge", "one", "reverse", "setproduct", "slice", "values"];
+
+/// Returns true if the function can succeed although a member of an argument has failed.
+pub fn may_skip_members(function: &str) -> bool {
+    SHALLOW.contains(&function) || compares_members(function) || matches!(function, "deepmerge" | "flatten" | "lookup" | "zipmap")
+}
+
 /// Returns the parts of the arguments that decide the shape of the result. Their members do not count.
 ///
 /// Returns `None` if the function reads all parts, or if one of those that it reads is not known yet.
@@ -11,8 +20,7 @@ pub fn inspected<'v>(function: &str, arguments: &'v [Value]) -> Option<Vec<&'v V
     let are_known = arguments.iter().all(Value::is_known);
     let mut parts: Vec<&Value> = arguments.iter().collect();
     match function {
-        "chunklist" | "coalescelist" | "concat" | "element" | "keys" | "length" | "merge" | "one" | "reverse" | "setproduct"
-        | "slice" | "values" => {}
+        _ if SHALLOW.contains(&function) => {}
         "lookup" => parts.truncate(2),
         "zipmap" => parts.extend(elements(arguments.first()?)),
         "flatten" => add_lists(arguments.first()?, &mut parts)?,

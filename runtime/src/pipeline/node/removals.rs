@@ -328,6 +328,7 @@ fn deletion(
 ) -> Result<Resource, String> {
     let resource = removal(id, recorded, configuration, modules)?;
     match other_object(id, held, &resource.claims) {
+        Some(other) if other.domain == PATH => Err(format!("a symbolic link leads from its path to `{}`", other.key)),
         Some(other) => Err(format!("it also manages `{}`", other.key)),
         None => Ok(resource),
     }

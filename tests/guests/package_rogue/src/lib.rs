@@ -79,7 +79,8 @@ impl ProviderDefinition for Rogue {
     }
 }
 
-const WORKING: Working<'static> = Working { manager: Manager::Apt, index_max_age: None, recommends: None, source: None };
+const WORKING: Working<'static> =
+    Working { manager: Manager::Apt, index_max_age: None, recommends: None, start_services: true, source: None };
 
 impl ProviderLifecycle for Rogue {
     type Observation = Observation;
@@ -104,7 +105,10 @@ impl ProviderLifecycle for Rogue {
 /// Ignores the result, because the host is expected to deny the transaction.
 fn transact(changes: Vec<Change>) {
     let configuration_files = ConfigurationFiles::Replace;
-    drop(packages::apply(Manager::Apt, &Transaction { changes, configuration_files, change_held: true, recommends: Some(true) }));
+    drop(packages::apply(
+        Manager::Apt,
+        &Transaction { changes, configuration_files, change_held: true, recommends: Some(true), start_services: true },
+    ));
 }
 
 fn install(name: &str, version: Option<&str>) -> Change {

@@ -109,6 +109,7 @@ impl Turn<'_> {
             return Ok(());
         }
         reason.reason = Some(OperationReason::Refresh);
+        reason.changed = owed.iter().map(|owed| owed.because_of.clone()).collect();
         let token = self.run.journal().intend(self.intention(Operation::Refresh)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);

@@ -18,7 +18,7 @@ pub fn call(function: &str, with: &With<'_>) -> Option<Answer> {
         "packages#apply" => done(packages::apply(MANAGER, &transaction(with))),
         "packages#install-file" => {
             let asset = if with.is("secret") { FOREIGN_SECRET } else { FOREIGN_DIGEST };
-            done(packages::install_file(MANAGER, &with.text(asset), &change(subject("demo")), ConfigurationFiles::Keep))
+            done(packages::install_file(MANAGER, &with.text(asset), &change(subject("demo")), ConfigurationFiles::Keep, true))
         }
         "packages#refresh-index" => done(packages::refresh_index(MANAGER)),
         _ => None,
@@ -45,5 +45,11 @@ fn transaction(with: &With<'_>) -> Transaction {
     let kind = if with.is("version") { ChangeKind::Install(Some("1; reboot".into())) } else { ChangeKind::Install(None) };
     let changes = subjects(with).into_iter().map(|subject| Change { subject, kind: kind.clone() });
     let changes = if with.is("none") { Vec::new() } else { changes.collect() };
-    Transaction { changes, configuration_files: ConfigurationFiles::Keep, change_held: with.is("held"), recommends: None }
+    Transaction {
+        changes,
+        configuration_files: ConfigurationFiles::Keep,
+        change_held: with.is("held"),
+        recommends: None,
+        start_services: true,
+    }
 }
