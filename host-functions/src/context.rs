@@ -60,7 +60,7 @@ pub struct HostContext {
     /// True if the guest has read a file that holds a secret. What it writes is a secret then.
     pub(crate) has_read_secret: bool,
     /// True once the guest has read a sensitive value of its resource, which its file may not hold yet.
-    pub(crate) adds_secret: bool,
+    pub adds_secret: bool,
     /// Last error of a host call, which can be shown although the messages of the guest are withheld.
     pub last_error: Option<String>,
     /// True if the context repeats the traces of several resources.
@@ -113,10 +113,26 @@ impl HostContext {
         (self.provider, self.is_reused) = (None, true);
     }
 
-    /// Extends the effects to the real home of a user, if they ask for that.
-    pub(crate) fn follow_home(&mut self, user: &str, home: &str) {
-        let moved = Effect::in_home(&self.permissions.effects, user, home);
+    /// Extends the effects to the real home of a user, if they ask for that. Trees around it then leave those paths alone.
+    ///
+    /// # Errors
+    /// If another resource claims one of the files. The controller could not compare the two.
+    pub(crate) fn follow_home(&mut self, user: &str, home: &str) -> Result<(), CallError> {
+        let (moved, resource) = (Effect::in_home(&self.permissions.effects, user, home), &self.permissions.resource);
+        for path in moved.iter().filter_map(Effect::written_path) {
+            self.node.registry().note_in_home(path, resource);
+            let is_directory = moved.iter().any(|other| crate::access::is_beneath(&other.key, path));
+            let other = self.node.path_claims().and_then(|claims| claims.other_holder(path, resource));
+            if let Some(other) = other.filter(|other| other.path == path && !is_directory) {
+                let path = String::from_utf8_lossy(path);
+                return Err(CallError::invalid(format!(
+                    "`{}` manages `{path}` too; declare that path here as well",
+                    other.resource
+                )));
+            }
+        }
         self.permissions.effects.extend(moved);
+        Ok(())
     }
 
     /// Sets the phase. The engine calls this before each call into the guest.

@@ -125,6 +125,20 @@ fn other_resources_manage_files_in_directory() {
 }
 
 #[test]
+fn upgrade_that_would_replace_a_used_directory_changes_nothing() {
+    let on = On::systemd();
+    make_archives(&on);
+    let _ = on.converges(&format!("{SITE}{APP}"));
+    on.machine.shell("cd /root/site; mkdir app-3; touch app-3/lib /opt/app/lib/old/mine; tar -czf app-1.tar.gz app-3");
+    let before = files(&on);
+    on.compile(&format!("{SITE}{APP}"));
+    says(&on.site("apply").exits_with(1), "`/opt/app/lib/old/mine`");
+    assert_eq!(files(&on), before);
+    on.machine.shell("rm /opt/app/lib/old/mine");
+    let _ = on.converges(&format!("{SITE}{APP}"));
+}
+
+#[test]
 fn hostile_archive_changes_nothing() {
     let on = On::systemd();
     on.machine.shell("cd /root/site && echo x > /root/x && tar -cPf app-1.tar.gz --transform 's,.*,app-1/../../etc/x,' /root/x");

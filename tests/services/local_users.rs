@@ -278,5 +278,18 @@ fn revoked_key_cannot_log_in() {
         assert!(!logs_in("mallory"), "{applied}");
     }
     plant("/srv/carol", &old);
-    says(&on.manifest("apply", &resource("ssh_key", "b", &format!("user = \"carol\"; {absent}"))).exits_with(1), "/srv/carol");
+    let revocation = resource("ssh_key", "b", &format!("user = \"carol\"; {absent}"));
+    let _ = on.converges(&revocation);
+    assert!(!logs_in("carol"));
+    let file = resource("file", "b", &format!("path = \"/srv/carol/.ssh/authorized_keys\"; content = \"{old}\""));
+    says(&on.manifest("apply", &(revocation + &file)).exits_with(1), "`file.b` manages");
+    let _ = on.converges(
+        &[
+            resource("user", "c", r#"name = "dan"; home = "/srv/dan"; manage_home = true"#),
+            resource("ssh_key", "c", &format!(r#"user = "dan"; keys = ["{old}"]"#)),
+            resource("tree", "c", r#"path = "/srv/dan"; files = { a = "a" }; purge = true; meta { require = [ssh_key.c] }"#),
+        ]
+        .concat(),
+    );
+    assert!(logs_in("dan"));
 }

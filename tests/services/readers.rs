@@ -390,6 +390,45 @@ fn what_overrides_a_resource_is_reported() {
             ("file", r#"path = "/etc/systemd/system/a.service.d/b.conf"; content = "[Service]\nExecStart=/bin/true""#),
             "z.conf`, line 3",
         ),
+        (
+            format!("{units}; rm -r app.timer.d; mkdir service.d; printf '[Service]\\nEnvironment=B=1 A=2\\n' > service.d/e.conf"),
+            ("timer", r#"name = "app"; schedule = "daily"; command = ["/bin/true"]; environment = { A = "1" }"#),
+            "e.conf`, line 2",
+        ),
+        (
+            "cd /run/systemd/system; mkdir app-.service.d; printf '[Service]\\nUser=root\\n' > app-.service.d/u.conf".into(),
+            ("timer", r#"name = "app-x"; schedule = "daily"; command = ["/bin/true"]; user = "nobody""#),
+            "u.conf`, line 2",
+        ),
+        (
+            "true".into(),
+            ("timer", r#"name = "b"; schedule = "daily"; command = ["/bin/true"]; service_options = { Nice = "99" }"#),
+            "ignoring",
+        ),
+        (
+            "true".into(),
+            ("cron", r#"name = "b"; schedule = "@daily"; command = "true"; environment = { A = sensitive("a ") }"#),
+            "it is about `environment`",
+        ),
+        (
+            format!("{units}; echo [Service] > c.service"),
+            ("file", r#"path = "/usr/lib/systemd/system/c.service"; content = "[Service]""#),
+            "systemd reads `/etc/systemd/system/c.service`",
+        ),
+        (
+            format!(r"{units}; echo [Mount] > 'mnt-a\x2db.mount'"),
+            ("mount", r#"path = "/mnt/a-b"; device = "tmpfs"; fstype = "tmpfs""#),
+            "systemd takes this mount",
+        ),
+        (
+            "cd /usr/lib/systemd/system; printf '[Service]\\nExecStart=/bin/true\\n[Install]\\nWantedBy=multi-user.target' > d.service
+             ln -s ../d.service multi-user.target.wants; systemctl daemon-reload"
+                .into(),
+            ("service", r#"name = "d"; enabled = false"#),
+            "its package starts it",
+        ),
+        ("echo export LC_ALL=C > /etc/environment".into(), ("host", r#"locale = "C.UTF-8""#), "`/etc/environment` sets `LC_ALL`"),
+        ("groupadd a; echo a:x:$(getent group a | cut -d: -f3):bin >> /etc/group".into(), ("group", r#"name = "a"; members = []"#), "gpasswd"),
         ("true".into(), ("exec", r#"shell = "touch /srv/half && false"; creates = "/srv/half""#), "it has left `/srv/half`"),
         ("true".into(), ("file", r#"path = "/etc/cron.d/a.cron"; content = "a""#), "cron of Debian ignores"),
         ("true".into(), ("setting", r##"path = "/etc/environment"; values = { A = "x#y" }"##), "a login reads no"),
@@ -403,6 +442,70 @@ fn what_overrides_a_resource_is_reported() {
         let refused = on.manifest("apply", &resource(type_name, "a", attributes));
         assert_ne!(refused.code, Some(0), "{refused}");
         says(&refused, message);
+    }
+}
+
+#[test]
+fn state_that_only_looks_right_is_repaired() {
+    let on = On::systemd();
+    on.unit("a.service", "ExecStart=/bin/true");
+    let timer = ("timer", r#"name = "b"; schedule = "daily"; command = ["/bin/true"]"#);
+    let forwarding = r#"name = "a"; values = { "net.ipv4.conf.all.accept_redirects" = 1, "net.ipv4.ip_forward" = 1 }"#;
+    for (state, (type_name, attributes), judge) in [
+        (
+            "systemctl add-wants rescue.target a",
+            ("service", r#"name = "a"; enabled = true"#),
+            "systemctl show -P WantedBy a | grep multi",
+        ),
+        (
+            "groupadd g; sed -i 's/^g:.*/&bin/' /etc/gshadow",
+            ("group", r#"name = "g"; members = []"#),
+            "! grep ^g:.*bin /etc/gshadow",
+        ),
+        (
+            "printf 'LANG=C.UTF-8\\nexport LANG=C\\n' > /etc/locale.conf",
+            ("host", r#"locale = "C.UTF-8""#),
+            ". /etc/locale.conf; test $LANG = C.UTF-8",
+        ),
+        (
+            "sysctl net.ipv4.ip_forward=0",
+            ("sysctl", forwarding),
+            "sysctl net.ipv4.ip_forward=0; sysctl -p /etc/sysctl.d/a.conf; sysctl -n net.ipv4.conf.all.accept_redirects | grep 1",
+        ),
+        (
+            "mkdir /srv/m; mount -t tmpfs a /srv/m; mount -t tmpfs b /srv/m",
+            ("mount", r#"path = "/srv/m"; ensure = "absent""#),
+            "! mountpoint /srv/m",
+        ),
+        ("true", timer, "systemctl is-active b.timer"),
+        (
+            "cd /etc/systemd/system; mkdir b.timer.d; printf '[Timer]\\nOnCalendar=yearly' > b.timer.d/a.conf
+             systemctl daemon-reload; rm -r b.timer.d",
+            timer,
+            "! systemctl show -P TimersCalendar b.timer | grep -F '*-01-01'",
+        ),
+    ] {
+        on.machine.shell(state);
+        let _ = on.converges(&resource(type_name, "a", attributes));
+        on.machine.shell(judge);
+    }
+}
+
+#[test]
+fn editors_that_undo_each_other_fail() {
+    let on = On::without_init();
+    let editor =
+        |type_name, name, attributes| resource(type_name, name, &format!(r#"path = "/srv/a.ini"; create = true; {attributes}"#));
+    for (first, second) in [
+        (editor("line", "a", r#"line = "x=1"; pattern = "^x=""#), editor("line", "b", r#"line = "x=2"; pattern = "^x ?=""#)),
+        (editor("line", "a", r#"line = "q"; ensure = "absent""#), editor("block", "b", r#"name = "b"; content = "q""#)),
+        (editor("line", "a", r#"line = "x=1""#), editor("setting", "b", "values = { x = 2 }")),
+    ] {
+        on.machine.write("/srv/a.ini", "");
+        let manifest = first
+            .replace("\n}", "\n  meta { before = [NEXT] }\n}")
+            .replace("NEXT", &format!("{}.b", second.split('"').nth(1).unwrap()));
+        says(&on.manifest("apply", &(manifest + &second)).exits_with(1), "`line.a` no longer holds");
     }
 }
 

@@ -32,6 +32,8 @@ pub struct Group {
     pub id: u32,
     /// Sorted names of the members.
     pub members: Vec<String>,
+    /// Sorted names of further users who can act as the group, through `/etc/gshadow` or a second line for it.
+    pub hidden_members: Vec<String>,
     /// True if the group is in `/etc/group`.
     pub local: bool,
 }

@@ -17,6 +17,7 @@ const MAX_FILE: u64 = 16 * 1024 * 1024;
 
 const PASSWD: &[u8] = b"/etc/passwd";
 const GROUP: &[u8] = b"/etc/group";
+const GROUP_SHADOW: &[u8] = b"/etc/gshadow";
 const SHADOW: &[u8] = b"/etc/shadow";
 
 /// Returns the ID of the first account called `name`, or `None` if the account or the file does
@@ -64,8 +65,15 @@ pub(super) fn users_of_directory(root: &Root, path: &NodePath, owner: u32) -> Re
 /// Returns the group called `name`.
 pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, CallError> {
     let content = read(root, GROUP)?;
-    let found = content.split(|byte| *byte == b'\n').filter_map(group_fields).find(|(found, ..)| *found == name.as_bytes());
-    Ok(found.map(|(_, id, members)| Group { id, members: names(members), local: true }))
+    let mut lines = content.split(|byte| *byte == b'\n').filter_map(group_fields).filter(|(found, ..)| *found == name.as_bytes());
+    let Some((_, id, members)) = lines.next() else { return Ok(None) };
+    // Only root can read this file.
+    let shadow = Zeroizing::new(read(root, GROUP_SHADOW).unwrap_or_default());
+    let lists: Vec<&[u8]> =
+        lines.map(|(.., members)| members).chain(line_of(&shadow, name).and_then(|fields| fields.get(3).copied())).collect();
+    let (members, mut hidden_members) = (names(members), names(&lists.join(&b',')));
+    hidden_members.retain(|name| members.binary_search(name).is_err());
+    Ok(Some(Group { id, members, hidden_members, local: true }))
 }
 
 /// Returns the name of the first user with this ID.
@@ -210,7 +218,7 @@ mod tests {
     #[test]
     fn group_includes_members() {
         let (_directory, root) = with_files();
-        let expected = Group { id: 10, members: vec!["alice".into(), "root".into()], local: true };
+        let expected = Group { id: 10, members: vec!["alice".into(), "root".into()], hidden_members: Vec::new(), local: true };
         assert_eq!(group(&root, "wheel").unwrap(), Some(expected));
         assert_eq!(group(&root, "odd").unwrap(), None);
         assert_eq!(group_with_id(&root, 4).unwrap().as_deref(), Some("adm"));

@@ -165,7 +165,7 @@ impl HostContext {
         let user = self.node().accounts().user(self.node().root(), name)?;
         self.trace_answer(&user, || Call::ReadUser { name: name.to_owned() });
         if let Some(user) = &user {
-            self.follow_home(name, &user.home);
+            self.follow_home(name, &user.home)?;
         }
         Ok(user)
     }
@@ -276,8 +276,8 @@ impl From<User> for accounts::User {
 
 impl From<Group> for accounts::Group {
     fn from(group: Group) -> Self {
-        let Group { id, members, local } = group;
-        Self { id, members, local }
+        let Group { id, members, hidden_members, local } = group;
+        Self { id, members, hidden_members, local }
     }
 }
 

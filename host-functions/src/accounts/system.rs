@@ -53,7 +53,7 @@ pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, CallError>
         let mut members: Vec<String> = fields.get(3)?.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect();
         members.sort_unstable();
         members.dedup();
-        Some(Group { id: number(&fields, 2)?, members, local: false })
+        Some(Group { id: number(&fields, 2)?, members, hidden_members: Vec::new(), local: false })
     }))
 }
 

@@ -63,7 +63,8 @@ impl HostContext {
 
     fn other_holder(&self, path: &NodePath, name: &str) -> Option<Holder> {
         let member = crate::access::join(path.as_bytes(), name.as_bytes());
-        self.node().path_claims()?.other_holder(&member, &self.permissions().resource)
+        let in_home = self.node().registry().holder_in_home(&member);
+        in_home.or_else(|| self.node().path_claims()?.other_holder(&member, &self.permissions().resource))
     }
 
     /// Returns for owner, group and mode of a member whether another resource decides on it.

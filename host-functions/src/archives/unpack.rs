@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rustix::fd::AsFd as _;
-use rustix::fs::Mode;
+use rustix::fs::{Dir, FileType, Mode};
 use rustix::io::Errno;
 
 use super::directory::Directory;
@@ -116,14 +116,36 @@ impl HostContext {
         let members = listing.finish()?;
         let mut created: Vec<String> = top.into_iter().collect();
         for (name, member) in members.iter().filter(|(name, _)| !name.is_empty() && wanted.contains(name.as_str())) {
-            if directory.stat(name)?.is_none() {
-                created.push(shown(name, member.is_directory()));
+            match directory.stat(name)? {
+                None => created.push(shown(name, member.is_directory())),
+                Some(stat) if FileType::from_raw_mode(stat.st_mode).is_dir() && !member.is_directory() => {
+                    check_emptied(directory, name, &obsolete.iter().map(String::as_str).collect())?;
+                }
+                Some(_) => {}
             }
         }
         staging.record_created(&created)?;
         directory.sync()?;
         Ok(Prepared { members, files })
     }
+}
+
+/// Fails unless removing the obsolete members leaves the directory `name` empty.
+fn check_emptied(directory: &Directory, name: &str, obsolete: &BTreeSet<&str>) -> Result<(), CallError> {
+    let failed = |errno| directory.failed("reading", name, errno);
+    let Some(opened) = directory.subdirectory(name)? else { return Ok(()) };
+    for entry in Dir::read_from(&opened).map_err(failed)? {
+        let member = format!("{name}/{}", entry.map_err(failed)?.file_name().to_string_lossy());
+        if obsolete.contains(shown(&member, true).as_str()) {
+            check_emptied(directory, &member, obsolete)?;
+        } else if !obsolete.contains(member.as_str()) && !member.ends_with("/.") && !member.ends_with("/..") {
+            let path = directory.path(&member);
+            return Err(CallError::invalid(format!(
+                "a file of the archive replaces the directory with `{path}`; move that first"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Opens the directory of the archive, or creates it. Returns true if it is new.

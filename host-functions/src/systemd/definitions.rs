@@ -76,6 +76,8 @@ pub(super) struct Install {
     pub(super) has_links: bool,
     /// Other units that are enabled with it.
     pub(super) also: Vec<UnitName>,
+    /// Units that are to want it.
+    pub(super) wanted_by: Vec<String>,
 }
 
 /// Reads the effect of enabling `unit`.
@@ -87,6 +89,18 @@ pub(super) fn install(base: &Path, unit: &Unit) -> Install {
     install
 }
 
+/// Returns true if one of the units that are to want `unit` has a link to it. `None` if that cannot be told.
+pub(super) fn is_wanted(base: &Path, unit: &Unit) -> Option<bool> {
+    let Install { wanted_by, .. } = install(base, unit);
+    let has_link = |target: &String, directory: &str| {
+        let path = base.join(directory).join(format!("{target}.wants")).join(&unit.id);
+        rustix::fs::statat(CWD, path, AtFlags::SYMLINK_NOFOLLOW).is_ok()
+    };
+    let is_plain =
+        !wanted_by.is_empty() && wanted_by.iter().all(|target| UnitName::parse(target).is_ok() && !target.contains('@'));
+    is_plain.then(|| wanted_by.iter().any(|target| DIRECTORIES.iter().any(|directory| has_link(target, directory))))
+}
+
 impl Install {
     fn add(&mut self, definition: &str) {
         let mut in_section = false;
@@ -96,8 +110,13 @@ impl Install {
             }
             let Some((key, value)) = line.split_once('=').filter(|_| in_section) else { continue };
             match key.trim_end() {
+                "WantedBy" if value.trim().is_empty() => self.wanted_by.clear(),
+                "WantedBy" => {
+                    self.has_links = true;
+                    self.wanted_by.extend(value.split_whitespace().map(str::to_owned));
+                }
                 "Also" => self.also.extend(value.split_whitespace().filter_map(|name| UnitName::parse(name).ok())),
-                "WantedBy" | "RequiredBy" | "UpheldBy" | "Alias" => self.has_links |= !value.trim().is_empty(),
+                "RequiredBy" | "UpheldBy" | "Alias" => self.has_links |= !value.trim().is_empty(),
                 _ => {}
             }
         }

@@ -157,12 +157,17 @@ impl Systemd {
         if let Some(script) = definitions::init_script(base, unit) {
             return Ok(Some(definitions::script_is_enabled(base, &script)));
         }
-        if unit.file_state.as_deref() != Some("indirect") {
-            return Ok(None);
+        match unit.file_state.as_deref() {
+            Some("indirect") => {}
+            // Any link in `/etc` counts as `enabled`, and none of a package does.
+            Some(state @ ("enabled" | "disabled")) => {
+                return Ok(definitions::is_wanted(base, unit).filter(|is_wanted| *is_wanted != (state == "enabled")));
+            }
+            _ => return Ok(None),
         }
         // `indirect` has two meanings: the unit only enables others, or another instance of its
         // template is enabled.
-        let Install { has_links, also } = definitions::install(base, unit);
+        let Install { has_links, also, .. } = definitions::install(base, unit);
         let states = self.bus.with_manager(deadline, move |manager, deadline| async move {
             until(deadline, unit::file_states(&manager, &also)).await
         })?;

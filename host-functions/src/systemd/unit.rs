@@ -38,7 +38,7 @@ pub struct Unit {
     /// `None` without a file.
     pub file_state: Option<String>,
     /// True if enabling the unit would change nothing. Set only if `file_state` does not show
-    /// this: for `indirect`, and for `generated` from an init script.
+    /// this.
     pub is_fully_enabled: Option<bool>,
     /// True if another loaded unit wants, requires, upholds or triggers it.
     pub is_started_by_others: bool,

@@ -13,6 +13,8 @@ use super::identity::DirectoryIdentity;
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
     held: Mutex<HashMap<(DirectoryIdentity, Vec<u8>), Holder>>,
+    /// Addresses of resources by the paths that they manage in the real home of a user.
+    in_homes: Mutex<HashMap<Vec<u8>, String>>,
 }
 
 /// Finds the resource of the run that claims a path. Used for paths behind symbolic links, which
@@ -38,6 +40,15 @@ pub struct Holder {
 }
 
 impl Registry {
+    pub(crate) fn note_in_home(&self, path: &[u8], resource: &str) {
+        self.in_homes.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_vec(), resource.to_owned());
+    }
+
+    pub(crate) fn holder_in_home(&self, path: &[u8]) -> Option<Holder> {
+        let resource = self.in_homes.lock().unwrap_or_else(PoisonError::into_inner).get(path)?.clone();
+        Some(Holder { resource, path: path.to_vec() })
+    }
+
     /// Records `holder` as the holder of the object `name` in `directory`.
     ///
     /// Two resources that declare the same path both pass, because their claims were already

@@ -45,7 +45,7 @@ pub struct Attributes {
     #[attribute(default = "root")]
     pub user: AccountName,
     /// Environment variables, such as `MAILTO`. cron itself sets only a short `PATH`. Each value may be sensitive: only root can
-    /// then read the file.
+    /// then read the file. cron cannot pass on a line break, a `"` or a space at the end.
     pub environment: Option<BTreeMap<String, FileText>>,
     /// `absent` removes the file.
     #[attribute(ensure, identity, exported)]
@@ -88,11 +88,16 @@ impl Job {
                 Diagnostic::at("command", "`command` has `\\%`, which cron cannot pass on").hint("write `%` without a backslash")
             );
         }
-        let is_value = |value: &str| !value.contains(char::is_control) && !value.contains('"') && value.len() < MAX_LINE;
+        let is_value = |value: &str| {
+            !value.contains(char::is_control) && !value.contains('"') && !value.ends_with(' ') && value.len() < MAX_LINE
+        };
         if self.environment.iter().flatten().all(|(name, value)| is_variable_name(name) && is_value(value.as_str())) {
             return Ok(());
         }
-        Err(Diagnostic::at("environment", "`environment` has an invalid name, or a value with a line break or `\"`"))
+        Err(Diagnostic::at(
+            "environment",
+            "`environment` has an invalid name, or a value with a line break, a `\"` or a space at its end",
+        ))
     }
 
     /// Returns the line of the command. cron ends the command at a `%` without a backslash.
@@ -301,6 +306,7 @@ mod tests {
             backup().set("schedule", "daily"),
             backup().set("environment", json!({ "A-B": "x" })),
             backup().set("environment", json!({ "A": "\"" })),
+            backup().set("environment", json!({ "A": "a " })),
             Declaration::new().set("name", "backup"),
         ];
         for declaration in refused {

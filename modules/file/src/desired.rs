@@ -69,7 +69,8 @@ impl Identity<'_> {
         let has_defaults = Reader::of(self.path).is_some_and(|reader| reader.has_defaults_in(self.path));
         let of_reader =
             (self.ensure == Ensure::File && !has_defaults).then(|| readers::effects(self.path, self.validate.is_some()));
-        let own = of_reader.into_iter().flatten().fold(own, Footprint::effect);
+        let replacement = readers::replacement(self.path).filter(|_| self.ensure == Ensure::File).map(Effect::read_path);
+        let own = of_reader.into_iter().flatten().chain(replacement).fold(own, Footprint::effect);
         match self.validate {
             Some(program) => own.effect(Effect::program(program, &["query"])),
             None => own,

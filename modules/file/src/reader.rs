@@ -19,7 +19,7 @@ pub fn ask(desired: &Desired) -> NodeResult<Answers> {
     let (Some(content), path) = (desired.content_name(), &desired.path) else { return Ok(Answers::default()) };
     let validation = if desired.validate.is_none() { readers::validation(path)? } else { None };
     let Some(reader) = Reader::of(path).filter(|reader| !reader.has_defaults_in(path) && !desired.is_sensitive()) else {
-        return Ok(Answers { overridden: None, validation });
+        return Ok(Answers { overridden: readers::replaced(path)?, validation });
     };
     let bytes = assets::read(content, 0, MAX_BYTES as u32).before_change("read the content")?;
     Ok(Answers { overridden: reader.overridden(path, &String::from_utf8_lossy(&bytes), &|_| true, read_text)?, validation })

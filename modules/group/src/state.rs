@@ -1,5 +1,7 @@
 //! Observed state of the group, and its comparison with the desired state.
 
+use std::collections::BTreeSet;
+
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{AccountName, Change, Diagnostic, Ensure as _, HostCall as _, NodeResult, Presence, Value, accounts};
 use serde::Serialize;
@@ -38,7 +40,10 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
     let group = accounts::read_group(&desired.name.0).before_change("read the group")?;
     let found = |group: accounts::Group| Found {
         gid: group.id,
-        members: desired.members.as_ref().map(|_| group.members),
+        members: desired.members.as_ref().map(|wanted| {
+            let unwanted = group.hidden_members.into_iter().filter(|member| wanted.iter().all(|wanted| wanted.0 != *member));
+            group.members.into_iter().chain(unwanted).collect::<BTreeSet<_>>().into_iter().collect()
+        }),
         local: group.local,
     };
     Ok(State { group: group.map(found) })

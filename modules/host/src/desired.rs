@@ -22,6 +22,15 @@ pub const LOCALTIME: &str = "/etc/localtime";
 /// Directory of all time zones.
 pub const ZONES: &str = "/usr/share/zoneinfo";
 
+/// File with further variables of each login.
+pub const ENVIRONMENT: &str = "/etc/environment";
+
+/// Returns the value that a line gives the variable `name`.
+fn variable(line: &str, name: &str) -> Option<String> {
+    let assignment = line.trim().trim_start_matches("export ").trim_start();
+    Some(assignment.strip_prefix(name)?.strip_prefix('=')?.replace(['"', '\''], ""))
+}
+
 pub const LOCALE_PROGRAM: &str = "/usr/bin/locale";
 
 pub fn list_locales() -> Command {
@@ -135,6 +144,7 @@ impl Desired {
         }
         if self.locale.is_some() {
             footprint = LOCALES.iter().fold(footprint, |footprint, path| footprint.effect(Effect::edit_path(*path, "LANG")));
+            footprint = footprint.effect(Effect::read_path(ENVIRONMENT));
         }
         if self.needs_installed_locale() {
             footprint = footprint.effect(Effect::program(LOCALE_PROGRAM, &["query"]));
@@ -153,19 +163,12 @@ impl Desired {
             Part::Timezone => lines.list = self.timezone.iter().cloned().collect(),
             Part::Locale => {
                 let line = format!("LANG={}", self.locale.as_deref().unwrap_or_default());
-                if lines
-                    .list
-                    .iter()
-                    .any(|other| other.starts_with("LC_ALL=") && other.replace("LC_ALL", "LANG").replace('"', "") != line)
-                {
-                    let error = Diagnostic::at("locale", "the file with the locale sets `LC_ALL`, which overrides it");
-                    return Err(error.hint("remove that line from `/etc/locale.conf` or `/etc/default/locale`"));
-                }
-                match lines.list.iter_mut().find(|line| line.starts_with("LANG=")) {
-                    Some(found) if found.replace('"', "") == line => {}
-                    Some(found) => *found = line,
-                    None => lines.list.push(line),
-                }
+                self.check_locale_override(text, "the file with the locale")?;
+                let is_same = |other: &String| variable(other, "LANG").as_deref() == self.locale.as_deref();
+                let own: Vec<&mut String> = lines.list.iter_mut().filter(|other| variable(other, "LANG").is_some()).collect();
+                let is_missing = own.is_empty();
+                own.into_iter().filter(|other| !is_same(other)).for_each(|other| other.clone_from(&line));
+                lines.list.extend(is_missing.then_some(line));
             }
             Part::Entries => {
                 let entries = self.entries.iter().flatten();
@@ -175,6 +178,19 @@ impl Desired {
             }
         }
         Ok(lines.text(text))
+    }
+
+    /// Fails if the text of a file sets `LC_ALL` to another locale.
+    pub fn check_locale_override(&self, text: &str, file: &str) -> Result<(), Diagnostic> {
+        let overrides =
+            |line: &str| variable(line, "LC_ALL").is_some_and(|value| !value.is_empty() && Some(value) != self.locale);
+        match text.lines().position(overrides) {
+            Some(index) => {
+                Err(Diagnostic::at("locale", format!("{file} sets `LC_ALL` in line {}, which overrides the locale", index + 1))
+                    .hint("remove that line"))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Fails if a line before the block gives a declared name another address, which the resolver would return first.
@@ -201,6 +217,7 @@ impl Desired {
     pub fn semantics(&self) -> DefinitionResult<Semantics> {
         self.check()?;
         let semantics = Semantics::new(self.footprint(), TIMEOUT).capability("files.read").capability("files.write");
+        let semantics = if self.locale.is_some() { semantics.capability("files.secrets") } else { semantics };
         let semantics = if self.timezone.is_some() { semantics.capability("files.links") } else { semantics };
         let semantics = match self.needs_installed_locale() {
             true => semantics.capability("processes.query").program(Program::new(false, &list_locales())),

@@ -29,7 +29,7 @@ pub struct Attributes {
     /// Time zone, such as `Europe/Berlin` or `UTC`.
     #[attribute(identity, exported)]
     pub timezone: Option<String>,
-    /// Locale of services and logins, such as `en_US.UTF-8`. The node must have it: see `locale -a`.
+    /// Locale of logins, and of services from the next boot, such as `en_US.UTF-8`. The node must have it: see `locale -a`.
     #[attribute(identity, exported)]
     pub locale: Option<String>,
     /// Names for addresses in `/etc/hosts`, such as `{ "10.0.0.5" = ["db1"] }`. Other lines stay.
@@ -166,6 +166,10 @@ impl StateType for Host {
             let after = desired.edit(part, &before).map_err(unchanged)?;
             Ok(Text { part, is_desired: after == before, path, before, after })
         };
+        if desired.locale.is_some() {
+            let environment = runtime_sdk::text_file::read_text(desired::ENVIRONMENT)?.unwrap_or_default();
+            desired.check_locale_override(&environment, "`/etc/environment`").map_err(unchanged)?;
+        }
         Ok(State {
             texts: paths(desired)?.into_iter().map(text).collect::<NodeResult<_>>()?,
             timezone: desired.timezone.as_deref().map_or(Ok(true), has_zone)?,

@@ -157,10 +157,24 @@ pub fn is_of_kernel(path: &str) -> bool {
     matches!(path.split('/').nth(1), Some("dev" | "proc" | "sys"))
 }
 
+/// Returns the path of the unit that systemd would take instead of the entry in the table.
+pub fn unit_path(path: &str) -> String {
+    let escape = |(at, byte): (usize, u8)| match byte {
+        b'/' => "-".to_owned(),
+        _ if byte.is_ascii_alphanumeric() || b":_".contains(&byte) || (byte == b'.' && at > 0) => char::from(byte).to_string(),
+        _ => format!("\\x{byte:02x}"),
+    };
+    let name: String =
+        path.strip_prefix('/').filter(|rest| !rest.is_empty()).unwrap_or("/").bytes().enumerate().map(escape).collect();
+    // systemd has no unit with a longer name.
+    format!("/etc/systemd/system/{}.mount", &name[..name.len().min(249)])
+}
+
 pub fn footprint(path: &str) -> Footprint {
     let directory = [Effect::make_directory(path), Effect::read_path(format!("{path}/**"))];
     let effects = directory.into_iter().filter(|_| !is_of_kernel(path) && path != "/");
     let effects = effects.chain([MOUNT, UNMOUNT].map(|program| Effect::program(program, &["run"])));
+    let effects = effects.chain([Effect::read_path(unit_path(path))]);
     let footprint = effects.fold(TextFile::footprint(TABLE, None, [format!("mount {path}")]), Footprint::effect);
     // The root is always mounted, so nothing waits for it.
     if path == "/" { footprint } else { footprint.affects(path) }

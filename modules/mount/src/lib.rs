@@ -2,7 +2,7 @@
 
 mod desired;
 
-use runtime_sdk::files::Object;
+use runtime_sdk::files::{Object, Observation};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::text_file::{self, UNCHANGED};
 use runtime_sdk::{
@@ -120,6 +120,9 @@ pub struct State {
     /// True in another root than `/`, where nothing is mounted.
     #[serde(skip)]
     is_offline: bool,
+    /// Reason why systemd ignores the table for this path.
+    #[serde(skip)]
+    overridden: Option<String>,
 }
 
 /// The file system at the mount point.
@@ -194,11 +197,18 @@ impl StateType for Mount {
                     names => !names.before_change("look into the mount point")?.is_empty(),
                 }
             };
-        Ok(State { table, entry, mounted, has_files, is_offline })
+        let unit = desired::unit_path(&desired.path);
+        // A link to `/dev/null` masks the unit, so nothing is mounted.
+        let is_in_way = |found: &Observation| desired.entry.is_some() || found.target.as_deref() != Some(b"/dev/null");
+        let overridden = text_file::observe(&unit)?
+            .filter(is_in_way)
+            .map(|_| format!("systemd takes this mount from `{unit}`; remove that file"));
+        Ok(State { table, entry, mounted, has_files, is_offline, overridden })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-        let mut changes = Vec::new();
+        let mut changes =
+            Vec::from_iter(state.overridden.as_deref().map(|reason| Change::new("path", None, None, reason)).transpose()?);
         if !state.entry {
             let text = desired.edit(state.table.as_deref().unwrap_or_default());
             let change = Change::new("device", None, None, format!("`{TABLE}` differs"))?;
@@ -222,7 +232,9 @@ impl StateType for Mount {
             return Some("the root file system comes from another `device`; a wrong one would stop the next boot".to_owned());
         }
         let is_hidden = !state.is_offline && state.has_files;
-        is_hidden.then(|| format!("`{}` contains files, which the mount would hide; move them first", desired.path))
+        is_hidden
+            .then(|| format!("`{}` contains files, which the mount would hide; move them first", desired.path))
+            .or_else(|| state.overridden.clone())
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
@@ -238,6 +250,12 @@ impl StateType for Mount {
         let (path, mut progress) = (&desired.path, Progress::new());
         let step = Step::needed(desired, state);
         if matches!(step, Some(Step::Unmount | Step::Replace)) {
+            progress.run("unmount the file system", &desired::unmount(path))?;
+        }
+        // Another file system may have been mounted beneath the first.
+        while step == Some(Step::Unmount)
+            && progress.harmless("read the mount point", kernel::read_mount(path.as_bytes(), ""))?.is_some()
+        {
             progress.run("unmount the file system", &desired::unmount(path))?;
         }
         if let Some(entry) = desired.mounted() {
@@ -298,7 +316,7 @@ mod tests {
         let desired = testing::compile::<Mount>(&data(), testing::any_digest).unwrap();
         let step = |mounted: Option<(bool, &str)>| {
             let mounted = mounted.map(|(is_declared, option)| Mounted { is_declared, options: vec![option.into()] });
-            let state = State { table: None, entry: true, mounted, has_files: false, is_offline: false };
+            let state = State { table: None, entry: true, mounted, has_files: false, is_offline: false, overridden: None };
             Step::needed(&desired, &state)
         };
         assert_eq!(step(None), Some(Step::Mount));

@@ -84,8 +84,63 @@ const UNIT_LISTS: [&str; 44] = [
     "Want",
 ];
 
-/// Directory of the units that the owner of the node writes.
-const UNITS: &str = "/etc/systemd/system/";
+/// Directories of units and their drop-ins. Of two files with one name, systemd reads the first.
+const UNIT_DIRECTORIES: [&str; 5] = [
+    "/etc/systemd/system.control",
+    "/run/systemd/system.control",
+    "/etc/systemd/system",
+    "/run/systemd/system",
+    "/usr/lib/systemd/system",
+];
+
+/// Returns the name of the unit whose file or drop-in is at `path`.
+fn unit_of(path: &str) -> Option<&str> {
+    let rest =
+        UNIT_DIRECTORIES.iter().chain(&["/lib/systemd/system"]).find_map(|top| path.strip_prefix(top)?.strip_prefix('/'))?;
+    let name = rest.split('/').next()?.trim_end_matches(".d");
+    matches!(name.rsplit_once('.'), Some((_, "service" | "socket" | "timer"))).then_some(name)
+}
+
+/// Returns the directories with drop-ins for a unit: its own, those of its template and its prefixes, and those of its type.
+fn drop_in_directories(unit: &str) -> Vec<String> {
+    let (stem, kind) = unit.rsplit_once('.').unwrap_or_default();
+    let template = stem.split_once('@').map(|(name, _)| name);
+    let prefixes = template.unwrap_or(stem).rmatch_indices('-').map(|(at, _)| stem[..=at].to_owned());
+    let stems: Vec<String> =
+        [stem.to_owned()].into_iter().chain(template.map(|name| format!("{name}@"))).chain(prefixes).collect();
+    let own = UNIT_DIRECTORIES.iter().flat_map(|top| stems.iter().map(move |stem| format!("{top}/{stem}.{kind}.d")));
+    own.chain(UNIT_DIRECTORIES.map(|top| format!("{top}/{kind}.d"))).collect()
+}
+
+/// Returns the path of the file that systemd would read instead of the unit at `path`.
+pub fn replacement(path: &str) -> Option<String> {
+    let unit = unit_of(path).filter(|unit| path.ends_with(&format!("lib/systemd/system/{unit}")))?;
+    Some(format!("/etc/systemd/system/{unit}"))
+}
+
+/// Returns a message if the [`replacement`] of a file exists.
+///
+/// # Errors
+/// If the node cannot be read.
+pub fn replaced(path: &str) -> NodeResult<Option<String>> {
+    let Some(other) = replacement(path) else { return Ok(None) };
+    let is_file = observe(&other)?.is_some_and(|found| found.kind == Kind::File);
+    Ok(is_file.then(|| format!("systemd reads `{other}` instead; change or remove that file")))
+}
+
+/// Returns the variables in a value of `Environment`, without quotes.
+fn variables(value: &str) -> Vec<(String, String)> {
+    let mut quote = None;
+    let words = value.split(|c: char| {
+        if matches!(c, '"' | '\'') && quote.is_none_or(|open| open == c) {
+            quote = quote.xor(Some(c));
+        }
+        c.is_whitespace() && quote.is_none()
+    });
+    let pair =
+        |word: &str| word.replace(['"', '\''], "").split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
+    words.filter_map(pair).collect()
+}
 
 /// Commands that judge well-known files: the main file, the directory of further ones, the command, and a file that the
 /// command needs.
@@ -168,6 +223,20 @@ type Located = (String, Assignment);
 impl Reader {
     /// Returns the program that reads the file at `path`, if it is a well-known one.
     pub fn of(path: &str) -> Option<Self> {
+        if let Some(unit) = unit_of(path) {
+            let is_main = path.ends_with(&format!("/{unit}"));
+            let main = if is_main { path.to_owned() } else { format!("/etc/systemd/system/{unit}") };
+            let reader = Self {
+                program: "systemd",
+                dialect: Dialect::Systemd,
+                main,
+                directories: drop_in_directories(unit),
+                extension: ".conf",
+            };
+            let is_drop_in =
+                path.ends_with(reader.extension) && path.rsplit_once('/').is_some_and(|(parent, _)| reader.has_directory(parent));
+            return (is_main || is_drop_in).then_some(reader);
+        }
         if !path.starts_with("/etc/") {
             return None;
         }
@@ -209,11 +278,7 @@ impl Reader {
                 ".conf",
             )
         });
-        let unit = path.strip_prefix(UNITS).and_then(|rest| rest.split('/').next()).map(|name| name.trim_end_matches(".d"));
-        let unit = unit.filter(|name| matches!(name.rsplit_once('.'), Some((_, "service" | "socket" | "timer"))));
-        let unit = unit
-            .map(|name| reader("systemd", Dialect::Systemd, &format!("{UNITS}{name}"), &[&format!("{UNITS}{name}.d")], ".conf"));
-        known.into_iter().chain(debian_php).chain(daemon).chain(unit).find(|reader| {
+        known.into_iter().chain(debian_php).chain(daemon).find(|reader| {
             let is_in = |(directory, _): (&str, &str)| reader.has_directory(directory);
             path == reader.main || (path.ends_with(reader.extension) && path.rsplit_once('/').is_some_and(is_in))
         })
@@ -231,6 +296,9 @@ impl Reader {
 
     /// Returns the effects that reading its files besides the one at `path` needs.
     pub fn effects(&self, path: &str) -> Vec<Effect> {
+        if unit_of(&self.main).is_some() {
+            return UNIT_DIRECTORIES.map(|top| Effect::read_path(format!("{top}/**"))).into();
+        }
         let directories = self.directories.iter().flat_map(|directory| [directory.clone(), format!("{directory}/**")]);
         let modules = self.php_modules().map(|directory| format!("{directory}/**"));
         directories.chain(modules).chain((self.main != path).then(|| self.main.clone())).map(Effect::read_path).collect()
@@ -250,6 +318,9 @@ impl Reader {
         let declared: Vec<Assignment> = self.assignments(text).into_iter().filter(is_declared).collect();
         if declared.is_empty() {
             return Ok(None);
+        }
+        if let Some(reason) = replaced(path)? {
+            return Ok(Some(reason));
         }
         let Some(all) = self.read_all(path, text, read)? else {
             return Ok(Some(format!("{} does not read `{path}`: `{}` has no `Include` for it", self.program, self.main)));
@@ -334,7 +405,7 @@ impl Reader {
         let name = self.dialect.key(name);
         match self.dialect {
             Dialect::Ssh => SSH_LISTS.contains(&name.as_str()),
-            Dialect::Systemd if self.main.starts_with(UNITS) => UNIT_LISTS.iter().any(|list| name.starts_with(list)),
+            Dialect::Systemd if unit_of(&self.main).is_some() => UNIT_LISTS.iter().any(|list| name.starts_with(list)),
             Dialect::Systemd => SYSTEMD_LISTS.contains(&name.as_str()),
             _ => OTHER_LISTS.iter().any(|list| name.starts_with(list)),
         }
@@ -358,7 +429,10 @@ impl Reader {
     }
 
     /// Returns the paths of its files in the order of reading, with `own` among them.
-    fn files(&self, own: &str) -> NodeResult<Vec<String>> {
+    ///
+    /// # Errors
+    /// If a directory cannot be read.
+    pub fn files(&self, own: &str) -> NodeResult<Vec<String>> {
         let mut files = vec![self.main.clone()];
         for directory in &self.directories {
             let mut paths = files_in(directory)?;
@@ -399,7 +473,10 @@ impl Reader {
         let (file, winner) = match self.dialect {
             // An empty value drops all earlier ones of a list.
             Dialect::Systemd if self.adds_up(&wanted.1) => {
-                rivals.rfind(|(_, other)| value(other).is_empty() || value(other) == value(own))?
+                let declared = if wanted.1 == "Environment" { variables(own.value.as_deref()?) } else { Vec::new() };
+                let changes = |(name, value): &(String, String)| declared.iter().any(|own| own.0 == *name && own.1 != *value);
+                let redefines = |other: &Assignment| variables(other.value.as_deref().unwrap_or_default()).iter().any(changes);
+                rivals.rfind(|(_, other)| value(other).is_empty() || value(other) == value(own) || redefines(other))?
             }
             _ if self.adds_up(&wanted.1) => return None,
             Dialect::Ssh => {

@@ -80,7 +80,7 @@ fn activity(desired: &Desired, found: &Observation) -> Attribute {
 fn boot(desired: &Desired, found: &Observation) -> Attribute {
     let Some(wanted) = desired.enabled else { return Attribute::AsDesired };
     let reason = match (wanted, found.boot) {
-        (true, Boot::Enabled | Boot::ByOthers) | (false, Boot::Disabled | Boot::ByOthers | Boot::Static) => {
+        (true, Boot::Enabled | Boot::ByOthers | Boot::ByPackage) | (false, Boot::Disabled | Boot::ByOthers | Boot::Static) => {
             return Attribute::AsDesired;
         }
         (true, _) if stays_masked(desired, found) => {
@@ -90,10 +90,14 @@ fn boot(desired: &Desired, found: &Observation) -> Attribute {
             let message = "the service cannot be enabled: its definition does not support this, and no other unit starts it";
             return refused("enabled", message, "remove `enabled`, or enable a unit that starts the service");
         }
+        (false, Boot::ByPackage) => {
+            return refused("enabled", "the service cannot be disabled: its package starts it at boot", "set `masked = true`");
+        }
+        (true, Boot::Elsewhere) => "is not enabled for its usual target",
         (true, Boot::UntilReboot) => "is enabled only until the next boot",
         (true, Boot::Disabled) if !found.exists => "does not exist yet",
         (true, Boot::Disabled) => "is not enabled",
-        (false, Boot::Enabled | Boot::UntilReboot) => "is enabled",
+        (false, Boot::Enabled | Boot::UntilReboot | Boot::Elsewhere) => "is enabled",
     };
     let before = found.exists.then(|| json!(found.boot == Boot::Enabled));
     Attribute::Differs { name: "enabled", before, after: json!(wanted), reason: reason.to_owned() }

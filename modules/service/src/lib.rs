@@ -67,7 +67,10 @@ impl Definition for Service {
 
     fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
         let reloads = desired.and_then(|desired| desired.reload_on.as_ref()).into_iter().flatten();
-        Ok(reloads.map(|source| Edge::refresh(id, source)).chain(order::edges(id, desired, catalog)).collect())
+        reloads
+            .map(|source| order::reload(id, source, catalog))
+            .chain(order::edges(id, desired, catalog).into_iter().map(Ok))
+            .collect()
     }
 }
 

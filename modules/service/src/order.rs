@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use runtime_sdk::{Catalog, Edge, ResourceId};
+use runtime_sdk::{Catalog, DefinitionResult, Diagnostic, Edge, ResourceId};
 use service_provider::{DAEMON_RELOAD, Desired, UNIT_DIRECTORIES, is_unit_file};
 
 /// Orders a service that is started or enabled after every resource that writes a unit file, of
@@ -21,4 +21,14 @@ pub fn edges(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> V
         }
     }
     edges.into_values().collect()
+}
+
+/// Subscribes a service to a resource in its `reload_on`.
+pub fn reload(id: &ResourceId, source: &ResourceId, catalog: &Catalog) -> DefinitionResult<Edge> {
+    let reason = match catalog.find(source) {
+        None => "is merged with an equal declaration",
+        Some(peer) if peer.affected_paths.iter().any(|path| is_unit_file(path)) => "changes a unit, which needs a restart",
+        Some(_) => return Ok(Edge::refresh(id, source)),
+    };
+    Err(Diagnostic::at("reload_on", format!("`{source}` {reason}")).hint("move it to `meta { subscribe }`").into())
 }

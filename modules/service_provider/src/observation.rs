@@ -23,6 +23,10 @@ pub enum Boot {
     Enabled,
     /// Enabled, but only until the next boot.
     UntilReboot,
+    /// Enabled, but not for the target that its definition names.
+    Elsewhere,
+    /// Enabled by its package, which disabling does not undo.
+    ByPackage,
     Disabled,
     /// Cannot be enabled, but another unit starts the service: a target, a timer or a socket.
     ByOthers,

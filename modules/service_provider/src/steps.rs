@@ -31,8 +31,8 @@ pub fn steps(desired: &Desired, found: &Observation) -> Vec<Step> {
         steps.push(Step::Unmask);
     }
     steps.extend(match (desired.enabled, found.boot) {
-        (Some(true), Boot::Disabled | Boot::UntilReboot) => Some(Step::Enable),
-        (Some(false), Boot::Enabled | Boot::UntilReboot) => Some(Step::Disable),
+        (Some(true), Boot::Disabled | Boot::UntilReboot | Boot::Elsewhere) => Some(Step::Enable),
+        (Some(false), Boot::Enabled | Boot::UntilReboot | Boot::Elsewhere) => Some(Step::Disable),
         _ => None,
     });
     match (desired.ensure, found.activity) {

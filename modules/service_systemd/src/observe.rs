@@ -34,6 +34,8 @@ fn activity(unit: &Unit) -> Activity {
 
 fn boot(unit: &Unit) -> Boot {
     match (&unit.file_state, unit.fully_enabled) {
+        (Some(FileState::Enabled), Some(false)) => Boot::Elsewhere,
+        (Some(FileState::Disabled), Some(true)) => Boot::ByPackage,
         (Some(FileState::Enabled), _) | (_, Some(true)) => Boot::Enabled,
         (Some(FileState::EnabledRuntime), _) => Boot::UntilReboot,
         (Some(FileState::Disabled | FileState::Linked | FileState::Masked | FileState::MaskedRuntime), _) | (_, Some(false)) => {

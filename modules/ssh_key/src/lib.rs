@@ -10,7 +10,7 @@ use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::{
     AccountName, Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Effect,
     Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId,
-    Semantics, StateType, TestedState, TextFile, accounts, owned_files,
+    Safety, Semantics, StateType, TestedState, TextFile, accounts, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -232,6 +232,11 @@ pub struct KeyFile {
 
 impl StateType for SshKey {
     type State = Vec<KeyFile>;
+
+    /// Looks up the home before any resource runs, so that a `tree` around it spares the keys.
+    fn inspect(desired: &Desired, _context: &Context) -> NodeResult<Safety> {
+        desired.located().map(|_| Safety { claims: Vec::new(), affected_paths: Vec::new() })
+    }
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<Vec<KeyFile>> {
         let desired = &desired.located()?;

@@ -43,6 +43,12 @@ pub struct Attributes {
 pub struct Values(BTreeMap<String, String>);
 
 impl Values {
+    /// Returns the values in the order in which they must be set.
+    fn in_order(&self) -> impl Iterator<Item = (&String, &String)> {
+        let (first, rest): (Vec<_>, Vec<_>) = self.0.iter().partition(|(name, _)| resets_others(name));
+        first.into_iter().chain(rest)
+    }
+
     fn check(&self) -> Result<(), Diagnostic> {
         let is_known = |c: char| c.is_ascii_alphanumeric() || "_-./:@".contains(c);
         // systemd-sysctl also accepts a leading `-`, and paths. Policy knows one name for each parameter.
@@ -103,7 +109,7 @@ impl Desired {
     }
 
     fn text(&self) -> Option<String> {
-        let lines = self.values.0.iter().map(|(name, value)| format!("{name} = {value}\n"));
+        let lines = self.values.in_order().map(|(name, value)| format!("{name} = {value}\n"));
         (self.ensure == Presence::Present).then(|| lines.collect())
     }
 
@@ -119,7 +125,7 @@ impl Desired {
 
     /// Returns the parameters to compare with the running kernel.
     fn live(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.values.0.iter().filter(|_| self.live && self.ensure == Presence::Present)
+        self.values.in_order().filter(|_| self.live && self.ensure == Presence::Present)
     }
 }
 
@@ -132,6 +138,11 @@ fn footprint(name: &FileName, values: &Values, ensure: Presence) -> Footprint {
     let parameters = values.0.keys().filter(|_| ensure == Presence::Present).map(|name| Effect::parameter(name));
     let others = Reader::of(&path(name)).filter(|_| ensure == Presence::Present).map(|reader| reader.effects(&path(name)));
     parameters.chain(others.into_iter().flatten()).fold(OwnedFile::footprint([&path(name)]), Footprint::effect)
+}
+
+/// Returns true for a parameter whose change sets others back to their defaults.
+fn resets_others(name: &str) -> bool {
+    matches!(name, "net.ipv4.ip_forward" | "net.ipv4.conf.all.forwarding" | "net.ipv6.conf.all.forwarding")
 }
 
 /// Returns true for a parameter that starts an action, and has no value to read.
@@ -262,8 +273,11 @@ impl StateType for Sysctl {
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         owned_files::apply(&desired.file(), &state.files, &mut progress)?;
+        let differs =
+            |(name, value): &(&String, &String)| state.live.get(*name).is_some_and(|found| found.as_ref() != Some(value));
+        let is_reset = desired.live().filter(differs).any(|(name, _)| resets_others(name));
         for (name, value) in
-            desired.live().filter(|(name, value)| state.live.get(*name).is_some_and(|found| found.as_ref() != Some(value)))
+            desired.live().filter(|it| differs(it) || (is_reset && it.0.starts_with("net.") && state.live.contains_key(it.0)))
         {
             progress.whole(&format!("set the parameter `{name}`"), kernel::set_parameter(name, value))?;
         }

@@ -8,7 +8,7 @@ use runtime_sdk::processes::is_variable_name;
 use runtime_sdk::text_file::reveal;
 use runtime_sdk::{
     AccountName, DefinitionResult, Diagnostic, Effect, FileName, FileText, Footprint, NodeResult, OwnedFile, Presence, Program,
-    Semantics, TestedState, path,
+    Semantics, TestedState, path, readers,
 };
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +67,7 @@ impl Job {
         for (name, value) in self.service_options.iter().flatten() {
             let reason = match name.as_str() {
                 "ExecStart" | "User" | "Environment" | "Type" => "is set by the timer itself",
+                "RemainAfterExit" => "would keep the timer from starting the command again",
                 _ if !name.starts_with(|c: char| c.is_ascii_uppercase()) || !name.chars().all(|c| c.is_ascii_alphanumeric()) => {
                     "is not the name of an option of systemd"
                 }
@@ -101,11 +102,10 @@ pub fn installed_service(FileName(name): &FileName) -> String {
 pub fn footprint(name: &FileName) -> Footprint {
     let timer = Effect::unit(&format!("{}.timer", name.0), &["read", "enable", "disable", "restart", "stop"]);
     let service = Effect::unit(&format!("{}.service", name.0), &["enable"]);
-    let drop_ins = paths(name).into_iter().flat_map(|path| [format!("{path}.d"), format!("{path}.d/**")]);
-    drop_ins
-        .map(Effect::read_path)
+    let [path, _] = paths(name);
+    readers::effects(&path, false)
+        .into_iter()
         .fold(OwnedFile::footprint(&all_paths(name)), Footprint::effect)
-        .effect(Effect::read_path(installed_service(name)))
         .effect(timer)
         .effect(service)
         .effect(Effect::program(units::ANALYZE, &["query"]))
@@ -150,7 +150,9 @@ impl Desired {
         let capabilities = ["processes.query", "systemd.enable", "systemd.restart"];
         let user = job.user.as_ref().map(|_| "accounts.read");
         let semantics = capabilities.into_iter().chain(user).fold(semantics, Semantics::capability);
-        Ok(semantics.program(Program::new(false, &units::analyze(&job.schedule))))
+        let checks = job.service_options.iter().flat_map(|_| [units::verify("--version"), units::verify(&paths(&self.name)[0])]);
+        let commands = [units::analyze(&job.schedule)].into_iter().chain(checks);
+        Ok(commands.fold(semantics, |semantics, command| semantics.program(Program::new(false, &command))))
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {

@@ -6,14 +6,15 @@ mod units;
 use std::collections::BTreeMap;
 
 use runtime_sdk::assignments::Dialect;
+use runtime_sdk::files::Content;
 use runtime_sdk::processes::{self, Status};
-use runtime_sdk::readers::files_in;
+use runtime_sdk::readers::Reader;
 use runtime_sdk::systemd::{self, ActiveState, FileState, JobResult};
-use runtime_sdk::text_file::{Lines, read_text};
+use runtime_sdk::text_file::{Lines, content, read_text};
 use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, FileName, FileText,
-    Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress,
-    Semantics, StateType, TestedState, node::unchanged, owned_files,
+    Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters,
+    PlannedKind, PlannedObject, Presence, Progress, Semantics, StateType, TestedState, Validation, node::unchanged, owned_files,
 };
 use serde::Serialize;
 
@@ -37,7 +38,8 @@ pub struct Attributes {
     pub command: Option<Vec<String>>,
     /// User who runs the command. The default is `root`.
     pub user: Option<AccountName>,
-    /// Environment variables. Each value may be sensitive: all are then in a file that only root can read.
+    /// Environment variables. Each value may be sensitive: all are then in a file that only root can read. None can have
+    /// a line break.
     pub environment: Option<BTreeMap<String, FileText>>,
     /// Further lines of the section `[Service]`, such as `{ Nice = "10", ProtectSystem = "strict" }`.
     pub service_options: Option<BTreeMap<String, String>>,
@@ -63,8 +65,9 @@ impl Definition for Timer {
     fn capabilities() -> Vec<Capability> {
         let systemd = |verb, reason| Capability::new("systemd", verb, "*", reason);
         vec![
-            Capability::new("files", "read", "/etc/systemd/system/**", "to compare declared timers"),
-            Capability::new("files", "read", "/usr/lib/systemd/system/*", "to find services that a timer would hide"),
+            Capability::new("files", "read", "/etc/systemd/**", "to compare declared timers"),
+            Capability::new("files", "read", "/run/systemd/**", "to find drop-ins that override a timer"),
+            Capability::new("files", "read", "/usr/lib/systemd/system/**", "to find services that a timer would hide"),
             Capability::new("files", "write", "/etc/systemd/system/*", "to write declared timers"),
             Capability::new("processes", "query", ANALYZE, "to check schedules, and to show the next run"),
             Capability::new("accounts", "read", "*", "to find missing users, for whom systemd starts nothing"),
@@ -121,6 +124,9 @@ pub struct State {
     obstacle: Option<String>,
     #[serde(skip)]
     overridden: Option<String>,
+    /// True if systemd must accept the changed service.
+    #[serde(skip)]
+    verifies: bool,
 }
 
 /// State of a timer in systemd.
@@ -128,17 +134,23 @@ pub struct State {
 pub struct Live {
     enabled: bool,
     active: bool,
+    /// True if systemd still has an earlier state of the files.
+    #[serde(skip)]
+    is_outdated: bool,
 }
 
 impl Live {
-    fn read(unit: &str) -> NodeResult<Option<Self>> {
+    fn read(desired: &Desired) -> NodeResult<Option<Self>> {
+        let unit = &desired.timer();
         match systemd::status(unit) {
             Err(HostError::Unsupported(_)) => Ok(None),
             status => {
                 let status = status.before_change(&format!("read the state of `{unit}`"))?;
                 let (enabled, active) =
                     (status.file_state == Some(FileState::Enabled), status.active_state == ActiveState::Active);
-                Ok(Some(Self { enabled, active }))
+                let service = systemd::status(&desired.service()).before_change("read the state of the service")?;
+                let is_outdated = desired.job.is_some() && (status.need_daemon_reload || service.need_daemon_reload);
+                Ok(Some(Self { enabled, active, is_outdated }))
             }
         }
     }
@@ -159,28 +171,40 @@ fn next_run(job: &Job) -> NodeResult<Option<String>> {
 }
 
 /// Returns a message if a drop-in changes the schedule, the command, its user or a declared option.
-fn overridden(name: &FileName, job: &Job) -> NodeResult<Option<String>> {
-    for unit in desired::paths(name) {
-        for path in files_in(&format!("{unit}.d"))?.into_iter().filter(|path| path.rsplit('.').next() == Some("conf")) {
+fn overridden(files: &[OwnedFile]) -> NodeResult<Option<String>> {
+    for OwnedFile { path: unit, content, .. } in files {
+        let (Some(reader), Some(Content::Inline(text))) = (Reader::of(unit), content) else { continue };
+        // These add to the declared value, or have none.
+        for path in reader.files(unit)?.into_iter().filter(|path| path != unit) {
             let values = Dialect::Systemd.parse(&Lines::of(&read_text(&path)?.unwrap_or_default()).list).assignments;
-            let is_declared = |name: &String| {
-                matches!(name.as_str(), "OnCalendar" | "ExecStart" | "User")
-                    || job.service_options.iter().any(|it| it.contains_key(name))
-            };
-            if let Some(value) = values.iter().find(|value| is_declared(&value.name)) {
+            if let Some(value) = values.iter().find(|value| matches!(value.name.as_str(), "OnCalendar" | "ExecStart" | "User")) {
                 let (name, line) = (&value.name, value.lines.start + 1);
                 return Ok(Some(format!("systemd takes `{name}` from `{path}`, line {line}; change or remove that line")));
             }
         }
+        if let Some(reason) =
+            reader.overridden(unit, &String::from_utf8_lossy(text), &|value| value.name != "Description", read_text)?
+        {
+            return Ok(Some(reason));
+        }
     }
     Ok(None)
+}
+
+/// Returns true if the node's systemd can check the values of a unit.
+fn can_verify() -> NodeResult<bool> {
+    match processes::query(&units::verify("--version")) {
+        Err(HostError::NotFound | HostError::Unsupported(_)) => Ok(false),
+        finished => Ok(finished.before_change("check the options")?.status == Status::Exited(0)),
+    }
 }
 
 impl StateType for Timer {
     type State = State;
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        let files = owned_files::read(&desired.files()?)?;
+        let declared = desired.files()?;
+        let files = owned_files::read(&declared)?;
         let installed = desired::installed_service(&desired.name);
         if desired.job.is_some() && read_text(&installed)?.is_some() {
             return Err(unchanged(
@@ -199,8 +223,9 @@ impl StateType for Timer {
         };
         let user = desired.job.as_ref().and_then(|job| job.user.as_ref());
         let obstacle = user.map(AccountName::obstacle).transpose()?.flatten();
-        let overridden = desired.job.as_ref().map(|job| overridden(&desired.name, job)).transpose()?.flatten();
-        Ok(State { files, live: Live::read(&desired.timer())?, next, obstacle, overridden })
+        let has_options = desired.job.as_ref().is_some_and(|job| job.service_options.is_some());
+        let verifies = has_options && !files[1].is_desired && can_verify()?;
+        Ok(State { files, live: Live::read(desired)?, next, obstacle, overridden: overridden(&declared)?, verifies })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
@@ -215,11 +240,14 @@ impl StateType for Timer {
             changes.push(Change::new("next_run", None, Some(next.into()), "when the timer starts the command")?);
         }
         let wanted = desired.job.is_some();
-        if let Some(live) =
-            state.live.as_ref().filter(|live| changes.is_empty() && (live.active, live.enabled) != (wanted, wanted))
+        if let Some(live) = state
+            .live
+            .as_ref()
+            .filter(|live| changes.is_empty() && ((live.active, live.enabled) != (wanted, wanted) || live.is_outdated))
         {
             let found = match (wanted, live.active) {
                 (false, _) => "the timer is still active",
+                (true, true) if live.enabled => "systemd has not read the changed files of the timer",
                 (true, true) => "the timer does not start at boot",
                 (true, false) => "the timer is not active",
             };
@@ -235,6 +263,20 @@ impl StateType for Timer {
 
     fn action(desired: &Desired, state: &State) -> Action {
         owned_files::action(desired.ensure(), &state.files)
+    }
+
+    fn planned(desired: &Desired, _state: &State) -> Vec<PlannedObject> {
+        let [environment, path, _] = desired::all_paths(&desired.name);
+        let service = |job| PlannedKind::File(Some(content(&units::service(&desired.name, job, &environment))));
+        let object =
+            |job| PlannedObject { path: path.clone().into(), kind: service(job), owner: None, group: None, mode: Some(0o644) };
+        desired.job.iter().map(object).collect()
+    }
+
+    fn validation(desired: &Desired, state: &State) -> Option<Validation> {
+        let [path, _] = desired::paths(&desired.name);
+        let command = [ANALYZE].into_iter().chain(units::VERIFY).map(str::to_owned).chain([path]).collect();
+        state.verifies.then(|| Validation { attribute: "service_options".into(), command })
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {

@@ -13,6 +13,13 @@ pub fn analyze(schedule: &str) -> Command {
     Command::new(ANALYZE).argument("calendar").argument("--").argument(schedule)
 }
 
+/// Arguments with which the program fails for any value that systemd ignores. They need systemd 250.
+pub const VERIFY: [&str; 3] = ["verify", "--man=no", "--recursive-errors=no"];
+
+pub fn verify(subject: &str) -> Command {
+    VERIFY.into_iter().chain([subject]).fold(Command::new(ANALYZE), Command::argument)
+}
+
 /// Returns the first lines of the service of each timer with this name.
 pub fn service_header(FileName(name): &FileName) -> String {
     format!("[Unit]\nDescription={name}\n\n[Service]\nType=oneshot")

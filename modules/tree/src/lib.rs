@@ -161,8 +161,9 @@ impl StateType for Tree {
     }
 
     /// A change of its own files may remove the reason.
-    fn obstacle(_desired: &Desired, state: &State) -> Option<String> {
-        state.overridden.clone().filter(|_| state.differing.is_empty() && state.obsolete.is_empty())
+    fn obstacle(desired: &Desired, state: &State) -> Option<String> {
+        let mut changing = state.differing.iter().map(|(name, _)| name).chain(&state.obsolete);
+        state.overridden.clone().filter(|reason| !changing.any(|name| reason.contains(&format!("`{}`", desired.at(name)))))
     }
 
     fn action(desired: &Desired, state: &State) -> Action {

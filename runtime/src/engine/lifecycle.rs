@@ -337,8 +337,11 @@ impl Attempt {
             Ok(answer) => answer.map_err(translate::lifecycle_error).map_err(|mut error| {
                 if self.host().has_read_secret() {
                     let of_host = self.host().last_error.take().filter(|last| error.diagnostic.message.contains(last));
+                    let attribute = error.diagnostic.attribute.as_ref().filter(|_| of_host.is_none() && self.host().adds_secret);
+                    let hint = attribute
+                        .map(|name| format!("it is about `{name}`: the reference of the type says what its values may contain"));
                     let message = of_host.unwrap_or_else(|| host_functions::log::WITHHELD.to_owned());
-                    (error.diagnostic.message, error.diagnostic.hint) = (message, None);
+                    (error.diagnostic.message, error.diagnostic.hint) = (message, hint);
                 }
                 error.into()
             }),

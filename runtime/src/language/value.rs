@@ -291,6 +291,16 @@ impl Value {
         self.known
     }
 
+    /// Returns true if a part is deferred. A failed part is not known either, but is not deferred.
+    pub fn has_deferred(&self) -> bool {
+        match self.data() {
+            Data::Deferred(_) => true,
+            Data::List(items) if !self.known => items.iter().any(Self::has_deferred),
+            Data::Object(members) if !self.known => members.values().any(Self::has_deferred),
+            _ => false,
+        }
+    }
+
     /// Returns true if [`Value::resources`] may find any.
     pub fn has_resources(&self) -> bool {
         self.resources

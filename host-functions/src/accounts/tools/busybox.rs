@@ -162,7 +162,7 @@ mod tests {
         let error = lines(&job).unwrap_err().to_string();
         assert_eq!(error, "busybox cannot change the shell of a user: install the package `shadow` on this node");
         let change = GroupChange { id: Some(7), members: None };
-        let now = Group { id: 1, members: Vec::new(), local: true };
+        let now = Group { id: 1, members: Vec::new(), hidden_members: Vec::new(), local: true };
         assert!(matches!(lines(&Job::ChangeGroup { name: "web", change: &change, now: &now }), Err(CallError::Unsupported(_))));
         let user = NewUser { expires: Some(1), ..NewUser::default() };
         assert!(lines(&Job::CreateUser { name: "web", user: &user }).is_err());
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn members_are_changed_one_by_one() {
-        let now_group = Group { id: 1, members: vec!["a".into(), "b".into()], local: true };
+        let now_group = Group { id: 1, members: vec!["a".into(), "b".into()], hidden_members: Vec::new(), local: true };
         let change = GroupChange { id: None, members: Some(vec!["b".into(), "c".into()]) };
         let expected = ["addgroup c web", "delgroup a web"];
         assert_eq!(lines(&Job::ChangeGroup { name: "web", change: &change, now: &now_group }).unwrap(), expected);

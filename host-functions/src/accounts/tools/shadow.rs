@@ -258,7 +258,7 @@ mod tests {
         let expected = ["groupadd --system --gid 7 web", "gpasswd --members a,b web"];
         assert_eq!(lines(&Job::CreateGroup { name: "web", group: &group }), expected);
         let change = GroupChange { id: Some(8), members: Some(Vec::new()) };
-        let now = Group { id: 7, members: Vec::new(), local: true };
+        let now = Group { id: 7, members: Vec::new(), hidden_members: Vec::new(), local: true };
         let expected = ["groupmod --gid 8 web", "gpasswd --members  web"];
         assert_eq!(lines(&Job::ChangeGroup { name: "web", change: &change, now: &now }), expected);
         assert_eq!(lines(&Job::DeleteGroup { name: "web" }), ["groupdel web"]);

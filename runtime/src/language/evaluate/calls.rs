@@ -60,7 +60,6 @@ impl Evaluator<'_> {
         let picked = check_arguments(name, &values, span)?;
         let mut marks = picked.clone();
         values.iter().for_each(|value| marks.join(&value.marks()));
-        let is_deferred = values.iter().any(|value| !value.is_known());
         if let Some(inspected) = functions::inspected(name, &values) {
             // The other parts pass through with their own marks.
             let kept = if functions::compares_members(name) { marks.without_sensitivity() } else { marks.only_resources() };
@@ -68,10 +67,10 @@ impl Evaluator<'_> {
             marks.join(&kept);
             inspected.iter().for_each(|part| marks.join(part.own_marks()));
         } else if let Some(error) = values.iter().find_map(|value| value.failures().first().copied())
-            && !(is_deferred && functions::may_skip_members(name))
+            && !(functions::may_skip_members(name) && values.iter().any(Value::has_deferred))
         {
             return Err(Failure::Wrong(Box::new(error.clone())));
-        } else if is_deferred {
+        } else if values.iter().any(|value| !value.is_known()) {
             self.check_parts(&values, span)?;
             let written = |index: usize| arguments.get(index).map_or(span, |argument| &argument.span);
             let arguments = values.iter().enumerate().map(|(index, value)| value.to_expression(written(index))).collect();

@@ -5,8 +5,20 @@ use std::collections::BTreeMap;
 use crate::language::value::{Data, Value};
 
 /// Functions that read only the outermost level of all their arguments.
-const SHALLOW: [&str; 12] =
-    ["chunklist", "coalescelist", "concat", "element", "keys", "length", "merge", "one", "reverse", "setproduct", "slice", "values"];
+const SHALLOW: [&str; 12] = [
+    "chunklist",
+    "coalescelist",
+    "concat",
+    "element",
+    "keys",
+    "length",
+    "merge",
+    "one",
+    "reverse",
+    "setproduct",
+    "slice",
+    "values",
+];
 
 /// Returns true if the function can succeed although a member of an argument has failed.
 pub fn may_skip_members(function: &str) -> bool {

@@ -17,7 +17,7 @@ use super::resource::Ended;
 use super::run::Run;
 use super::schedule::{Schedule, Unmet};
 use super::{Observer, resource};
-use crate::model::catalog::{Catalog, Claim, DIRECTORY, Effect, Resource};
+use crate::model::catalog::{Catalog, Claim, DIRECTORY, Effect, PERMISSIONS, Resource};
 use crate::model::key::Key;
 use crate::model::properties::Properties;
 use crate::model::report::{Action, Outcome, ResourceReport, RunMode};
@@ -52,6 +52,7 @@ pub fn walk(
 ) -> Result<Vec<ResourceReport>, JournalError> {
     let count = plan.resources.len();
     declare(run, catalog, &plan);
+    let editors = editors(catalog, &plan);
     let walk = Walk {
         run,
         schedule: Schedule::new(catalog),
@@ -59,6 +60,7 @@ pub fn walk(
         reports: vec![None; count],
         at_work: 0,
         edited: BTreeSet::new(),
+        editors,
         runs_command: false,
         missing_directories: BTreeMap::new(),
         changed: 0,
@@ -114,10 +116,13 @@ impl<'a> Shared<'a> {
             let Some(job) = self.next() else { return };
             let mut at_work = AtWork { shared: self, job, ended: None };
             at_work.ended = Some(runtime.block_on(async {
-                match &at_work.job.task {
+                let mut ended = match &at_work.job.task {
                     Task::Resolved(ready) => resource::take(run, ready).await,
                     Task::Deferred(deferred) => resource::take_deferred(run, deferred).await,
-                }
+                }?;
+                let earlier = self.lock().earlier_editors(&at_work.job, ended.report.outcome);
+                resource::check_again(run, &earlier, &mut ended.report).await;
+                Ok(ended)
             }));
         }
     }
@@ -192,6 +197,29 @@ fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
     claims.filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY).map(|claim| &claim.key)
 }
 
+/// Progress of the resources that change parts of one file.
+#[derive(Default)]
+struct Editors {
+    /// Number of those that have not converged yet.
+    open: usize,
+    converged: Vec<Arc<ResolvedResource>>,
+    /// Number of those in `converged` that came before the last change.
+    outdated: usize,
+}
+
+/// Returns the files of which a resource declares a part.
+fn files_with_parts(resource: &Resource) -> BTreeSet<&Key> {
+    let claims = resource.claims.iter().filter(|claim| claim.is_on_part_of_file() && claim.qualifier != PERMISSIONS);
+    claims.map(|claim| &claim.key).collect()
+}
+
+fn editors<'c>(catalog: &'c Catalog, plan: &ResolvedCatalog) -> BTreeMap<&'c Key, Editors> {
+    let runs = catalog.resources.iter().zip(&plan.resources).filter(|(_, planned)| !matches!(planned, NodeResource::Ended(_)));
+    let mut editors = BTreeMap::<_, Editors>::new();
+    runs.flat_map(|(resource, _)| files_with_parts(resource)).for_each(|file| editors.entry(file).or_default().open += 1);
+    editors
+}
+
 /// Returns true if a resource may run any program, and does not say that others may run at the same time.
 fn runs_any_program(catalog: &Catalog, index: usize) -> bool {
     let is_any = |effect: &&Effect| effect.domain == Domain::Process.as_str() && effect.key.0 == ANY.as_bytes();
@@ -219,6 +247,7 @@ struct Walk<'a> {
     at_work: usize,
     /// Files of which resources in progress change a part.
     edited: BTreeSet<&'a Key>,
+    editors: BTreeMap<&'a Key, Editors>,
     /// True while a [serial](Self::is_serial) resource is in progress.
     runs_command: bool,
     /// Directories of new objects in a plan. True for one that nothing creates.
@@ -265,6 +294,26 @@ impl Walk<'_> {
             return Some(Job { index, task, changed: self.changed });
         }
         None
+    }
+
+    /// Notes the end of an editor. For the last one of a file, returns those whose parts a later one may have undone.
+    fn earlier_editors(&mut self, job: &Job, outcome: Outcome) -> Vec<Arc<ResolvedResource>> {
+        let mut earlier = BTreeMap::new();
+        let has_converged = self.run.mode == RunMode::Apply && matches!(outcome, Outcome::Changed | Outcome::Unchanged);
+        for file in files_with_parts(&self.catalog.resources[job.index]).into_iter().filter(|_| has_converged) {
+            let Some(editors) = self.editors.get_mut(file) else { continue };
+            editors.open -= 1;
+            if outcome == Outcome::Changed {
+                editors.outdated = editors.converged.len();
+            }
+            if let Task::Resolved(ready) = &job.task {
+                editors.converged.push(Arc::clone(ready));
+            }
+            if editors.open == 0 {
+                earlier.extend(editors.converged.drain(..editors.outdated).map(|ready| (ready.id().clone(), ready)));
+            }
+        }
+        earlier.into_values().collect()
     }
 
     /// Returns true if the resource must not run beside another such one. Two commands may change the same thing unseen.

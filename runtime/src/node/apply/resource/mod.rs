@@ -70,6 +70,21 @@ pub(super) async fn take_deferred(run: &Arc<Run>, deferred: &DeferredResource) -
     Ok(ended)
 }
 
+/// Fails the `report` of the last editor of a file if one of the `earlier` ones needs a change again.
+pub(super) async fn check_again(run: &Arc<Run>, earlier: &[Arc<ResolvedResource>], report: &mut ResourceReport) {
+    for ready in earlier.iter().filter(|ready| !ready.is_removal()) {
+        let turn = Turn::new(run, ready, Instant::now());
+        let Ok(mut attempt) = turn.attempt().await else { continue };
+        let reason = Reason { prior: turn.prior(), ..Reason::default() };
+        if let Ok(CheckResult::NeedsApply(_)) = attempt.check(&ready.desired, &reason).await {
+            report.outcome = Outcome::Failed;
+            report.reason =
+                Some(format!("`{}` no longer holds: the resources that edit this file contradict each other", ready.id()));
+            return;
+        }
+    }
+}
+
 /// Result of processing one resource. Its outputs may be sensitive, so this type has no `Debug`.
 pub(super) struct Ended {
     pub(super) report: ResourceReport,
