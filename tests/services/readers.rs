@@ -146,7 +146,6 @@ fn file_that_would_break_its_reader_is_not_written() {
     says(&on.manifest("apply", &late).exits_with(3), "50-cloud.conf`, line 1");
     let late =
         resource("tree", "a", r#"path = "/etc/ssh/sshd_config.d"; files = { "60-a.conf" = "PasswordAuthentication no\n" }"#);
-    let _ = on.manifest("apply", &late).exits_with(1);
     says(&on.manifest("apply", &late).exits_with(3), "50-cloud.conf`, line 1");
 }
 

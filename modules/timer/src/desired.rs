@@ -122,7 +122,7 @@ impl Desired {
         format!("{}.timer", self.name.0)
     }
 
-    /// Returns the files at [`all_paths`].
+    /// Returns the files at `all_paths`.
     pub fn files(&self) -> NodeResult<[OwnedFile; 3]> {
         let [environment, service, timer] = all_paths(&self.name);
         let job = self.job.as_ref();
