@@ -76,7 +76,7 @@ pub(super) struct Install {
     pub(super) has_links: bool,
     /// Other units that are enabled with it.
     pub(super) also: Vec<UnitName>,
-    /// Units that are to want it.
+    /// Targets that `WantedBy` names.
     pub(super) wanted_by: Vec<String>,
 }
 
@@ -89,7 +89,7 @@ pub(super) fn install(base: &Path, unit: &Unit) -> Install {
     install
 }
 
-/// Returns true if one of the units that are to want `unit` has a link to it. `None` if that cannot be told.
+/// Returns true if a target in the `WantedBy` of `unit` links to it. `None` without targets, or with a template among them.
 pub(super) fn is_wanted(base: &Path, unit: &Unit) -> Option<bool> {
     let Install { wanted_by, .. } = install(base, unit);
     let has_link = |target: &String, directory: &str| {

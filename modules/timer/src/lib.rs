@@ -174,7 +174,7 @@ fn next_run(job: &Job) -> NodeResult<Option<String>> {
 fn overridden(files: &[OwnedFile]) -> NodeResult<Option<String>> {
     for OwnedFile { path: unit, content, .. } in files {
         let (Some(reader), Some(Content::Inline(text))) = (Reader::of(unit), content) else { continue };
-        // These add to the declared value, or have none.
+        // Any such line changes the job: it adds a schedule or a command, or replaces the user.
         for path in reader.files(unit)?.into_iter().filter(|path| path != unit) {
             let values = Dialect::Systemd.parse(&Lines::of(&read_text(&path)?.unwrap_or_default()).list).assignments;
             if let Some(value) = values.iter().find(|value| matches!(value.name.as_str(), "OnCalendar" | "ExecStart" | "User")) {

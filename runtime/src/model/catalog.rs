@@ -454,7 +454,7 @@ pub struct Control {
 }
 
 impl Control {
-    /// Returns true if a condition skips the resource, whatever the node answers.
+    /// Returns true if a condition skips the resource on every node.
     pub fn always_skips(&self) -> bool {
         self.if_.as_ref().and_then(Expression::truth) == Some(false)
             || self.unless.as_ref().and_then(Expression::truth) == Some(true)

@@ -200,10 +200,10 @@ fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
 /// Progress of the resources that change parts of one file.
 #[derive(Default)]
 struct Editors {
-    /// Number of those that have not converged yet.
+    /// Number of editors that have not converged yet.
     open: usize,
     converged: Vec<Arc<ResolvedResource>>,
-    /// Number of those in `converged` that came before the last change.
+    /// Number of editors in `converged` that ended before the last change of the file.
     outdated: usize,
 }
 
