@@ -59,6 +59,8 @@ pub struct HostContext {
     pub(crate) tracer: Option<Tracer>,
     /// True if the guest has read a file that holds a secret. What it writes is a secret then.
     pub(crate) has_read_secret: bool,
+    /// Message about a file of the resource whose readers exceed the limit of its secret. The resource is not in sync then.
+    pub exposed_secret: Option<String>,
     /// True once the guest has read a sensitive value of its resource, which its file may not hold yet.
     pub adds_secret: bool,
     /// Last error of a host call, which can be shown although the messages of the guest are withheld.
@@ -96,6 +98,7 @@ impl HostContext {
             denied_objects: OnceLock::new(),
             tracer: None,
             has_read_secret: false,
+            exposed_secret: None,
             adds_secret: false,
             last_error: None,
             is_reused: false,

@@ -34,6 +34,7 @@ fn with_host() -> TestNode {
     node.write("captures.j2", "{% set key %}{{ name }}{% endset %}{{ keys[key] }}");
     node.write("prints.j2", "{% if keys.web1 %}name {{ name | lower }} {{ keys.web1 }}{% endif %}");
     node.write("tries.tpl", "%{ if can(c.web) }${keys.web1}%{ else }${keys.db1}%{ endif }${try(r, keys.db1)}");
+    node.write("data.tpl", "other: &other hunter2\nown: ${name}\n");
     node.write("reads.tpl", "${file(\"conf/${id}\")}");
     node.write("blocks.j2", "{% block a %}{{ name }} {{ keys.web1 }}{% endblock %}");
     node.write("role/main.hcl", "variable \"keys\" {}\nvariable \"name\" {}\nlocals { key = var.keys[var.name] }");
@@ -95,6 +96,8 @@ fn facts_select_no_secret_and_no_file() {
         ("file(\"conf/${facts.hostname}\")", FILE),
         ("file(\"conf/${facts.os.id}\")", FILE),
         ("file(facts.os.name)", FILE),
+        ("yamldecode(templatefile(\"data.tpl\", { name = facts.hostname })).own", FILE),
+        ("split(\":\", \"${facts.hostname}:${file(\"conf/db1\")}\")[0]", FILE),
         ("filebase64(facts.os.version)", FILE),
         ("facts.hostname == \"db1\" ? file(\"conf/db1\") : \"\"", FILE),
         ("templatestring(facts.hostname, {})", "part of a template"),
@@ -141,6 +144,7 @@ fn facts_can_be_part_of_any_value() {
         ("content = lookup({ db1 = var.keys.db1, web1 = secret(\"of_node\") }, host.name)", "of_node"),
         ("content = merge(var.keys, { x = secret(\"a\") })[host.name]", "own-key"),
         ("content = var.keys.db1; meta {; control { if = !path_exists(\"/a\") && host.name == \"db1\" }; }", "skipped"),
+        ("content = trimspace(\"${facts.hostname} ${file(\"conf/debian\")}\")", "db1 for-debian"),
         ("source = \"conf/${facts.os.family}\"", "for-debian"),
         ("content = facts.os.family == \"debian\" ? file(\"conf/debian\") : \"\"", "for-debian"),
     ] {
@@ -156,6 +160,9 @@ fn secret_that_only_facts_guard_has_warning() {
     for (guard, warns) in [
         ("for_each = facts.names".to_owned(), true),
         (control("host.name == \"db1\" || facts.hostname == \"db1\""), true),
+        (control("host.name != \"\" && facts.hostname == \"db1\""), true),
+        (control("local.is_own") + "; for_each = facts.names", true),
+        (control("local.is_own && !path_exists(\"/a\")"), false),
         (control("local.is_own && facts.os.family == \"debian\""), false),
     ] {
         let manifest = file(&format!("content = var.keys.db1; {guard}")) + "locals { is_own = host.name == \"web1\" }\n";

@@ -82,7 +82,7 @@ fn recover_reports_cause_and_hint() {
     let told = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(5), "{told}");
     assert!(told.contains("hostile.it: unresolved") && told.contains("hint: pass a bundle with the component"), "{told}");
-    let recovery = pipeline::recover(&node.request("site", runtime::model::report::RunMode::Apply))
+    let recovery = pipeline::recover(&node.request("site", runtime::model::report::RunMode::Apply), &[])
         .unwrap_or_else(|e| panic!("{}", tell(&e)));
     let unresolved = &recovery.unresolved[&"hostile.it".parse().unwrap()];
     assert!(unresolved.reason.contains("`hostile`") && unresolved.reason.contains("recover-interrupted"), "{unresolved:?}");

@@ -51,7 +51,7 @@ fn recover_settles_deferred_resource_without_bundle() {
     let node = lost();
     let mut request = node.request("site", RunMode::Apply);
     request.bundle = None;
-    let recovery = pipeline::recover(&request).unwrap();
+    let recovery = pipeline::recover(&request, &[]).unwrap();
     assert_eq!(recovery.recovered.iter().map(ToString::to_string).collect::<Vec<_>>(), ["file.reader"]);
     node.ledger().assert_settled();
 }

@@ -220,4 +220,8 @@ fn secret_row_limits_files_and_modes() {
     says(&site("/srv/app/x", "0644").exits_with(1), "policy allows at most mode 0640");
     assert_eq!(on.machine.shell("find /srv/app /var/www -type f 2> /dev/null || true"), "");
     let _ = site("/srv/app/x", "0640").success();
+    // The content is right, so nothing would be written.
+    on.machine.shell("chmod 644 /srv/app/x");
+    says(&site("/srv/app/x", "0644").exits_with(1), "holds a secret, and has too many readers");
+    let _ = site("/srv/app/x", "0600").success();
 }

@@ -17,6 +17,7 @@ mod installed;
 mod interrupted;
 mod journey;
 mod laws;
+mod leftovers;
 mod life;
 mod local_users;
 pub(crate) mod lost;

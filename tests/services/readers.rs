@@ -428,7 +428,13 @@ fn what_overrides_a_resource_is_reported() {
         ),
         ("echo export LC_ALL=C > /etc/environment".into(), ("host", r#"locale = "C.UTF-8""#), "`/etc/environment` sets `LC_ALL`"),
         ("groupadd a; echo a:x:$(getent group a | cut -d: -f3):bin >> /etc/group".into(), ("group", r#"name = "a"; members = []"#), "gpasswd"),
-        ("true".into(), ("exec", r#"shell = "touch /srv/half && false"; creates = "/srv/half""#), "it has left `/srv/half`"),
+        ("touch /srv/one; ln /srv/one /srv/two".into(), ("line", r#"path = "/srv/one"; line = "a""#), "other hard links"),
+        ("true".into(), ("tree", r#"path = "/etc/ssh"; files = { sshd_config = "a" }"#), "cannot check that"),
+        (
+            "mkdir -p /usr/local/lib/systemd/system/e.service.d; cd /usr/local/lib/systemd/system; printf '[Service]\\nUser=b' > e.service.d/z.conf".into(),
+            ("tree", r#"path = "/etc/systemd/system"; files = { "e.service.d/a.conf" = "[Service]\nUser=a" }"#),
+            "from `/usr/local/lib/systemd/system/e.service.d/z.conf`",
+        ),
         ("true".into(), ("file", r#"path = "/etc/cron.d/a.cron"; content = "a""#), "cron of Debian ignores"),
         ("true".into(), ("setting", r##"path = "/etc/environment"; values = { A = "x#y" }"##), "a login reads no"),
         (

@@ -51,6 +51,25 @@ fn renamed_file_stays_secret() {
     let overwrites = resource("file", "a", r#"path = "/srv/moved/old"; content = "plain\n""#);
     let output = format!("{}{}", on.manifest("plan", &overwrites), on.run(&["export", "file:/srv/moved/old"]));
     assert!(output.contains("sensitive, not shown") && !output.contains("hunter2"), "{output}");
+
+    let dump = DUMP.replace("/srv/db.conf", "/srv/moved/old");
+    let validated = resource("file", "other", &format!("path = \"/srv/other\"; content = \"a\"; validate = {dump}"));
+    let guarded = resource("exec", "other", &format!("command = [\"/bin/true\"]; unless = {dump}"));
+    for manifest in [&validated, &guarded] {
+        let output = on.manifest("plan", manifest).to_string();
+        assert!(!output.contains(DUMPED), "{output}");
+    }
+    on.machine.shell("rm /srv/moved/old; echo hunter3 > /srv/moved/old");
+    says(&on.manifest("plan", &validated), DUMPED);
+}
+
+#[test]
+fn forged_label_lets_no_secret_into_planted_file() {
+    let on = On::without_init();
+    on.machine.shell("install -d -o daemon /srv/app; install -m 600 /dev/null /srv/app/db");
+    on.machine.shell(r#"python3 -c 'import os; os.setxattr("/srv/app/db", "user.runtime.secret", b"600:")'"#);
+    let site = resource("file", "a", r#"path = "/srv/app/db"; content = sensitive("hunter2"); write = "in-place""#);
+    says(&on.manifest("apply", &site).exits_with(1), "could have planted");
 }
 
 #[test]
@@ -64,6 +83,8 @@ fn keys_and_password_hashes_are_secrets() {
     on.machine.shell("touch /srv/mounted; mount --bind /etc/shadow /srv/mounted");
     let validated = r#"path = "/srv/b"; content = "a"; validate = ["/bin/sh", "-c", "cat /etc/shadow && exit 1", "{}"]"#;
     assert!(!on.manifest("plan", &resource("file", "a", validated)).to_string().contains("hunter2"));
+    let key = resource("file", "a", &validated.replace("/etc/shadow", "/srv/own.key"));
+    assert!(!on.manifest("plan", &key).to_string().contains("PRIVATE KEY"));
     for path in ["/srv/a.key", "/srv/own.key", "/srv/key.json", "/srv/key.asc", "/srv/mounted", "/etc/shadow", "/etc/shadow-"] {
         let plan = on.manifest("plan", &resource("file", "a", &format!("path = \"{path}\"; content = \"a\"")));
         let output = format!("{plan}{}", on.run(&["export", &format!("file:{path}")]));

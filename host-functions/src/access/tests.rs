@@ -215,6 +215,7 @@ fn every_method(attempt: &mut Attempt) -> BTreeMap<&'static str, bool> {
         ("openrc#remove", refused(openrc::Host::remove(context, demo(), demo()))),
         ("kernel#read-parameter", refused(kernel::Host::read_parameter(context, "kernel.ostype".into()))),
         ("kernel#set-parameter", refused(kernel::Host::set_parameter(context, "kernel.ostype".into(), "x".into()))),
+        ("kernel#is-same-mount-point", refused(kernel::Host::is_same_mount_point(context, b"/f".to_vec(), b"/g".to_vec()))),
         ("kernel#read-mount", refused(kernel::Host::read_mount(context, b"/f".to_vec(), "x".into()))),
         ("kernel#read-firewall", refused(kernel::Host::read_firewall(context, "x".into()))),
         ("kernel#try-firewall", refused(kernel::Host::try_firewall(context, "x".into(), String::new()))),

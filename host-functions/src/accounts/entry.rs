@@ -76,6 +76,8 @@ pub struct Login {
     pub password: Password,
     /// True if no password is accepted.
     pub locked: bool,
+    /// True if the password field starts with `!`.
+    pub has_lock_mark: bool,
     /// First day on which the account has expired, in days since 1970-01-01. `None` means never.
     pub expires: Option<u32>,
     /// Ages of the password.
@@ -94,9 +96,10 @@ impl Login {
             hash if is_hash(hash) => Password::Hash,
             _ => Password::Unusable,
         };
-        let locked = kind == Password::Unusable || password.starts_with('!');
+        let has_lock_mark = password.starts_with('!');
+        let locked = kind == Password::Unusable || has_lock_mark;
         let ages = PasswordAges { minimum: number(3), maximum: number(4), warning: number(5), inactive: number(6) };
-        Self { password: kind, locked, expires: number(7), ages }
+        Self { password: kind, locked, has_lock_mark, expires: number(7), ages }
     }
 }
 

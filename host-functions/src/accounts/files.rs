@@ -228,9 +228,10 @@ mod tests {
     fn login_prefers_shadow_over_passwd() {
         let (_directory, root) = with_files();
         let ages = PasswordAges { minimum: Some(0), maximum: Some(99_999), warning: Some(7), inactive: None };
-        let expected = Login { password: Password::Hash, locked: true, expires: Some(20_000), ages };
+        let expected = Login { password: Password::Hash, locked: true, has_lock_mark: true, expires: Some(20_000), ages };
         assert_eq!(login(&root, "alice").unwrap(), Some(expected));
-        let old = Login { password: Password::Hash, locked: false, expires: None, ages: PasswordAges::EMPTY };
+        let old =
+            Login { password: Password::Hash, locked: false, has_lock_mark: false, expires: None, ages: PasswordAges::EMPTY };
         assert_eq!(login(&root, "old").unwrap(), Some(old), "in the first file");
         assert_eq!(login(&root, "root").unwrap().unwrap().password, Password::Unusable);
         assert_eq!(login(&root, "nobody").unwrap(), None);

@@ -283,13 +283,13 @@ impl From<Group> for accounts::Group {
 
 impl From<Login> for accounts::Login {
     fn from(login: Login) -> Self {
-        let Login { password, locked, expires, ages } = login;
+        let Login { password, locked, has_lock_mark, expires, ages } = login;
         let password = match password {
             super::Password::Empty => accounts::Password::Empty,
             super::Password::Unusable => accounts::Password::Unusable,
             super::Password::Hash => accounts::Password::Hash,
         };
-        Self { password, locked, expires, ages: ages.into() }
+        Self { password, locked, has_lock_mark, expires, ages: ages.into() }
     }
 }
 

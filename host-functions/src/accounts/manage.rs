@@ -6,7 +6,7 @@ use std::time::Instant;
 use zeroize::Zeroizing;
 
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
-use super::entry::{self, Password};
+use super::entry;
 use super::name::is_digits;
 use super::tools::{self, Job};
 use super::{Accounts, Kind, files};
@@ -66,9 +66,6 @@ impl Accounts {
             return Err(CallError::NotFound);
         };
         self.check_groups(root, change.joined())?;
-        if change.locked == Some(false) && change.password.is_none() && login.password == Password::Unusable {
-            return Err(CallError::invalid(format!("the user `{name}` has no password hash to unlock")));
-        }
         tools::perform(root, &Job::ChangeUser { name, change, now: &now, login }, hash, deadline)
     }
 

@@ -114,8 +114,6 @@ fn preconditions_are_checked_before_tools() {
     assert_error!(context.create_user("web".into(), new_user()), CallError::AlreadyExists);
     let group = accounts::NewGroup { id: None, system: false, members: vec![] };
     assert_error!(context.create_group("web".into(), group), CallError::AlreadyExists);
-    let unlock = accounts::UserChange { locked: Some(false), ..change() };
-    assert_error!(context.change_user("web".into(), unlock), CallError::InvalidArgument(_));
     let lock = accounts::UserChange { locked: Some(true), shell: Some("/bin/sh".into()), ..change() };
     assert_error!(context.change_user("web".into(), lock), CallError::Unsupported(_));
     let members = accounts::GroupChange { id: None, members: Some(vec!["nobody".into()]) };

@@ -131,8 +131,7 @@ impl HostContext {
             )));
         }
         // The owner of a planted file may have changed since its maker opened it.
-        let is_known =
-            Label::Secret.read(resolved, &resolved.name).is_some() || !is_trusted_owner(self.node().root(), stat.st_uid);
+        let is_known = Label::Secret.is_from_root(resolved) || !is_trusted_owner(self.node().root(), stat.st_uid);
         if is_planted && (!is_known || Extended::of(resolved, handle)?.has_access_list()) {
             return Err(CallError::UnsafePath(format!(
                 "another user could have planted `{shown}`, so a secret is not written into it; replace or remove the file"

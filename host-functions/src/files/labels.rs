@@ -10,7 +10,7 @@ use super::resolved_path::ResolvedPath;
 /// Maximum size of a value, in bytes.
 const MAX_BYTES: usize = 32;
 
-/// Fact about an object. A label only ever restricts the host, since the owner of an object can set it.
+/// Fact about an object. The owner of an object can set a label, so only one [from root](Self::is_from_root) may allow anything.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Label {
     /// The file holds a secret. The value is its widest mode in octal digits or nothing, `:`, and a digest of its path.
@@ -39,11 +39,24 @@ impl Label {
         }
     }
 
+    /// Returns true if an open object has the label.
+    pub(crate) fn is_on(self, object: BorrowedFd<'_>) -> bool {
+        self.names().into_iter().any(|name| rustix::fs::fgetxattr(object, name, &mut [0; MAX_BYTES]).is_ok())
+    }
+
+    /// Returns true if the object has the label under the name that only root can set.
+    pub(super) fn is_from_root(self, resolved: &ResolvedPath) -> bool {
+        rustix::fs::lgetxattr(entry_path(resolved, &resolved.name), self.names()[0], &mut [0; MAX_BYTES]).is_ok()
+    }
+
     /// Returns the value for the entry `name` in the directory of `resolved`, or `None` if it has no such label.
     pub(crate) fn read(self, resolved: &ResolvedPath, name: &[u8]) -> Option<Vec<u8>> {
-        let path = [format!("/proc/self/fd/{}/", resolved.parent.as_raw_fd()).as_bytes(), name].concat();
-        let mut value = [0; MAX_BYTES];
+        let (path, mut value) = (entry_path(resolved, name), [0; MAX_BYTES]);
         let length = self.names().into_iter().find_map(|label| rustix::fs::lgetxattr(&path, label, &mut value).ok())?;
         Some(value[..length].to_vec())
     }
+}
+
+fn entry_path(resolved: &ResolvedPath, name: &[u8]) -> Vec<u8> {
+    [format!("/proc/self/fd/{}/", resolved.parent.as_raw_fd()).as_bytes(), name].concat()
 }

@@ -41,6 +41,7 @@ impl HostContext {
             };
             if let Some(observation) = self.describe(&resolved, &stat, detail)? {
                 object.seen.set(Seen::from(Some(&stat)));
+                self.note_exposed_secret(&object.path, &resolved, &observation)?;
                 if detail.removal {
                     let _ = self.find_removable(request, object, true)?;
                 }

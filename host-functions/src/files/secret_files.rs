@@ -10,12 +10,13 @@ use rustix::fs::{Dir, FileType, Mode, OFlags, Stat};
 
 use super::attributes::ownership;
 use super::labels::Label;
-use super::object::Content;
+use super::object::{Content, ContentName, Kind as FileKind, Observation};
 use super::resolved_path::ResolvedPath;
-use crate::access::{AccessRequest, AssetName, Attributes, NodePath, Rule, SecretLimit};
+use crate::access::{Access, AccessRequest, AssetName, Attributes, NodePath, Rule, SecretLimit, split};
 use crate::accounts::Kind;
 use crate::context::HostContext;
 use crate::error::CallError;
+use crate::tree::resolve::{Target, open_directory};
 use crate::tree::secret_files::SecretFile;
 
 /// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or in a JSON string.
@@ -100,6 +101,20 @@ impl HostContext {
         Ok(is_found && self.may_be_planted(resolved)?)
     }
 
+    /// Returns true if a secret lies, or lay, in a directory from which another user can move it.
+    pub(crate) fn has_movable_secret(&self) -> bool {
+        self.node().secret_files().paths().iter().any(|path| {
+            let mut directories = std::iter::successors(split(path), |(directory, _)| split(directory));
+            let nearest = directories.find_map(|(directory, name)| match open_directory(self.node().root(), directory) {
+                Ok(Target::Opened { fd, .. }) => {
+                    Some(ResolvedPath { parent: fd.into(), name: name.to_vec(), shown: String::new() })
+                }
+                _ => None,
+            });
+            nearest.is_none_or(|resolved| self.may_be_planted(&resolved).unwrap_or(true))
+        })
+    }
+
     fn contains_moved_secret(&self, resolved: &ResolvedPath, depth: usize) -> Result<bool, CallError> {
         /// Maximum depth of a secret that a manifest has put into the directory.
         const MAX_DEPTH: usize = 32;
@@ -121,20 +136,48 @@ impl HostContext {
 
     /// Fails if policy does not allow a file with the resource's secrets to have these attributes.
     pub(super) fn allow_secret_readers(&mut self, request: &AccessRequest, attributes: Attributes) -> Result<(), CallError> {
-        let Some(SecretLimit { mode: widest, accounts }) = self.permissions().secret_limit.clone() else { return Ok(()) };
-        if attributes.mode.is_some_and(|mode| mode & 0o777 & !widest != 0) {
-            return Err(self.deny(request, Rule::SecretMode { widest }));
+        self.broken_secret_rule(attributes)?.map_or(Ok(()), |rule| Err(self.deny(request, rule)))
+    }
+
+    /// Notes a file that has the resource's secret already, and more readers than policy allows.
+    pub(super) fn note_exposed_secret(
+        &mut self,
+        path: &NodePath,
+        resolved: &ResolvedPath,
+        found: &Observation,
+    ) -> Result<(), CallError> {
+        if self.permissions().secret_limit.is_none() || found.kind != FileKind::File {
+            return Ok(());
         }
-        let (Some(accounts), (own_user, own_group)) = (accounts, self.node().run_as()) else { return Ok(()) };
+        let is_written = self.permissions().effects.iter().any(|effect| effect.permits(Access::Write, path.as_bytes()));
+        let has_limit =
+            self.node().secret_files().at(self.node().root(), resolved).is_some_and(|mark| mark.widest_mode.is_some());
+        let has_secret = matches!(found.digest, Some(ContentName::Asset(AssetName::Secret(_))));
+        let attributes = Attributes { owner: Some(found.owner), group: Some(found.group), mode: Some(found.mode) };
+        if is_written
+            && (has_limit || has_secret)
+            && let Some(rule) = self.broken_secret_rule(attributes)?
+        {
+            self.exposed_secret = Some(format!("`{path}` holds a secret, and has too many readers: {rule}"));
+        }
+        Ok(())
+    }
+
+    fn broken_secret_rule(&self, attributes: Attributes) -> Result<Option<Rule>, CallError> {
+        let Some(SecretLimit { mode: widest, accounts }) = self.permissions().secret_limit.clone() else { return Ok(None) };
+        if attributes.mode.is_some_and(|mode| mode & 0o777 & !widest != 0) {
+            return Ok(Some(Rule::SecretMode { widest }));
+        }
+        let (Some(accounts), (own_user, own_group)) = (accounts, self.node().run_as()) else { return Ok(None) };
         let owner = attributes.owner.filter(|owner| *owner != own_user);
         let group = attributes.group.filter(|group| *group != own_group && widest & 0o070 != 0);
         for (kind, id) in owner.map(|id| (Kind::User, id)).into_iter().chain(group.map(|id| (Kind::Group, id))) {
             let name = self.node().accounts().name(self.node().root(), kind, id)?.unwrap_or_else(|| id.to_string());
             if !accounts.contains(&name) && !accounts.contains(&id.to_string()) {
-                return Err(self.deny(request, Rule::SecretAccount { name }));
+                return Ok(Some(Rule::SecretAccount { name }));
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Returns true if `content` is a secret, or if the guest may have made it from one.

@@ -27,7 +27,7 @@ impl kernel::Host for HostContext {
 
     fn read_mount(&mut self, path: Vec<u8>, source: String) -> Result<Option<kernel::Mount>, CallError> {
         let path = NodePath::parse(path)?;
-        let request = requests::read_mount(&path);
+        let request = requests::read_mount("kernel.read-mount", &path);
         self.authorize(&request)?;
         self.check_mount_paths(&request, &path, &source)?;
         self.require_running_kernel()?;
@@ -36,6 +36,13 @@ impl kernel::Host for HostContext {
             options: mount.options,
             is_from_source,
         }))
+    }
+
+    fn is_same_mount_point(&mut self, path: Vec<u8>, other: Vec<u8>) -> Result<bool, CallError> {
+        let path = NodePath::parse(path)?;
+        self.authorize(&requests::read_mount("kernel.is-same-mount-point", &path))?;
+        let other = NodePath::parse(other)?;
+        Ok(self.real_mount_point(&path).is_some_and(|real| self.real_mount_point(&other) == Some(real)))
     }
 
     fn read_firewall(&mut self, table: String) -> Result<Option<String>, CallError> {

@@ -62,6 +62,13 @@ impl HostContext {
         denied.map(ToString::to_string).map_or(Ok(()), |pattern| Err(self.deny(request, Rule::PolicyDenies { pattern })))
     }
 
+    /// Returns `path` without symbolic links, or `None` if another user could redirect it.
+    pub(super) fn real_mount_point(&self, path: &NodePath) -> Option<Vec<u8>> {
+        // Opening a mounted file system may wait for a server that is gone.
+        let is_mounted = self.node().root().is_system() && read().is_some_and(|mounts| mounts.contains_key(path.as_bytes()));
+        if is_mounted { Some(path.as_bytes().to_vec()) } else { self.resolve_fixed(path.as_bytes()).ok() }
+    }
+
     /// Returns `path` without symbolic links. Fails if another user can write to a directory above it.
     fn resolve_fixed(&self, path: &[u8]) -> Result<Vec<u8>, CallError> {
         let root = self.node().root();

@@ -26,8 +26,8 @@ pub(crate) fn set_firewall(table: &str) -> AccessRequest {
 }
 
 /// Every program can read the mounts of `/`, `/proc` and `/dev/shm`, for which no policy has a grant.
-pub(crate) fn read_mount(path: &NodePath) -> AccessRequest {
-    let request = AccessRequest::new("kernel.read-mount", Operation::Metadata, path);
+pub(crate) fn read_mount(call: &'static str, path: &NodePath) -> AccessRequest {
+    let request = AccessRequest::new(call, Operation::Metadata, path);
     match is_kernel_path(path.as_bytes()) || path.as_bytes() == b"/" {
         true => request,
         false => request.needs(Permission::Path { path: path.clone(), operation: PathOperation::Read }),

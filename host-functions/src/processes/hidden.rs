@@ -31,6 +31,12 @@ impl HostContext {
         Ok(hidden)
     }
 
+    /// Returns the value for [`View::known_secret_files`](super::native::View): `None` if no run has written a secret.
+    pub(super) fn known_secret_files(&self) -> Option<Vec<PathBuf>> {
+        let files = self.node().secret_files();
+        (!files.paths().is_empty()).then(|| files.existing(self.node().root()))
+    }
+
     /// Returns the files that hold a secret, except those that policy lets the module read.
     pub(super) fn secret_files_not_granted(&self) -> Vec<PathBuf> {
         let mut paths = self.node().secret_files().existing(self.node().root());

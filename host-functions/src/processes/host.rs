@@ -17,12 +17,20 @@ impl wit::Host for HostContext {
         self.authorize(&request)?;
         self.check_files_run(&request, &command)?;
         let secret_files = self.secret_files_not_granted();
+        let known_secret_files = self.known_secret_files().filter(|_| !self.permissions().reads_secret_files);
         // A module that is not built in could learn the content from exit codes.
-        let view = match self.permissions().grant.builtin {
-            true => View { watched: secret_files, ..View::default() },
-            false => View { hidden: secret_files, ..View::default() },
+        let is_builtin = self.permissions().grant.builtin;
+        let view = match is_builtin {
+            true => View { watched: secret_files, known_secret_files, ..View::default() },
+            false => View { hidden: secret_files, known_secret_files, ..View::default() },
         };
         let report = self.query_program(&command, view)?;
+        if !is_builtin && report.opened_moved_secret == Some(true) {
+            return Err(CallError::UnsafePath(format!(
+                "`{}` opens a file with a secret that somebody has moved",
+                command.program
+            )));
+        }
         Ok(self.finished(report, &command))
     }
 
@@ -82,8 +90,8 @@ impl HostContext {
     /// Converts a report for the guest. Withholds the output if the program may have read a secret.
     fn finished(&self, mut report: Report, command: &Command) -> wit::Finished {
         let known = self.node().known_secrets();
-        let withheld =
-            command.withholds() || report.touched_watched || known.are_in(&report.stdout) || known.are_in(&report.stderr);
+        let has_read_secret = report.touched_watched || report.opened_moved_secret == Some(true);
+        let withheld = command.withholds() || has_read_secret || known.are_in(&report.stdout) || known.are_in(&report.stderr);
         let told = |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
         wit::Finished {
             status: match report.ended {

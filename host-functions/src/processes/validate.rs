@@ -77,9 +77,14 @@ impl HostContext {
         let is_secret = |object: &&PlannedObject| object.content().is_some_and(|content| content.is_secret);
         let mut watched = self.node().secret_files().existing(self.node().root());
         watched.extend(planned.iter().filter(is_secret).map(|object| object.path.clone()));
-        let report = self.query_program(command, View { objects: planned, watched, ..View::default() })?;
+        let known_secret_files = self.known_secret_files();
+        let report = self.query_program(command, View { objects: planned, watched, known_secret_files, ..View::default() })?;
         let output = Zeroizing::new([report.stdout.as_slice(), report.stderr.as_slice()].concat());
-        let is_withheld = command.withholds() || self.permissions().conceals_content() || report.touched_watched;
+        let has_read_secret = report.touched_watched || report.opened_moved_secret.unwrap_or_else(|| self.has_movable_secret());
+        // Validators open private keys that no run wrote, and their messages are needed. So only a printed key counts.
+        let has_key =
+            memchr::memmem::find(&output, b"PRIVATE KEY-----").or(memchr::memmem::find(&output, b"KEY BLOCK-----")).is_some();
+        let is_withheld = command.withholds() || self.permissions().conceals_content() || has_read_secret || has_key;
         let output = (!is_withheld).then(|| String::from_utf8_lossy(&output).into_owned());
         Ok(Validated { ended: report.ended, output, blocked: report.blocked })
     }

@@ -96,11 +96,15 @@ impl SecretFiles {
         self.save.get().filter(|_| before != after).map_or(Ok(()), |save| save(&after))
     }
 
+    /// Returns the marked paths, also those without a file.
+    pub(crate) fn paths(&self) -> Vec<Vec<u8>> {
+        current(&self.marks.read().unwrap_or_else(PoisonError::into_inner)).into_iter().map(|file| file.path).collect()
+    }
+
     /// Returns the marked paths and password files at which a regular file exists.
     pub(crate) fn existing(&self, root: &Root) -> Vec<PathBuf> {
-        let files = current(&self.marks.read().unwrap_or_else(PoisonError::into_inner));
         let is_file = |stat: Stat| FileType::from_raw_mode(stat.st_mode).is_file();
-        let paths = files.into_iter().map(|file| file.path).chain(password_paths());
+        let paths = self.paths().into_iter().chain(password_paths());
         let existing = paths.filter(|path| entry(root, path).and_then(|(_, stat)| stat).is_some_and(is_file));
         existing.map(|path| OsStr::from_bytes(&path).into()).collect()
     }

@@ -19,7 +19,8 @@ pub struct Attributes {
     /// be combined with `command`.
     pub shell: Option<Word>,
     /// Absolute path that the command creates. The command runs only if nothing exists there. If
-    /// the path is still missing afterwards, the resource fails.
+    /// the path is still missing afterwards, the resource fails. If the command fails or is interrupted after
+    /// it has made the path, the resource is unresolved until you remove the path, or run `runtime recover --accept`.
     #[attribute(identity, exported)]
     pub creates: Option<AbsolutePath>,
     /// Guard: a program and its arguments. The command runs only if this program exits with code 0.

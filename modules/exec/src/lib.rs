@@ -71,8 +71,8 @@ impl ResourceType for Exec {
     type Work = work::Work;
     type Applied = work::Applied;
 
-    fn check(desired: &Desired, _context: &Context) -> NodeResult<CheckResult<work::Work>> {
-        work::check(desired)
+    fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<work::Work>> {
+        work::check(desired, context.follows_failure)
     }
 
     fn apply(desired: &Desired, work: &work::Work, _context: &Context) -> NodeResult<(Outcome, work::Applied)> {
@@ -87,7 +87,7 @@ impl ResourceType for Exec {
         work::refresh(desired)
     }
 
-    fn recover(_desired: &Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
-        work::recover()
+    fn recover(desired: &Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
+        work::recover(desired)
     }
 }

@@ -16,6 +16,9 @@ use crate::word;
 /// Maximum length of the output that an error quotes, in bytes.
 const LAST_WORDS: usize = 1_000;
 
+/// Advice for a command that has failed after it made the path in `creates`.
+const WAY_OUT: &str = "remove it to run the command again, or keep it with `runtime recover --accept ADDRESS`";
+
 /// Data that `check` passes to `apply`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Work {
@@ -30,7 +33,10 @@ pub struct Applied {
 }
 
 /// Checks whether the command is needed.
-pub fn check(desired: &Desired) -> NodeResult<CheckResult<Work>> {
+pub fn check(desired: &Desired, follows_failure: bool) -> NodeResult<CheckResult<Work>> {
+    if follows_failure && let Some(path) = leftover(desired)? {
+        return Ok(CheckResult::CannotPlan(format!("the command failed, and has left `{path}`: {WAY_OUT}")));
+    }
     let Some(ids) = Ids::find(desired)? else { return nobody_yet(desired) };
     if !desired.sockets.is_empty() {
         log::info(&format!("the guards may connect to {}", desired.sockets.join(", ")));
@@ -120,8 +126,11 @@ fn observed(desired: &Desired) -> Option<Value> {
 /// Leaves an interrupted command to the next run, which evaluates the guards again. A command with
 /// `always` runs again, and one with `refresh_only` waits for the refresh that is still pending.
 /// The host has already killed its remaining processes.
-#[expect(clippy::unnecessary_wraps, reason = "the lifecycle requires a `Result`")]
-pub fn recover() -> NodeResult<()> {
+pub fn recover(desired: &Desired) -> NodeResult<()> {
+    if let Some(path) = leftover(desired)? {
+        let diagnostic = Diagnostic::at("creates", format!("the command did not succeed, and has left `{path}`")).hint(WAY_OUT);
+        return Err(LifecycleError::Failed(Failure { effect_class: EffectClass::PartialChange, diagnostic }));
+    }
     log::info("the interrupted command was killed; it runs again if it is still needed");
     Ok(())
 }
@@ -192,12 +201,15 @@ fn failed(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError 
     LifecycleError::Failed(Failure { effect_class: EffectClass::UnknownOutcome, diagnostic })
 }
 
-/// Adds a warning if the failed command has left the path in `creates`, which makes the next run skip it.
+/// Returns the path in `creates` if it exists. After a failure it proves nothing, but the next run would skip the command.
+fn leftover(desired: &Desired) -> NodeResult<Option<&str>> {
+    let Some(path) = &desired.creates else { return Ok(None) };
+    Ok(guard::is_there(path)?.then_some(path))
+}
+
 fn with_leftover(desired: &Desired, mut error: LifecycleError) -> LifecycleError {
-    if let (Some(path), LifecycleError::Failed(failure)) = (&desired.creates, &mut error)
-        && guard::is_there(path).unwrap_or(false)
-    {
-        failure.diagnostic.message += &format!("; it has left `{path}`, and does not run again until you remove that");
+    if let (Ok(Some(path)), LifecycleError::Failed(failure)) = (leftover(desired), &mut error) {
+        failure.diagnostic.message += &format!("; it has left `{path}`: {WAY_OUT}");
     }
     error
 }

@@ -40,9 +40,6 @@ pub fn list_locales() -> Command {
 /// Files that may contain the locale. The first that exists is used.
 pub const LOCALES: [&str; 2] = ["/etc/locale.conf", "/etc/default/locale"];
 
-/// Lines that mark the addresses in `/etc/hosts`.
-const MARKERS: [&str; 2] = ["# BEGIN host", "# END host"];
-
 /// Desired state of the machine. What is `None` stays as it is.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -56,6 +53,8 @@ pub struct Desired {
     /// Names by address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub entries: Option<BTreeMap<String, Vec<String>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub section: Option<String>,
 }
 
 /// Part of the desired state that is stored in a text file.
@@ -94,6 +93,7 @@ impl Desired {
             timezone: Attributes::timezone(parameters)?,
             locale: Attributes::locale(parameters)?,
             entries: Attributes::entries(parameters)?,
+            section: Attributes::section(parameters)?,
         };
         desired.check()?;
         Ok(desired)
@@ -125,7 +125,19 @@ impl Desired {
             return Err(Diagnostic::at("entries", "`entries` has an invalid address or name")
                 .hint("write `{ \"10.0.0.5\" = [\"db1.example.org\", \"db1\"] }`"));
         }
+        if self.section.as_ref().is_some_and(|name| !is_host_name(name) || self.entries.is_none()) {
+            return Err(Diagnostic::at("section", "`section` needs `entries`, and a name of letters, digits, `-` and `_`"));
+        }
         Ok(())
+    }
+
+    /// Returns the name of the block in `/etc/hosts`.
+    fn block_name(&self) -> String {
+        self.section.as_ref().map_or_else(|| "host".to_owned(), |section| format!("host {section}"))
+    }
+
+    fn markers(&self) -> [String; 2] {
+        ["BEGIN", "END"].map(|side| format!("# {side} {}", self.block_name()))
     }
 
     /// Returns true if the declared locale is none of those that the C library always has.
@@ -150,7 +162,8 @@ impl Desired {
             footprint = footprint.effect(Effect::program(LOCALE_PROGRAM, &["query"]));
         }
         if self.entries.is_some() {
-            footprint = footprint.effect(Effect::edit_path("/etc/hosts", "block host")).affects("/etc/hosts");
+            footprint =
+                footprint.effect(Effect::edit_path("/etc/hosts", &format!("block {}", self.block_name()))).affects("/etc/hosts");
         }
         footprint
     }
@@ -173,7 +186,7 @@ impl Desired {
             Part::Entries => {
                 let entries = self.entries.iter().flatten();
                 let content: String = entries.map(|(address, names)| format!("{address} {}\n", names.join(" "))).collect();
-                lines.replace_block(MARKERS, (!content.is_empty()).then_some(&content))?;
+                lines.replace_block(self.markers().each_ref().map(String::as_str), (!content.is_empty()).then_some(&content))?;
                 self.check_earlier_entries(&lines.list)?;
             }
         }
@@ -195,7 +208,8 @@ impl Desired {
 
     /// Fails if a line before the block gives a declared name another address, which the resolver would return first.
     fn check_earlier_entries(&self, lines: &[String]) -> Result<(), Diagnostic> {
-        for (index, line) in lines.iter().take_while(|line| *line != MARKERS[0]).enumerate() {
+        let [begin, _] = self.markers();
+        for (index, line) in lines.iter().take_while(|line| **line != begin).enumerate() {
             let mut words = line.split_whitespace().take_while(|word| !word.starts_with('#'));
             let Some(found) = words.next().and_then(|address| address.parse::<IpAddr>().ok()) else { continue };
             let addresses = |name: &str| -> Vec<IpAddr> {
@@ -230,7 +244,7 @@ impl Desired {
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {
-        let Self { hostname, timezone, locale, entries } = self;
+        let Self { hostname, timezone, locale, entries, section: _ } = self;
         TestedState::new(&serde_json::json!({ "hostname": hostname, "timezone": timezone, "locale": locale, "entries": entries }))
     }
 }
@@ -245,6 +259,7 @@ mod tests {
             timezone: Some("Europe/Berlin".into()),
             locale: Some("C.UTF-8".into()),
             entries: Some([("10.0.0.5".into(), vec!["db1.example.org".into(), "db1".into()])].into()),
+            section: None,
         }
     }
 

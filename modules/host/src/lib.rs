@@ -35,6 +35,9 @@ pub struct Attributes {
     /// Names for addresses in `/etc/hosts`, such as `{ "10.0.0.5" = ["db1"] }`. Other lines stay.
     #[attribute(identity)]
     pub entries: Option<BTreeMap<String, Vec<String>>>,
+    /// Name for these `entries`. Several resources can have entries if their sections differ, such as one in each role.
+    #[attribute(identity)]
+    pub section: Option<String>,
 }
 
 impl Definition for Host {

@@ -148,6 +148,15 @@ fn escaped(text: &str) -> String {
     text.replace(' ', "\\040")
 }
 
+/// Returns the mount point of an entry, without `.` and repeated slashes. `None` for any other line.
+fn mount_point(line: &str) -> Option<String> {
+    let mut fields = line.split_whitespace();
+    fields.next().filter(|device| !device.starts_with('#'))?;
+    let path = fields.next()?.strip_prefix('/')?.replace("\\040", " ");
+    let names: Vec<&str> = path.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
+    Some(format!("/{}", names.join("/")))
+}
+
 pub fn unmount(path: &str) -> Command {
     Command::new(UNMOUNT).argument(path)
 }
@@ -201,11 +210,21 @@ impl Desired {
         self.entry.as_ref().filter(|entry| self.live && !entry.options.iter().any(|option| option == "noauto"))
     }
 
+    /// Returns the table in which each entry whose mount point `is_same` accepts names the declared path.
+    pub fn without_aliases<E>(&self, text: &str, is_same: impl Fn(&str) -> Result<bool, E>) -> Result<String, E> {
+        let line = |line: &str| match mount_point(line).filter(|found| *found != self.path) {
+            Some(found) if is_same(&found)? => {
+                let mut fields: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+                fields[1] = escaped(&self.path);
+                Ok(fields.join(" ") + &line[line.trim_end().len()..])
+            }
+            _ => Ok(line.to_owned()),
+        };
+        text.split_inclusive('\n').map(line).collect()
+    }
+
     fn is_own(&self, line: &str) -> bool {
-        let (mut fields, own) = (line.split_whitespace(), escaped(&self.path));
-        let names = |path| str::split(path, '/').filter(|name| !matches!(*name, "" | "."));
-        fields.next().is_some_and(|device| !device.starts_with('#'))
-            && fields.next().is_some_and(|path| path.starts_with('/') && names(path).eq(names(&own)))
+        mount_point(line).is_some_and(|found| found == self.path)
     }
 
     /// Returns true if the table has other options. Without an entry, it has none.

@@ -112,6 +112,12 @@ pub struct State {
     /// Text of `/etc/fstab`. `None` if it does not exist.
     #[serde(skip)]
     table: Option<String>,
+    /// Text that it must have.
+    #[serde(skip)]
+    edited: String,
+    /// True if the table declares other options, which the kernel may not show.
+    #[serde(skip)]
+    has_other_options: bool,
     entry: bool,
     mounted: Option<Mounted>,
     /// True if the directory contains files that a mount would hide.
@@ -151,9 +157,7 @@ impl Step {
             (Some(_), None) => Some(Self::Mount),
             (Some(_), Some(Mounted { is_declared: false, .. })) => Some(Self::Replace),
             // The kernel does not show all options, such as those of NFS.
-            (Some(entry), Some(_)) if desired.changes_options(state.table.as_deref().unwrap_or_default()) => {
-                Some(Self::Remount(entry.options()))
-            }
+            (Some(entry), Some(_)) if state.has_other_options => Some(Self::Remount(entry.options())),
             (Some(entry), Some(mounted)) => {
                 let option =
                     entry.differing(&mounted.options).or_else(|| entry.differing_value(&mounted.options).map(String::as_str));
@@ -188,7 +192,14 @@ impl StateType for Mount {
             mounted => (false, mounted.before_change("read the mount point")?),
         };
         let mounted = mounted.map(|mount| Mounted { is_declared: mount.is_from_source, options: mount.options });
-        let entry = desired.edit(table.as_deref().unwrap_or_default()) == table.as_deref().unwrap_or_default();
+        let text = table.as_deref().unwrap_or_default();
+        let is_same = |other: &str| match kernel::is_same_mount_point(path, other.as_bytes()) {
+            Err(HostError::InvalidArgument(_)) => Ok(false),
+            is_same => is_same.before_change("compare the mount points of the table"),
+        };
+        let plain = desired.without_aliases(text, is_same)?;
+        let (edited, has_other_options) = (desired.edit(&plain), desired.changes_options(&plain));
+        let entry = edited == text;
         let has_files =
             mounted.is_none() && desired.path != "/" && desired.mounted().is_some() && !desired::is_of_kernel(&desired.path) && {
                 let object = Object::open(path).before_change("open the mount point")?;
@@ -203,16 +214,15 @@ impl StateType for Mount {
         let overridden = text_file::observe(&unit)?
             .filter(is_in_way)
             .map(|_| format!("systemd takes this mount from `{unit}`; remove that file"));
-        Ok(State { table, entry, mounted, has_files, is_offline, overridden })
+        Ok(State { table, edited, has_other_options, entry, mounted, has_files, is_offline, overridden })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes =
             Vec::from_iter(state.overridden.as_deref().map(|reason| Change::new("path", None, None, reason)).transpose()?);
         if !state.entry {
-            let text = desired.edit(state.table.as_deref().unwrap_or_default());
             let change = Change::new("device", None, None, format!("`{TABLE}` differs"))?;
-            changes.push(change.content(TABLE.as_bytes(), text_file::content(&text)));
+            changes.push(change.content(TABLE.as_bytes(), text_file::content(&state.edited)));
         }
         let change = match Step::needed(desired, state) {
             None => return Ok(changes),
@@ -271,7 +281,7 @@ impl StateType for Mount {
             }
         }
         let before = state.table.as_deref().unwrap_or_default();
-        table().write(before, desired.edit(before), UNCHANGED, &mut progress)?;
+        table().write(before, state.edited.clone(), UNCHANGED, &mut progress)?;
         Ok(Outcome::changed())
     }
 
@@ -316,7 +326,16 @@ mod tests {
         let desired = testing::compile::<Mount>(&data(), testing::any_digest).unwrap();
         let step = |mounted: Option<(bool, &str)>| {
             let mounted = mounted.map(|(is_declared, option)| Mounted { is_declared, options: vec![option.into()] });
-            let state = State { table: None, entry: true, mounted, has_files: false, is_offline: false, overridden: None };
+            let state = State {
+                table: None,
+                edited: String::new(),
+                has_other_options: false,
+                entry: true,
+                mounted,
+                has_files: false,
+                is_offline: false,
+                overridden: None,
+            };
             Step::needed(&desired, &state)
         };
         assert_eq!(step(None), Some(Step::Mount));

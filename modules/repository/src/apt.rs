@@ -1,8 +1,11 @@
 //! Other sources of apt. It stops working if two of them have the same address and suite, but another key.
 
+use runtime_sdk::processes::{self, Command, Status};
 use runtime_sdk::readers::files_in;
-use runtime_sdk::text_file::read_text;
-use runtime_sdk::{Effect, NodeResult};
+use runtime_sdk::text_file::{observe, read_text};
+use runtime_sdk::{Effect, NodeResult, Progress, log};
+
+pub const APT_GET: &str = "/usr/bin/apt-get";
 
 const LIST: &str = "/etc/apt/sources.list";
 const DIRECTORY: &str = "/etc/apt/sources.list.d";
@@ -17,8 +20,50 @@ struct Source {
     key: Option<String>,
 }
 
-pub fn effects() -> [Effect; 3] {
-    [LIST.to_owned(), DIRECTORY.to_owned(), format!("{DIRECTORY}/**")].map(Effect::read_path)
+pub fn effects() -> impl Iterator<Item = Effect> {
+    let paths = [LIST.to_owned(), DIRECTORY.to_owned(), format!("{DIRECTORY}/**"), APT_GET.to_owned()];
+    paths.map(Effect::read_path).into_iter().chain([Effect::program(APT_GET, &["run"])])
+}
+
+/// Returns the command that fetches the release file of the sources at `path`, and checks its signature.
+pub fn update(path: &str) -> Command {
+    let sources = format!("Dir::Etc::sourcelist={path}");
+    let options = [
+        &sources,
+        "Dir::Etc::sourceparts=-",
+        // In apt's own directory, the release file would make all other lists seem new.
+        "Dir::State=/var/cache/apt",
+        "Dir::State::lists=runtime",
+        "Dir::Cache::pkgcache=",
+        "Debug::NoLocking=1",
+        "Acquire::Retries=0",
+        "Acquire::http::Timeout=15",
+        "Acquire::Languages=none",
+        "Acquire::IndexTargets::deb::Packages::DefaultEnabled=false",
+    ];
+    let command = Command::new(APT_GET).argument("update").argument("--no-list-cleanup").argument("--error-on=any");
+    options.iter().fold(command, |command, option| command.argument(format!("-o{option}").as_str()))
+}
+
+/// Returns apt's message if it refuses what the server of the sources at `path` sends. A server that does not answer only
+/// causes a warning.
+pub fn refusal(path: &str, progress: &mut Progress) -> NodeResult<Option<String>> {
+    if observe(APT_GET)?.is_none() {
+        return Ok(None);
+    }
+    let finished = progress.stepwise("let apt try the repository", processes::run(&update(path)))?;
+    if finished.status == Status::Exited(0) {
+        return Ok(None);
+    }
+    let stderr = String::from_utf8_lossy(&finished.stderr);
+    let is_refusal = |line: &&str| {
+        line.contains("GPG error") || line.contains("signature") || line.contains("not signed") || line.contains("Release file")
+    };
+    let refusal = stderr.lines().find(is_refusal).map(str::to_owned);
+    if refusal.is_none() {
+        log::warning(&format!("apt could not check the repository: {}", finished.last_words(300).unwrap_or_default()));
+    }
+    Ok(refusal)
 }
 
 /// Returns the sources in all files but the one at `path`, each with its place.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use runtime_sdk::files::Content;
 use runtime_sdk::node::{not_supported, unchanged};
-use runtime_sdk::text_file::UNCHANGED;
+use runtime_sdk::text_file::{UNCHANGED, read_text};
 use runtime_sdk::{
     Action, Asset, AssetRef, AttributeType, Capability, Change, Compiled, Context, Definition, DefinitionError, DefinitionResult,
     Diagnostic, Effect, FileName, Footprint, FoundFile, HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile,
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use openpgp::Fingerprint;
 
 /// Time limit of a change.
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Slot of the key.
 const KEY: &str = "key";
@@ -37,7 +37,8 @@ pub struct Attributes {
     /// Name of the repository in the files of the package manager.
     #[attribute(identity, exported)]
     pub name: FileName,
-    /// Address of the repository.
+    /// Address of the repository. After a change, apt fetches it once. If apt refuses its signature or finds no release,
+    /// the resource fails, and the old files return. A server that does not answer causes a warning.
     pub url: Option<Field>,
     /// `absent` removes the repository and its key. Installed packages stay, and so does a key that rpm or
     /// pacman has imported.
@@ -283,7 +284,9 @@ impl Definition for Repository {
         ];
         let facts = Capability::new("facts", "read", "*", "to find the package manager");
         let import = Capability::new("processes", "run", pacman::PACMAN_KEY, "to make pacman trust declared keys");
-        scopes.into_iter().flat_map(|scope| [read(scope), write(scope)]).chain([facts, import]).collect()
+        let find = Capability::new("files", "read", apt::APT_GET, "to find apt");
+        let update = Capability::new("processes", "run", apt::APT_GET, "to let apt try a repository and its key");
+        scopes.into_iter().flat_map(|scope| [read(scope), write(scope)]).chain([facts, import, find, update]).collect()
     }
 
     fn footprint(parameters: &Parameters) -> DefinitionResult<Footprint> {
@@ -324,7 +327,14 @@ impl Definition for Repository {
         desired.check()?;
         let semantics = Semantics::new(footprint(&desired.name, desired.fingerprints.is_some()), TIMEOUT);
         let semantics = ["facts.read", "files.read", "files.write"].into_iter().fold(semantics, Semantics::capability);
-        let commands = pacman::commands(desired);
+        let mut commands = pacman::commands(desired);
+        commands.extend(
+            Manager::Apt
+                .paths(&desired.name)
+                .last()
+                .filter(|_| desired.ensure == Presence::Present)
+                .map(|path| apt::update(path)),
+        );
         let semantics = if commands.is_empty() { semantics } else { semantics.capability("processes.run") };
         let semantics = commands.iter().map(|command| Program::new(true, command)).fold(semantics, Semantics::program);
         match &desired.key {
@@ -403,7 +413,17 @@ impl StateType for Repository {
         for directory in DIRECTORIES.into_iter().filter(is_needed) {
             owned_files::make_directory(directory, UNCHANGED, &mut progress)?;
         }
+        let is_tried = state.manager == Manager::Apt && desired.ensure == Presence::Present;
+        let as_it_is = |file: &OwnedFile| Ok(OwnedFile::text(&file.path, file.attribute, read_text(&file.path)?));
+        let old: Vec<OwnedFile> = files.iter().filter(|_| is_tried).map(as_it_is).collect::<NodeResult<_>>()?;
         owned_files::apply(&files, &state.files, &mut progress)?;
+        if let Some(sources) = old.last()
+            && let Some(refusal) = apt::refusal(&sources.path, &mut progress)?
+        {
+            owned_files::apply(&old, &owned_files::read(&old)?, &mut progress)?;
+            let error = Diagnostic::new(format!("apt refuses the repository, so its files are as before: {refusal}"));
+            return Err(progress.failed(error.hint("check `url`, `suites` and `key`")));
+        }
         if let Some(pacman) = &state.pacman {
             pacman.apply(desired, &mut progress)?;
         }

@@ -85,11 +85,12 @@ const UNIT_LISTS: [&str; 44] = [
 ];
 
 /// Directories of units and their drop-ins. Of two files with one name, systemd reads the first.
-const UNIT_DIRECTORIES: [&str; 5] = [
+const UNIT_DIRECTORIES: [&str; 6] = [
     "/etc/systemd/system.control",
     "/run/systemd/system.control",
     "/etc/systemd/system",
     "/run/systemd/system",
+    "/usr/local/lib/systemd/system",
     "/usr/lib/systemd/system",
 ];
 
@@ -159,6 +160,11 @@ fn known_validator(path: &str) -> Option<(ValidationProgram, Vec<&'static str>)>
 /// Returns the main file of the program that judges the files in `directory`.
 pub fn main_file(directory: &str) -> Option<&'static str> {
     VALIDATORS.iter().find(|(_, known, ..)| known.trim_end_matches('/') == directory).map(|(main, ..)| *main)
+}
+
+/// Returns true if the files of a program that judges them lie in this directory, or beneath it.
+pub fn has_judged_files(directory: &str) -> bool {
+    VALIDATORS.iter().any(|(_, known, ..)| known.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/')))
 }
 
 /// Checks the name of a file in a well-known directory.
@@ -256,7 +262,7 @@ impl Reader {
                 "sysctl",
                 Dialect::Systemd,
                 "/etc/sysctl.conf",
-                &["/etc/sysctl.d", "/run/sysctl.d", "/usr/lib/sysctl.d"],
+                &["/etc/sysctl.d", "/run/sysctl.d", "/usr/local/lib/sysctl.d", "/usr/lib/sysctl.d"],
                 ".conf",
             ),
             reader("the database", Dialect::MySql, "/etc/mysql/mariadb.cnf", &mysql, ".cnf"),
@@ -269,7 +275,7 @@ impl Reader {
         let daemon =
             path.strip_prefix("/etc/systemd/").and_then(|rest| rest.split_once(".conf")).filter(|(name, _)| !name.contains('/'));
         let daemon = daemon.map(|(name, _)| {
-            let directories = ["/etc", "/run", "/usr/lib"].map(|top| format!("{top}/systemd/{name}.conf.d"));
+            let directories = ["/etc", "/run", "/usr/local/lib", "/usr/lib"].map(|top| format!("{top}/systemd/{name}.conf.d"));
             reader(
                 "systemd",
                 Dialect::Systemd,

@@ -164,7 +164,11 @@ impl TextFile<'_> {
             return Ok(());
         }
         let object = progress.harmless(&format!("open `{path}`"), Object::open(path.as_bytes()))?;
-        progress.harmless(&format!("look at `{path}`"), object.observe(Detail::empty()))?;
+        let found = progress.harmless(&format!("look at `{path}`"), object.observe(Detail::empty()))?;
+        if found.is_some_and(|found| found.links > 1) {
+            let error = Diagnostic::at("path", format!("`{path}` has other hard links, which would keep the old text"));
+            return Err(progress.failed(error.hint("replace it with a copy, or the others with symbolic links")));
+        }
         let staged = object.stage(&content(&text), attributes);
         let staged = progress.harmless(&format!("write `{path}`"), staged)?;
         if self.read()?.unwrap_or_default() != before {

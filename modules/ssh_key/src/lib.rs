@@ -130,6 +130,7 @@ impl Desired {
         let home = self.directory().and_then(|directory| directory.strip_suffix("/.ssh")).filter(|home| !home.is_empty());
         effects
             .chain(sshd)
+            .chain(self.in_home.then(|| Effect::user(&self.user.0, &["read"])))
             .chain(home.map(Effect::read_path))
             .chain((self.in_home && self.user.0 != "root").then(|| Effect::home(&self.user.0)))
             .fold(TextFile::footprint(&self.path, None, self.parts()), Footprint::effect)
@@ -335,7 +336,19 @@ fn wrong_permissions(desired: &Desired) -> NodeResult<Option<String>> {
             )));
         }
     }
-    Ok(None)
+    locked_account(desired)
+}
+
+/// Returns a reason if the account is locked, and sshd does not use PAM. It then refuses every login of the user.
+fn locked_account(desired: &Desired) -> NodeResult<Option<String>> {
+    let Some(sshd) = Reader::of(SSHD_CONFIG).filter(|_| desired.in_home) else { return Ok(None) };
+    let uses_pam = sshd.value_for_user("UsePAM", &desired.user.0, text_file::read_text)?;
+    if uses_pam.is_some_and(|value| value.eq_ignore_ascii_case("yes")) || text_file::observe(SSHD_CONFIG)?.is_none() {
+        return Ok(None);
+    }
+    let login = accounts::read_login(&desired.user.0).before_change("look up the lock of the account")?;
+    let reason = "sshd has no `UsePAM yes`, so it refuses the keys of a locked account; set `locked = false` for the user";
+    Ok(login.is_some_and(|login| login.has_lock_mark).then(|| reason.to_owned()))
 }
 
 /// Creates the directory of a missing file, and returns the attributes of that file.

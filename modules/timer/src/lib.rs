@@ -67,6 +67,7 @@ impl Definition for Timer {
         vec![
             Capability::new("files", "read", "/etc/systemd/**", "to compare declared timers"),
             Capability::new("files", "read", "/run/systemd/**", "to find drop-ins that override a timer"),
+            Capability::new("files", "read", "/usr/local/lib/systemd/system/**", "to find drop-ins that override a timer"),
             Capability::new("files", "read", "/usr/lib/systemd/system/**", "to find services that a timer would hide"),
             Capability::new("files", "write", "/etc/systemd/system/*", "to write declared timers"),
             Capability::new("processes", "query", ANALYZE, "to check schedules, and to show the next run"),

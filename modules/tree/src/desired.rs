@@ -42,14 +42,29 @@ pub struct Desired {
 
 pub fn footprint(path: &str, validate: Option<&ValidationProgram>) -> Footprint {
     let footprint = Footprint::empty().effect(Effect::need_directory(path)).effect(Effect::fill_directory(path)).affects(path);
-    let examples = ["conf", "cnf", "ini"].map(|extension| format!("{path}/a.{extension}"));
-    let example = examples.iter().find(|example| Reader::of(example).is_some()).unwrap_or(&examples[0]);
-    let others =
-        readers::effects(example, validate.is_some()).into_iter().filter(|effect| !effect.key.starts_with(path.as_bytes()));
+    let is_within = |key: &[u8]| key.strip_prefix(path.as_bytes()).is_some_and(|rest| rest.is_empty() || rest.starts_with(b"/"));
+    let others = readers::effects(&example(path), validate.is_some()).into_iter().filter(|effect| !is_within(&effect.key));
     validate.map(ValidationProgram::effect).into_iter().chain(others).fold(footprint, Footprint::effect)
 }
 
+/// Returns the path of a file in the directory, for which its reader is known if it has one.
+fn example(directory: &str) -> String {
+    let example = |extension| format!("{directory}/a.{extension}");
+    ["conf", "cnf", "ini", "service"]
+        .map(example)
+        .into_iter()
+        .find(|path| Reader::of(path).is_some())
+        .unwrap_or_else(|| example("conf"))
+}
+
 impl Desired {
+    /// Returns true if the footprint covers all that checking the file at `path` needs.
+    fn can_ask_reader(&self, path: &str) -> bool {
+        let is_validated =
+            readers::validator(path).is_none() || readers::main_file(&self.path).is_some() || self.validate.is_some();
+        is_validated && (Reader::of(path).is_none() || Reader::of(&example(&self.path)).is_some())
+    }
+
     pub fn check(&self) -> DefinitionResult<()> {
         path::check(&self.path).map_err(|error| error.at("path"))?;
         if self.path == "/" {
@@ -59,7 +74,7 @@ impl Desired {
         if let Some((name, _)) = others.into_iter().find(|(_, is_set)| *is_set && self.source.is_some()) {
             return Err(Diagnostic::at(name, format!("`{name}` cannot be combined with `source`")).into());
         }
-        if self.source.is_some() && readers::main_file(&self.path).is_some() {
+        if self.source.is_some() && readers::has_judged_files(&self.path) {
             return Err(Diagnostic::at(
                 "source",
                 "a copied directory cannot be validated, and a wrong file in this one stops its program",
@@ -94,6 +109,11 @@ impl Desired {
             return Err(Diagnostic::at("files", "`files` has the same name for a file and a directory").into());
         }
         names.iter().try_for_each(|name| readers::check_name(&self.at(name), "files"))?;
+        if let Some(path) = names.iter().map(|name| self.at(name)).find(|path| !self.can_ask_reader(path)) {
+            let message = format!("a `tree` in `{}` cannot check that `{path}` is valid and takes effect", self.path);
+            let hint = "declare it with `file`, or with a `tree` for the directory of drop-ins that holds it";
+            return Err(Diagnostic::at("files", message).hint(hint).into());
+        }
         for (attribute, principal) in [("owner", &self.owner), ("group", &self.group)] {
             if principal.as_ref().is_some_and(|principal| !principal.is_valid()) {
                 return Err(Principal::refusal(attribute).into());

@@ -103,7 +103,7 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
     for (name, text) in revealed.as_ref().unwrap_or(desired).texts() {
         declared.insert(name.clone());
         let path = desired.at(name);
-        let is_asked = |reader: &Reader| state.overridden.is_none() && !name.contains('/') && reader.has_directory(&desired.path);
+        let is_asked = |reader: &Reader| state.overridden.is_none() && !reader.has_defaults_in(&path);
         if let Some(reader) = Reader::of(&path).filter(is_asked) {
             state.overridden = reader.overridden(&path, text.as_str(), &|_| true, read_text)?;
         }

@@ -102,7 +102,7 @@ fn user_change(desired: &Desired, checked: &State, found: &Found) -> UserChange 
             .map(str::to_owned),
         locked: desired
             .locked
-            .filter(|wanted| checked.has_password == Some(false) || login.is_none_or(|login| login.locked != *wanted)),
+            .filter(|locked| checked.has_password == Some(false) || login.is_none_or(|login| !login.has_lock(*locked))),
     }
 }
 
@@ -145,7 +145,8 @@ mod tests {
             locked: Some(true),
             ..desired(Presence::Present)
         };
-        let login = Some(LoginState { locked: true, expires: Expiry::Day(1), password_ages: Ages::default(), has_hash: true });
+        let login =
+            Some(LoginState { locked: true, expires: Expiry::Day(1), password_ages: Ages::default(), has_lock_mark: true });
         let change = user_change(&wanted, &State { login, ..state(Some(found())) }, &found());
         assert_eq!(
             (change.id, change.group.as_deref(), change.comment.as_deref(), change.shell.as_deref()),
@@ -164,7 +165,8 @@ mod tests {
         let mut hash = Asset::pending();
         hash.assign("secret:user.web/password_hash".into());
         let wanted = Desired { locked: Some(false), password_hash: Some(hash), ..desired(Presence::Present) };
-        let login = Some(LoginState { locked: false, expires: Expiry::Never, password_ages: Ages::default(), has_hash: true });
+        let login =
+            Some(LoginState { locked: false, expires: Expiry::Never, password_ages: Ages::default(), has_lock_mark: false });
         let checked = State { login, has_password: Some(false), ..state(Some(found())) };
         let change = user_change(&wanted, &checked, &found());
         assert_eq!((change.password.as_deref(), change.locked), (Some("secret:user.web/password_hash"), Some(false)));

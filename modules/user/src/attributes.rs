@@ -52,8 +52,8 @@ pub struct Attributes {
     pub shell: Option<Shell>,
     /// First day on which the account cannot be used, as `2030-06-30`, or `never`.
     pub expires: Option<Expiry>,
-    /// If true, no password is accepted. SSH keys still work: to block them as well, let the
-    /// account expire with `expires`.
+    /// If true, no password is accepted. SSH keys still work if sshd uses PAM: to block them as well, let the
+    /// account expire with `expires`. False removes the lock, and an account without a password still accepts none.
     pub locked: Option<bool>,
     /// Password hash in the format of crypt(5) (`$6$…`, `$y$…`). Without `locked`, a locked password stays locked.
     pub password_hash: Option<Sensitive<PasswordHash>>,

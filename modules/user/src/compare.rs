@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{Change, Diagnostic, Ensure as _, LifecycleError, NodeResult, Presence, Value};
+use runtime_sdk::{Change, Diagnostic, Ensure as _, NodeResult, Presence, Value};
 use serde_json::json;
 
 use crate::attributes::Membership;
@@ -17,9 +17,8 @@ const NEW: &str = "set on creation";
 /// Returns the differences, or an empty list if the node is as desired.
 ///
 /// # Errors
-/// If a difference cannot be changed: the user exists only in a directory service, the user has
-/// the id 0 and would be removed or get another id, or an account without a password hash would be
-/// unlocked.
+/// If a difference cannot be changed: the user exists only in a directory service, or it has
+/// the id 0 and would be removed or get another id.
 pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     if state.user.as_ref().is_some_and(|found| found.uid == 0) {
         keep_superuser(desired)?;
@@ -227,24 +226,15 @@ fn expires(desired: &Desired, state: &State, found: Option<&Found>) -> NodeResul
 fn locked(desired: &Desired, state: &State, found: Option<&Found>) -> NodeResult<Option<Change>> {
     let Some(wanted) = desired.locked else { return Ok(None) };
     let own = state.login.filter(|_| found.is_some());
-    if own.is_some_and(|login| login.locked == wanted) {
+    if own.is_some_and(|login| login.has_lock(wanted)) {
         return Ok(None);
-    }
-    if !wanted && desired.password_hash.is_none() && !own.is_some_and(|login| login.has_hash) {
-        return Err(nothing_to_unlock());
     }
     let reason = match (found.is_some(), wanted) {
         (false, _) => NEW,
         (true, true) => "the account accepts a password",
-        (true, false) => "the account accepts no password",
+        (true, false) => "the account is locked",
     };
     Change::new("locked", own.map(|login| json!(login.locked)), Some(json!(wanted)), reason).map(Some)
-}
-
-fn nothing_to_unlock() -> LifecycleError {
-    unchanged(
-        Diagnostic::at("locked", "the account has no password hash to unlock").hint("set `password_hash`, or remove `locked`"),
-    )
 }
 
 /// Compares the password hash. The change shows neither the old nor the new hash.
@@ -263,7 +253,7 @@ mod tests {
     use crate::expiry::Expiry;
     use crate::state::LoginState;
     use crate::testing::{desired, found, names as account_names, state};
-    use runtime_sdk::{AccountId, AccountName, Asset, EffectClass};
+    use runtime_sdk::{AccountId, AccountName, Asset, EffectClass, LifecycleError};
 
     fn told(desired: &Desired, state: &State) -> Vec<(String, String)> {
         changes(desired, state).unwrap().into_iter().map(|change| (change.attribute, change.reason)).collect()
@@ -273,8 +263,8 @@ mod tests {
         told(desired, state).into_iter().map(|(attribute, _)| attribute).collect()
     }
 
-    fn login(locked: bool, has_hash: bool) -> Option<LoginState> {
-        Some(LoginState { locked, expires: Expiry::Never, password_ages: Ages::default(), has_hash })
+    fn login(locked: bool, has_lock_mark: bool) -> Option<LoginState> {
+        Some(LoginState { locked, expires: Expiry::Never, password_ages: Ages::default(), has_lock_mark })
     }
 
     #[test]
@@ -391,20 +381,14 @@ mod tests {
     }
 
     #[test]
-    fn unlocking_requires_password_hash() {
+    fn account_without_password_can_be_unlocked() {
         let unlocked = Desired { locked: Some(false), ..desired(Presence::Present) };
         let with = |login| State { login, ..state(Some(found())) };
-        assert_eq!(told(&unlocked, &with(login(false, true))), []);
-        assert_eq!(told(&unlocked, &with(login(true, true))), [("locked".into(), "the account accepts no password".into())]);
-        for state in [with(login(true, false)), state(None)] {
-            let LifecycleError::Failed(failure) = changes(&unlocked, &state).unwrap_err() else { panic!() };
-            assert_eq!(
-                (failure.effect_class, failure.diagnostic.attribute.as_deref()),
-                (EffectClass::BeforeChange, Some("locked"))
-            );
-        }
+        assert_eq!(told(&unlocked, &with(login(false, false))), []);
+        assert_eq!(told(&unlocked, &with(login(true, false))), []);
+        assert_eq!(told(&unlocked, &with(login(true, true))), [("locked".into(), "the account is locked".into())]);
         let with_hash = Desired { password_hash: Some(Asset::pending()), ..unlocked };
-        assert_eq!(attributes(&with_hash, &with(login(true, false))), ["locked", "password_hash"]);
+        assert_eq!(attributes(&with_hash, &with(login(true, true))), ["locked", "password_hash"]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use runtime_sdk::accounts::{self, Password};
+use runtime_sdk::accounts;
 use runtime_sdk::{Conflict, HostCall as _, NodeResult, Presence, ResourceId, Safety, log};
 use serde::Serialize;
 
@@ -63,9 +63,16 @@ pub struct LoginState {
     pub expires: Expiry,
     #[serde(skip_serializing_if = "Ages::is_empty")]
     pub password_ages: Ages,
-    /// True if the account has a password hash that can be unlocked.
+    /// True if somebody has locked the account, or a tool has created it so.
     #[serde(skip)]
-    pub has_hash: bool,
+    pub has_lock_mark: bool,
+}
+
+impl LoginState {
+    /// Returns true if the account fits this value of `locked`. One without a password and without a lock fits both.
+    pub fn has_lock(self, locked: bool) -> bool {
+        if locked { self.locked } else { !self.has_lock_mark }
+    }
 }
 
 impl From<accounts::User> for Found {
@@ -151,7 +158,7 @@ fn login_state(login: accounts::Login) -> LoginState {
         locked: login.locked,
         expires: Expiry::of(login.expires),
         password_ages: login.ages.into(),
-        has_hash: login.password == Password::Hash,
+        has_lock_mark: login.has_lock_mark,
     }
 }
 

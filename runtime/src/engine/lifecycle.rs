@@ -193,7 +193,9 @@ impl Attempt {
         let (desired, context) = self.prepare(FUNCTION, Phase::Check, Some(desired), reason)?;
         let guest = &self.guest;
         let answer = guest.call_check(&mut self.store, &desired, &context).await;
-        match self.answer(FUNCTION, answer)? {
+        let (answer, exposed_secret) = (self.answer(FUNCTION, answer)?, self.host().exposed_secret.take());
+        match answer {
+            wit::CheckResult::InSync(_) if let Some(message) = exposed_secret => Err(LifecycleError::exposed(message).into()),
             wit::CheckResult::InSync(reading) => Ok(CheckResult::InSync(Reading {
                 observed: self.kept(FUNCTION, reading.observed)?,
                 outputs: self.outputs(FUNCTION, reading.outputs)?,

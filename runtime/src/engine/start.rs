@@ -114,7 +114,7 @@ pub(super) fn configuration() -> wasmtime::Config {
         // Only for backtraces and profilers. They would be a sixth of the compiled code.
         .generate_address_map(false)
         .debug_symbols(false)
-        // Only for debuggers. In a static program, its registration takes quadratic time.
-        .native_unwind_info(false);
+        // Only for debuggers, but Windows requires it. In a static program, its registration takes quadratic time.
+        .native_unwind_info(cfg!(windows));
     config
 }

@@ -59,7 +59,7 @@ fn create_user(name: &str, user: &NewUser) -> Result<Vec<Step>, CallError> {
         parent.filter(|(parent, _)| !matches!(*parent, "" | "/home")).map(|(parent, _)| Step::new("mkdir", ["-p", parent]));
     let mut steps: Vec<Step> = parent.into_iter().chain(own_group).chain([Step::new("adduser", arguments)]).collect();
     steps.extend(user.groups.iter().map(|group| Step::new("addgroup", [name, group])));
-    steps.extend(user.password.as_ref().map(|_| Step::password(name, user.locked)));
+    steps.extend((user.password.is_some() || !user.locked).then(|| Step::password(name, user.locked)));
     Ok(steps)
 }
 
@@ -87,6 +87,8 @@ fn change_user(name: &str, change: &UserChange, login: Login) -> Result<Vec<Step
     if password.is_some() {
         let stays_locked = login.locked && login.password == Password::Hash;
         steps.push(Step::password(name, locked.unwrap_or(stays_locked)));
+    } else if *locked == Some(false) && login.password != Password::Hash {
+        steps.extend(login.has_lock_mark.then(|| Step::password(name, false)));
     } else if let Some(locked) = locked.filter(|locked| *locked != login.locked) {
         steps.push(Step::new("passwd", [if locked { "-l" } else { "-u" }, name]));
     }
@@ -122,7 +124,8 @@ mod tests {
         steps(job).map(|steps| steps.iter().map(line).collect())
     }
 
-    const UNLOCKED: Login = Login { password: Password::Hash, locked: false, expires: None, ages: PasswordAges::EMPTY };
+    const UNLOCKED: Login =
+        Login { password: Password::Hash, locked: false, has_lock_mark: false, expires: None, ages: PasswordAges::EMPTY };
 
     fn now() -> User {
         User {
@@ -141,7 +144,7 @@ mod tests {
     #[test]
     fn create_user_sets_primary_group() {
         let system = NewUser { system: true, id: Some(7), ..NewUser::default() };
-        let expected = ["addgroup -S web", "adduser -D -S -H -u 7 -G web web"];
+        let expected = ["addgroup -S web", "adduser -D -S -H -u 7 -G web web", "chpasswd -e"];
         assert_eq!(lines(&Job::CreateUser { name: "web", user: &system }).unwrap(), expected);
         let user = NewUser {
             group: Some("www".into()),

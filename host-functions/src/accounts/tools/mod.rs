@@ -41,6 +41,9 @@ pub(super) struct Step {
     password: Option<PasswordLine>,
 }
 
+/// Password field that no password matches. With the `!` of the tools, an sshd without PAM would refuse keys too.
+const NO_PASSWORD: &str = "*";
+
 /// Line that sets the password hash of a user. A locked one gets a `!` before the hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct PasswordLine {
@@ -53,7 +56,7 @@ impl Step {
         Self { tool, arguments: arguments.into_iter().map(Into::into).collect(), password: None }
     }
 
-    /// Creates a step that sets the password of `name`. The runner adds the hash.
+    /// Creates a step that sets the password of `name`. The runner adds the hash, or [`NO_PASSWORD`].
     fn password(name: &str, locked: bool) -> Self {
         let line = PasswordLine { name: name.to_owned(), locked };
         Self { tool: "chpasswd", arguments: vec!["-e".to_owned()], password: Some(line) }

@@ -14,7 +14,7 @@ use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{MemfdFlags, Mode, OFlags};
 use zeroize::Zeroizing;
 
-use super::{DIRECTORIES, Family, Step};
+use super::{DIRECTORIES, Family, NO_PASSWORD, Step};
 use crate::error::CallError;
 use crate::processes::native::own_root;
 use crate::text::with_output;
@@ -52,7 +52,7 @@ pub(super) fn step(
 ) -> Result<(), CallError> {
     let input = step.password.as_ref().map(|line| {
         let mut input = Zeroizing::new(format!("{}:{}", line.name, if line.locked { "!" } else { "" }).into_bytes());
-        input.extend(hash.map_or(&b"!"[..], |hash| hash.as_slice()));
+        input.extend(hash.map_or(NO_PASSWORD.as_bytes(), |hash| hash.as_slice()));
         input.push(b'\n');
         input
     });

@@ -1,8 +1,8 @@
 //! Builds the command lines of the shadow suite: `useradd`, `usermod` and similar tools.
 
-use super::{Job, Step};
+use super::{Job, NO_PASSWORD, Step};
 use crate::accounts::change::{GroupChange, NewGroup, NewUser, UserChange};
-use crate::accounts::entry::{Group, Login, PasswordAges, User};
+use crate::accounts::entry::{Group, Login, Password, PasswordAges, User};
 
 /// Returns the commands for `job`, in order.
 pub(super) fn steps(job: &Job<'_>) -> Vec<Step> {
@@ -56,6 +56,7 @@ fn create_user(name: &str, user: &NewUser) -> Vec<Step> {
     arguments.flag(if user.make_home { "--create-home" } else { "--no-create-home" }, true);
     arguments.value("--shell", user.shell.as_ref());
     arguments.value("--expiredate", user.expires);
+    arguments.value("--password", (user.password.is_none() && !user.locked).then_some(NO_PASSWORD));
     let mut steps = vec![arguments.of("useradd", name)];
     if user.system && user.expires.is_some() {
         // `useradd --system` ignores the date.
@@ -88,7 +89,9 @@ fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec
     arguments.value("--expiredate", change.expires.map(|day| day.map(|day| day.to_string()).unwrap_or_default()));
     if change.password.is_none() {
         arguments.flag("--lock", change.locked == Some(true) && !login.locked);
-        arguments.flag("--unlock", change.locked == Some(false) && login.locked);
+        let unlocks = change.locked == Some(false) && login.has_lock_mark;
+        arguments.flag("--unlock", unlocks && login.password == Password::Hash);
+        arguments.value("--password", (unlocks && login.password != Password::Hash).then_some(NO_PASSWORD));
     }
     let mut steps = Vec::new();
     if !arguments.0.is_empty() {
@@ -97,7 +100,7 @@ fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec
     steps.extend(ages(name, change.ages));
     // A password field without a hash counts as locked, but nobody locked the account. A new hash
     // therefore unlocks it unless the change locks it explicitly.
-    let stays_locked = login.locked && login.password == crate::accounts::entry::Password::Hash;
+    let stays_locked = login.locked && login.password == Password::Hash;
     steps.extend(change.password.as_ref().map(|_| Step::password(name, change.locked.unwrap_or(stays_locked))));
     steps
 }
@@ -144,7 +147,6 @@ fn joined(groups: &[String]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::accounts::entry::Password;
 
     fn lines(job: &Job<'_>) -> Vec<String> {
         let line = |step: &Step| {
@@ -172,7 +174,7 @@ mod tests {
     }
 
     fn login(password: Password, locked: bool) -> Login {
-        Login { password, locked, expires: None, ages: PasswordAges::EMPTY }
+        Login { password, locked, has_lock_mark: locked, expires: None, ages: PasswordAges::EMPTY }
     }
 
     fn changed(change: &UserChange, now: &User, login: Login) -> Vec<String> {
@@ -182,7 +184,10 @@ mod tests {
     #[test]
     fn create_user_passes_only_given_options() {
         let none = NewUser::default();
-        assert_eq!(lines(&Job::CreateUser { name: "web", user: &none }), ["useradd --user-group --no-create-home web"]);
+        assert_eq!(
+            lines(&Job::CreateUser { name: "web", user: &none }),
+            ["useradd --user-group --no-create-home --password * web"]
+        );
         let all = NewUser {
             id: Some(200),
             system: true,

@@ -51,20 +51,28 @@ pub(super) fn watch(order: &Order, launched: Launched, host: BorrowedFd<'_>, dea
     if let Ok(failure) = serde_json::from_slice(&failures.kept) {
         return Err(failure);
     }
-    let of = |ended| ConfinedStatus { ended, blocked: Vec::new() };
     let ended = match (why, status) {
         (Why::HostGone, _) => return Err(Failure::other("watching the program", "the host process has exited")),
-        (Why::Late, _) => Some(of(Ended::TimedOut)),
+        (Why::Late, _) => Some(ConfinedStatus::of(Ended::TimedOut)),
         (Why::Ended, Some(status)) => serde_json::from_slice(&status.kept).ok(),
-        (Why::Ended, None) => ended.map(of),
+        (Why::Ended, None) => ended.map(ConfinedStatus::of),
     };
     let missing = || Failure::other("watching the program", "the program ended without an exit status");
-    let ConfinedStatus { ended, blocked } = ended.ok_or_else(missing)?;
+    let ConfinedStatus { ended, blocked, opened_moved_secret } = ended.ok_or_else(missing)?;
     let cut = stdout.cut || stderr.cut;
     let touched_watched = watch.is_some_and(|watch| watch.has_events());
     // The program chooses the names of sockets, so they are output too.
-    let blocked = if touched_watched { Vec::new() } else { blocked };
-    Ok(Report { ended, stdout: stdout.kept, stderr: stderr.kept, cut, left_processes, blocked, touched_watched })
+    let blocked = if touched_watched || opened_moved_secret == Some(true) { Vec::new() } else { blocked };
+    Ok(Report {
+        ended,
+        stdout: stdout.kept,
+        stderr: stderr.kept,
+        cut,
+        left_processes,
+        blocked,
+        touched_watched,
+        opened_moved_secret,
+    })
 }
 
 /// Reason why the watch has ended.

@@ -140,6 +140,15 @@ pub(super) struct ConfinedStatus {
     pub(super) ended: Ended,
     /// See [`Report::blocked`](super::Report::blocked).
     pub(super) blocked: Vec<String>,
+    /// See [`Report::opened_moved_secret`](super::Report::opened_moved_secret).
+    pub(super) opened_moved_secret: Option<bool>,
+}
+
+impl ConfinedStatus {
+    /// Returns the status of a program of which only the end is known.
+    pub(super) fn of(ended: Ended) -> Self {
+        Self { ended, blocked: Vec::new(), opened_moved_secret: None }
+    }
 }
 
 /// Runs as the first process of the program's namespaces. Sets up the confinement, starts the
@@ -153,8 +162,9 @@ fn first_of_namespace(
     watch: Option<&confine::FileWatch>,
 ) {
     let pair = || confine::pair().map_err(|errno| Failure::other("creating a pipe", errno));
+    let opens = view.known_secret_files.as_deref().and_then(confine::OpenWatch::new);
     let prepared = follow_parent(ends.failures.as_fd())
-        .and_then(|()| confine::enclose(order.root.as_deref(), view, watch))
+        .and_then(|()| confine::enclose(order.root.as_deref(), view, watch, opens.as_ref()))
         .and_then(|enclosure| Ok((enclosure, pair()?)));
     let (enclosure, (offer, listener)) = match prepared {
         Ok(prepared) => prepared,
@@ -166,10 +176,11 @@ fn first_of_namespace(
         Ok(child) => {
             drop(failures);
             let blocked = listener.answer(child, enclosure.open_sockets(view));
-            await_program(child, status, || {
+            await_program(child, status, |ended| {
                 let listed =
                     processes.as_ref().filter(|watch| watch.was_listed()).map(|_| confine::ProcessListWatch::PATH.to_owned());
-                blocked.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().chain(listed).collect()
+                let blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().chain(listed).collect();
+                ConfinedStatus { ended, blocked, opened_moved_secret: opens.as_ref().and_then(confine::OpenWatch::finish) }
             });
         }
         Err(failure) => tell(failures, &failure),
@@ -186,7 +197,7 @@ fn first_in_root(order: &Order, ends: Ends) {
     match in_child(|| program(order, ends, Place::Root)) {
         Ok(child) => {
             drop(failures);
-            await_program(child, status, Vec::new);
+            await_program(child, status, ConfinedStatus::of);
         }
         Err(failure) => tell(failures, &failure),
     }
@@ -198,13 +209,12 @@ fn enter_root(order: &Order) -> Result<(), Failure> {
     entered.map_err(|errno| Failure::other("changing to the root of the node", errno))
 }
 
-fn await_program(program: Pid, status: OwnedFd, blocked: impl Fn() -> Vec<String>) {
+fn await_program(program: Pid, status: OwnedFd, describe: impl Fn(Ended) -> ConfinedStatus) {
     loop {
         match rustix::process::wait(WaitOptions::empty()) {
             Ok(Some((pid, ended))) if pid == program => {
                 if let Some(ended) = ended_as(ended) {
-                    let blocked = blocked();
-                    let text = serde_json::to_vec(&ConfinedStatus { ended, blocked }).unwrap_or_default();
+                    let text = serde_json::to_vec(&describe(ended)).unwrap_or_default();
                     let _ = File::from(status).write_all(&text);
                     return;
                 }

@@ -108,6 +108,9 @@ pub struct Report {
     pub blocked: Vec<String>,
     /// True if a confined program may have read a file of [`View::watched`].
     pub touched_watched: bool,
+    /// True if a confined program has opened a secret that is not in [`View::known_secret_files`]. `None` if the kernel
+    /// does not say, as in a container with its own users.
+    pub opened_moved_secret: Option<bool>,
 }
 
 /// Error of the helper.
@@ -172,6 +175,7 @@ struct ReportHead {
     left_processes: bool,
     blocked: Vec<String>,
     touched_watched: bool,
+    opened_moved_secret: Option<bool>,
 }
 
 impl Manner {
@@ -246,6 +250,7 @@ pub(super) fn write_report(to: &mut impl Write, report: &Result<Report, Failure>
         left_processes: report.left_processes,
         blocked: report.blocked.clone(),
         touched_watched: report.touched_watched,
+        opened_moved_secret: report.opened_moved_secret,
     });
     write_head(to, &head)?;
     if let Ok(report) = report {
@@ -265,8 +270,8 @@ pub(super) fn read_report(from: &mut impl Read) -> io::Result<Result<Report, Fai
     let mut left = MAX_PART;
     let stdout = read_bytes(from, head.stdout, &mut left)?;
     let stderr = read_bytes(from, head.stderr, &mut left)?;
-    let ReportHead { ended, cut, left_processes, blocked, touched_watched, .. } = head;
-    Ok(Ok(Report { ended, stdout, stderr, cut, left_processes, blocked, touched_watched }))
+    let ReportHead { ended, cut, left_processes, blocked, touched_watched, opened_moved_secret, .. } = head;
+    Ok(Ok(Report { ended, stdout, stderr, cut, left_processes, blocked, touched_watched, opened_moved_secret }))
 }
 
 fn write_head(to: &mut impl Write, head: &impl Serialize) -> io::Result<()> {

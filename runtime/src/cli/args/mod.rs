@@ -163,7 +163,10 @@ impl NodeCommand {
                 let operands = [args.owner.to_string()].into_iter().chain(object).collect();
                 (&args.hosts, args.state.arguments().chain(noop).collect(), operands)
             }
-            Self::Recover(args) => (&args.hosts, args.node.arguments().collect(), Vec::new()),
+            Self::Recover(args) => {
+                let accepted = args.accept.iter().map(|id| format!("--accept={id}"));
+                (&args.hosts, args.node.arguments().chain(accepted).collect(), Vec::new())
+            }
             Self::Export(args) => {
                 let flags = [("--manual-packages", args.manual_packages), ("--enabled-services", args.enabled_services)];
                 let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned());

@@ -285,6 +285,9 @@ pub struct RecoverArgs {
     /// changes.
     #[arg(conflicts_with = "on")]
     pub bundle: Option<PathBuf>,
+    /// Accept what the change of this resource has left, once you have checked it
+    #[arg(long, value_name = "ADDRESS")]
+    pub accept: Vec<ResourceId>,
     #[command(flatten)]
     pub node: NodeOptions,
     #[command(flatten)]

@@ -15,7 +15,7 @@ use crate::report::{line, paragraph};
 
 pub(super) fn run(args: &RecoverArgs, environment: &Environment) -> Result<Answer, CliError> {
     let request = context::node_request(args.bundle.as_deref(), &args.node, RunMode::Apply, environment)?;
-    let recovery = pipeline::recover(&request);
+    let recovery = pipeline::recover(&request, &args.accept);
     let recovery = match &args.bundle {
         Some(bundle) => recovery.map_err(CliError::with_bundle(bundle))?,
         None => recovery?,
@@ -45,7 +45,8 @@ mod tests {
 
     #[test]
     fn unresolved_changes_have_hints() {
-        let open = Unresolved { reason: "it cannot\u{1b} say".to_owned(), hint: Some("look at it".to_owned()) };
+        let open =
+            Unresolved { reason: "it cannot\u{1b} say".to_owned(), hint: Some("look at it".to_owned()), has_leftover: false };
         let unresolved = BTreeMap::from([("file.b".parse().unwrap(), open)]);
         let left = answer(&Recovery { recovered: vec!["file.a".parse().unwrap()], unresolved });
         insta::assert_snapshot!(left.text, @r#"

@@ -78,6 +78,7 @@ impl Compiler {
             Repetition::Instance { value, .. } => value.own_marks().taint(),
             _ => Taint::None,
         };
+        let is_repeated_by_facts = taint == Taint::Host;
         let control = self.control(declaration, &mut origins, &mut taint);
         let is_sound = self.declared[&declaration.id].sound;
         let compiled = match &control {
@@ -92,19 +93,26 @@ impl Compiler {
         };
         compiled.resource.control = control?.map(Box::new);
         compiled.origins.join(&origins);
-        compiled.is_guarded_by_facts = taint != Taint::None && !self.is_guarded_by_host(declaration);
+        compiled.is_guarded_by_facts = is_repeated_by_facts || (taint != Taint::None && !self.is_guarded_by_host(declaration));
         Some(compiled)
     }
 
-    /// Returns true if one condition that must hold reads the file of hosts, and nothing about which a host can lie.
+    /// Returns true if one condition that must hold reads the file of hosts, and nothing about which a host can lie, and
+    /// if no other narrows it by facts that identify a host.
     fn is_guarded_by_host(self: &Arc<Self>, declaration: &Declaration) -> bool {
         let Some(gate) = &declaration.meta.control else { return false };
         let required = gate.if_.iter().flat_map(|condition| operands(condition, Operator::And));
         let forbidden = gate.unless.iter().flat_map(|condition| operands(condition, Operator::Or));
-        required.chain(forbidden).filter(|condition| self.reads_host(condition)).any(|condition| {
-            let value = self.evaluation.expression(declaration, condition, &Scope(Arc::clone(self)));
-            value.is_ok_and(|value| value.marks().taint() == Taint::None)
-        })
+        let mut has_host_test = false;
+        for condition in required.chain(forbidden) {
+            let Ok(value) = self.evaluation.expression(declaration, condition, &Scope(Arc::clone(self))) else { continue };
+            match value.marks().taint() {
+                Taint::None => has_host_test |= self.reads_host(condition),
+                Taint::Host if value.is_known() => return false,
+                Taint::System | Taint::Host => {}
+            }
+        }
+        has_host_test
     }
 
     /// Returns true if the expression reads `host`, itself or through locals.
@@ -149,7 +157,7 @@ impl Compiler {
             if is_sensitive || holders.contains(&resource.id) {
                 let guard = if resource.control.is_some() { "control" } else { "for_each" };
                 let summary = format!("only a `{guard}` on facts keeps the secret of `{}` from other hosts", resource.id);
-                let hint = "a host can lie about its facts: test `host.name` or `host.labels`".to_owned();
+                let hint = "a host can lie about its facts: test `host.name` or `host.labels` in their place".to_owned();
                 let message = Diagnostic::error(&self.declaration(&resource.id).span, summary).hint(hint);
                 self.evaluation.add(Diagnostic { severity: Severity::Warning, ..message });
             }

@@ -43,6 +43,8 @@ pub struct Reason {
     pub prior: Option<Prior>,
     /// Resources whose changes cause a refresh.
     pub changed: Vec<ResourceId>,
+    /// True if the last change failed, and is not recovered yet.
+    pub follows_failure: bool,
 }
 
 /// A difference of one attribute, reported by the module.
@@ -173,6 +175,15 @@ pub struct LifecycleError {
     pub denied: bool,
     /// True if the type or the node does not support the operation.
     pub unsupported: bool,
+}
+
+impl LifecycleError {
+    /// Returns the error for a file that matches the manifest, but not the policy's row for its secret.
+    pub(super) fn exposed(message: String) -> Self {
+        let hint = Some("declare a `mode`, `owner` and `group` that the `secret` row of the policy allows".to_owned());
+        let diagnostic = Diagnostic { message, hint, attribute: None };
+        Self { effect: EffectClass::BeforeChange, diagnostic, denied: true, unsupported: false }
+    }
 }
 
 /// Reason why a lifecycle call failed.

@@ -26,6 +26,7 @@ pub(super) fn context(remaining_ms: u64, reason: &Reason) -> Result<wit::Context
         staging_name: reason.staging_name.clone(),
         prior: reason.prior.as_ref().map(prior).transpose()?,
         changed: reason.changed.iter().map(convert::resource_id).collect(),
+        follows_failure: reason.follows_failure,
     })
 }
 

@@ -136,6 +136,18 @@ pub(super) fn check_part(whole: &Value, taint: Taint, span: &SourceSpan) -> Resu
     Err(Failure::Fatal(Box::new(selects_secret(span).note(note))))
 }
 
+/// Checks that the function does not take apart a text with both a file and a fact. The fact could change how the rest is read.
+fn check_part_of_file(name: &str, text: &Value, span: &SourceSpan) -> Result<(), Failure> {
+    let is_mixed =
+        matches!(text.data(), Data::Text(_)) && text.marks().taint() == Taint::Host && text.marks().file() != FileUse::None;
+    if !is_mixed || DIGESTS.contains(&name) || name.ends_with("sensitive") {
+        return Ok(());
+    }
+    let note =
+        format!("`{name}` takes apart a text that has both a file and a fact: call it on the file alone, then add the fact");
+    Err(Failure::Fatal(Box::new(selects_file(span).note(note))))
+}
+
 /// Checks that no tainted argument of the function picks from another one, or from itself. Returns marks for the result.
 pub(super) fn check_arguments(name: &str, arguments: &[Value], span: &SourceSpan) -> Result<Marks, Failure> {
     let is_pattern = |value: &Value| !matches!(value.data(), Data::Text(text) if !text.starts_with('/'));
@@ -157,6 +169,7 @@ pub(super) fn check_arguments(name: &str, arguments: &[Value], span: &SourceSpan
         if replaces_pattern || !(COMBINING.contains(&name) || PRESERVING.contains(&name)) || (name == "lookup" && !keeps_members)
         {
             check_part(selector, taint, span)?;
+            check_part_of_file(name, selector, span)?;
         }
         for (_, other) in arguments.iter().enumerate().filter(|(other, _)| *other != index && can_pick(index, *other)) {
             marks.join(&selected(other.clone(), taint, span)?.marks());

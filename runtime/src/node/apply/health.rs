@@ -102,6 +102,7 @@ mod tests {
         let bytes = |text: &str| zeroize::Zeroizing::new(text.as_bytes().to_vec());
         Report {
             touched_watched: false,
+            opened_moved_secret: None,
             ended,
             stdout: bytes(stdout),
             stderr: bytes(stderr),

@@ -3,7 +3,7 @@
 //!
 //! This does not mean that the old operation succeeded: the resource is checked like any other
 //! afterwards. If the module cannot do it, a change of a lost run stays open and blocks its
-//! resource. A change that failed in a completed run never blocks, since the next check finds what
+//! resource. A change that failed in a completed run blocks only if the module says that a check would miss what
 //! it left. Only the node's journal decides what is open, never a clock.
 
 use std::collections::BTreeMap;
@@ -16,10 +16,12 @@ use serde_json::Value as Json;
 
 use super::gate::open_gate;
 use super::{denials, group, verdict};
-use crate::engine::{Attempt, AttemptLimits, Interrupted, OperationReason, Reason, Validated, canonical_json, on_large_stack};
+use crate::engine::{
+    Attempt, AttemptError, AttemptLimits, Interrupted, OperationReason, Reason, Validated, canonical_json, on_large_stack,
+};
 use crate::model::desired_state::{DesiredState, RecordedProvider};
 use crate::model::ids::{ResourceId, TypeName};
-use crate::model::report::Phase;
+use crate::model::report::{EffectClass, Phase};
 use crate::node::admission::{AdmittedModule, AdmittedProviders};
 use crate::node::journal::{JournalError, JournalHandle, Operation, Resolution};
 use crate::node::resolve::{SelectedProvider, permissions};
@@ -36,6 +38,8 @@ pub struct Unresolved {
     pub reason: String,
     /// Advice for the operator.
     pub hint: Option<String>,
+    /// True if the module has found a part of the change that it can neither complete nor remove.
+    pub has_leftover: bool,
 }
 
 /// Modules that recovery can use.
@@ -73,7 +77,9 @@ pub async fn recover(
         *recovery.spent.entry(intent.resource.clone()).or_default() += began.elapsed();
         match recovered {
             Ok(()) => recovery.recovered.push(intent.resource.clone()),
-            Err(unresolved) if intent.status.is_lost() => drop(recovery.unresolved.insert(intent.resource.clone(), unresolved)),
+            Err(unresolved) if intent.status.is_lost() || unresolved.has_leftover => {
+                drop(recovery.unresolved.insert(intent.resource.clone(), unresolved))
+            }
             Err(Unresolved { reason, .. }) => {
                 journal.resolve(journal.adopt(intent), Resolution::Abandoned, Some(reason))?;
                 recovery.recovered.push(intent.resource.clone());
@@ -94,7 +100,7 @@ async fn recover_one(
         && let Err(why) = group::end(path)
     {
         let reason = format!("cannot end the processes of the change: {why}");
-        return Ok(Err(Unresolved { reason, hint: Some("end these processes, and run again".into()) }));
+        return Ok(Err(Unresolved { reason, hint: Some("end these processes, and run again".into()), has_leftover: false }));
     }
     if let Operation::Perform(_) = intent.operation {
         // A shared action has no object to repair. The next check finds out if it is still needed.
@@ -128,6 +134,7 @@ fn usable_module<'a>(
     found.ok_or_else(|| Unresolved {
         reason: format!("no available module can recover the change that `{type_name}` {} started", intent.component.short()),
         hint: Some(format!("pass a bundle with the component {} to `runtime recover`", intent.component)),
+        has_leftover: false,
     })
 }
 
@@ -137,7 +144,7 @@ async fn make_safe(
     node: &Arc<Node>,
     token: &crate::node::journal::IntentToken,
 ) -> Result<(), Unresolved> {
-    let unresolved = |reason: String| Unresolved { reason, hint: None };
+    let unresolved = |reason: String| Unresolved { reason, hint: None, has_leftover: false };
     let recorded: Json = serde_json::from_str(&intent.desired).map_err(|error| unresolved(error.to_string()))?;
     let managed = DesiredState::read(recorded, admitted.module.description().has_providers).map_err(unresolved)?;
     let desired = &managed.desired;
@@ -164,6 +171,7 @@ async fn make_safe(
     let ended = attempt.recover(&desired, &operation, &reason).await;
     let seen = denials::of(&mut attempt);
     let module = intent.resource.type_name.as_str();
+    let has_leftover = matches!(&ended, Err(AttemptError::Module(error)) if error.effect == EffectClass::PartialChange);
     let verdict = match ended {
         Ok(()) if attempt.host().denied_change().is_none() => {
             attempt.host().discard_left_over();
@@ -173,7 +181,7 @@ async fn make_safe(
         Err(error) => verdict::of_error(module, Phase::Recover, error, &seen),
     };
     let hint = verdict.failure.hint.as_deref().map_or_else(|| WHAT_TO_DO.into(), line);
-    Err(Unresolved { reason: line(&verdict.failure.message), hint: Some(hint) })
+    Err(Unresolved { reason: line(&verdict.failure.message), hint: Some(hint), has_leftover })
 }
 
 /// Returns a provider that can recover its part: the same component, or one with the same schema
@@ -198,13 +206,14 @@ fn provider(
             recorded.component.short()
         ),
         hint: Some(format!("pass a bundle with the component {} to `runtime recover`", recorded.component)),
+        has_leftover: false,
     })?;
     let said = on_large_stack(|| admitted.provider.validate(&recorded.options, &validated.footprint, Some(desired)));
-    let said = said.map_err(|error| Unresolved { reason: error.to_string(), hint: None })?;
+    let said = said.map_err(|error| Unresolved { reason: error.to_string(), hint: None, has_leftover: false })?;
     let effects: Vec<_> = validated.footprint.effects.iter().chain(&said.footprint.effects).cloned().collect();
     let resource = (&intent.resource, &validated.semantics);
     SelectedProvider::new(admitted, resource, &effects, (recorded.options.clone(), &said.semantics), limits)
-        .map_err(|reason| Unresolved { reason, hint: None })
+        .map_err(|reason| Unresolved { reason, hint: None, has_leftover: false })
 }
 
 fn operation_reason(operation: &Operation) -> OperationReason {

@@ -43,6 +43,8 @@ pub struct Run {
     pub created_parts: BTreeSet<Claim>,
     /// Resources whose interrupted change is not recovered yet, and the reason.
     pub unresolved: BTreeMap<ResourceId, Unresolved>,
+    /// Resources whose last change failed, and is not recovered yet. Empty in an apply, which recovers them first.
+    pub failed: BTreeSet<ResourceId>,
     /// Resources whose record this version of their module cannot read, and the reason.
     pub incompatible: BTreeMap<ResourceId, String>,
     /// Resources whose last creation was interrupted. Their objects may exist without a record.

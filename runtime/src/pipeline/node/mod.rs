@@ -81,12 +81,12 @@ pub fn explain_policy(path: &Path) -> Result<String, RunError> {
 }
 
 /// Settles the open changes of interrupted runs. Uses the modules of this program and those of the
-/// request's bundle, if it has one.
+/// request's bundle, if it has one. The objects of `accepted` resources stay as they are if recovery fails.
 ///
 /// # Errors
 /// If the state or the bundle cannot be used.
-pub fn recover(request: &NodeRequest) -> Result<Recovery, RunError> {
-    recovery::recover(request)
+pub fn recover(request: &NodeRequest, accepted: &[crate::model::ids::ResourceId]) -> Result<Recovery, RunError> {
+    recovery::recover(request, accepted)
 }
 
 /// Returns the facts of the node whose `/` is `root`. Most facts are gathered on first use.

@@ -11,7 +11,7 @@ use super::time::milliseconds;
 use crate::model::ids::{OwnerName, ResourceId, RunId};
 use crate::node::admission::{Admitted, Builtins};
 use crate::node::apply::Unresolved;
-use crate::node::journal::{Journal, random_run_id};
+use crate::node::journal::{Journal, Resolution, random_run_id};
 use crate::node::state::{OpenIntent, RunEnding, RunKind, RunStart, Store};
 use crate::node::{admission, apply};
 use crate::pipeline::error::RunError;
@@ -28,8 +28,8 @@ pub struct Recovery {
 }
 
 /// Settles the open changes of all owners, with the modules of this program and of the request's
-/// bundle.
-pub(super) fn recover(request: &NodeRequest) -> Result<Recovery, RunError> {
+/// bundle. Those of the `accepted` resources are settled even if their module cannot do it.
+pub(super) fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recovery, RunError> {
     let bundle = request.bundle.as_ref().map(BundleFile::open).transpose()?;
     let mut store = Store::open(&location(request))?;
     require_policy(store.view(), request)?;
@@ -38,7 +38,12 @@ pub(super) fn recover(request: &NodeRequest) -> Result<Recovery, RunError> {
     let admitted = bundle.map(|bundle| context.admit(bundle)).transpose()?;
     let id = random_run_id();
     store.begin_run(&RunStart { run: id.clone(), kind: RunKind::Recover, owner: None, at: milliseconds() })?;
-    let (mut store, recovery) = settle_open(store, &id, None, admitted.as_ref(), &context)?;
+    let (mut store, mut recovery) = settle_open(store, &id, None, admitted.as_ref(), &context)?;
+    for intent in store.view().open_intents(None)?.into_iter().filter(|intent| accepted.contains(&intent.resource)) {
+        store.resolve(&id, intent.intent, Resolution::Abandoned, Some("accepted by the operator"))?;
+        recovery.unresolved.remove(&intent.resource);
+        recovery.recovered.push(intent.resource);
+    }
     let ending = if recovery.unresolved.is_empty() { RunEnding::Converged } else { RunEnding::Unresolved };
     store.end_run(&id, ending, milliseconds(), still_open(&recovery.unresolved).as_deref())?;
     Ok(Recovery { recovered: recovery.recovered, unresolved: recovery.unresolved })
@@ -107,6 +112,7 @@ pub(super) fn lost(open: &[OpenIntent]) -> BTreeMap<ResourceId, Unresolved> {
     let unresolved = |intent: &OpenIntent| Unresolved {
         reason: format!("run {} did not finish the change", intent.run),
         hint: Some("apply the bundle again, or run `runtime recover`".into()),
+        has_leftover: false,
     };
     open.iter().filter(|intent| intent.status.is_lost()).map(|intent| (intent.resource.clone(), unresolved(intent))).collect()
 }

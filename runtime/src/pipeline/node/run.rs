@@ -48,6 +48,7 @@ struct EarlierRuns {
     created_parts: BTreeSet<Claim>,
     interrupted_creations: BTreeSet<ResourceId>,
     unresolved: BTreeMap<ResourceId, Unresolved>,
+    failed: BTreeSet<ResourceId>,
     obligations: Vec<OpenObligation>,
     spent: BTreeMap<ResourceId, Duration>,
     fingerprints: SecretFingerprints,
@@ -65,7 +66,8 @@ pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
     run.check_origin(view)?;
     run.context.node.audit().name_run(run.owner().as_str(), None);
     let secrets = run.secrets()?;
-    let unresolved = recovery::lost(&view.open_intents(Some(run.owner()))?);
+    let open = view.open_intents(Some(run.owner()))?;
+    let unresolved = recovery::lost(&open);
     let kept = removals::add(&mut run.admitted, view, &run.context, &unresolved, false)?;
     run.note_undeclared(view, &unresolved, &kept.noted)?;
     let mut records = migration::records(view, &run.admitted)?;
@@ -86,6 +88,7 @@ pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
         created_parts: BTreeSet::new(),
         interrupted_creations: view.interrupted_creations(run.owner())?,
         unresolved,
+        failed: open.into_iter().map(|intent| intent.resource).collect(),
         obligations,
         spent: BTreeMap::new(),
         fingerprints,
@@ -264,7 +267,16 @@ impl<'r> NodeRun<'r> {
         let obligations = undeclared::open_obligations(store, &self.admitted)?;
         let Recovery { unresolved, spent, .. } = recovery;
         let interrupted_creations = store.view().interrupted_creations(self.owner())?;
-        let earlier = EarlierRuns { records, created_parts, interrupted_creations, unresolved, obligations, spent, fingerprints };
+        let earlier = EarlierRuns {
+            records,
+            created_parts,
+            interrupted_creations,
+            unresolved,
+            failed: BTreeSet::new(),
+            obligations,
+            spent,
+            fingerprints,
+        };
         Ok((resolved, earlier, trace))
     }
 
@@ -275,7 +287,8 @@ impl<'r> NodeRun<'r> {
         earlier: EarlierRuns,
         journal: Option<JournalHandle>,
     ) -> Result<Vec<ResourceReport>, RunError> {
-        let EarlierRuns { records, created_parts, interrupted_creations, unresolved, obligations, spent, fingerprints } = earlier;
+        let EarlierRuns { records, created_parts, interrupted_creations, unresolved, failed, obligations, spent, fingerprints } =
+            earlier;
         let (request, catalog, runtime) = (self.request, &self.admitted.catalog, self.context.runtime.handle());
         let mut run = Run {
             mode: request.mode,
@@ -288,6 +301,7 @@ impl<'r> NodeRun<'r> {
             recorded: records.recorded,
             created_parts,
             unresolved,
+            failed,
             incompatible: records.incompatible,
             interrupted_creations,
             groups: resolved.groups.clone(),

@@ -17,7 +17,7 @@ use rustix::mount::{
 use super::super::order::Failure;
 use super::super::view::{Network, View};
 use super::aliases::with_aliases;
-use super::{FileWatch, connections, planned};
+use super::{FileWatch, OpenWatch, connections, planned};
 
 const DEVICES: [&str; 5] = ["null", "zero", "full", "random", "urandom"];
 
@@ -79,7 +79,12 @@ impl Enclosure {
 /// Moves this process into a private copy of the node. It must be the first process of a process
 /// namespace.
 #[allow(clippy::disallowed_methods, reason = "reads the kernel's list of mounts")]
-pub(in super::super) fn enclose(root: Option<&Path>, view: &View, watch: Option<&FileWatch>) -> Result<Enclosure, Failure> {
+pub(in super::super) fn enclose(
+    root: Option<&Path>,
+    view: &View,
+    watch: Option<&FileWatch>,
+    opens: Option<&OpenWatch<'_>>,
+) -> Result<Enclosure, Failure> {
     let network = match view.network {
         Network::Node => CloneFlags::empty(),
         Network::Own => CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWIPC,
@@ -105,6 +110,11 @@ pub(in super::super) fn enclose(root: Option<&Path>, view: &View, watch: Option<
     planned::make(view).map_err(|error| Failure::confine("showing the planned files", error))?;
     for (watch, path) in watch.into_iter().flat_map(|watch| watched.iter().map(move |path| (watch, path))) {
         watch.add(path).map_err(|errno| Failure::other(format!("watching `{}`", path.display()), errno))?;
+    }
+    if let Some(opens) = opens {
+        for Mounted { path, .. } in mounts(&mountinfo, root).into_iter().filter(|mounted| !mounted.is_read_only_type) {
+            opens.add_mount(&Path::new("/").join(path));
+        }
     }
     for path in &hidden {
         hide(path).map_err(|errno| Failure::confine(format!("hiding `{}`", path.display()), errno))?;

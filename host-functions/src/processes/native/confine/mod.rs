@@ -27,7 +27,7 @@ use super::view::View;
 pub(super) use connections::{Offer, pair};
 pub(super) use copy::{Enclosure, enclose};
 pub(super) use rights::{UserNamespace, enter};
-pub(super) use watch::{FileWatch, ProcessListWatch};
+pub(super) use watch::{FileWatch, OpenWatch, ProcessListWatch};
 
 /// Drops every right outside the copy, in the process that becomes the program. Call it after all
 /// steps that need such rights.

@@ -173,7 +173,7 @@ impl<'a> Turn<'a> {
             self.end(Outcome::Skipped, Action::Skip, why);
             return Ok(());
         }
-        if self.repeat_check().await? {
+        if !self.run.failed.contains(self.ready.id()) && self.repeat_check().await? {
             return self.note_what_is_still_owed().await;
         }
         loop {
@@ -240,7 +240,8 @@ impl<'a> Turn<'a> {
                 return Ok(Next::Over);
             }
         };
-        let reason = Reason { prior: self.prior(), ..Reason::default() };
+        let follows_failure = self.run.failed.contains(self.ready.id());
+        let reason = Reason { prior: self.prior(), follows_failure, ..Reason::default() };
         if self.run.mode == RunMode::Apply && trace::is_traceable(self.ready) {
             attempt.host().start_trace();
         }

@@ -21,6 +21,7 @@ pub fn call(function: &str, with: &With<'_>) -> Option<Answer> {
         "facts#get" => Some(Ok(format!("{:?}", facts::get(&with.text("hostname"))))),
         "kernel#read-parameter" => seen(kernel::read_parameter(&with.text("net.ipv4.ip_forward"))),
         "kernel#set-parameter" => seen(kernel::set_parameter(&with.text("net.ipv4.ip_forward"), "rejected")),
+        "kernel#is-same-mount-point" => seen(kernel::is_same_mount_point(&with.path(), b"/none")),
         "kernel#read-mount" => seen(kernel::read_mount(&with.path(), "none")),
         "kernel#read-firewall" => seen(kernel::read_firewall(&with.text("filter"))),
         "kernel#try-firewall" => seen(kernel::try_firewall(&with.text("filter"), "")),
