@@ -73,7 +73,8 @@ fn cause_decides_between_reload_and_restart() {
     let on = On::systemd();
     on.unit("demo.service", COUNTED);
     for (conf, page, expected) in [(1, 1, (1, 0)), (1, 2, (1, 1)), (2, 2, (2, 1)), (3, 3, (3, 1))] {
-        let page = resource("file", "page", &format!(r#"path = "/srv/page"; content = "{page}""#));
+        let page =
+            resource("file", "page", &format!(r#"for_each = ["a", "b"]; path = "/srv/${{each.key}}"; content = "{page}""#));
         on.converges(&(site(&conf.to_string(), "  ensure = \"running\"\n  reload_on = [file.page]") + &page));
         assert_eq!((on.starts(), on.lines("/var/reloads")), expected);
     }

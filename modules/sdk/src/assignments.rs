@@ -21,12 +21,16 @@ pub enum Dialect {
     MySql,
     /// `php.ini`, whose sections mean nothing.
     Php,
+    /// Files of php-fpm, which have the values of `php.ini` and a section for each pool.
+    PhpFpm,
     /// Units and `sysctl.d`, which have no comments after a value.
     Systemd,
     /// `NAME=value` for a shell.
     Shell,
     /// `Name value`, with sections that start at `Match` or `Host`.
     Ssh,
+    /// `Name value`, without sections.
+    Space,
 }
 
 /// A value in a file.
@@ -64,10 +68,16 @@ impl Dialect {
         match path.rsplit_once('.').map_or("", |(_, extension)| extension) {
             "cnf" if !path.contains("ssl") => Self::MySql,
             "ini" if is_php => Self::Php,
+            "conf" if is_php && path.contains("fpm") => Self::PhpFpm,
             "service" | "socket" | "timer" => Self::Systemd,
             _ if path.contains("/systemd/") || path.starts_with("/etc/sysctl.") => Self::Systemd,
             _ => Self::Ini,
         }
+    }
+
+    /// Returns true if a space separates name and value.
+    pub fn is_spaced(self) -> bool {
+        matches!(self, Self::Ssh | Self::Space)
     }
 
     /// Returns the same text for all spellings of a name.
@@ -78,7 +88,8 @@ impl Dialect {
                 SSH_ALIASES.iter().find(|(old, _)| *old == name).map_or(name, |(_, new)| (*new).to_owned())
             }
             Self::MySql => name.replace('_', "-"),
-            Self::Ini | Self::Php | Self::Systemd | Self::Shell => name.to_owned(),
+            Self::Space => name.to_ascii_lowercase(),
+            Self::Ini | Self::Php | Self::PhpFpm | Self::Systemd | Self::Shell => name.to_owned(),
         }
     }
 
@@ -99,8 +110,8 @@ impl Dialect {
     pub fn unquoted(self, value: &str) -> String {
         let within = |quote: char| value.strip_prefix(quote)?.strip_suffix(quote);
         match (self, within('\''), within('"')) {
-            (Self::Shell | Self::MySql | Self::Php, Some(text), _) => text.to_owned(),
-            (Self::Shell | Self::MySql | Self::Php, _, Some(text)) => {
+            (Self::Shell | Self::MySql | Self::Php | Self::PhpFpm, Some(text), _) => text.to_owned(),
+            (Self::Shell | Self::MySql | Self::Php | Self::PhpFpm, _, Some(text)) => {
                 let (mut plain, mut characters) = (String::new(), text.chars().peekable());
                 while let Some(c) = characters.next() {
                     plain.push(characters.next_if(|next| c == '\\' && "\"\\$`".contains(*next)).unwrap_or(c));
@@ -129,7 +140,7 @@ impl Dialect {
 
     fn header(self, line: &str) -> Option<&str> {
         match self {
-            Self::Shell => None,
+            Self::Shell | Self::Space => None,
             Self::Ssh => {
                 let keyword = line.split(|c: char| c.is_whitespace() || c == '=').next()?;
                 ["match", "host"].iter().any(|known| keyword.eq_ignore_ascii_case(known)).then_some(line)
@@ -150,7 +161,7 @@ impl Dialect {
             return None;
         }
         let offset = |rest: &str| Some(line.len() - rest.len());
-        if self == Self::Ssh {
+        if self.is_spaced() {
             let (name, rest) = text.split_at(text.find(|c: char| c.is_whitespace() || c == '=').unwrap_or(text.len()));
             let value = rest.trim_start().strip_prefix('=').unwrap_or(rest).trim_start();
             return Some((name, offset(value).filter(|_| !value.is_empty())));
@@ -172,9 +183,9 @@ impl Dialect {
         let starts_comment = |c: char| {
             let is_start = match self {
                 Self::Ini => before.is_whitespace() && matches!(c, '#' | ';'),
-                Self::Ssh => before.is_whitespace() && c == '#',
+                Self::Ssh | Self::Space => before.is_whitespace() && c == '#',
                 Self::MySql => c == '#',
-                Self::Php => c == ';',
+                Self::Php | Self::PhpFpm => c == ';',
                 Self::Systemd | Self::Shell => false,
             };
             if matches!(c, '"' | '\'') && before != '\\' && quote.is_none_or(|open| open == c) {

@@ -70,7 +70,9 @@ impl Desired {
         match self.format().ok()? {
             Format::Ini => Some(Dialect::of_ini(&self.path)),
             Format::Env => Some(Dialect::Shell),
-            Format::Space => Some(Dialect::Ssh),
+            // For other programs, `host` is an ordinary name.
+            Format::Space if self.path.contains("ssh") || self.values.0.values().any(Value::is_object) => Some(Dialect::Ssh),
+            Format::Space => Some(Dialect::Space),
             Format::Json | Format::Toml | Format::Yaml => None,
         }
     }

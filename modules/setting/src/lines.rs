@@ -71,7 +71,7 @@ fn is_bare_in_php(text: &str) -> bool {
 fn texts(dialect: Dialect, value: &Value) -> Option<Vec<String>> {
     let one = |value: &Value| match value {
         Value::String(text) => Some(text.clone()).filter(|text| !text.contains(['\n', '\r', '\0'])),
-        Value::Bool(is_true) if dialect == Dialect::Ssh => Some(if *is_true { "yes" } else { "no" }.to_owned()),
+        Value::Bool(is_true) if dialect.is_spaced() => Some(if *is_true { "yes" } else { "no" }.to_owned()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
         _ => None,
     };
@@ -115,7 +115,7 @@ pub fn edit(dialect: Dialect, values: &Settings, text: &str) -> Result<String, D
 
 impl Setting<'_> {
     fn has_valid_name(&self) -> bool {
-        let separators: &[char] = if self.dialect == Dialect::Ssh { &[' ', '\t', '#', '='] } else { &['=', '#', ';'] };
+        let separators: &[char] = if self.dialect.is_spaced() { &[' ', '\t', '#', '='] } else { &['=', '#', ';'] };
         let is_name = !self.name.is_empty() && self.name.trim() == self.name && !self.name.contains(separators);
         is_name && (self.dialect != Dialect::Shell || is_variable_name(self.name))
     }
@@ -170,7 +170,7 @@ impl Setting<'_> {
         // Some programs know no comments after a value.
         let with_suffix = self.dialect == Dialect::Ini && format!("{value}{}", found.suffix).trim_end() == text;
         let is_same = match self.dialect {
-            Dialect::Php if value == text => self.quoted(text, "") == text,
+            Dialect::Php | Dialect::PhpFpm if value == text => self.quoted(text, "") == text,
             dialect => (value == text && dialect != Dialect::Shell) || dialect.unquoted(value) == text,
         };
         (is_same || with_suffix) && !(text.is_empty() && self.dialect == Dialect::MySql)
@@ -242,7 +242,9 @@ impl Setting<'_> {
     /// Returns true if an empty text is written as a name without `=`.
     fn stands_alone(&self, parsed: &Parsed, text: &str) -> bool {
         let has_flags = self.dialect == Dialect::Ini && parsed.assignments.iter().any(|other| other.value.is_none());
-        text.is_empty() && (matches!(self.dialect, Dialect::MySql | Dialect::Ssh) || (has_flags && self.found(parsed).is_empty()))
+        text.is_empty()
+            && (matches!(self.dialect, Dialect::MySql | Dialect::Ssh | Dialect::Space)
+                || (has_flags && self.found(parsed).is_empty()))
     }
 
     /// Returns the line for a text, with the separator that the file uses.
@@ -252,7 +254,7 @@ impl Setting<'_> {
         }
         let first = parsed.assignments.iter().find(|other| other.value.as_ref().is_some_and(|value| !value.is_empty()));
         let separator = first.and_then(|other| Some(other.prefix.rsplit_once(&other.name)?.1));
-        format!("{start}{}{}", separator.unwrap_or(if self.dialect == Dialect::Ssh { " " } else { "=" }), self.quoted(text, ""))
+        format!("{start}{}{}", separator.unwrap_or(if self.dialect.is_spaced() { " " } else { "=" }), self.quoted(text, ""))
     }
 
     /// Returns a text with the quotes that it needs, or that the `old` value has.
@@ -262,8 +264,8 @@ impl Setting<'_> {
                 (old.starts_with('"') || !text.chars().all(|c| c.is_ascii_alphanumeric() || "_-./:,+@%".contains(c)), "\"\\$`")
             }
             Dialect::MySql => (text.contains('#') && !text.starts_with(['"', '\'']), "\"\\"),
-            Dialect::Php => (!is_bare_in_php(text), "\"\\"),
-            Dialect::Ini | Dialect::Systemd | Dialect::Ssh => (false, ""),
+            Dialect::Php | Dialect::PhpFpm => (!is_bare_in_php(text), "\"\\"),
+            Dialect::Ini | Dialect::Systemd | Dialect::Ssh | Dialect::Space => (false, ""),
         };
         let characters = text.chars().flat_map(|c| escaped.contains(c).then_some('\\').into_iter().chain([c]));
         if needs_quotes { format!("\"{}\"", characters.collect::<String>()) } else { text.to_owned() }
@@ -282,6 +284,23 @@ mod tests {
         let once = edit(dialect, &settings, text).unwrap();
         assert_eq!(edit(dialect, &settings, &once).unwrap(), once, "the second edit changes nothing");
         once
+    }
+
+    #[test]
+    fn host_starts_a_section_only_for_ssh() {
+        assert_eq!(changed(Dialect::Space, json!({ "from": "y" }), "host a\nfrom x\n"), "host a\nfrom y\n");
+        assert_eq!(changed(Dialect::Space, json!({ "host": null }), "host a\nport 25\n"), "port 25\n");
+    }
+
+    #[test]
+    fn pool_of_php_quotes_values() {
+        let dialect = Dialect::of_ini("/etc/php/8.2/fpm/pool.d/www.conf");
+        let after = changed(
+            dialect,
+            json!({ "www": { "php_value[a]": "2;/b" } }),
+            "[other]\nphp_value[a] = 1\n[www]\nphp_value[a] = 2;/b\n",
+        );
+        assert!(after.starts_with("[other]\nphp_value[a] = 1\n[www]\nphp_value[a] = \"2;/b\""), "{after}");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Changes values in JSON, TOML and YAML.
 
+use std::ops::Range;
 use std::str::FromStr as _;
 
 use jsonc_parser::ParseOptions;
@@ -199,9 +200,39 @@ fn json_input(value: &Value) -> CstInputValue {
 }
 
 fn toml(values: &Map<String, Value>, text: &str) -> Result<String, Diagnostic> {
+    let text = &without_removed_lines(values, text);
     let mut document = DocumentMut::from_str(text).map_err(|error| invalid("TOML", error.message()))?;
     set_toml(document.as_table_mut(), values)?;
     Ok(document.to_string())
+}
+
+/// Removes the lines of the values that are `null`. The library would also remove the comments above them.
+fn without_removed_lines(values: &Map<String, Value>, text: &str) -> String {
+    fn add_spans(item: &Item, values: &Value, spans: &mut Vec<Range<usize>>) {
+        let tables = item.as_table().into_iter().chain(item.as_array_of_tables().into_iter().flatten());
+        for table in tables {
+            let has_header = !table.is_implicit() && !table.is_dotted();
+            spans.extend(table.span().filter(|_| values.is_null() && has_header).map(|span| span.start..span.start));
+            for (name, inner) in table {
+                let Some(values) = values.get(name).or(values.is_null().then_some(values)) else { continue };
+                let start = table.key(name).and_then(toml_edit::Key::span).filter(|_| values.is_null());
+                spans.extend(
+                    start.zip(inner.as_value().and_then(toml_edit::Value::span)).map(|(key, value)| key.start..value.end),
+                );
+                add_spans(inner, values, spans);
+            }
+        }
+    }
+    let Ok(document) = toml_edit::Document::parse(text) else { return text.to_owned() };
+    let mut spans = Vec::new();
+    add_spans(document.as_item(), &Value::Object(values.clone()), &mut spans);
+    let mut end = 0;
+    let lines = text.split_inclusive('\n').filter(|line| {
+        let start = end;
+        end += line.len();
+        !spans.iter().any(|span| span.start < end && start <= span.end)
+    });
+    lines.collect()
 }
 
 fn set_toml(table: &mut dyn TableLike, values: &Map<String, Value>) -> Result<(), Diagnostic> {
@@ -362,6 +393,13 @@ mod tests {
         );
         assert_eq!(changed(Format::Json, json!({ "a": 1 }), ""), "{\n  \"a\": 1\n}\n");
         assert!(edited(Format::Json, json!({ "a": 1 }), "[1]").is_err());
+    }
+
+    #[test]
+    fn removal_from_toml_keeps_comments_above() {
+        let text = "# head\n\n# of a\na = [\n  1,\n]\nb = 2\n# of t\n[t]\n# of c\nc = 3\n[u]\n# of d\nd = 4\n";
+        let values = serde_json::json!({ "a": null, "t": null, "u": { "d": null } });
+        assert_eq!(toml(values.as_object().unwrap(), text).unwrap(), "# head\n\n# of a\nb = 2\n# of t\n# of c\n[u]\n# of d\n");
     }
 
     #[test]

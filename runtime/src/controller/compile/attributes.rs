@@ -130,7 +130,12 @@ impl DeclaredAttributes {
     /// not accept them.
     fn with_addresses(&self, attribute: &Attribute, value: Value, span: &SourceSpan) -> Result<Value, ParameterError> {
         if attribute.attribute_type.holds_addresses() {
-            return value.with_addresses().map_err(|error| self.refuse(Diagnostic::error(span, error.to_string())));
+            let is_list = attribute.attribute_type == AttributeType::List(Box::new(AttributeType::Resource));
+            let value =
+                if is_list && matches!(value.data(), Data::List(_) | Data::Object(_)) { flat_list(&value) } else { Ok(value) };
+            return value
+                .and_then(|value| value.with_addresses())
+                .map_err(|error| self.refuse(Diagnostic::error(span, error.to_string())));
         }
         match value.resources().first() {
             None => Ok(value),
@@ -262,6 +267,18 @@ impl DeclaredAttributes {
 /// Returns the error for a resource where a value is expected.
 pub(super) fn no_value(id: &ResourceId, span: &SourceSpan) -> Diagnostic {
     Diagnostic::error(span, format!("the resource `{id}` is not a value")).hint(address_hint(id))
+}
+
+/// Returns one list of all items, so that a resource with `for_each` stands for its instances.
+fn flat_list(value: &Value) -> Result<Value, ValueError> {
+    fn items(value: &Value) -> Vec<Value> {
+        match value.data() {
+            Data::List(list) => list.iter().flat_map(items).collect(),
+            Data::Object(members) => members.values().flat_map(items).collect(),
+            _ => vec![value.clone()],
+        }
+    }
+    Ok(Value::list(items(value))?.marked(value.own_marks()))
 }
 
 /// Returns the error for a sensitive value in an attribute that is visible in claims or file
