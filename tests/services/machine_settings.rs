@@ -192,7 +192,8 @@ fn host_and_permissions_survive_kills() {
 
 #[test]
 fn repository_is_managed() {
-    let repository = "resource \"repository\" \"own\" {\n  name = \"own\"\n  url = \"file:/srv/own\"\n  priority = 5\n}\n";
+    let repository =
+        "resource \"repository\" \"own\" {\n  name = \"own\"\n  url = \"http://127.0.0.1:9/own\"\n  priority = 5\n}\n";
     is_managed(repository, "sed -i s/5/6/ /etc/apt/preferences.d/own", "+Pin-Priority: 5");
 }
 

@@ -244,8 +244,10 @@ impl Desired {
     }
 
     pub fn test_view(&self) -> DefinitionResult<TestedState> {
-        let Self { hostname, timezone, locale, entries, section: _ } = self;
-        TestedState::new(&serde_json::json!({ "hostname": hostname, "timezone": timezone, "locale": locale, "entries": entries }))
+        let Self { hostname, timezone, locale, entries, section } = self;
+        TestedState::new(
+            &serde_json::json!({ "hostname": hostname, "timezone": timezone, "locale": locale, "entries": entries, "section": section }),
+        )
     }
 }
 
