@@ -63,6 +63,10 @@ pub struct HostContext {
     pub exposed_secret: Option<String>,
     /// True once the guest has read a sensitive value of its resource, which its file may not hold yet.
     pub adds_secret: bool,
+    /// True while the resource is refreshed. An undo repeats the programs that it runs then.
+    pub is_refreshing: bool,
+    /// True once the guest has named the command that takes its change back.
+    pub(crate) has_undo_command: bool,
     /// Last error of a host call, which can be shown although the messages of the guest are withheld.
     pub last_error: Option<String>,
     /// True if the context repeats the traces of several resources.
@@ -100,6 +104,8 @@ impl HostContext {
             has_read_secret: false,
             exposed_secret: None,
             adds_secret: false,
+            is_refreshing: false,
+            has_undo_command: false,
             last_error: None,
             is_reused: false,
             last_directory: None,
@@ -114,6 +120,11 @@ impl HostContext {
         resource.clone_into(&mut self.permissions.resource);
         (self.permissions.effects, self.permissions.provider) = (effects, provider);
         (self.provider, self.is_reused) = (None, true);
+    }
+
+    /// Makes the next changes of an undo those of this resource.
+    pub(crate) fn act_for(&mut self, resource: &str) {
+        resource.clone_into(&mut self.permissions.resource);
     }
 
     /// Extends the effects to the real home of a user, if they ask for that. Trees around it then leave those paths alone.

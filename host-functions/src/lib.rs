@@ -58,6 +58,8 @@ pub mod processes;
 #[cfg(target_os = "linux")]
 pub mod providers;
 #[cfg(target_os = "linux")]
+pub mod retire;
+#[cfg(target_os = "linux")]
 pub mod systemd;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -65,6 +67,8 @@ pub(crate) mod testing;
 pub mod trace;
 #[cfg(target_os = "linux")]
 pub mod tree;
+#[cfg(target_os = "linux")]
+pub mod undo;
 
 pub use access::Phase;
 #[cfg(target_os = "linux")]

@@ -24,6 +24,7 @@ use crate::tree::registry::{PathClaims, Registry};
 use crate::tree::resolve::{self, Target, open_directory};
 use crate::tree::root::{Root, RootError};
 use crate::tree::secret_files::SecretFiles;
+use crate::undo::recorder::Recorder;
 
 /// State that all attempts of a run share. Each run creates a new one, also within a long-lived
 /// process.
@@ -40,6 +41,7 @@ pub struct Node {
     hidden: OnceLock<Vec<PathBuf>>,
     known_secrets: Arc<KnownSecrets>,
     secret_files: SecretFiles,
+    recorder: Recorder,
     reads_all_files: AtomicBool,
     packages: PackageCache,
     places: Places,
@@ -107,6 +109,7 @@ impl Node {
             hidden: OnceLock::new(),
             known_secrets: Arc::default(),
             secret_files: SecretFiles::default(),
+            recorder: Recorder::default(),
             reads_all_files: AtomicBool::new(false),
             packages: PackageCache::default(),
             places: Places::default(),
@@ -145,6 +148,11 @@ impl Node {
     /// Returns the files that hold a secret. The caller adds those of earlier runs.
     pub fn secret_files(&self) -> &SecretFiles {
         &self.secret_files
+    }
+
+    /// Returns the record of how objects were before this run changed them.
+    pub fn recorder(&self) -> &Recorder {
+        &self.recorder
     }
 
     /// Makes host functions compare content, even where the metadata of a file has not changed.

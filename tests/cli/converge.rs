@@ -289,7 +289,7 @@ fn unusable_policy_is_reported() {
     --- stderr
     error: the policy `policy.hcl` has 1 error
       1:1: unknown row `modul`
-        hint: known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`
+        hint: known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`, `undo`
     ");
 }
 

@@ -37,7 +37,13 @@ exec PROGRAM "$@"
 /// Examples that other tests run: the language server, those that compile a crate (module.rs), the apply of a plan that no
 /// other run may follow (saved_plans.rs), those for other machines (tests/services/hosts.rs), and exports
 /// (tests/services/export.rs).
-const TESTED_ELSEWHERE: [&str; 14] = [
+const TESTED_ELSEWHERE: [&str; 20] = [
+    "runtime undo --noop",
+    "runtime undo",
+    "runtime undo 3fa9 --packages",
+    "runtime undo --on web1 --yes",
+    "runtime confirm 3fa9",
+    "runtime confirm 3fa9 --on web1",
     "runtime lsp --module nginx_vhost=/srv/modules/nginx_vhost.wasm",
     "runtime export file:/etc/ssh/sshd_config service:ssh > site.hcl",
     "runtime export user:www-data package:nginx",

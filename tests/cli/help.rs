@@ -52,6 +52,8 @@ fn short_help_names_every_command() {
       graph     Draw the dependency graph of a bundle
       plan      Show the changes that `apply` would make
       apply     Apply a manifest or a bundle to this node
+      undo      Take back the changes of a run
+      confirm   Keep a run that was applied with `--confirm`
       accept    Take over a change that somebody made on this node
       recover   Recover changes that an earlier run did not finish
       history   List the recorded runs of this node
@@ -97,6 +99,8 @@ fn missing_command_is_usage_error() {
       graph     Draw the dependency graph of a bundle
       plan      Show the changes that `apply` would make
       apply     Apply a manifest or a bundle to this node
+      undo      Take back the changes of a run
+      confirm   Keep a run that was applied with `--confirm`
       accept    Take over a change that somebody made on this node
       recover   Recover changes that an earlier run did not finish
       history   List the recorded runs of this node

@@ -98,9 +98,11 @@ resource "exec" "idle" {
 
       ~ exec.made will be updated
           shell = "echo made > /srv/made; echo told" (`/srv/made` does not exist)
+          no undo: nothing records what `/bin/sh` changes
 
       ~ exec.marked will be updated
           command = "/bin/touch /srv/marked" (`unless` is false: exited with code 1; `only_if` is true)
+          no undo: nothing records what `/bin/touch` changes
 
     plan: 2 to update, 1 unchanged
     "#);

@@ -187,8 +187,11 @@ fn other_object_of_same_name_stays() {
     node.compile("site", &delete(&[others]));
     let report = node.apply("site");
     let kept = of(&report, "volume.a");
-    assert_eq!(kept.outcome, Outcome::Skipped, "{kept:?}");
-    assert_eq!(kept.reason.as_ref().unwrap(), &format!("no longer declared, kept because {message}"));
+    assert_eq!(kept.outcome, Outcome::Kept, "{kept:?}");
+    assert!(
+        kept.reason.as_ref().unwrap().starts_with(&format!("it is no longer declared, but {message}; remove it")),
+        "{kept:?}"
+    );
     assert_eq!(node.exact(), before);
 }
 

@@ -190,10 +190,8 @@ fn sensitive_output_is_never_recorded() {
         let value = written.strip_prefix("x ").unwrap_or(&written);
         let told = serde_json::to_string(&report).unwrap();
         assert!(!hidden || !told.contains(value), "a sensitive output is in the report");
-        for entry in fs::read_dir(node.path("state")).unwrap() {
-            let content = fs::read(entry.unwrap().path()).unwrap();
-            assert!(!content.windows(value.len()).any(|part| part == value.as_bytes()), "a sensitive output is on record");
-        }
+        let search = std::process::Command::new("grep").args(["-rlF", "-e", value]).arg(node.path("state")).output().unwrap();
+        assert_eq!(search.status.code(), Some(1), "a sensitive output is on record: {search:?}");
         let report = node.apply("site");
         let told = reason(&report, "file.reader");
         assert!(

@@ -18,6 +18,12 @@ fn notes(report: &Report) -> Vec<&str> {
     report.notes.iter().map(|note| note.message.as_str()).filter(|note| note.starts_with("no longer")).collect()
 }
 
+#[track_caller]
+fn reason_to_keep(report: &Report, id: &str) -> String {
+    assert_eq!(of(report, id).outcome, Outcome::Kept);
+    of(report, id).reason.clone().unwrap()
+}
+
 #[test]
 fn undeclared_object_is_deleted() {
     let node = InProcessNode::new();
@@ -133,9 +139,13 @@ fn changed_object_stays() {
     node.compile("site", &manifest(&[others]));
     let report = node.apply("site");
     let kept = of(&report, "file.edited");
-    let reason = "no longer declared, kept because somebody has changed it since the last run (content)";
-    assert_eq!((kept.outcome, kept.reason.as_deref()), (Outcome::Skipped, Some(reason)));
+    let reason = "it is no longer declared, but somebody has changed it since the last run (content); remove it by hand, or keep it with \
+                  `runtime release site path:/srv/edited`";
+    assert_eq!((kept.outcome, kept.reason.as_deref()), (Outcome::Kept, Some(reason)));
     assert!(node.rooted("/srv/edited").exists() && !node.rooted("/srv/untouched").exists());
+    assert_eq!(of(&node.noop("site"), "file.edited").outcome, Outcome::Kept);
+    std::fs::remove_file(node.rooted("/srv/edited")).unwrap();
+    let _ = node.apply("site");
     assert_eq!(node.apply("site").resources.len(), 2, "it is forgotten");
 }
 
@@ -196,10 +206,7 @@ fn link_that_leads_to_an_object_stays() {
     let _ = node.apply("site");
     node.compile("site", &manifest(&[others]));
     let report = node.apply("site");
-    assert_eq!(
-        notes(&report),
-        ["no longer declared: file.link, kept because a symbolic link leads from its path to `/srv/real`"]
-    );
+    assert!(reason_to_keep(&report, "file.link").contains("a symbolic link leads from its path to `/srv/real`"));
     assert!(node.rooted("/srv/link").is_symlink() && node.rooted("/srv/real").exists());
 }
 
@@ -303,9 +310,6 @@ fn object_below_moving_link_stays() {
     node.compile("site", &manifest(&[link("old"), file("x", "").replace("/x", "/link/x")]));
     let _ = node.apply("site");
     node.compile("site", &manifest(&[link("new")]));
-    assert_eq!(
-        notes(&node.apply("site")),
-        ["no longer declared: file.x, kept because a symbolic link leads from its path to `/srv/old/x`"]
-    );
+    assert!(reason_to_keep(&node.apply("site"), "file.x").contains("a symbolic link leads from its path to `/srv/old/x`"));
     assert!(node.rooted("/srv/old/x").exists() && node.rooted("/srv/new/x").exists());
 }

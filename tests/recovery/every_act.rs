@@ -275,7 +275,7 @@ impl Site {
 }
 
 /// Files in a state directory while no run is active.
-const KNOWN: [&str; 6] = ["lock", "secret-files", "secret-files.new", "state.db", "fingerprint-key", "traces-site"];
+const KNOWN: [&str; 7] = ["undo", "lock", "secret-files", "secret-files.new", "state.db", "fingerprint-key", "traces-site"];
 
 fn empty(directory: &Path) {
     let Ok(entries) = fs::read_dir(directory) else { return };

@@ -33,9 +33,12 @@ fn text(output: &Output) -> String {
 fn is_told(site: &Site, step: &Step, output: &Output, moment: &str) {
     let told = text(output);
     let in_state = step.is_in(&site.directories()[1]);
+    // A change that cannot be recorded for an undo is not made, and its resource fails.
+    let is_for_undo = ["state/undo", "state/fingerprint-key"].iter().any(|name| step.path.to_string_lossy().contains(name))
+        || (in_state && told.contains("recording the present state"));
     match output.status.code() {
         Some(74) if in_state => assert!(told.contains(&site.node.path("state").display().to_string()), "{moment}: {told}"),
-        Some(1) if !in_state => assert!(told.contains("failed") && told.contains("file."), "{moment}: {told}"),
+        Some(1) if !in_state || is_for_undo => assert!(told.contains("failed") && told.contains("file."), "{moment}: {told}"),
         code => panic!("{moment}: it ended with {code:?}: {told}"),
     }
     let reasons = [

@@ -11,6 +11,7 @@ mod kept_versions;
 mod killed_at_events;
 mod killed_at_random;
 mod killed_at_steps;
+mod killed_undos;
 mod lost_refresh;
 mod lost_run;
 mod on_record;

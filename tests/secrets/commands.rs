@@ -197,6 +197,8 @@ fn new_secret_value_is_not_drift() {
     assert!(plan.contains("hidden"), "what is there is not told: {plan}");
     site.apply(0);
     assert_eq!(site.content("plain"), VALUES[4]);
+    site.expect(0, &["undo", "--noop"]);
+    assert!(site.once(&["undo", "--forget"], &[]).status.success());
     site.assert_nothing_leaked();
 }
 
@@ -212,6 +214,8 @@ fn replacing_secret_does_not_reveal_it() {
     site.expect(0, &["plan", "site.wasm.tar"]);
     site.apply(0);
     assert_eq!(site.content("plain"), "nothing to hide\n");
+    site.expect(0, &["undo", "--noop"]);
+    assert!(site.once(&["undo", "--forget"], &[]).status.success());
     site.assert_nothing_leaked();
 }
 

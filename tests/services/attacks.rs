@@ -196,7 +196,11 @@ fn no_output_shows_known_secret() {
         assert!(!told.contains("hunter2") && !told.contains("second-line"), "{words:?}: {told}");
         assert!(told.contains("file.differs"), "{told}");
     }
-    assert_eq!(on.machine.shell("grep -rlE 'hunter2|second-line' /var/lib/runtime /var/cache || true"), "");
+    // Only the old content of the file holds it, for root alone.
+    let holders = "grep -rlE 'hunter2|second-line' /var/lib/runtime /var/cache | xargs -r stat -c '%a %U %s'";
+    assert_eq!(on.machine.shell(holders), "600 root 19\n");
+    let _ = on.run(&["undo", "--forget"]).success();
+    assert_eq!(on.machine.shell(holders), "");
 }
 
 #[test]

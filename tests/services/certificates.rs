@@ -103,8 +103,10 @@ fn certificate_is_renewed_and_replaced() {
     let theirs = fingerprint(&on);
     let refused = on.site("apply").exits_with(1);
     says(&refused, "another object has the same name: its `fingerprint` is not the recorded one");
-    let _ = on.converges(&without);
+    on.compile(&without);
+    says(&on.site("apply").exits_with(3), "certificate.web is kept");
     assert_eq!((fingerprint(&on), exist(&on)), (theirs.clone(), [true; 3]), "it stays");
+    let _ = on.run(&["release", "site", "path:/etc/ssl/private/web.key"]).success();
     on.compile(&site("www.example.org", 90));
     let refused = on.site("apply").exits_with(1);
     says(&refused, "but no run of this node created it");

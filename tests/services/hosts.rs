@@ -200,3 +200,23 @@ fn failed_first_host_stops_others() {
     assert!(code == Some(1) && stopped.contains("web2  not run, because another host failed"), "{stopped}");
     assert!(!hosts.machines[1].1.has("/srv/role"));
 }
+
+#[test]
+fn host_that_locks_the_controller_out_undoes_the_run() {
+    let hosts = Hosts::with(&["web1"], Setup::boot);
+    let machine = &hosts.machines[0].1;
+    let apply = |content: &str| {
+        let site =
+            format!("resource \"file\" \"a\" {{\n  path = \"/etc/ssh/sshd_config.d/a.conf\"\n  content = \"{content}\\n\"\n}}\n");
+        std::fs::write(hosts.path("site.hcl"), site).unwrap();
+        let output = hosts.command("apply", &["web1"]).arg("--confirm=5s").output().unwrap();
+        machine.shell("while systemctl is-active -q runtime-confirm; do sleep 0.2; done");
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    };
+    let (code, output) = apply("AllowUsers admin");
+    assert!(code == Some(0) && !output.contains("runtime confirm"), "{output}");
+    let (code, output) = apply("AllowUsers nobody");
+    assert!(code == Some(1) && output.contains("takes it back by itself"), "{output}");
+    assert_eq!(machine.read("/etc/ssh/sshd_config.d/a.conf"), "AllowUsers admin\n");
+    assert!(hosts.query(&["undo"], &["web1"]).status().unwrap().success() && !machine.has("/etc/ssh/sshd_config.d/a.conf"));
+}

@@ -3,6 +3,8 @@
 //! 1. After an apply that succeeds, the plan is empty.
 //! 2. The plan has named what the apply did.
 //! 3. No file changes that no effect names.
+//! 4. An undo leaves files, accounts, units, mounts and rules as they were, unless the plan has said that it cannot.
+//! 5. Deleting what is no longer declared removes no path that was there before, and leaves none that the run created, unless it says so.
 //!
 //! `RUNTIME_TEST_SEED` chooses other states and pairs.
 
@@ -68,7 +70,7 @@ fn compile(on: &On, manifest: &str) -> Option<Catalog> {
 
 /// Returns the exit code of a run, and the reports of its resources.
 fn run(on: &On, command: &str) -> (Option<i32>, Vec<Json>) {
-    let finished = on.run(&[command, BUNDLE, "--json", "--detailed-exitcode"]);
+    let finished = on.run(&[command, BUNDLE, "--again", "--json", "--detailed-exitcode"]);
     let records = finished.stdout.lines().map(|line| serde_json::from_str::<Json>(line).unwrap());
     (finished.code, records.filter(|record| record["record"] == "resource").map(|mut record| record["resource"].take()).collect())
 }
@@ -77,6 +79,59 @@ fn run(on: &On, command: &str) -> (Option<i32>, Vec<Json>) {
 fn files(on: &On) -> BTreeMap<String, String> {
     let found = on.machine.shell("find /etc /home /mnt /opt /srv -type d -printf '%p\\t%m %U %G\\n' -o -printf '%p\\t%i %C@\\n'");
     found.lines().filter_map(|line| line.split_once('\t')).map(|(path, state)| (path.to_owned(), state.to_owned())).collect()
+}
+
+/// Returns a line for each fact of the machine that an undo restores. The tools for accounts keep copies that end in `-`.
+fn snapshot(on: &On) -> BTreeSet<String> {
+    let script = r"
+        find /etc /home /mnt /opt /srv -path /srv/servers -prune -o ! -name '*-' ! -name .pwd.lock -printf '%p %y %m %U %G %l\n'
+        find /etc /home /mnt /opt /srv -path /srv/servers -prune -o -type f -size -999k ! -name '*-' ! -name .pwd.lock \
+            ! -name passwd ! -name '*shadow' ! -name group ! -name 'sub?id' -exec cksum {} +
+        grep '' /etc/passwd /etc/shadow /etc/subuid; cat /etc/group /etc/gshadow | awk -F'[:,]' '{ print $1, $3; for (i = 4; i <= NF; i++) if ($i) print $1, $i }'
+        systemctl list-units --plain --no-legend --state=active '*.service' '*.timer' | cut -d' ' -f1 | grep -v '^systemd-'
+        findmnt --raw --noheadings --output TARGET,SOURCE,OPTIONS; nft --stateless list ruleset; hostname; sysctl net.ipv4.ip_forward";
+    on.machine.shell(script).lines().map(str::to_owned).collect()
+}
+
+/// Applies the compiled manifest, and takes the run back. Returns true if that was compared with the earlier state.
+fn check_undo(on: &On, case: &str, violations: &mut Vec<String>) -> bool {
+    let (before, (_, planned)) = (snapshot(on), run(on, "plan"));
+    let (code, _) = run(on, "apply");
+    if code != Some(2) {
+        return false;
+    }
+    let undo = on.run(&["undo"]);
+    // A package keeps its configuration, and a user its home.
+    let is_exception =
+        planned.iter().any(|plan| !plan["irreversible"].is_null() || plan["id"].as_str().unwrap().starts_with("package."));
+    let after = snapshot(on);
+    let differences: Vec<_> =
+        before.symmetric_difference(&after).filter(|line| !(line.contains("/home/") && case.contains("manage_home"))).collect();
+    if !is_exception && (undo.code != Some(0) || !differences.is_empty()) {
+        violations.push(format!("{differences:#?} after the undo: {case}\n{undo}"));
+    }
+    !is_exception
+}
+
+/// Applies a manifest, and then one without its resources.
+fn check_removal(on: &On, manifest: &str, case: &str, violations: &mut Vec<String>) {
+    let header = "manifest {\n  name = \"leaving\"\n  removed = \"delete\"\n}\n";
+    let paths =
+        || files(on).into_keys().filter(|path| !path.ends_with('-') && !path.ends_with(".pwd.lock")).collect::<BTreeSet<_>>();
+    let before = paths();
+    compile(on, &format!("{header}{manifest}")).unwrap();
+    let (code, _) = run(on, "apply");
+    let applied = paths();
+    compile(on, header).unwrap();
+    let (removal, after) = (on.run(&["apply", BUNDLE, "--allow-removals"]), paths());
+    let case = format!("{case}\n{removal}");
+    let lost: Vec<_> =
+        before.intersection(&applied).filter(|path| !after.contains(*path) && !path.contains("/sudoers.d/")).collect();
+    violations.extend((!lost.is_empty()).then(|| format!("{lost:?} were there before: {case}")));
+    let left: Vec<_> = after.difference(&before).filter(|path| !path.starts_with("/home/") && !path.contains(".~")).collect();
+    let is_named = removal.stdout.contains("kept") || manifest.contains("resource \"package\"");
+    violations.extend((code == Some(2) && !left.is_empty() && !is_named).then(|| format!("{left:?} are left: {case}")));
+    let _ = on.run(&["release", "leaving"]);
 }
 
 fn permits(effect: &Effect, path: &str) -> bool {
@@ -158,4 +213,29 @@ fn samples_keep_the_laws() {
         }
         assert!(successes > 0, "no sample of `{}` has converged, so the laws say nothing about it", builtin.name);
     }
+}
+
+#[test]
+fn samples_can_be_undone_and_deleted() {
+    let seed = std::env::var("RUNTIME_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let (mut random, on) = (Random(seed), On::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
+    on.machine.shell(FIXTURE);
+    let (mut undone, mut violations) = (BTreeSet::new(), Vec::new());
+    for builtin in builtins::all() {
+        for sample in samples(builtin).into_iter().filter(|sample| sample.contains(&format!("resource \"{}\"", builtin.name))) {
+            let Some(catalog) = compile(&on, &sample) else { continue };
+            let mut case = format!("seed {seed}\n{sample}");
+            let claimed = catalog.resources.iter().flat_map(|resource| &resource.claims).filter(|claim| claim.domain == "path");
+            for path in claimed.map(|claim| claim.key.to_string()).filter(|path| !path.ends_with("/**")) {
+                let accident = random.choose(&ACCIDENTS).replace("true", "test -e $1 || echo '# old' > $1");
+                let _ = on.machine.run(&["sh", "-c", &format!("mkdir -p $(dirname $1); {accident}"), "sh", &path]);
+                case += &format!("{path}: {accident}\n");
+            }
+            undone.extend(check_undo(&on, &case, &mut violations).then_some(builtin.name));
+            let _ = on.run(&["release", "site"]);
+            check_removal(&on, &sample, &case, &mut violations);
+        }
+    }
+    assert!(violations.is_empty(), "{}", violations.join("\n\n"));
+    assert!(undone.len() >= 15, "the laws say something only about {undone:?}");
 }

@@ -44,6 +44,9 @@ fn request() -> NodeRequest {
         full: false,
         save_plan: None,
         approved: None,
+        again: false,
+        undo_on_failure: false,
+        confirm_within: None,
         without_policy: false,
         interrupt: Arc::default(),
     }

@@ -64,6 +64,6 @@ fn dropped_objects_go_and_return() {
         assert!(on.machine.read("/srv/site/keys").contains("alice"));
         let removed = on.converges(&without).to_string();
         assert_eq!(exists(), (false, false, false), "{removed}");
-        assert_eq!(on.machine.read("/srv/site/keys"), "", "{removed}");
+        assert!(!on.machine.has("/srv/site/keys"), "{removed}");
     }
 }

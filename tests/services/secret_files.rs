@@ -40,6 +40,8 @@ fn other_resources_do_not_show_secret_file() {
     // With plain content, the file is an ordinary one again.
     let _ = on.manifest("apply", &overwrites).success();
     says(&on.manifest("plan", &overwrites.replace("plain", "other")), "-plain");
+    assert_eq!(on.machine.shell("grep -rl hunter2 /var/lib/runtime --exclude-dir undo || true"), "");
+    let _ = on.run(&["undo", "--forget"]).success();
     assert_eq!(on.machine.shell("grep -rl hunter2 /var/lib/runtime || true"), "");
 }
 

@@ -117,7 +117,7 @@ fn object_survives_a_change_of_its_type() {
     apply_deleting(&on, &[old("a"), old("b"), setting("b")]);
     let applied = apply_deleting(&on, &[setting("a"), setting("b"), tree]);
     assert!(applied.contains("kept because `setting.a` may declare it now"), "{applied}");
-    assert_eq!(on.machine.shell("cd /srv; cat a.ini b.ini a/f; ls b"), "k=1\nk=1\na");
+    assert_eq!(on.machine.shell("cd /srv; cat a.ini b.ini a/f; test ! -e b"), "k=1\nk=1\na");
 }
 
 #[test]

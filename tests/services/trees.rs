@@ -56,7 +56,7 @@ fn directory_has_only_declared_files() {
 
     on.compile(SITE);
     let _ = on.run(&["apply", lost::BUNDLE, "--allow-removals"]).success();
-    assert_eq!(found(&on), "./more ./theirs\n", "what somebody else has made stays");
+    assert_eq!(found(&on), "./theirs\n", "what somebody else has made stays");
 }
 
 #[test]

@@ -16,10 +16,13 @@ pub const FILE_FLAGS: [&str; 3] = ["chown", "links", "setuid"];
 /// Capability with which a resource of a built-in type reads files that hold a secret.
 pub const READ_SECRET_FILES: &str = "files.secrets";
 
-/// Returns true if a capability of a resource only qualifies `files.read` or `files.write`, so that its module need
-/// not request it.
-pub fn is_file_qualifier(capability: &str) -> bool {
-    capability == READ_SECRET_FILES || capability.strip_prefix("files.").is_some_and(|flag| FILE_FLAGS.contains(&flag))
+/// Capability of a resource that names the command which takes its change back.
+pub const NAMES_UNDO: &str = "processes.undo";
+
+/// Returns true if a capability of a resource only qualifies another one, so that its module need not request it.
+pub fn is_qualifier(capability: &str) -> bool {
+    [READ_SECRET_FILES, NAMES_UNDO].contains(&capability)
+        || capability.strip_prefix("files.").is_some_and(|flag| FILE_FLAGS.contains(&flag))
 }
 
 /// Rights that policy grants to one module. A policy row starts from [`Grant::none`].

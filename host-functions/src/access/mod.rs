@@ -28,7 +28,8 @@ pub use denial::{Denial, Rule};
 pub use effects::{Effect, MAKE_DIRECTORY, PATH, PATH_ACTIONS};
 pub use gate::{ClosedGate, IntentGate};
 pub use grant::{
-    Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, Grant, Limits, READ_SECRET_FILES, is_file_qualifier,
+    Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, Grant, Limits, NAMES_UNDO, READ_SECRET_FILES,
+    is_qualifier,
 };
 pub use objects::{
     ANY, ArgumentsPattern, CONNECT, Domain, InputGrant, Inputs, Interface, JOIN, MAX_ARGUMENTS, NamePattern, NamePatternError,

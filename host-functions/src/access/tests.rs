@@ -169,6 +169,7 @@ fn every_method(attempt: &mut Attempt) -> BTreeMap<&'static str, bool> {
         ("accounts#find-user", refused(context.find_user("root".into()))),
         ("accounts#find-group", refused(context.find_group("root".into()))),
         ("processes#query", refused(processes::Host::query(context, program()))),
+        ("processes#on-undo", refused(processes::Host::on_undo(context, program()))),
         ("processes#run", refused(processes::Host::run(context, program()))),
         ("processes#pause", refused(context.pause(0))),
         ("accounts#read-user", refused(context.read_user("web".into()))),

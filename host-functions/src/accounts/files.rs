@@ -109,7 +109,7 @@ pub(super) fn with_password<T>(root: &Root, name: &str, ask: impl FnOnce(&[&str]
     Ok(Some(ask(&fields)))
 }
 
-fn read(root: &Root, path: &[u8]) -> Result<Vec<u8>, CallError> {
+pub(super) fn read(root: &Root, path: &[u8]) -> Result<Vec<u8>, CallError> {
     Ok(root.read_file(path, MAX_FILE)?.unwrap_or_default())
 }
 

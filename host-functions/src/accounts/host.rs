@@ -69,10 +69,13 @@ impl accounts::Host for HostContext {
             self.allow_made_directory(&NodePath::parse(home.as_bytes().to_vec())?, user.id)?;
         }
         let hash = user.password.as_ref().map(|secret| self.hash(secret)).transpose()?;
+        self.record_user(&name)?;
         self.changing(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().create_user(node.root(), &name, &user, hash.as_ref(), deadline)
-        })
+        })?;
+        let home = user.home.as_ref().filter(|_| user.make_home);
+        home.map_or(Ok(()), |home| self.record_created(self.tree_paths(home.as_bytes())?))
     }
 
     fn change_user(&mut self, name: String, change: accounts::UserChange) -> Result<(), CallError> {
@@ -87,6 +90,7 @@ impl accounts::Host for HostContext {
             self.refuse_superusers_account(&request, Kind::User, &name)?;
         }
         let hash = change.password.as_ref().map(|secret| self.hash(secret)).transpose()?;
+        self.record_user(&name)?;
         self.changing(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().change_user(node.root(), &name, &change, hash.as_ref(), deadline)
@@ -98,6 +102,7 @@ impl accounts::Host for HostContext {
         let request = requests::delete_user(&name);
         self.authorize(&request)?;
         self.refuse_superusers_account(&request, Kind::User, &name)?;
+        self.record_user(&name)?;
         self.changing(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().delete_user(node.root(), &name, deadline)
@@ -112,6 +117,7 @@ impl accounts::Host for HostContext {
         let request = requests::create_group(&name);
         self.authorize(&request)?;
         self.refuse_superuser(&request, group.id)?;
+        self.record_group(&name, &group.members)?;
         self.changing(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().create_group(node.root(), &name, &group, deadline)
@@ -129,6 +135,7 @@ impl accounts::Host for HostContext {
         if change.id.is_some() {
             self.refuse_superusers_account(&request, Kind::Group, &name)?;
         }
+        self.record_group(&name, change.members.as_deref().unwrap_or_default())?;
         self.changing(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().change_group(node.root(), &name, &change, deadline)
@@ -140,6 +147,7 @@ impl accounts::Host for HostContext {
         let request = requests::delete_group(&name);
         self.authorize(&request)?;
         self.refuse_superusers_account(&request, Kind::Group, &name)?;
+        self.record_group(&name, &[])?;
         self.changing(|context| {
             let (node, deadline) = (context.node(), context.deadline());
             node.accounts().delete_group(node.root(), &name, deadline)

@@ -52,7 +52,7 @@ impl Accounts {
     }
 
     /// Changes a user in the account files.
-    pub(super) fn change_user(
+    pub(crate) fn change_user(
         &self,
         root: &Root,
         name: &str,
@@ -79,7 +79,7 @@ impl Accounts {
     }
 
     /// Creates a group.
-    pub(super) fn create_group(&self, root: &Root, name: &str, group: &NewGroup, deadline: Instant) -> Result<(), CallError> {
+    pub(crate) fn create_group(&self, root: &Root, name: &str, group: &NewGroup, deadline: Instant) -> Result<(), CallError> {
         let _guard = self.lock();
         if self.group(root, name)?.is_some() {
             return Err(CallError::AlreadyExists);

@@ -24,6 +24,7 @@ mod name;
 pub(crate) mod requests;
 mod system;
 mod tools;
+mod undo;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -15,6 +15,7 @@ use crate::context::HostContext;
 use crate::error::CallError;
 use crate::files::resolved_path::ResolvedPath;
 use crate::files::takeover::inherits_from_other;
+use crate::undo::Extent;
 
 /// Archive whose files are complete in the staging directory.
 struct Prepared {
@@ -37,6 +38,7 @@ impl HostContext {
         obsolete.iter().try_for_each(|name| parse(name).map(drop))?;
         let changed_before = self.may_have_changed();
         let resolved = self.locate(request, path)?.needed()?;
+        self.record_path(path.as_bytes(), Extent::Attributes).inspect_err(|_| self.clear_change_mark(changed_before))?;
         let (directory, is_new) = open_or_create(&resolved, archive)?;
         let staged = self.staging_name().map(ToOwned::to_owned).and_then(|name| Staging::create(&directory, &name));
         let mut staging = match staged {
@@ -49,7 +51,11 @@ impl HostContext {
                 return Err(error);
             }
         };
-        match self.prepare(&directory, &mut staging, is_new, archive, &wanted, obsolete) {
+        let prepared = self.prepare(&directory, &mut staging, is_new, archive, &wanted, obsolete).and_then(|prepared| {
+            let placed = prepared.members.iter().filter(|(name, member)| is_placed(name, member, &wanted));
+            self.record_members(path, obsolete.iter().rev().chain(placed.map(|(name, _)| name))).map(|()| prepared)
+        });
+        match prepared {
             Ok(prepared) => {
                 let placed = place(&directory, staging, &prepared, archive, &wanted, obsolete);
                 // Any other error would say that nothing has changed.
@@ -74,9 +80,21 @@ impl HostContext {
         let (resolved, directory) = self.open_archive_directory(request, path)?;
         let (Some(resolved), Some(directory)) = (resolved, directory) else { return Ok(()) };
         let is_top = |name: &&String| name.as_str() == super::listing::TOP;
+        let innermost_first: BTreeSet<&String> = members.iter().collect();
+        self.record_members(path, innermost_first.into_iter().rev())?;
         remove_members(&directory, members.iter().filter(|name| !is_top(name)).map(String::as_str))?;
         directory.sync()?;
         if members.iter().any(|name| is_top(&name)) { remove_top(&resolved) } else { Ok(()) }
+    }
+
+    fn record_members<'n>(&mut self, directory: &NodePath, mut names: impl Iterator<Item = &'n String>) -> Result<(), CallError> {
+        names.try_for_each(|name| {
+            self.check_deadline()?;
+            match name.trim_end_matches('/') {
+                "" | "." => self.record_path(directory.as_bytes(), Extent::Whole),
+                name => self.record_path(&crate::access::join(directory.as_bytes(), name.as_bytes()), Extent::Whole),
+            }
+        })
     }
 
     /// Implements `discard-staged`. The caller has authorized the request.
@@ -176,6 +194,15 @@ fn ownership(directory: &Directory, name: &str, archive: &Archive) -> Result<Own
     })
 }
 
+/// Returns true if unpacking the `wanted` members writes this one.
+fn is_placed(name: &str, member: &Member, wanted: &BTreeSet<&str>) -> bool {
+    match member {
+        // The new file has no other names yet.
+        Member::HardLink { file } => wanted.contains(name) || wanted.contains(file.as_str()),
+        _ => !name.is_empty() && wanted.contains(name),
+    }
+}
+
 /// Changes the directory: removes the obsolete members, and puts the others in place.
 fn place(
     directory: &Directory,
@@ -186,13 +213,8 @@ fn place(
     obsolete: &[String],
 ) -> Result<(), CallError> {
     remove_members(directory, obsolete.iter().map(String::as_str))?;
-    let is_wanted = |name: &String, member: &Member| match member {
-        // The new file has no other names yet.
-        Member::HardLink { file } => wanted.contains(name.as_str()) || wanted.contains(file.as_str()),
-        _ => !name.is_empty() && wanted.contains(name.as_str()),
-    };
     let is_link = |member: &Member| matches!(member, Member::HardLink { .. });
-    let all = || prepared.members.iter().filter(|(name, member)| is_wanted(name, member));
+    let all = || prepared.members.iter().filter(|(name, member)| is_placed(name, member, wanted));
     // A link comes after the file that it is a name of.
     for (name, member) in all().filter(|(_, member)| !is_link(member)).chain(all().filter(|(_, member)| is_link(member))) {
         let failed = |errno| directory.failed("replacing", name, errno);

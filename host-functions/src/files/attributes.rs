@@ -15,6 +15,7 @@ use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::{Fingerprint, Identity};
 use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
+use crate::undo::Extent;
 
 const STICKY: u32 = 0o1000;
 
@@ -67,6 +68,7 @@ impl HostContext {
         }
         self.refuse_hard_links(&resolved, kind, &stat)?;
         self.allow_exposing(request, &resolved, &stat, wanted)?;
+        self.record_resolved(object.path.as_bytes(), &resolved, Extent::Attributes)?;
         let set = set_on_handle(&resolved, handle.as_fd(), &stat, wanted);
         if set.is_err() && rustix::fs::fstat(&handle).is_ok_and(|now| Fingerprint::of(&now) == Fingerprint::of(&stat)) {
             // Any change of an attribute updates the change time, so nothing has changed.

@@ -28,6 +28,7 @@ use crate::access::{AccessRequest, Attributes, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::{Fingerprint, Identity};
+use crate::undo::Extent;
 
 impl HostContext {
     /// Implements `staged.commit-keeping`. The caller has authorized the request.
@@ -103,6 +104,7 @@ impl HostContext {
             let path = NodePath::parse(backup_name(path.as_bytes(), number))?;
             let request = requests::commit(&path);
             let kept = self.locate(&request, &path)?.needed()?;
+            self.record_path(path.as_bytes(), Extent::Whole)?;
             if directory(&kept)? != directory(resolved)? {
                 return Err(CallError::Changed(format!(
                     "the parent directory of `{}` was replaced since the file was staged",

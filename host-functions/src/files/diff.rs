@@ -99,6 +99,12 @@ fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Resu
     })
 }
 
+/// Returns the difference of two contents, if both are texts and it is short.
+pub(super) fn of_texts(before: &[u8], after: &[u8]) -> Option<String> {
+    let diff = unified(as_text(before)?, as_text(after)?, CONTEXT, Instant::now() + PATIENCE);
+    Some(diff).filter(|diff| !diff.is_empty() && diff.len() <= MAX_DIFF)
+}
+
 fn concealed() -> TextDiff {
     TextDiff::Summary("sensitive, not shown".to_owned())
 }

@@ -17,6 +17,7 @@ use crate::error::CallError;
 use crate::text::escape_bytes;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
+use crate::undo::Extent;
 
 /// Mode that programs pass to `mkdir`, before the umask applies.
 const NEW_DIRECTORY_MODE: u32 = 0o777;
@@ -86,6 +87,7 @@ impl HostContext {
             return Err(CallError::AlreadyExists);
         }
         resolved.refuse_append_only()?;
+        self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let name = self.staging_name()?;
         rustix::fs::mkdirat(&resolved.parent, name, Mode::RWXU).map_err(|errno| match errno {
             Errno::EXIST => occupied(&resolved),

@@ -32,7 +32,7 @@ pub(super) const DEFAULT_ACCESS_LIST: &[u8] = b"system.posix_acl_default";
 
 /// Extended attributes of one file.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Extended(Vec<(Vec<u8>, Vec<u8>)>);
+pub(super) struct Extended(pub(super) Vec<(Vec<u8>, Vec<u8>)>);
 
 impl Extended {
     /// Reads the attributes of the object behind `handle`, which need not be open for reading.

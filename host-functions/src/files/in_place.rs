@@ -22,6 +22,7 @@ use crate::error::CallError;
 use crate::tree::identity::Identity;
 use crate::tree::protected;
 use crate::tree::resolve::is_trusted_owner;
+use crate::undo::Extent;
 
 /// File that is about to be written.
 struct Target {
@@ -76,6 +77,7 @@ impl HostContext {
         wanted: Attributes,
     ) -> Result<Target, CallError> {
         let resolved = self.locate(request, &object.path)?.existing().ok_or(CallError::NotFound)?;
+        self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let (handle, stat) = resolved.handle()?.ok_or(CallError::NotFound)?;
         self.guard(request, &stat)?;
         let kind = Kind::of(&stat)?;

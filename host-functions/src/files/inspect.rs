@@ -28,7 +28,8 @@ pub struct Inspected {
 /// # Errors
 /// If the path is protected or denied, if another user could have redirected it, or if the file holds a secret.
 pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Option<Inspected>, CallError> {
-    let mut context = HostContext::new(Arc::clone(node), permissions(deny, path), Arc::new(NoAssets), Instant::now() + TIMEOUT);
+    let mut context =
+        HostContext::new(Arc::clone(node), host_permissions(deny, path), Arc::new(NoAssets), Instant::now() + TIMEOUT);
     context.set_phase(Phase::Display);
     let object = context.open_traced(path.to_vec())?;
     let Some(observation) = context.observe_traced(&object, Detail::default())? else { return Ok(None) };
@@ -46,7 +47,7 @@ pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Op
     Ok(Some(Inspected { observation, content: Some(content) }))
 }
 
-fn permissions(deny: &[PathPattern], path: &[u8]) -> Permissions {
+pub(crate) fn host_permissions(deny: &[PathPattern], path: &[u8]) -> Permissions {
     let mut grant = Grant::requested(true);
     grant.files.deny = deny.to_vec();
     let requested = grant.files.read.iter().map(|pattern| CapabilityRequest::Files(Access::Read, pattern.clone())).collect();

@@ -36,12 +36,14 @@ pub(crate) mod staged;
 mod symlink;
 pub(crate) mod takeover;
 mod tree;
+mod undo;
 
 #[cfg(test)]
 mod tests;
 
 pub use crate::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
 pub(crate) use denied_objects::DeniedObjects;
+pub(crate) use inspect::host_permissions;
 pub use inspect::{Inspected, inspect};
 pub use known_content::KnownContent;
 pub(crate) use known_content::is_reliable;

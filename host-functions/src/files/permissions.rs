@@ -14,6 +14,7 @@ use crate::access::{AccessRequest, Attributes, NodePath};
 use crate::archives::directory::Directory;
 use crate::context::HostContext;
 use crate::error::CallError;
+use crate::undo::Extent;
 
 /// Maximum number of names that a comparison returns.
 const MAX_NAMED: usize = 100;
@@ -96,6 +97,7 @@ impl HostContext {
                     shorten(&mut differing.first);
                 }
                 if set {
+                    self.record_path(member_path(path, &name).as_os_str().as_encoded_bytes(), Extent::Attributes)?;
                     self.correct(request, &directory, &name, is_directory, change)?;
                 }
             }

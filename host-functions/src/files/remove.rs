@@ -11,6 +11,7 @@ use crate::access::{AccessRequest, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::Identity;
+use crate::undo::Extent;
 
 impl HostContext {
     /// Implements `object.remove`. The caller has authorized the request.
@@ -22,6 +23,10 @@ impl HostContext {
             return Ok(());
         };
         let is_directory = Kind::of(&stat)? == Kind::Directory;
+        let path = object.path.as_bytes();
+        let recorded =
+            if recursive { self.record_tree(path, &resolved) } else { self.record_resolved(path, &resolved, Extent::Whole) };
+        recorded.inspect_err(|_| self.clear_change_mark(changed_before))?;
         if is_directory && recursive {
             tree::empty(self, request, &resolved, directory.as_fd())?;
         }

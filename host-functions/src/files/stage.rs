@@ -20,6 +20,7 @@ use crate::access::{AccessRequest, AssetName, Attributes};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::Identity;
+use crate::undo::Extent;
 
 /// Mode that programs pass when they create a file, before the umask applies.
 const NEW_FILE_MODE: u32 = 0o666;
@@ -133,6 +134,7 @@ impl HostContext {
             Some(extended) if changes_owner => Some(extended.without(&[CAPABILITY])),
             extended => extended,
         };
+        self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let (file, staging) = self.create_staged(resolved)?;
         self.mark_if_secret(&object.path, &staging.resolved, file.as_fd(), content)?;
         copy_content(&staging.resolved, file.as_fd(), content, self.assets().as_ref(), self.deadline())?;

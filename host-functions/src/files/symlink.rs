@@ -14,6 +14,7 @@ use crate::error::CallError;
 use crate::text::escape_bytes;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
+use crate::undo::Extent;
 
 impl HostContext {
     /// Implements `object.destination`. The caller has authorized the request. The result is only
@@ -51,6 +52,7 @@ impl HostContext {
         attributes: Attributes,
     ) -> Result<Staging, CallError> {
         let resolved = self.locate(request, &object.path)?.needed()?;
+        self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let now = resolved.stat()?;
         let attributes = match now.as_ref().map(|stat| Kind::of(stat).map(|kind| (kind, stat))).transpose()? {
             // A link that replaces a link keeps its owner.

@@ -66,7 +66,7 @@ fn script(name: &str, rules: Option<&str>) -> String {
 
 impl HostContext {
     /// Returns the rules of a table, or `None` if it does not exist.
-    pub(super) fn firewall_table(&self, name: &str) -> Result<Option<String>, CallError> {
+    pub(crate) fn firewall_table(&self, name: &str) -> Result<Option<String>, CallError> {
         let order = Order::new(Mode::Fetch, NFT, &["--stateless", "list", "table", "inet", name]);
         let finished = self.nft(&order)?;
         match finished.code {
@@ -90,7 +90,7 @@ impl HostContext {
     }
 
     /// Replaces the table, or removes it.
-    pub(super) fn replace_firewall_table(&self, name: &str, rules: Option<&str>) -> Result<(), CallError> {
+    pub(crate) fn replace_firewall_table(&self, name: &str, rules: Option<&str>) -> Result<(), CallError> {
         rules.map_or(Ok(()), check_rules)?;
         let finished = self.nft(&Order::new(Mode::Fetch, NFT, &[&script(name, rules)]))?;
         if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("nft")) }

@@ -6,6 +6,7 @@ use crate::bindings::runtime::host::kernel;
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::trace::Call;
+use crate::undo::{Extent, ObjectName};
 
 impl kernel::Host for HostContext {
     fn read_parameter(&mut self, name: String) -> Result<Option<String>, CallError> {
@@ -21,6 +22,9 @@ impl kernel::Host for HostContext {
         let name = ParameterName::parse(&name)?;
         self.authorize(&requests::set(&name))?;
         self.require_running_kernel()?;
+        for changed in super::undo::coupled_parameters(name.as_str()).into_iter().chain([name.as_str().to_owned()]) {
+            self.record_object(ObjectName::Parameter(changed), Extent::Whole)?;
+        }
         self.mark_change();
         super::set(&name, &value)
     }
@@ -65,6 +69,7 @@ impl kernel::Host for HostContext {
         firewall::check_name(&table)?;
         self.authorize(&requests::set_firewall(&table))?;
         self.require_running_kernel()?;
+        self.record_object(ObjectName::Firewall(table.clone()), Extent::Whole)?;
         self.mark_change();
         self.replace_firewall_table(&table, rules.as_deref())
     }

@@ -5,6 +5,7 @@ mod firewall;
 mod host;
 mod mounts;
 pub(crate) mod requests;
+pub(crate) mod undo;
 
 use std::fmt;
 use std::fs::{File, OpenOptions};
@@ -12,6 +13,9 @@ use std::io::{self, Read as _, Write as _};
 use std::path::PathBuf;
 
 use crate::error::CallError;
+
+pub(crate) const MOUNT: &str = "/usr/bin/mount";
+pub(crate) const UNMOUNT: &str = "/usr/bin/umount";
 
 /// Directory of all parameters.
 const DIRECTORY: &str = "/proc/sys";

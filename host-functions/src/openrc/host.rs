@@ -6,6 +6,7 @@ use crate::bindings::runtime::host::openrc as wit;
 use crate::context::HostContext;
 use crate::error::{CallError, MAX_ERROR_TEXT};
 use crate::text::{escape, truncate};
+use crate::undo::{Action, Extent, ObjectName};
 
 /// Maximum size of an invalid name in an error text, in bytes.
 const MAX_SHOWN: usize = 80;
@@ -55,6 +56,11 @@ impl HostContext {
     fn openrc(&mut self, request: impl FnOnce(&ServiceName) -> AccessRequest, name: &str, change: Change) -> Said {
         let name = service_name(name)?;
         self.authorize(&request(&name))?;
+        let service = ObjectName::OpenrcService(name.as_str().to_owned());
+        self.record_object(service.clone(), Extent::Whole)?;
+        if matches!(change, Change::Restart | Change::Reload) {
+            self.record_action(Action::Refresh { service, is_reload: matches!(change, Change::Reload) })?;
+        }
         self.mark_change();
         let said = self.node().openrc().change(&change, &name, self.deadline());
         // Scripts of the service may have changed packages.
@@ -63,7 +69,7 @@ impl HostContext {
     }
 }
 
-fn service_name(name: &str) -> Result<ServiceName, CallError> {
+pub(super) fn service_name(name: &str) -> Result<ServiceName, CallError> {
     ServiceName::parse(name).map_err(|error| {
         let shown: String = truncate(name, MAX_SHOWN);
         CallError::invalid(format!("invalid service or runlevel name `{}`: {error}", escape(&shown)))
@@ -82,7 +88,7 @@ fn told(service: Service) -> wit::Service {
     wit::Service { state, runlevels: service.runlevels }
 }
 
-fn failed(error: OpenrcError) -> CallError {
+pub(super) fn failed(error: OpenrcError) -> CallError {
     match error {
         OpenrcError::Unsupported(why) => CallError::Unsupported(why.to_owned()),
         OpenrcError::Deadline => CallError::Deadline,

@@ -9,6 +9,7 @@ mod name;
 pub(crate) mod requests;
 mod state;
 mod tool;
+mod undo;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;

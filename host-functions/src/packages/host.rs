@@ -77,7 +77,8 @@ impl packages::Host for HostContext {
         let request = requests::apply(&transaction);
         self.authorize(&request)?;
         transaction::check(manager, &transaction).map_err(|error| self.refuse_words(&request, error))?;
-        let changed = self.change_together(manager, transaction);
+        let changed =
+            self.recording(manager, &transaction.changes.clone(), |context| context.change_together(manager, transaction));
         self.note_still_at_work(changed)
     }
 
@@ -116,7 +117,7 @@ impl packages::Host for HostContext {
             start_services,
         };
         let work = Work { manager, transaction: &transaction, file: Some(&path), begun: &Cell::new(false) };
-        let changed = self.change(&work);
+        let changed = self.recording(manager, &transaction.changes, |context| context.change(&work));
         self.note_still_at_work(changed)
     }
 
@@ -275,7 +276,7 @@ impl HostContext {
     }
 }
 
-fn tools(node: &Node, deadline: Instant) -> NodeTools<'_> {
+pub(super) fn tools(node: &Node, deadline: Instant) -> NodeTools<'_> {
     NodeTools { root: node.root(), systemd: node.systemd(), interrupt: node.interrupt(), deadline }
 }
 

@@ -31,6 +31,7 @@ mod rpm;
 mod table;
 pub(crate) mod tools;
 mod transaction;
+mod undo;
 mod verify_transaction;
 pub mod versions;
 mod zypper;

@@ -9,6 +9,7 @@ use crate::access::NodePath;
 use crate::bindings::runtime::host::processes as wit;
 use crate::context::HostContext;
 use crate::error::CallError;
+use crate::undo::Action;
 
 impl wit::Host for HostContext {
     fn query(&mut self, command: wit::Command) -> Result<wit::Finished, CallError> {
@@ -43,6 +44,15 @@ impl wit::Host for HostContext {
         // The program may have changed any package.
         self.node().packages().invalidate();
         Ok(self.finished(report?, &command))
+    }
+
+    fn on_undo(&mut self, command: wit::Command) -> Result<(), CallError> {
+        let command = Command::try_from(command)?;
+        let request = requests::on_undo(&command, self.inputs(&command)?);
+        self.authorize(&request)?;
+        self.check_files_run(&request, &command)?;
+        self.has_undo_command = true;
+        self.record_action(Action::Undo(self.recorded_command(&command)?))
     }
 
     fn pause(&mut self, milliseconds: u64) -> Result<(), CallError> {

@@ -35,7 +35,7 @@ pub(crate) fn run_query(root: &Root, runner: &Runner, program: String, timeout: 
 }
 
 /// Returns the order for such a program. Its environment contains only `PATH`.
-fn own_order(root: &Root, command: &[String], timeout: Duration, manner: Manner) -> Result<Order, RunError> {
+pub(crate) fn own_order(root: &Root, command: &[String], timeout: Duration, manner: Manner) -> Result<Order, RunError> {
     let bytes = |text: &String| Zeroizing::new(text.clone().into_bytes());
     let lost = |error: CallError| RunError::Helper { doing: "finding the root of the node".to_owned(), why: error.to_string() };
     Ok(Order {

@@ -11,6 +11,10 @@ pub(crate) fn run(command: &Command, inputs: Inputs) -> AccessRequest {
     about("processes.run", Operation::Change, "run", command, inputs)
 }
 
+pub(crate) fn on_undo(command: &Command, inputs: Inputs) -> AccessRequest {
+    about("processes.on-undo", Operation::Change, "run", command, inputs)
+}
+
 /// Waiting touches nothing, so it needs no permission.
 pub(crate) fn pause(milliseconds: u64) -> AccessRequest {
     AccessRequest::new("processes.pause", Operation::Message, format_args!("{milliseconds} ms"))

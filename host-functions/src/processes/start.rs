@@ -21,6 +21,7 @@ use crate::text::{error_chain, escape, truncate};
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
 use crate::tree::secret_files::is_password_file;
+use crate::undo::{self, Action, Extent, ObjectName, RecordedCommand};
 
 impl HostContext {
     /// Implements `query`. The caller has authorized the request. `view` has the planned objects, and what the caller
@@ -108,6 +109,7 @@ impl HostContext {
             group.make().map_err(|error| CallError::Other(text(&error)))?;
             order.control_group = Some(group.directory());
         }
+        self.record_program(command)?;
         let before = self.may_have_changed();
         self.mark_change();
         let result = self.node().runner().run(&order);
@@ -118,6 +120,34 @@ impl HostContext {
         let report = result.map_err(|error| call_error(error, command))?;
         ended.map_err(|error| CallError::Other(text(&error)))?;
         Ok(report)
+    }
+
+    /// Records what an undo must know of a program that is about to run.
+    fn record_program(&mut self, command: &Command) -> Result<(), CallError> {
+        let line = command.line();
+        if self.permissions().grant.builtin && undo::is_reversible(&line) {
+            let mounts =
+                [crate::kernel::MOUNT, crate::kernel::UNMOUNT].iter().any(|tool| tool.as_bytes() == command.program.as_bytes());
+            let point =
+                line.last().cloned().flatten().filter(|path| mounts && path.starts_with('/') && self.node().root().is_system());
+            if let Some(path) = point
+                .as_ref()
+                .filter(|path| command.program.as_bytes() == crate::kernel::UNMOUNT.as_bytes() && self.is_tmpfs(path))
+                && self.entry_names(path.as_bytes()).is_some_and(|names| !names.is_empty())
+            {
+                self.record_action(Action::Irreversible(format!("it has dropped the files in `{path}`")))?;
+            }
+            return point.map_or(Ok(()), |path| self.record_object(ObjectName::Mount(path), Extent::Whole).map(drop));
+        }
+        match (self.has_undo_command, self.is_refreshing && !command.withholds()) {
+            (true, _) => Ok(()),
+            (false, true) => self.record_action(Action::Repeat(self.recorded_command(command)?)),
+            (false, false) => self.record_action(Action::Irreversible(format!("it has run `{}`", command.program))),
+        }
+    }
+
+    pub(super) fn recorded_command(&self, command: &Command) -> Result<RecordedCommand, CallError> {
+        Ok(RecordedCommand::new(&self.order(command, Manner::Free)?, command.shown().to_string(), command.withholds()))
     }
 
     fn order(&self, command: &Command, manner: Manner) -> Result<Order, CallError> {

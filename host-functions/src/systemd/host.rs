@@ -11,6 +11,7 @@ use crate::error::CallError;
 use crate::log::Level;
 use crate::text::{escape, truncate};
 use crate::trace::Call;
+use crate::undo::{Action, Extent, ObjectName};
 
 /// Maximum size of an invalid name in an error text, in bytes.
 const MAX_SHOWN: usize = 80;
@@ -115,7 +116,7 @@ impl HostContext {
 
     /// Parses a unit name from a guest. An invalid name fails before authorisation, because no
     /// permission could cover it.
-    fn unit_name(&self, name: &str) -> Result<UnitName, CallError> {
+    pub(super) fn unit_name(&self, name: &str) -> Result<UnitName, CallError> {
         UnitName::parse(name).map_err(|error| {
             let shown: String = truncate(name, MAX_SHOWN);
             CallError::invalid(format!("invalid unit name `{}`: {error}", escape(&shown)))
@@ -132,7 +133,13 @@ impl HostContext {
 
     fn job(&mut self, request: fn(&UnitName) -> AccessRequest, job: Job, name: &str) -> Result<JobResult, CallError> {
         let name = self.unit_name(name)?;
-        let deadline = self.begin_change(&request(&name))?;
+        self.begin_unit_change(&request(&name), &name)?;
+        if job == Job::Stop {
+            self.record_dependents(name.as_str())?;
+        } else if job != Job::Start {
+            self.record_action(Action::Refresh { service: ObjectName::Unit(name.to_string()), is_reload: job != Job::Restart })?;
+        }
+        let deadline = self.deadline();
         let result = self.node().systemd().run_job(job, &name, deadline);
         // Programs of the unit may have changed packages.
         self.node().packages().invalidate();
@@ -141,12 +148,23 @@ impl HostContext {
 
     fn file(&mut self, request: fn(&UnitName) -> AccessRequest, change: FileChange, name: &str) -> Result<bool, CallError> {
         let name = self.unit_name(name)?;
-        let deadline = self.begin_change(&request(&name))?;
-        let systemd = self.node().systemd();
+        self.begin_unit_change(&request(&name), &name)?;
+        self.change_links(change, &name)
+    }
+
+    fn begin_unit_change(&mut self, request: &AccessRequest, name: &UnitName) -> Result<(), CallError> {
+        self.authorize(request)?;
+        self.record_object(ObjectName::Unit(name.to_string()), Extent::Whole)?;
+        self.mark_change();
+        Ok(())
+    }
+
+    pub(super) fn change_unit_file(&self, change: FileChange, name: &UnitName) -> Result<bool, CallError> {
+        let (systemd, deadline) = (self.node().systemd(), self.deadline());
         let is_boot = matches!(change, FileChange::Enable | FileChange::Disable);
-        let script = if is_boot { systemd.init_script(&name, deadline) } else { Ok(None) };
-        match script.map_err(|error| failed(&name, error))? {
-            None => systemd.change_file(change, &name, deadline).map_err(|error| failed(&name, error)),
+        let script = if is_boot { systemd.init_script(name, deadline) } else { Ok(None) };
+        match script.map_err(|error| failed(name, error))? {
+            None => systemd.change_file(change, name, deadline).map_err(|error| failed(name, error)),
             Some(script) => {
                 self.change_init_script(change, &script)?;
                 systemd.daemon_reload(deadline).map_err(convert::error)?;
@@ -157,7 +175,7 @@ impl HostContext {
 }
 
 /// Converts an error and adds the name of the unit.
-fn failed(name: &UnitName, error: SystemdError) -> CallError {
+pub(super) fn failed(name: &UnitName, error: SystemdError) -> CallError {
     match error {
         SystemdError::Masked => CallError::PermissionDenied(format!("`{name}` is masked")),
         SystemdError::NotApplicable(said) => CallError::invalid(format!("`{name}`: {said}")),

@@ -13,6 +13,7 @@ mod manager;
 mod name;
 pub(crate) mod requests;
 mod tools;
+pub(crate) mod undo;
 mod unit;
 mod wait;
 

@@ -30,6 +30,9 @@ pub struct Attributes {
     /// code 0. After the command it must exit with code 0, or the resource fails. The guard runs on
     /// a private copy of the node and changes nothing.
     pub unless: Option<Vec<Word>>,
+    /// Program and arguments that take the command back, in the same environment. `runtime undo` runs it. Without it, the
+    /// command cannot be undone. The state keeps it with its sensitive values, like an old content.
+    pub undo: Option<Vec<Word>>,
     /// Absolute paths of local sockets, or of directories with sockets, that `only_if` and `unless`
     /// may connect to: `["/run/postgresql"]` for `psql`, `["/run/dbus/system_bus_socket"]` for
     /// `systemctl`. Guards also run in a plan, so list a socket only for guards that read and

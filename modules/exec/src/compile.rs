@@ -48,6 +48,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         creates: Attributes::creates(parameters)?.map(|path| path.0),
         only_if: Attributes::only_if(parameters)?,
         unless: Attributes::unless(parameters)?,
+        undo: Attributes::undo(parameters)?,
         sockets: sockets(parameters)?,
         refresh_only: Attributes::refresh_only(parameters)?,
         always: Attributes::always(parameters)?,
@@ -90,7 +91,7 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
         "failed_if": desired.failed_if, "changed_if": desired.changed_if, "environment": desired.environment, "directory": desired.directory, "user": desired.user, "group": desired.group,
         "umask": desired.umask, "stdin": desired.stdin, "tries": desired.tries, "try_sleep": desired.try_sleep,
         "timeout": desired.timeout, "sensitive": desired.sensitive, "show_output": desired.show_output,
-        "parallel": desired.parallel,
+        "parallel": desired.parallel, "undo": desired.undo,
     }))
 }
 

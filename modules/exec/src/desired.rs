@@ -63,6 +63,8 @@ pub struct Desired {
     pub only_if: Option<Vec<Word>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unless: Option<Vec<Word>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undo: Option<Vec<Word>>,
     /// Sockets that guards may connect to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sockets: Vec<String>,

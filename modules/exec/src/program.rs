@@ -63,7 +63,13 @@ pub fn guard(words: &[Word], desired: &Desired, ids: Ids) -> Command {
     Command { timeout_ms: Some(GUARD_MS), sockets: desired.sockets.clone(), ..surrounded(of_words(words), desired, ids) }
 }
 
-/// Returns the command and its guards, for policy.
+/// Returns the command that takes the change back, if there is one.
+pub fn undo(desired: &Desired, ids: Ids) -> Option<Command> {
+    let command = surrounded(of_words(desired.undo.as_ref()?), desired, ids);
+    Some(Command { timeout_ms: Some(u64::from(desired.timeout) * 1000), withhold: desired.sensitive, ..command })
+}
+
+/// Returns the command, its guards and its undo, for policy.
 pub fn declared(desired: &Desired) -> Vec<Program> {
     let nobody = Ids { user: None, group: None };
     let guards = [&desired.unless, &desired.only_if].into_iter().flatten();
@@ -75,6 +81,7 @@ pub fn declared(desired: &Desired) -> Vec<Program> {
         })
     };
     let programs = guards.chain([Program::new(true, &command(desired, nobody))]);
+    let programs = programs.chain(undo(desired, nobody).map(|command| Program::new(true, &command)));
     programs.map(|program| Program { user: name(&desired.user), group: name(&desired.group), ..program }).collect()
 }
 

@@ -24,6 +24,9 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if desired.only_if.is_some() || desired.unless.is_some() {
         semantics = semantics.capability("processes.query");
     }
+    if desired.undo.is_some() {
+        semantics = semantics.capability("processes.undo");
+    }
     if !desired.sockets.is_empty() {
         semantics = semantics.capability("processes.connect");
     }
@@ -44,7 +47,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
 /// Checks all attributes and their combinations.
 pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_command(desired)?;
-    for (attribute, guard) in [("only_if", &desired.only_if), ("unless", &desired.unless)] {
+    for (attribute, guard) in [("only_if", &desired.only_if), ("unless", &desired.unless), ("undo", &desired.undo)] {
         if let Some(guard) = guard {
             check_program(attribute, guard)?;
         }

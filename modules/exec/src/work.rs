@@ -138,6 +138,9 @@ pub fn recover(desired: &Desired) -> NodeResult<()> {
 /// Runs the command until it succeeds, at most `tries` times. A timeout is not tried again.
 fn run(desired: &Desired, ids: Ids) -> NodeResult<Finished> {
     let command = program::command(desired, ids);
+    if let Some(undo) = program::undo(desired, ids) {
+        processes::on_undo(&undo).map_err(|error| did_not_run(&undo.program, &error, 1))?;
+    }
     let mut tries = 1;
     loop {
         let finished = processes::run(&command).map_err(|error| did_not_run(&command.program, &error, tries))?;

@@ -21,6 +21,10 @@ pub fn ask(desired: &Desired) -> NodeResult<Answers> {
     let Some(reader) = Reader::of(path).filter(|reader| !reader.has_defaults_in(path) && !desired.is_sensitive()) else {
         return Ok(Answers { overridden: readers::replaced(path)?, validation });
     };
-    let bytes = assets::read(content, 0, MAX_BYTES as u32).before_change("read the content")?;
+    let bytes = match assets::read(content, 0, MAX_BYTES as u32) {
+        // A resource that is no longer declared has only the digest.
+        Err(runtime_sdk::HostError::Denied(_)) => return Ok(Answers { overridden: None, validation }),
+        bytes => bytes.before_change("read the content")?,
+    };
     Ok(Answers { overridden: reader.overridden(path, &String::from_utf8_lossy(&bytes), &|_| true, read_text)?, validation })
 }

@@ -185,7 +185,11 @@ impl StateType for Firewall {
     }
 
     fn action(desired: &Desired, state: &State) -> Action {
-        owned_files::action(desired.ensure(), &state.files)
+        match owned_files::action(desired.ensure(), &state.files) {
+            // A table that somebody has loaded is not one that a later run may delete.
+            Action::Create if state.live.as_ref().is_some_and(|live| live.rules.is_some()) => Action::Update,
+            action => action,
+        }
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {

@@ -1,7 +1,7 @@
 //! Runs programs of the node: `Command::new("/usr/sbin/nginx").argument("-t")`.
 
 use crate::bindings::exports::runtime::module::definition::Program;
-pub use crate::bindings::runtime::host::processes::{Command, Finished, Status, Text, pause, query, run};
+pub use crate::bindings::runtime::host::processes::{Command, Finished, Status, Text, on_undo, pause, query, run};
 use crate::{Diagnostic, NodeResult, Progress, Sensitive};
 
 /// Default limit for the output that the host keeps, in bytes per stream.

@@ -50,6 +50,8 @@ pub enum CliError {
     },
     #[error("cannot ask for a password")]
     Password(#[source] io::Error),
+    #[error("nothing was changed, because the answer was not yes")]
+    Declined,
     #[error(transparent)]
     Remote(#[from] RemoteError),
     #[error(transparent)]
@@ -76,6 +78,7 @@ impl CliError {
             Self::Usage { .. } | Self::UnknownFact { .. } => Exit::Usage,
             Self::Remote(RemoteError::OtherAudience { .. } | RemoteError::SecretOfOthers(_)) => Exit::Refused,
             Self::Read { .. } | Self::Write { .. } | Self::Output(_) | Self::Password(_) | Self::Remote(_) => Exit::Io,
+            Self::Declined => Exit::Refused,
             Self::TooLarge { .. } => Exit::BadData,
             Self::Scaffold(error) => error.exit(),
             Self::Toolchain(_) | Self::Build(_) => Exit::Failed,
@@ -90,6 +93,7 @@ impl CliError {
             Self::Scaffold(error) => error.hint(),
             Self::Toolchain(error) => error.hint(),
             Self::Build(error) => error.hint(),
+            Self::Declined => Some("`--yes` skips the question".to_owned()),
             Self::Password(_) => Some("run the command in a terminal".to_owned()),
             Self::Read { .. } | Self::Write { .. } | Self::Output(_) | Self::TooLarge { .. } | Self::Remote(_) => None,
         }

@@ -91,7 +91,8 @@ impl Exit {
             Self::Failed => "a resource failed or was refused, a rule of `module check` failed, or the command failed",
             Self::Changed => "only with `--detailed-exitcode`: the run succeeded, and something changed or would change",
             Self::NotConverged => {
-                "nothing failed, but a resource has no provider, is blocked or cannot be planned, or a rule could not be tested"
+                "nothing failed, but a resource has no provider, is blocked, cannot be planned or is kept, a release is held back, \
+                 or a rule could not be tested"
             }
             Self::Refused => "the run was refused before it changed anything (policy, claims, secrets or target facts)",
             Self::Unresolved => "an interrupted change is not recovered yet: see `runtime recover`",
@@ -114,7 +115,7 @@ impl Exit {
         if counts.failed + counts.refused > 0 {
             return Self::Failed;
         }
-        if counts.unmet + counts.no_provider + counts.cannot_plan + counts.not_reached > 0 {
+        if counts.unmet + counts.no_provider + counts.cannot_plan + counts.not_reached + counts.kept > 0 {
             return Self::NotConverged;
         }
         if detailed && counts.changed + counts.would_change > 0 {
@@ -133,6 +134,7 @@ impl From<ErrorKind> for Exit {
             ErrorKind::Locked => Self::Locked,
             ErrorKind::Refused => Self::Refused,
             ErrorKind::Unresolved => Self::Unresolved,
+            ErrorKind::NotConverged => Self::NotConverged,
         }
     }
 }

@@ -22,6 +22,7 @@ pub mod reference;
 mod node;
 mod observe;
 mod printer;
+mod question;
 mod render;
 mod scaffold;
 mod trace;

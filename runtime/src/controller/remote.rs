@@ -10,7 +10,7 @@ use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Output, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use host_functions::subprocess::OwnedChild;
 use serde_json::Value as Json;
@@ -77,6 +77,8 @@ pub enum RemoteError {
         "the bundle has a secret of `{0}`, which only some hosts may need: pass the manifest instead, so that each host gets only its own"
     )]
     SecretOfOthers(ResourceId),
+    #[error("the run is not confirmed, so the host takes it back by itself")]
+    Unconfirmed(#[source] Box<RemoteError>),
     /// The program ended without a result.
     #[error("{0}")]
     Failed(String),
@@ -193,6 +195,37 @@ impl Remote<'_> {
             Some(report) => Ok(RemoteRun { status: output.status, report }),
             None => Err(failure(&output)),
         }
+    }
+
+    /// Logs in again to confirm the result of an apply with `--confirm`, and returns that result.
+    ///
+    /// # Errors
+    /// If no login works `within` this time. The host then takes the run back.
+    pub fn confirmed(&self, run: Result<RemoteRun, RemoteError>, within: Duration) -> Result<RemoteRun, RemoteError> {
+        /// Time in which a restarted sshd takes over from the old one.
+        const PAUSE: Duration = Duration::from_secs(1);
+        let (start, unconfirmed) = (Instant::now(), |error| RemoteError::Unconfirmed(Box::new(error)));
+        let mut run = run.map_err(unconfirmed)?;
+        let Ok(report) = &mut run.report else { return Ok(run) };
+        let Some(id) = report.run.as_ref().filter(|_| report.awaits_confirmation) else { return Ok(run) };
+        // `ssh` takes the first value of an option, and a shared connection proves nothing.
+        let (program, options) = self.ssh.split_at(self.ssh.len().min(1));
+        let is_ssh = program.iter().all(|program| program.ends_with("ssh"));
+        let own = ["-o".to_owned(), "ControlPath=none".to_owned()];
+        let ssh = if is_ssh { [program, &own, options].concat() } else { [program, options, &own].concat() };
+        let fresh = Remote { ssh: &ssh, sends_password: self.sends_password.clone(), ..*self };
+        loop {
+            std::thread::sleep(PAUSE);
+            match fresh.query(&["confirm".to_owned(), id.to_string()]) {
+                Ok(output) if output.status.success() => break,
+                Ok(output) => return Err(unconfirmed(failure(&output))),
+                Err(error) if start.elapsed() >= within => return Err(unconfirmed(error)),
+                Err(_) => {}
+            }
+        }
+        report.awaits_confirmation = false;
+        report.notes.pop();
+        Ok(run)
     }
 
     /// Runs a script as root after [`ENTER`], with `input` as its standard input. The file `new.$$` is removed at

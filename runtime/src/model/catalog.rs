@@ -499,6 +499,14 @@ pub const DIRECTORY: &str = "directory";
 pub const PERMISSIONS: &str = "permissions";
 
 impl Claim {
+    /// Returns true for a claim on SSH keys, or on rules of sudo in a file of their own. These go once they are no longer declared,
+    /// whoever has added or changed them.
+    pub fn gives_access(&self) -> bool {
+        let path = self.key.0.as_slice();
+        let is_key = self.is_on_part_of_file() && path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys");
+        is_key || (self.domain == "path" && self.qualifier != PERMISSIONS && path.starts_with(b"/etc/sudoers.d/"))
+    }
+
     /// Returns true if the claim overlaps those on all parts of the object.
     pub fn is_on_whole(&self) -> bool {
         self.qualifier == "*" || (self.domain == PATH && matches!(self.qualifier.as_str(), "" | REST | DIRECTORY))

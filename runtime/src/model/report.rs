@@ -33,6 +33,12 @@ pub struct Report {
     /// Identifier of the run. `None` for noop, which is not recorded.
     pub run: Option<RunId>,
     pub mode: RunMode,
+    /// True for an undo or its plan. It has no serial, bundle and modules.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undo: bool,
+    /// True if the node takes the run back unless it is confirmed. The last note says how.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_confirmation: bool,
     /// Name of the manifest.
     pub owner: OwnerName,
     /// Serial of the manifest.
@@ -107,6 +113,9 @@ pub struct ResourceReport {
     pub reason: Option<String>,
     /// Reason why `changes` may be incomplete.
     pub incomplete_preview: Option<String>,
+    /// Reason why an undo could not take this change back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub irreversible: Option<String>,
     /// Attributes that wait for another resource, and may then replace the object.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub may_replace: BTreeSet<String>,
@@ -128,6 +137,15 @@ pub struct ResourceReport {
 }
 
 impl ResourceReport {
+    /// Returns the report of an object that is no longer declared, and should have gone. `claim` names it for `runtime release`.
+    pub fn kept(id: ResourceId, why: &str, owner: &OwnerName, claim: Option<&super::catalog::Claim>) -> Self {
+        let release = claim.map(|claim| {
+            format!("; remove it by hand, or keep it with `runtime release {owner} {}:{}`", claim.domain, claim.key)
+        });
+        let reason = Some(format!("it is no longer declared, but {why}{}", release.unwrap_or_default()));
+        Self { outcome: Outcome::Kept, action: Action::Skip, reason, ..Self::untouched(id) }
+    }
+
     /// Returns true if its module logged a warning.
     pub fn has_warning(&self) -> bool {
         self.log.iter().any(|message| message.starts_with("warning: "))
@@ -159,6 +177,7 @@ impl ResourceReport {
             drift: false,
             reason: None,
             incomplete_preview: None,
+            irreversible: None,
             may_replace: BTreeSet::new(),
             prerequisites: Vec::new(),
             refresh: None,
@@ -244,12 +263,14 @@ pub enum Outcome {
     Unresolved,
     /// The run ended before it.
     NotReached,
+    /// An object should have gone or returned to its earlier state, and stays as it is.
+    Kept,
 }
 
 impl Outcome {
     /// Returns true if dependent resources may run.
     pub fn meets_requirement(self) -> bool {
-        matches!(self, Self::Unchanged | Self::Changed | Self::WouldChange | Self::Skipped)
+        matches!(self, Self::Unchanged | Self::Changed | Self::WouldChange | Self::Skipped | Self::Kept)
     }
 
     /// Returns the name in reports and JSON.
@@ -266,6 +287,7 @@ impl Outcome {
             Self::CannotPlan => "cannot-plan",
             Self::Unresolved => "unresolved",
             Self::NotReached => "not-reached",
+            Self::Kept => "kept",
         }
     }
 }
@@ -390,8 +412,15 @@ pub struct Summary {
     pub cannot_plan: usize,
     pub unresolved: usize,
     pub not_reached: usize,
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub kept: usize,
     /// Number of resources that drifted, regardless of their outcome.
     pub drifted: usize,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 impl Summary {
@@ -408,6 +437,7 @@ impl Summary {
             Outcome::CannotPlan => &mut self.cannot_plan,
             Outcome::Unresolved => &mut self.unresolved,
             Outcome::NotReached => &mut self.not_reached,
+            Outcome::Kept => &mut self.kept,
         }
     }
 }

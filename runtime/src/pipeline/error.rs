@@ -21,6 +21,8 @@ pub enum ErrorKind {
     Refused,
     /// An earlier run was interrupted during a change that is not recovered yet.
     Unresolved,
+    /// The node stays in another state than the declared one.
+    NotConverged,
 }
 
 /// Reason why a run returned no result.

@@ -31,7 +31,7 @@ fn rank(outcome: Outcome) -> Option<u8> {
     match outcome {
         Outcome::Unresolved => Some(0),
         Outcome::Failed | Outcome::Refused => Some(1),
-        Outcome::NoProvider | Outcome::CannotPlan => Some(2),
+        Outcome::NoProvider | Outcome::CannotPlan | Outcome::Kept => Some(2),
         Outcome::Unmet | Outcome::NotReached => Some(3),
         Outcome::Unchanged | Outcome::Changed | Outcome::WouldChange | Outcome::Skipped => None,
     }

@@ -13,6 +13,8 @@ pub fn resource_record(resource: &ResourceReport) -> Json {
 pub fn conclusion(report: &Report) -> Json {
     // Leaves out the resources before the conversion, because there can be many.
     let rest = Report {
+        is_undo: report.is_undo,
+        awaits_confirmation: report.awaits_confirmation,
         report_version: report.report_version,
         run: report.run.clone(),
         mode: report.mode,

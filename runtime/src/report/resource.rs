@@ -29,6 +29,7 @@ pub(super) fn render(resource: &ResourceReport, module: Option<&ComponentDigest>
     if let Some(reason) = &resource.incomplete_preview {
         lines.push(labelled(palette.strong, "note:", &format!("the preview is incomplete: {reason}")));
     }
+    lines.extend(resource.irreversible.iter().map(|why| labelled(palette.warning, "no undo:", why)));
     for action in &resource.prerequisites {
         lines.push(labelled(palette.strong, "first:", action));
     }
@@ -111,7 +112,9 @@ fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style)
         Outcome::Unchanged => ("=", palette.dim),
         Outcome::Failed | Outcome::Refused | Outcome::Unresolved => ("!", palette.error),
         Outcome::Skipped => (">", palette.dim),
-        Outcome::Unmet | Outcome::NoProvider | Outcome::CannotPlan | Outcome::NotReached => ("?", palette.warning),
+        Outcome::Unmet | Outcome::NoProvider | Outcome::CannotPlan | Outcome::NotReached | Outcome::Kept => {
+            ("?", palette.warning)
+        }
     }
 }
 
@@ -152,6 +155,7 @@ pub(super) fn words(resource: &ResourceReport) -> String {
         Outcome::CannotPlan => "cannot be planned",
         Outcome::Unresolved => "is unresolved",
         Outcome::NotReached => "was not reached",
+        Outcome::Kept => "is kept",
     };
     fixed.to_owned()
 }

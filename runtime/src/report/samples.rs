@@ -12,6 +12,8 @@ use crate::model::report::{
 pub(crate) fn report(resources: Vec<ResourceReport>) -> Report {
     Report {
         report_version: REPORT_VERSION,
+        is_undo: false,
+        awaits_confirmation: false,
         run: None,
         mode: RunMode::Noop,
         owner: "site".parse().unwrap(),
@@ -33,6 +35,7 @@ pub(crate) fn applied(resources: Vec<ResourceReport>) -> Report {
 
 pub(crate) fn resource(id: &str, outcome: Outcome, action: Action) -> ResourceReport {
     ResourceReport {
+        irreversible: None,
         id: id.parse().unwrap(),
         source: None,
         provider: None,

@@ -57,17 +57,19 @@ pub fn body(report: &Report, view: &View) -> String {
 }
 
 fn heading(report: &Report, view: &View) -> String {
-    let name = format!("{} of {}", command(report.mode), report.owner);
+    let name = format!("{} of {}", command(report), report.owner);
     let heading = paint(view.palette.strong, &name);
-    if !view.details {
+    if !view.details || report.is_undo {
         return heading;
     }
     let run = report.run.as_ref().map(|run| format!("run {run}, ")).unwrap_or_default();
     format!("{heading} ({run}serial {}, bundle {}, files read: {})", report.serial, report.bundle.short(), report.files_read)
 }
 
-fn command(mode: RunMode) -> &'static str {
-    match mode {
+fn command(report: &Report) -> &'static str {
+    match report.mode {
+        RunMode::Noop if report.is_undo => "planned undo",
+        RunMode::Apply if report.is_undo => "undo",
         RunMode::Noop => "plan",
         RunMode::Apply => "apply",
     }
@@ -99,7 +101,7 @@ pub fn summary(report: &Report) -> String {
             (count > 0).then_some(words)
         })
         .collect();
-    format!("{}: {}", command(report.mode), counts(changes, &report.summary()))
+    format!("{}: {}", command(report), counts(changes, &report.summary()))
 }
 
 /// Returns the number of resources by outcome, after `changes` in the caller's words.
@@ -113,6 +115,7 @@ pub fn counts(changes: Vec<String>, counts: &Summary) -> String {
         (counts.no_provider, "without a provider"),
         (counts.cannot_plan, "cannot be planned"),
         (counts.not_reached, "not reached"),
+        (counts.kept, "kept"),
         (counts.skipped, "skipped"),
         (counts.unchanged, "unchanged"),
     ];

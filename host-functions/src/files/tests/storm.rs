@@ -44,7 +44,7 @@ fn the_process_that_swaps() {
 type Call = fn(&mut Attempt, &str) -> Result<(), CallError>;
 
 /// One call for each function of the WIT that takes a path.
-const CALLS: [(&str, Call); 19] = [
+const CALLS: [(&str, Call); 20] = [
     ("files#[static]object.open", |attempt, path| with_object(attempt, path, |_, _| Ok(()))),
     ("files#[method]object.destination", |attempt, path| {
         with_object(attempt, path, |attempt, object| {
@@ -93,6 +93,7 @@ const CALLS: [(&str, Call); 19] = [
     ("files#compare-permissions", |attempt, path| attempt.context.compare_permissions(path.into(), ALL_WRITE).map(drop)),
     ("files#set-permissions", |attempt, path| attempt.context.set_permissions(path.into(), ALL_WRITE)),
     ("processes#query", |attempt, path| attempt.context.query(program(path)).map(drop)),
+    ("processes#on-undo", |attempt, path| attempt.context.on_undo(program(path))),
     ("processes#run", |attempt, path| attempt.context.run(program(path)).map(drop)),
     ("accounts#create-user", |attempt, path| attempt.context.create_user("web".into(), user_at_home(path))),
 ];
@@ -351,7 +352,7 @@ fn swapped_links_stay_confined_in_long_storm() {
 #[test]
 fn storm_covers_all_path_functions() {
     let tried: BTreeSet<String> = CALLS.iter().map(|(function, _)| (*function).to_owned()).collect();
-    let beyond_files = ["processes#query", "processes#run", "accounts#create-user"];
+    let beyond_files = ["processes#query", "processes#on-undo", "processes#run", "accounts#create-user"];
     let is_about_paths = |name: &String| name.starts_with("files#") || beyond_files.contains(&name.as_str());
     let about_paths: BTreeSet<String> = functions_of_the_wit().into_iter().filter(is_about_paths).collect();
     assert_eq!(tried, about_paths);

@@ -15,8 +15,8 @@ pub use module::{
     ModuleBuildArgs, ModuleCheckArgs, ModuleCommand, ModuleInspectArgs, ModuleListArgs, ModuleNewArgs, ModuleSchemaArgs,
 };
 pub use node::{
-    AcceptArgs, ApplyArgs, ConnectionOptions, ExportArgs, FactsArgs, HostOptions, NodeOptions, PlanArgs, QueryOptions,
-    RecoverArgs, RunArgs, StateOptions,
+    AcceptArgs, ApplyArgs, ConfirmArgs, ConnectionOptions, ExportArgs, FactsArgs, HostOptions, NodeOptions, PlanArgs,
+    QueryOptions, RecoverArgs, RunArgs, StateOptions, UndoArgs,
 };
 pub use policy::{PolicyCheckArgs, PolicyCommand, PolicySuggestArgs};
 pub use record::{HistoryArgs, ReleaseArgs, ShowArgs, WhyArgs};
@@ -95,6 +95,7 @@ pub enum Color {
 }
 
 #[derive(Debug, Subcommand)]
+#[cfg_attr(windows, expect(clippy::large_enum_variant, reason = "a run has one value of it"))]
 pub enum Command {
     Compile(CompileArgs),
     Validate(ValidateArgs),
@@ -124,6 +125,8 @@ pub enum Command {
 pub enum NodeCommand {
     Plan(PlanArgs),
     Apply(ApplyArgs),
+    Undo(UndoArgs),
+    Confirm(ConfirmArgs),
     Accept(Box<AcceptArgs>),
     Recover(RecoverArgs),
     History(HistoryArgs),
@@ -163,6 +166,12 @@ impl NodeCommand {
                 let operands = [args.owner.to_string()].into_iter().chain(object).collect();
                 (&args.hosts, args.state.arguments().chain(noop).collect(), operands)
             }
+            Self::Undo(args) => {
+                let flags = [("--noop", args.noop), ("--packages", args.packages), ("--forget", args.forget)];
+                let flags = flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| flag.to_owned());
+                (&args.hosts, args.node.arguments().chain(flags).collect(), args.run.iter().cloned().collect())
+            }
+            Self::Confirm(args) => (&args.hosts, args.node.arguments().collect(), vec![args.run.clone()]),
             Self::Recover(args) => {
                 let accepted = args.accept.iter().map(|id| format!("--accept={id}"));
                 (&args.hosts, args.node.arguments().chain(accepted).collect(), Vec::new())
@@ -184,6 +193,8 @@ impl NodeCommand {
         match self {
             Self::Plan(_) => "plan",
             Self::Apply(_) => "apply",
+            Self::Undo(_) => "undo",
+            Self::Confirm(_) => "confirm",
             Self::Accept(_) => "accept",
             Self::Recover(_) => "recover",
             Self::History(_) => "history",

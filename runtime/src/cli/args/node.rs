@@ -68,6 +68,76 @@ pub struct ApplyArgs {
     /// Start no further resources after the first failure
     #[arg(long, help_heading = "Run")]
     pub fail_fast: bool,
+    /// Take all changes of the run back if a resource or a health check fails
+    ///
+    /// The release is then held back, as after `runtime undo`. With `--on`, each host decides for itself.
+    #[arg(long, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
+    pub undo_on_failure: bool,
+    /// Let the node take the run back, unless it is confirmed in this time after its end, such as `60s`
+    ///
+    /// With `--on`, this program logs in again with a new connection, and confirms the run. Otherwise, run
+    /// `runtime confirm`. A node that restarts before that takes the run back at once. Needs systemd.
+    #[arg(long, value_name = "TIME", value_parser = parse::confirmation_time, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
+    pub confirm: Option<std::time::Duration>,
+    /// Do not ask before deleting or replacing something
+    ///
+    /// A run without a terminal never asks, nor does one with `--plan`.
+    #[arg(long, short, help_heading = "Run")]
+    pub yes: bool,
+}
+
+/// Take back the changes of a run
+///
+/// Files, accounts, services, mounts, kernel parameters and firewall tables get the state that they had before the run, and
+/// packages that it installed are removed. An object that somebody has changed since stays, and is named.
+///
+/// On a terminal, the command shows its plan and asks. Afterwards, `apply` holds the same release back until it changes.
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime undo --noop        # only the plan
+  runtime undo               # the newest run with changes; again for the one before it
+  runtime undo 3fa9 --packages
+  runtime undo --on web1 --yes")]
+pub struct UndoArgs {
+    /// Id of the run, or its beginning, also that of an undo [default: the newest apply that is not undone]
+    pub run: Option<String>,
+    /// Report the changes without making them
+    #[arg(long)]
+    pub noop: bool,
+    /// Do not ask
+    #[arg(long, short)]
+    pub yes: bool,
+    /// Also install the earlier version of packages that the run upgraded or removed
+    ///
+    /// Their data may have been migrated since.
+    #[arg(long)]
+    pub packages: bool,
+    /// Erase all old contents instead, with the secrets in them. No earlier run can be undone afterwards
+    #[arg(long, conflicts_with_all = ["run", "noop", "packages"])]
+    pub forget: bool,
+    /// Wait for the confirmation of a run, and take it back if none comes
+    #[arg(long, hide = true)]
+    pub unconfirmed: bool,
+    #[command(flatten)]
+    pub node: NodeOptions,
+    #[command(flatten)]
+    pub hosts: QueryOptions,
+}
+
+/// Keep a run that was applied with `--confirm`
+#[derive(Debug, Args)]
+#[command(after_long_help = "\
+Examples:
+  runtime confirm 3fa9
+  runtime confirm 3fa9 --on web1")]
+pub struct ConfirmArgs {
+    /// Id of the run, or its beginning
+    pub run: String,
+    #[command(flatten)]
+    pub node: NodeOptions,
+    #[command(flatten)]
+    pub hosts: QueryOptions,
 }
 
 /// Take over a change that somebody made on this node
@@ -113,6 +183,9 @@ pub struct RunArgs {
     /// Accept a manifest with a lower `serial` than the last one
     #[arg(long)]
     pub allow_older: bool,
+    /// Accept a release that `runtime undo` has taken back
+    #[arg(long)]
+    pub again: bool,
     /// Allow this run to delete more than half of the manifest's objects
     ///
     /// This only concerns resources with `removed = "delete"`.

@@ -75,6 +75,15 @@ pub fn batch(text: &str) -> Result<usize, String> {
     count.ok_or_else(|| "expected a number from 1 to 1000".to_owned())
 }
 
+/// Parses the time in which a run must be confirmed.
+///
+/// # Errors
+/// If it is no duration from 5 seconds to an hour.
+pub fn confirmation_time(text: &str) -> Result<Duration, String> {
+    let milliseconds = units::milliseconds(text).filter(|time| (5_000..=3_600_000).contains(time));
+    milliseconds.map(Duration::from_millis).ok_or_else(|| "expected a time from `5s` to `1h`, such as `60s`".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,21 +4,24 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
+use std::io::Seek as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::process::Output as Run;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use zeroize::Zeroizing;
 
 use crate::bundle::Bundle;
-use crate::cli::args::{ConnectionOptions, InputOptions, QueryOptions, RunArgs};
+use crate::cli::args::{ApplyArgs, ConnectionOptions, InputOptions, QueryOptions, RunArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
+use crate::cli::question;
 use crate::controller::manifest::{Host, select};
 use crate::controller::remote::{Program, Remote, RemoteError, RemoteRun};
 use crate::language::evaluate::may_drop_secret;
@@ -42,6 +45,9 @@ struct Shared<'a> {
     args: &'a RunArgs,
     command: &'a str,
     options: Vec<String>,
+    confirm_within: Option<Duration>,
+    /// True to ask before a host deletes or replaces something.
+    asks: bool,
     output: &'a Output,
     connection: Connection,
     subject: Subject,
@@ -101,11 +107,11 @@ impl Connection {
     }
 }
 
-/// Runs `command` on the hosts in `args`. `options` are its options beyond those in `args`.
+/// Runs `command` on the hosts in `args`. `apply` has the further options of that command.
 pub(super) fn run(
     args: &RunArgs,
     command: &str,
-    options: Vec<String>,
+    apply: Option<&ApplyArgs>,
     environment: &Environment,
     output: &Output,
 ) -> Result<Answer, CliError> {
@@ -119,7 +125,10 @@ pub(super) fn run(
     let shared = Shared {
         args,
         command,
-        options: options.into_iter().chain(forwarded(args)).collect(),
+        options: apply.into_iter().flat_map(forwarded_to_apply).chain(forwarded(args)).collect(),
+        confirm_within: apply.and_then(|apply| apply.confirm),
+        asks: apply.is_some_and(|apply| !(apply.yes || apply.noop || apply.health_only))
+            && question::can_ask(environment, output),
         output,
         connection: Connection::open(&args.hosts.connection, environment)?,
         subject,
@@ -210,6 +219,7 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 /// Returns the options that have the same meaning on a host.
 fn forwarded(args: &RunArgs) -> Vec<String> {
     let flags = [
+        ("--again", args.again),
         ("--allow-older", args.allow_older),
         ("--allow-removals", args.allow_removals),
         ("--full", args.full),
@@ -219,7 +229,29 @@ fn forwarded(args: &RunArgs) -> Vec<String> {
     flags.chain(args.parallelism.map(|count| format!("--parallelism={count}"))).collect()
 }
 
+fn forwarded_to_apply(args: &ApplyArgs) -> Vec<String> {
+    let flags = [
+        ("--noop", args.noop),
+        ("--health-only", args.health_only),
+        ("--fail-fast", args.fail_fast),
+        ("--undo-on-failure", args.undo_on_failure),
+    ];
+    let flags = flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| (*flag).to_owned());
+    flags.chain(args.confirm.map(|time| format!("--confirm={}ms", time.as_millis()))).collect()
+}
+
 impl Shared<'_> {
+    /// Plans on the host, and asks if that plan deletes or replaces something.
+    fn ask_first(&self, host: &Remote<'_>, name: &str, mut bundle: &File) -> Result<(), CliError> {
+        let failed = |source| CliError::Read { path: self.args.subject.clone(), source };
+        let start = bundle.stream_position().map_err(failed)?;
+        let plan = host.run("plan", bundle.try_clone().map_err(failed)?, &forwarded(self.args))?;
+        bundle.seek(std::io::SeekFrom::Start(start)).map_err(failed)?;
+        let Some(plan) = plan.report.ok().filter(question::destroys) else { return Ok(()) };
+        let view = View { palette: self.output.palette(), details: false };
+        question::ask(&report::render(&plan, &view), &format!("This deletes or replaces something on {}. Apply it?", line(name)))
+    }
+
     /// Runs the command on one host, and prints its report. If its answer causes a panic, only this host fails.
     fn run(&self, host: &Host) -> Ended {
         catch_unwind(AssertUnwindSafe(|| self.run_and_print(host))).unwrap_or_else(|_| Ended {
@@ -293,7 +325,14 @@ impl Shared<'_> {
             let position = warning.span.map(|span| format!(" ({span})")).unwrap_or_default();
             Note { severity: Severity::Warning, message: warning.summary + &position, hint: warning.hint }
         });
+        if self.asks {
+            self.ask_first(&host, &target.name, &bundle)?;
+        }
         let run = host.run(self.command, bundle, &self.options);
+        let run = match self.confirm_within {
+            Some(within) => host.confirmed(run, within),
+            None => run,
+        };
         if notes.len() == 0 {
             return Ok(run?);
         }

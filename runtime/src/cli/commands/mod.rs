@@ -1,6 +1,6 @@
 //! The commands. Each has a file that turns its arguments into an answer.
 
-use super::args::{ApplyArgs, Command, ModuleCommand, NodeCommand};
+use super::args::{Command, ModuleCommand, NodeCommand};
 use super::context::Environment;
 use super::error::CliError;
 use super::output::{Answer, Output};
@@ -47,14 +47,19 @@ pub fn run(command: &Command, environment: &Environment, output: &Output) -> Res
 
 fn run_on_node(command: &NodeCommand, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     if let Some((hosts, arguments)) = command.query() {
+        if let NodeCommand::Undo(args) = command
+            && !(args.noop || args.yes || args.forget)
+            && super::question::can_ask(environment, output)
+        {
+            let plan = [&["undo".to_owned(), "--noop".to_owned()], &arguments[1..]].concat();
+            super::question::ask(&hosts::query(hosts, plan, environment, output)?.remark, "Take these runs back?")?;
+        }
         return hosts::query(hosts, arguments, environment, output);
     }
     match command {
-        NodeCommand::Plan(args) if !args.run.hosts.on.is_empty() => {
-            hosts::run(&args.run, "plan", Vec::new(), environment, output)
-        }
+        NodeCommand::Plan(args) if !args.run.hosts.on.is_empty() => hosts::run(&args.run, "plan", None, environment, output),
         NodeCommand::Apply(args) if !args.run.hosts.on.is_empty() => {
-            hosts::run(&args.run, "apply", remote_options(args), environment, output)
+            hosts::run(&args.run, "apply", Some(args), environment, output)
         }
         #[cfg(target_os = "linux")]
         _ => super::node::run(command, environment, output),
@@ -64,10 +69,4 @@ fn run_on_node(command: &NodeCommand, environment: &Environment, output: &Output
             hint: "run it on the machine itself, or add `--on HOST` if the command has that option".to_owned(),
         }),
     }
-}
-
-/// Returns the options of `apply` that have the same meaning on a host.
-fn remote_options(args: &ApplyArgs) -> Vec<String> {
-    let flags = [("--noop", args.noop), ("--health-only", args.health_only), ("--fail-fast", args.fail_fast)];
-    flags.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| (*flag).to_owned()).collect()
 }

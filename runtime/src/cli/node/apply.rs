@@ -11,6 +11,7 @@ use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
+use crate::cli::question;
 use crate::model::report::RunMode;
 use crate::pipeline;
 use crate::pipeline::{NodeError, NodeRequest, RunError};
@@ -22,6 +23,15 @@ pub(super) fn run(args: &ApplyArgs, environment: &Environment, output: &Output) 
     request.fail_fast = args.fail_fast;
     request.health_only = args.health_only;
     request.approved = args.plan.as_deref().map(pipeline::read_plan).transpose()?;
+    (request.undo_on_failure, request.confirm_within) = (args.undo_on_failure, args.confirm);
+    if mode == RunMode::Apply && !args.yes && args.plan.is_none() && question::can_ask(environment, output) {
+        // If the plan fails, the apply reports why, or recovers first.
+        let plan = pipeline::apply(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &Progress::new(output, "plan"), None);
+        if let Some(plan) = plan.ok().filter(question::destroys) {
+            let view = View { palette: output.palette(), details: false };
+            question::ask(&report::render(&plan, &view), "This deletes or replaces something. Apply it?")?;
+        }
+    }
     report(&args.run, &request, "apply", output)
 }
 

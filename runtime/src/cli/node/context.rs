@@ -36,6 +36,7 @@ pub fn run_request(run: &RunArgs, mode: RunMode, environment: &Environment) -> R
         allow_older: run.allow_older,
         allow_removals: run.allow_removals,
         full: run.full,
+        again: run.again,
         secrets_dir: run.secrets_dir.clone().unwrap_or(request.secrets_dir),
         ..request
     })
@@ -72,6 +73,9 @@ pub fn node_request(
         full: false,
         save_plan: None,
         approved: None,
+        again: false,
+        undo_on_failure: false,
+        confirm_within: None,
         interrupt: Arc::default(),
     })
 }

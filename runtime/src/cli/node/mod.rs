@@ -18,6 +18,7 @@ mod recover;
 mod release;
 mod show;
 mod signals;
+mod undo;
 mod why;
 
 /// Runs `command` on this machine.
@@ -28,6 +29,8 @@ pub(super) fn run(command: &NodeCommand, environment: &Environment, output: &Out
     match command {
         NodeCommand::Plan(args) => plan::run(args, environment, output),
         NodeCommand::Apply(args) => apply::run(args, environment, output),
+        NodeCommand::Undo(args) => undo::run(args, environment, output),
+        NodeCommand::Confirm(args) => undo::confirm(args, environment),
         NodeCommand::Accept(args) => accept::run(args, environment, output),
         NodeCommand::Recover(args) => recover::run(args, environment),
         NodeCommand::History(args) => history::run(args, environment, output),

@@ -1,7 +1,7 @@
 //! Rules about the description of a type.
 use std::collections::BTreeSet;
 
-use host_functions::access::{CapabilityRequest, is_file_qualifier};
+use host_functions::access::{CapabilityRequest, is_qualifier};
 use host_functions::text::escape;
 
 use crate::model::description::Description;
@@ -66,7 +66,7 @@ fn rights(probe: &Probe<'_>, subjects: &[Subject]) {
         probe.description().capabilities.iter().map(|c| format!("{}.{}", c.interface, c.action)).collect();
     for subject in subjects {
         let needed = subject.validated.iter().flat_map(|validated| &validated.semantics.capabilities);
-        for right in needed.filter(|right| !asked.contains(*right) && !is_file_qualifier(right)) {
+        for right in needed.filter(|right| !asked.contains(*right) && !is_qualifier(right)) {
             let what = format!("`validate` needs the permission `{}`, which `describe` does not request", escape(right));
             probe.fail(Rule::CapabilityAsks, Some(&subject.sample), what);
         }

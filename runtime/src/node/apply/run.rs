@@ -45,6 +45,10 @@ pub struct Run {
     pub unresolved: BTreeMap<ResourceId, Unresolved>,
     /// Resources whose last change failed, and is not recovered yet. Empty in an apply, which recovers them first.
     pub failed: BTreeSet<ResourceId>,
+    /// Paths of the resources that are no longer declared, with those that runs have created for them.
+    pub removed_paths: BTreeSet<Vec<u8>>,
+    /// Units that a resource starts or stops itself.
+    pub controlled_units: BTreeSet<String>,
     /// Resources whose record this version of their module cannot read, and the reason.
     pub incompatible: BTreeMap<ResourceId, String>,
     /// Resources whose last creation was interrupted. Their objects may exist without a record.

@@ -12,6 +12,7 @@ use crate::model::canonical::CanonicalJson;
 use crate::model::catalog::Claim;
 use crate::model::digest::ComponentDigest;
 use crate::model::ids::{OwnerName, ResourceId, RunId};
+use crate::model::key::Key;
 
 words! {
     /// Kind of change that converges an object.
@@ -173,6 +174,15 @@ pub struct Removal {
     /// Claims on the parts that runs of this node added, if the resource lists parts of a file.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub created_parts: BTreeSet<Claim>,
+    /// Paths that runs of this node created for the resource, such as the parents of a file. They have no symbolic links.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub created_paths: BTreeSet<Key>,
+    /// Id of the user that the resource manages. An account with another one is not the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user_id: Option<u32>,
+    /// Id of the group with the name of that user, if it was there before the user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_group: Option<u32>,
     /// True if the manifest wants the object deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deletes: bool,

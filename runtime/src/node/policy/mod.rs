@@ -29,6 +29,7 @@ use host_functions::access::{ArgumentsPattern, Domain, Interface, NamePattern, O
 
 use crate::model::digest::{BundleDigest, ComponentDigest};
 use crate::model::ids::{OwnerName, ProviderName, SecretName, TypeName};
+use crate::node::state::undo_logs::UndoLimits;
 
 pub use decide::{Builtin, Decision, ModuleIdentity, Refusal, RequiredAccess, Unused, is_denied, outside};
 pub use error::PolicyError;
@@ -55,12 +56,19 @@ pub struct Policy {
     /// `checks { full }`.
     full: Option<bool>,
     deny: Deny,
+    /// The row `undo`.
+    undo: Option<UndoLimits>,
 }
 
 impl Policy {
     /// Returns true if every run reads all files, as with `--full`.
     pub fn reads_all_files(&self) -> bool {
         self.full == Some(true)
+    }
+
+    /// Returns how much the node keeps for `runtime undo`.
+    pub fn undo_limits(&self) -> UndoLimits {
+        self.undo.unwrap_or_default()
     }
 
     /// Returns the paths that no module may read or change.

@@ -40,7 +40,7 @@ const DENIED: [(&str, Domain); 7] = [
 const SECRET_HINT: &str = "list the manifests in `owners`, and the resource types in `modules`";
 
 /// Rows of a policy.
-const ROWS: [&str; 8] = ["module", "secret", "provider", "health", "manifest", "checks", "builtins", "deny"];
+const ROWS: [&str; 9] = ["module", "secret", "provider", "health", "manifest", "checks", "builtins", "deny", "undo"];
 
 /// Parses a policy. `reserved` are the names of the built-in modules. Rows for all other modules
 /// must name a digest.
@@ -116,6 +116,7 @@ impl Parser<'_> {
             }
             "builtins" => self.builtins(block, policy),
             "deny" => self.deny(block, &mut policy.deny),
+            "undo" => self.undo(block, policy),
             other => self.unknown(block.ident.span(), "row", other, &ROWS),
         }
     }
@@ -200,6 +201,27 @@ impl Parser<'_> {
             }
             let everything = !texts.is_empty() && *into != Some(false);
             *into = Some(everything);
+        }
+    }
+
+    fn undo(&mut self, block: &Block, policy: &mut Policy) {
+        self.no_labels(block);
+        let mut limits = policy.undo_limits();
+        for attribute in self.attributes(block, "`undo` attribute", &["runs", "size"]) {
+            if attribute.has_key("runs") {
+                let runs = attribute
+                    .value
+                    .as_number()
+                    .and_then(|number| usize::try_from(number.as_u64()?).ok())
+                    .filter(|runs| *runs <= 1_000);
+                let runs = runs.ok_or_else(|| "`runs` must be a whole number from 0 to 1000".to_owned());
+                limits.runs = self.amount(runs, attribute.value.span()).unwrap_or(limits.runs);
+            } else if let Some((text, span)) = self.text(attribute) {
+                limits.bytes = self.amount(units::size(&text), span).unwrap_or(limits.bytes);
+            }
+        }
+        if policy.undo.replace(limits).is_some() {
+            self.problem(block.ident.span(), "duplicate row `undo`", None);
         }
     }
 

@@ -257,7 +257,7 @@ builtins { digests = "x" }
 deny { files = ["/${a}"] }
 default = true
 "#), @r#"
-    2:1: `signer` is not supported by this version (known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`)
+    2:1: `signer` is not supported by this version (known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`, `undo`)
     4:15: `sha256:00` is not a digest: it must be `sha256:` and 64 lower-case hex digits
     7:1: `other` is not built in, so its row needs a `digest` (`runtime module inspect FILE` prints the digest)
     8:30: a path pattern must start with `/`
@@ -275,7 +275,7 @@ default = true
     23:8: `Bad-Name` is not a valid resource type name: lower-case letters, digits and `_`, starting with a letter, at most 63 bytes
     24:22: `digests` must be a list of strings (write `["…"]`)
     25:17: expected a constant string: a policy cannot contain expressions
-    26:1: unknown row `default` (known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`)
+    26:1: unknown row `default` (known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`, `undo`)
     "#);
 }
 

@@ -18,9 +18,16 @@ const MAX_DEADLINE: Duration = Duration::from_secs(86_400);
 /// # Errors
 /// Returns a message about the expected format or range.
 pub(super) fn memory(text: &str) -> Result<u64, String> {
-    let bytes = units::bytes(text).ok_or("expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`")?;
-    let bytes = Some(bytes).filter(|bytes| (MIN_MEMORY..=MAX_MEMORY).contains(bytes));
+    let bytes = Some(size(text)?).filter(|bytes| (MIN_MEMORY..=MAX_MEMORY).contains(bytes));
     bytes.ok_or_else(|| "`memory` must be from 64KiB to 4GiB".to_owned())
+}
+
+/// Parses a size such as `1GiB`.
+///
+/// # Errors
+/// Returns a message about the expected format.
+pub(super) fn size(text: &str) -> Result<u64, String> {
+    units::bytes(text).ok_or_else(|| "expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`".to_owned())
 }
 
 /// Parses a duration such as `30s`.

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Instant;
 
 use host_functions::Node;
-use host_functions::access::is_file_qualifier;
+use host_functions::access::is_qualifier;
 use host_functions::text::escape;
 use host_functions::trace::Trace;
 use tokio::runtime::Handle;
@@ -117,10 +117,7 @@ impl<'a> Inspection<'a> {
                 self.groups.note_offered(type_name, self.finish(ready, offered, &mut attempt)?)
             }
         };
-        match ready
-            .capabilities()
-            .iter()
-            .find(|needed| !offered.is_empty() && !offered.contains(needed) && !is_file_qualifier(needed))
+        match ready.capabilities().iter().find(|needed| !offered.is_empty() && !offered.contains(needed) && !is_qualifier(needed))
         {
             Some(needed) => Err(Failed::lacking(needed)),
             None => Ok(()),

@@ -70,6 +70,13 @@ impl FingerprintKey {
     }
 }
 
+impl FingerprintKey {
+    /// Returns a key for the digests of old contents.
+    pub fn for_undo(&self) -> String {
+        self.fingerprint(std::iter::empty())
+    }
+}
+
 impl std::fmt::Debug for FingerprintKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("FingerprintKey(not shown)")

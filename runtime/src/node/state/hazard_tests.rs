@@ -195,7 +195,7 @@ fn open_rejects_other_format() {
     for error in [refused(Store::open(&location)), refused(Snapshot::open(&location, scratch().path()))] {
         let text = error.to_string().replace(&*location.directory.to_string_lossy(), "STATE");
         insta::allow_duplicates! {
-            insta::assert_snapshot!(text, @"the state in `STATE` has format 9, but this program supports only format 5; it has 1 open changes and 0 pending refreshes");
+            insta::assert_snapshot!(text, @"the state in `STATE` has format 9, but this program supports only format 6; it has 1 open changes and 0 pending refreshes");
             insta::assert_snapshot!(error.hint().unwrap(), @"run `runtime recover` with the version of `runtime` that wrote the state");
         }
     }

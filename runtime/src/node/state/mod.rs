@@ -23,6 +23,7 @@ mod error;
 mod fingerprint_key;
 /// Queries about intents, obligations and events.
 mod intents;
+mod inverse;
 /// Lock of a run, which ends with its process.
 #[allow(clippy::disallowed_methods, reason = "reads the kernel's list of locks")]
 mod lock;
@@ -44,6 +45,7 @@ mod schema;
 pub mod secret_files;
 /// The open database.
 mod store;
+pub mod undo_logs;
 
 #[cfg(test)]
 #[allow(clippy::disallowed_methods, reason = "tests create files and processes")]

@@ -124,6 +124,22 @@ impl Batch<'_> {
     }
 }
 
+impl View {
+    /// Returns the resources of `owner` that have a record of a command and no claim, each with its desired state.
+    ///
+    /// # Errors
+    /// If the database cannot be read.
+    pub fn recorded_without_claims(&self, owner: &OwnerName) -> Result<Vec<(ResourceId, String)>, StoreError> {
+        let failed = self.failed("read records");
+        let sql = "SELECT resource, inputs FROM recorded WHERE owner = ?1 AND json_extract(inputs, '$.command') IS NOT NULL \
+                   AND resource NOT IN (SELECT resource FROM claims WHERE owner = ?1)";
+        let mut statement = self.connection.prepare(sql).map_err(&failed)?;
+        let rows =
+            statement.query_map([owner.as_str()], |row| Ok((parsed(row, "resource")?, row.get("inputs")?))).map_err(&failed)?;
+        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+    }
+}
+
 impl Store {
     /// Deletes the records and the claims of resources whose objects are deleted.
     ///

@@ -26,6 +26,8 @@ words! {
         Recover = "recover",
         /// Releases claims.
         Release = "release",
+        /// Takes back the changes of another run.
+        Undo = "undo",
     }
 }
 

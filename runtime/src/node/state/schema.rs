@@ -14,7 +14,7 @@ use super::error::{StoreError, database};
 use crate::private_directory::{DirectoryError, show};
 
 /// State format that this program reads and writes.
-pub const FORMAT_VERSION: u32 = 5;
+pub const FORMAT_VERSION: u32 = 6;
 
 /// SQLite's `application_id` of a state database: `rnst`.
 const APPLICATION_ID: i64 = 0x726e_7374;

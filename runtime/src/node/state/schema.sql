@@ -1,4 +1,4 @@
--- State format 4. docs/formats/state.md describes it; a change here is another format.
+-- State format 6. docs/formats/state.md describes it; a change here is another format.
 
 -- Which root this state describes: one row.
 CREATE TABLE binding (
@@ -32,7 +32,7 @@ CREATE INDEX receipts_of_owner ON receipts (owner, receipt);
 CREATE TABLE runs (
     sequence INTEGER PRIMARY KEY AUTOINCREMENT,
     run TEXT NOT NULL UNIQUE CHECK (length(run) = 32),
-    kind TEXT NOT NULL CHECK (kind IN ('apply', 'recover', 'release')),
+    kind TEXT NOT NULL CHECK (kind IN ('apply', 'recover', 'release', 'undo')),
     owner TEXT,
     receipt INTEGER REFERENCES receipts (receipt),
     began_at INTEGER NOT NULL,
@@ -154,6 +154,16 @@ CREATE TABLE recorded (
     run TEXT NOT NULL,
     PRIMARY KEY (owner, resource)
 ) STRICT, WITHOUT ROWID;
+
+-- Statements that take back the changes of `run` to the three tables above, in reverse order of `sequence`. They stay as long as the
+-- run has a log in the directory `undo`.
+CREATE TABLE inverse (
+    sequence INTEGER PRIMARY KEY,
+    run TEXT NOT NULL,
+    resource TEXT NOT NULL,
+    statement TEXT NOT NULL
+) STRICT;
+CREATE INDEX inverse_of_run ON inverse (run);
 
 -- The report of each run, and how many resources ended in each way, as JSON: many runs are listed without reading their reports.
 CREATE TABLE reports (

@@ -22,6 +22,23 @@ use crate::pipeline::error::ErrorKind;
 /// Reason why a command on the node returned no result.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
+    #[error("no run has changes that can be taken back")]
+    NothingToUndo,
+    /// The run has changed nothing, or its log has expired. `known` are the runs with a log.
+    #[error("no run with recorded changes starts with `{run}`")]
+    NoLog { run: String, known: Vec<RunId> },
+    #[error("the undo of run {run} was interrupted, so the node is partly in its earlier state")]
+    UndoInterrupted { run: RunId },
+    #[error("the policy keeps no runs for an undo")]
+    UndoDisabled,
+    #[error("this release of `{owner}` is held back, because an undo has taken it back")]
+    HeldBack { owner: OwnerName, notes: Vec<String> },
+    #[error("run {run} awaits its confirmation")]
+    AwaitsConfirmation { run: RunId },
+    #[error("the time to confirm run {run} is over, so the node takes it back")]
+    TooLateToConfirm { run: RunId },
+    #[error("this node cannot take a run back by itself: {0}")]
+    CannotAwait(String),
     #[error("a bundle is required")]
     NoBundle,
     #[error(transparent)]
@@ -160,7 +177,13 @@ fn listed(names: &[impl fmt::Display]) -> String {
 impl NodeError {
     pub fn kind(&self) -> ErrorKind {
         match self {
+            Self::UndoInterrupted { .. } => ErrorKind::Unresolved,
+            Self::HeldBack { .. } => ErrorKind::NotConverged,
+            Self::AwaitsConfirmation { .. } => ErrorKind::Locked,
+            Self::UndoDisabled | Self::TooLateToConfirm { .. } | Self::CannotAwait(_) => ErrorKind::Refused,
             Self::NoBundle
+            | Self::NothingToUndo
+            | Self::NoLog { .. }
             | Self::NoRun { .. }
             | Self::SeveralRuns { .. }
             | Self::UnknownOwner { .. }
@@ -220,6 +243,15 @@ impl NodeError {
             Self::ManyRemovals { .. } => Some("check the plan, and then pass `--allow-removals`".into()),
             Self::OlderSerial { .. } => Some("to go back to the older release, pass `--allow-older`".into()),
             Self::OtherAudience { .. } => Some("add a name of this node to `audience` in the `manifest` block".into()),
+            Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be taken back: {}", listed(known))),
+            Self::NothingToUndo => Some("`runtime history` lists the runs; `runtime undo RUN` also takes back an undo".into()),
+            Self::UndoInterrupted { .. } => Some("run `runtime undo` to complete it".into()),
+            Self::UndoDisabled => Some("raise `runs` in the row `undo` of the policy".into()),
+            Self::HeldBack { notes, .. } => {
+                let way_on = "change the manifest, its files or its variables, or pass `--again`";
+                Some(notes.iter().map(String::as_str).chain([way_on]).collect::<Vec<_>>().join("\n"))
+            }
+            Self::AwaitsConfirmation { run } => Some(format!("keep it with `runtime confirm {run}`, or wait for its undo")),
             Self::NoBundle => Some("pass the path of a bundle".into()),
             _ => None,
         }

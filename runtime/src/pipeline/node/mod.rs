@@ -2,6 +2,7 @@
 
 mod accept;
 mod claims;
+mod confirm;
 mod context;
 pub(super) mod error;
 mod export;
@@ -19,6 +20,7 @@ mod stored_report;
 mod suggest_policy;
 mod time;
 mod undeclared;
+mod undo;
 mod why;
 
 use std::path::Path;
@@ -32,6 +34,7 @@ use crate::node::policy::Policy;
 
 pub use crate::node::apply::{Observer, Unresolved};
 pub use accept::{Observed, observe};
+pub use confirm::{confirm_run, undo_unconfirmed};
 pub use error::NodeError;
 pub use export::{ExportRequest, ExportedObject, export};
 pub use on_record::{History, ReleaseRequest, ReleaseSummary, RunOnRecord, StateRequest, history, release, show};
@@ -39,6 +42,7 @@ pub use recovery::Recovery;
 pub use request::NodeRequest;
 pub use saved_plans::read as read_plan;
 pub use time::of_milliseconds;
+pub use undo::{UndoRequest, forget_old_contents, undo_run};
 pub use why::{Managed, why};
 
 /// Applies a bundle. With [`RunMode::Noop`], only plans it and writes nothing.

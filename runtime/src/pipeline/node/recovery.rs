@@ -31,10 +31,11 @@ pub struct Recovery {
 /// bundle. Those of the `accepted` resources are settled even if their module cannot do it.
 pub(super) fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recovery, RunError> {
     let bundle = request.bundle.as_ref().map(BundleFile::open).transpose()?;
-    let mut store = Store::open(&location(request))?;
+    let store = Store::open(&location(request))?;
     require_policy(store.view(), request)?;
     let context = RunContext::open(request)?;
     context.node.protect(&request.state_dir)?;
+    let (mut store, _) = super::undo::complete_interrupted(store, &context, request)?;
     let admitted = bundle.map(|bundle| context.admit(bundle)).transpose()?;
     let id = random_run_id();
     store.begin_run(&RunStart { run: id.clone(), kind: RunKind::Recover, owner: None, at: milliseconds() })?;

@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use host_functions::Node;
-use host_functions::access::PATH;
+use host_functions::access::{Domain, PATH};
+use host_functions::retire::{Retirement, unit_at};
 use serde_json::Value as Json;
 
 use super::context::RunContext;
@@ -17,7 +18,7 @@ use super::error::NodeError;
 use super::migration::records;
 use super::old_objects::{ClaimsOf, content_claims, declared_claims, dropped_parts, moved, with_real_paths};
 use super::undeclared::own_claim;
-use crate::model::catalog::{Claim, DIRECTORY, Edge, EdgeReason, Module, REST, Resource};
+use crate::model::catalog::{Catalog, Claim, DIRECTORY, Edge, EdgeReason, Module, REST, Resource};
 use crate::model::description::CONFIGURATION;
 use crate::model::ids::{OwnerName, ProviderName, ResourceId};
 use crate::model::properties::Properties;
@@ -38,7 +39,17 @@ pub(super) struct Kept {
     pub(super) denied: BTreeSet<ResourceId>,
     /// Resources of other manifests that declare such an object too.
     pub(super) shared: Vec<(OwnerName, ResourceId)>,
+    /// Reports of the objects that should go, and cannot. They stay on record too.
+    pub(super) undeletable: Vec<ResourceReport>,
     pub(super) old: OldObjects,
+}
+
+impl Kept {
+    fn add_undeletable(&mut self, id: &ResourceId, why: &str, owner: &OwnerName, claims: &[Claim]) {
+        self.noted.insert(id.clone());
+        self.denied.insert(id.clone());
+        self.undeletable.push(ResourceReport::kept(id.clone(), why, owner, own_claim(id, claims)));
+    }
 }
 
 /// A resource that deletes an object, with the modules of its type.
@@ -74,7 +85,8 @@ pub(super) fn add(
     let mut kept = separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts);
     let declared: BTreeSet<&ResourceId> = admitted.catalog.resources.iter().map(|resource| &resource.id).collect();
     let is_gone = |(id, recorded): &(&ResourceId, &Recorded)| {
-        recorded.removal.deletes && recorded.removal.is_created && !declared.contains(id) && !unresolved.contains_key(id)
+        let is_ours = recorded.removal.is_created || own.get(*id).is_some_and(|claims| claims.iter().any(gives_access_as_whole));
+        recorded.removal.deletes && is_ours && !declared.contains(id) && !unresolved.contains_key(id)
     };
     let gone: BTreeMap<&ResourceId, &Recorded> = recorded.iter().filter(is_gone).collect();
     if gone.is_empty() {
@@ -111,36 +123,31 @@ pub(super) fn add(
             notes.push(keeps(id, &why));
             continue;
         }
-        let removal = match others.iter().find(is_shared) {
-            Some(Holding { owner, held }) => {
-                kept.shared.push((owner.clone(), held.resource.clone()));
-                Err(format!("`{owner}` declares it too"))
-            }
-            None => modules(admitted, context, &builtins, id).and_then(|modules| {
-                deletion((id, recorded), configuration(admitted, id, recorded, modules).as_ref(), claims, modules)
-                    .map(|resource| (modules, resource))
-            }),
-        };
-        let why = match removal {
-            Ok((modules, resource)) => match denial(modules.module, &resource) {
-                None => {
-                    removals.push(Deletion {
-                        module: modules.module.clone(),
-                        providers: modules.providers.cloned().unwrap_or_default(),
-                        resource,
-                    });
-                    continue;
-                }
-                Some(why) => {
-                    kept.denied.insert(id.clone());
-                    why
-                }
-            },
-            Err(why) => why,
-        };
-        kept.noted.insert(id.clone());
-        notes.push(keeps(id, &why));
+        if let Some(Holding { owner, held }) = others.iter().find(is_shared) {
+            kept.shared.push((owner.clone(), held.resource.clone()));
+            kept.noted.insert(id.clone());
+            notes.push(keeps(id, &format!("`{owner}` declares it too")));
+            continue;
+        }
+        let modules = modules(admitted, context, &builtins, id);
+        // The general note names the objects of a type that deletes nothing.
+        if modules.as_ref().is_ok_and(|modules| !modules.module.module.description().can_delete()) {
+            continue;
+        }
+        let removal = modules.and_then(|modules| {
+            let resource = deletion((id, recorded), configuration(admitted, id, recorded, modules).as_ref(), claims, modules)?;
+            let providers = modules.providers.cloned().unwrap_or_default();
+            denial(modules.module, &resource).map_or(Ok(Deletion { module: modules.module.clone(), providers, resource }), Err)
+        });
+        match removal {
+            Ok(removal) => removals.push(removal),
+            Err(why) => kept.add_undeletable(id, &why, &owner, claims),
+        }
     }
+    let units: BTreeSet<&str> =
+        removals.iter().flat_map(|removal| &removal.resource.claims).filter_map(|claim| unit_at(&claim.key.0)).collect();
+    let loses_unit = |claim: &Claim| claim.domain == Domain::Unit.as_str() && units.contains(claim.key.to_string().as_str());
+    kept.noted.extend(own.iter().filter(|(_, claims)| claims.iter().any(loses_unit)).map(|(id, _)| id.clone()));
     let has_successor = |deletion: &&Deletion| {
         recorded[&deletion.resource.id].removal.successor.as_ref().is_some_and(|new| declared.contains(new))
     };
@@ -153,6 +160,29 @@ pub(super) fn add(
     admitted.notes.extend(notes);
     extend(admitted, removals, &recorded);
     Ok(kept)
+}
+
+/// Returns true if the claim gives access, and is not one of several parts that [`dropped_parts`] finds.
+fn gives_access_as_whole(claim: &Claim) -> bool {
+    claim.gives_access() && !claim.qualifier.starts_with("key ")
+}
+
+/// Returns the paths of the resources that delete an object, with those that runs have created for them.
+pub(super) fn paths(catalog: &Catalog, recorded: &BTreeMap<ResourceId, Recorded>) -> BTreeSet<Vec<u8>> {
+    let of_resource = |resource: &Resource| {
+        let whole =
+            resource.claims.iter().filter(|claim| claim.domain == PATH && claim.qualifier.is_empty()).map(|claim| &claim.key);
+        let created = recorded.get(&resource.id).into_iter().flat_map(|recorded| &recorded.removal.created_paths);
+        whole.chain(created).map(|path| path.0.clone()).collect::<Vec<_>>()
+    };
+    catalog.resources.iter().filter(|resource| resource.is_removal).flat_map(of_resource).collect()
+}
+
+/// Returns the units that a resource of the catalog claims, if any resource deletes an object.
+pub(super) fn controlled_units(catalog: &Catalog) -> BTreeSet<String> {
+    let resources = if catalog.resources.iter().any(|resource| resource.is_removal) { catalog.resources.as_slice() } else { &[] };
+    let units = resources.iter().flat_map(Resource::all_claims).filter(|claim| claim.domain == Domain::Unit.as_str());
+    units.map(|claim| claim.key.to_string()).collect()
 }
 
 /// Returns true if a resource of another type may declare the object of `id` in other words: it edits the same file, or fills
@@ -342,9 +372,10 @@ fn deletion(
 fn other_object<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) -> Option<&'c Claim> {
     let own = own_claim(id, deleted)?;
     let backup = [own.key.0.as_slice(), b".~"].concat();
-    held.iter().find(|claim| {
-        claim.domain == own.domain && !claim.key.0.starts_with(&backup) && !deleted.iter().any(|other| other.covers(claim))
-    })
+    // Of a file that the resource had to itself, only the declared keys go.
+    let is_covered =
+        |claim: &Claim| deleted.iter().any(|other| other.covers(claim) || (own.is_on_part_of_file() && claim.covers(other)));
+    held.iter().find(|claim| claim.domain == own.domain && !claim.key.0.starts_with(&backup) && !is_covered(claim))
 }
 
 /// Adds the resources with their orders: after everything that used to depend on them, and before
@@ -405,19 +436,56 @@ fn extend(admitted: &mut Admitted, removals: Vec<Deletion>, recorded: &BTreeMap<
             }
         }
     }
+    // An account cannot go while a service runs under it.
+    let removals = || catalog.resources.iter().filter(|resource| resource.is_removal);
+    let has_claim = |resource: &Resource, holds: fn(&Claim) -> bool| resource.claims.iter().any(holds);
+    for account in removals().filter(|it| has_claim(it, |claim| claim.domain == Domain::User.as_str())) {
+        for unit in removals().filter(|it| has_claim(it, |claim| claim.qualifier == REST || unit_at(&claim.key.0).is_some())) {
+            if !leads(&catalog.edges, &account.id, &unit.id) && !leads(&catalog.edges, &unit.id, &account.id) {
+                let (prerequisite, dependent, source) = (unit.id.clone(), account.id.clone(), unit.source.clone());
+                catalog.edges.push(Edge { prerequisite, dependent, reason: EdgeReason::Require, source });
+            }
+        }
+    }
     catalog.edges.sort_by(|left, right| left.key().cmp(&right.key()));
 }
 
-/// Forgets the resources whose objects the run has deleted, or has found changed by somebody else.
+/// Forgets the resources whose objects the run has deleted, or has kept for their data. Removes the empty files and directories that
+/// runs have created for them, and returns notes about the others.
 ///
 /// # Errors
 /// If the state cannot be written.
-pub(super) fn forget(store: &mut Store, admitted: &Admitted, reports: &[ResourceReport]) -> Result<(), RunError> {
+pub(super) fn forget(
+    store: &mut Store,
+    admitted: &Admitted,
+    context: &RunContext,
+    reports: &[ResourceReport],
+) -> Result<Vec<Note>, RunError> {
+    const MAX_NOTES: usize = 20;
     let removals: BTreeSet<&ResourceId> =
         admitted.catalog.resources.iter().filter(|resource| resource.is_removal).map(|resource| &resource.id).collect();
     let is_deleted = |report: &&ResourceReport| {
         matches!(report.outcome, Outcome::Changed | Outcome::Unchanged | Outcome::Skipped) && removals.contains(&report.id)
     };
     let deleted: Vec<ResourceId> = reports.iter().filter(is_deleted).map(|report| report.id.clone()).collect();
-    if deleted.is_empty() { Ok(()) } else { Ok(store.forget_deleted(&admitted.catalog.owner, &deleted)?) }
+    if deleted.is_empty() {
+        return Ok(Vec::new());
+    }
+    let recorded = store.view().recorded_of(&admitted.catalog.owner)?;
+    store.forget_deleted(&admitted.catalog.owner, &deleted)?;
+    let claimed: BTreeSet<_> = store.view().holdings(None, None)?.into_iter().map(|holding| holding.held.claim.key).collect();
+    let mut notes = Vec::new();
+    let created =
+        deleted.iter().filter_map(|id| Some(recorded.get(id)?.removal.created_paths.iter().map(move |path| (path, id))));
+    for (path, id) in created.flatten().filter(|(path, _)| !claimed.contains(path)).collect::<BTreeMap<_, _>>().into_iter().rev()
+    {
+        let removed = Retirement::new(&context.node, &id.to_string(), context.policy.denied_files()).remove_if_empty(&path.0);
+        let is_named = || reports.iter().any(|report| report.id == *id && report.outcome == Outcome::Skipped);
+        if !removed.is_ok_and(|is_gone| is_gone) && !is_named() {
+            let message = format!("a run has created `{path}` for {id}; it is kept, because it holds something else");
+            notes.push(Note { severity: Severity::Info, message, hint: None });
+        }
+    }
+    notes.truncate(MAX_NOTES);
+    Ok(notes)
 }

@@ -58,6 +58,8 @@ pub(super) fn last_run(
         report_version: REPORT_VERSION,
         run: store.as_ref().map(|_| random_run_id()),
         mode: request.mode,
+        is_undo: false,
+        awaits_confirmation: false,
         owner: receipt.owner,
         serial: receipt.serial,
         bundle: receipt.bundle,

@@ -50,6 +50,12 @@ pub struct NodeRequest {
     pub save_plan: Option<PathBuf>,
     /// Saved plan that limits the run to its changes.
     pub approved: Option<Arc<SavedPlan>>,
+    /// True to apply a release that an undo has taken back.
+    pub again: bool,
+    /// True to take the run back if a resource or a health check fails.
+    pub undo_on_failure: bool,
+    /// Time after the run in which somebody must confirm it, or the node takes it back.
+    pub confirm_within: Option<std::time::Duration>,
     /// Requests to end the run early.
     pub interrupt: Arc<Interrupt>,
 }

@@ -15,7 +15,7 @@ use super::migration::Records;
 use super::removals::Kept;
 use super::request::NodeRequest;
 use super::time::{milliseconds, now};
-use super::{last_run, migration, recovery, removals, saved_plans, stored_report, undeclared};
+use super::{confirm, last_run, migration, recovery, removals, saved_plans, stored_report, undeclared, undo};
 use crate::model::catalog::{Catalog, Claim, Removed};
 use crate::model::ids::{OwnerName, ResourceId, RunId};
 use crate::model::report::{Note, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
@@ -25,6 +25,7 @@ use crate::node::apply::{Pace, Preview, Recovery, Run, SecretFingerprints, Share
 use crate::node::journal::{self, Journal, JournalHandle, OpenObligation, random_run_id};
 use crate::node::resolve::{ResolvedCatalog, RunSecrets, resolve};
 use crate::node::secrets;
+use crate::node::state::undo_logs::LogHeader;
 use crate::node::state::{
     Admission, FingerprintKey, Location, Origin, Receipt, RunEnding, RunKind, RunStart, Snapshot, Store, View, secret_files,
 };
@@ -40,6 +41,8 @@ struct NodeRun<'r> {
     started: String,
     traces: Arc<Traces>,
     bundle_content: Option<KnownContent>,
+    /// Reports of the objects that are no longer declared, and cannot be deleted.
+    undeletable: Vec<ResourceReport>,
 }
 
 /// Records of earlier runs.
@@ -64,12 +67,16 @@ pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
     let mut run = NodeRun::admit(request, observer, bundle, context)?;
     run.check_release(view)?;
     run.check_origin(view)?;
+    undo::refuse_interrupted(request)?;
+    if !request.health_only {
+        undo::check_hold(request, run.owner(), &undo::release_of(&run.admitted, request)?, None)?;
+    }
     run.context.node.audit().name_run(run.owner().as_str(), None);
     let secrets = run.secrets()?;
     let open = view.open_intents(Some(run.owner()))?;
     let unresolved = recovery::lost(&open);
     let kept = removals::add(&mut run.admitted, view, &run.context, &unresolved, false)?;
-    run.note_undeclared(view, &unresolved, &kept.noted)?;
+    run.note_undeclared(view, &unresolved, &kept)?;
     let mut records = migration::records(view, &run.admitted)?;
     removals::rename(&mut records.recorded, &kept.old.moved);
     records.recorded.extend(kept.old.parts.into_iter().map(|part| (part.id, part.recorded)));
@@ -118,7 +125,13 @@ pub(super) fn apply(
     run.context.node.protect(&request.state_dir)?;
     run.check_release(store.view())?;
     run.check_origin(store.view())?;
+    confirm::refuse_pending(request)?;
+    let (mut store, completed) = undo::complete_interrupted(store, &run.context, request)?;
+    let completed = completed.map(|report| undo_note("completed an interrupted undo first", &report));
     saved_plans::check(request, store.view(), &run.admitted)?;
+    let release = undo::release_of(&run.admitted, request)?;
+    undo::check_hold(request, run.owner(), &release, completed.as_ref())?;
+    run.admitted.notes.extend(completed);
     store.set_origin(&request.root, request.policy.is_some() && is_system(request))?;
     let secrets = run.secrets()?;
     let id = random_run_id();
@@ -128,23 +141,54 @@ pub(super) fn apply(
     let (mut store, recovery) = recovery::settle_open(store, &id, Some(run.owner()), Some(&run.admitted), &run.context)?;
     let limit = !request.allow_removals && request.approved.is_none();
     let notes_before = run.admitted.notes.len();
-    let begun = removals::add(&mut run.admitted, store.view(), &run.context, &recovery.unresolved, limit).and_then(|kept| {
-        run.note_undeclared(store.view(), &recovery.unresolved, &kept.noted)?;
-        run.take_claims(&mut store, &id, secrets, recovery, kept)
+    let header = LogHeader { run: id.clone(), owner: run.owner().clone(), began: run.started.clone(), release, undo: None };
+    let begun = undo::start_log(&mut store, &run.context, request, header).and_then(|()| {
+        let kept = removals::add(&mut run.admitted, store.view(), &run.context, &recovery.unresolved, limit)?;
+        run.note_undeclared(store.view(), &recovery.unresolved, &kept)?;
+        let taken = run.take_claims(&mut store, &id, secrets, recovery, kept)?;
+        request.confirm_within.map_or(Ok(()), |within| confirm::arm(request, &id, within))?;
+        Ok(taken)
     });
     let (resolved, earlier, trace) = begun.map_err(|error| recovery::end_early(&mut store, &id, error))?;
     let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
     let walked = run.walk(resolved, earlier, Some(journal.handle()));
     let finished = journal.finish();
     let (resources, mut store) = (walked?, finished?);
-    removals::forget(&mut store, &run.admitted, &resources)?;
+    let leftovers = removals::forget(&mut store, &run.admitted, &run.context, &resources)?;
+    run.admitted.notes.extend(leftovers);
     // The next run has to decide again about objects that are no longer declared.
     let trace = trace.filter(|_| run.admitted.notes.len() == notes_before);
     run.traces.write(&resources, trace.map(|trace| trace.with_admission(admission_notes, run.bundle_content)));
-    let report = run.report(Some(id.clone()), resources);
+    let mut report = run.report(Some(id.clone()), resources);
+    let has_changes = undo::end_log(&mut store, &run.context, request, &report)?;
     store.put_report(&id, &stored_report::encode(&report), &report.summary())?;
     store.end_run(&id, ending(&report), milliseconds(), None)?;
+    let is_undone =
+        has_changes && request.undo_on_failure && matches!(ending(&report), RunEnding::Failed | RunEnding::Unresolved);
+    if is_undone {
+        let what = undo::UndoRequest { run: Some(id.to_string()), packages: false };
+        let (_, _, undone) = undo::undo_locked(store, &run.context, request, &what)?;
+        report.notes.push(undo_note("the run has failed, so its changes are taken back", &undone));
+    }
+    report.awaits_confirmation = request.confirm_within.is_some() && has_changes && !is_undone;
+    match request.confirm_within {
+        Some(within) if report.awaits_confirmation => report.notes.push(Note {
+            severity: Severity::Info,
+            message: format!("the node takes this run back unless it is confirmed within {} s", within.as_secs()),
+            hint: Some(format!("log in again, and run `runtime confirm {id}`")),
+        }),
+        Some(_) => drop(confirm::confirm_run(request, id.as_str())?),
+        None => {}
+    }
     Ok(report)
+}
+
+/// Returns a note about an undo that was part of this run. It names what has not returned.
+fn undo_note(message: &str, undo: &Report) -> Note {
+    let left = undo.resources.iter().filter_map(|resource| Some(format!("{}: {}", resource.id, resource.reason.as_ref()?)));
+    let details = undo.run.iter().map(|run| format!("`runtime show {run}` lists the changes of the undo"));
+    let message = format!("{message} ({})", crate::report::summary(undo));
+    Note { severity: Severity::Warning, message, hint: Some(left.take(20).chain(details).collect::<Vec<_>>().join("\n")) }
 }
 
 impl<'r> NodeRun<'r> {
@@ -157,7 +201,16 @@ impl<'r> NodeRun<'r> {
         let started = now();
         let admitted = context.admit(verified.bundle)?;
         let traces = Arc::new(Traces::new(TraceFile::read(&location(request), &admitted.catalog.owner)));
-        Ok(Self { request, observer, context, admitted, started, traces, bundle_content: verified.content })
+        Ok(Self {
+            request,
+            observer,
+            context,
+            admitted,
+            started,
+            traces,
+            bundle_content: verified.content,
+            undeletable: Vec::new(),
+        })
     }
 
     fn owner(&self) -> &OwnerName {
@@ -212,14 +265,15 @@ impl<'r> NodeRun<'r> {
         Ok(RunSecrets::new(&self.admitted, of_node, Arc::clone(known)))
     }
 
-    /// Adds notes about resources that are no longer declared, except those in `noted`.
+    /// Adds notes about resources that are no longer declared, except those that `kept` has noted.
     fn note_undeclared(
         &mut self,
         view: &View,
         unresolved: &BTreeMap<ResourceId, Unresolved>,
-        noted: &BTreeSet<ResourceId>,
+        kept: &Kept,
     ) -> Result<(), RunError> {
-        let notes = undeclared::notes(view, &self.admitted, unresolved, noted)?;
+        self.undeletable.clone_from(&kept.undeletable);
+        let notes = undeclared::notes(view, &self.admitted, unresolved, &kept.noted)?;
         self.admitted.notes.extend(notes);
         Ok(())
     }
@@ -298,6 +352,8 @@ impl<'r> NodeRun<'r> {
             assets: Arc::clone(&resolved.assets) as Arc<dyn AssetSource>,
             fingerprints,
             journal,
+            removed_paths: removals::paths(catalog, &records.recorded),
+            controlled_units: removals::controlled_units(catalog),
             recorded: records.recorded,
             created_parts,
             unresolved,
@@ -320,7 +376,7 @@ impl<'r> NodeRun<'r> {
             run.node.read_all_files();
         }
         run.preview = Preview::new(&run, catalog, &resolved, runtime);
-        let left_over = undeclared::unresolved(&self.admitted, &run.unresolved);
+        let left_over = [undeclared::unresolved(&self.admitted, &run.unresolved), self.undeletable.clone()].concat();
         self.observer.begun(resolved.resources.len() + left_over.len());
         let pace = Pace { parallelism: request.parallelism, fail_fast: request.fail_fast };
         let mut resources = walk(&Arc::new(run), catalog, resolved, pace, self.observer, runtime)?;
@@ -329,20 +385,22 @@ impl<'r> NodeRun<'r> {
         Ok(resources)
     }
 
-    fn report(self, run: Option<RunId>, resources: Vec<ResourceReport>) -> Report {
-        let Admitted { catalog, bundle, notes, .. } = self.admitted;
+    fn report(&self, run: Option<RunId>, resources: Vec<ResourceReport>) -> Report {
+        let Admitted { catalog, bundle, notes, .. } = &self.admitted;
         Report {
             report_version: REPORT_VERSION,
             run,
             mode: self.request.mode,
+            is_undo: false,
+            awaits_confirmation: false,
             owner: catalog.owner.clone(),
             serial: catalog.serial,
             bundle: bundle.digest(),
             modules: catalog.components().into_iter().map(|(name, module)| (name.to_string(), module.component)).collect(),
-            started: self.started,
+            started: self.started.clone(),
             ended: now(),
             files_read: self.context.node.files_read(),
-            notes,
+            notes: notes.clone(),
             resources,
         }
     }
@@ -372,13 +430,13 @@ fn requirements(catalog: &Catalog) -> BTreeMap<ResourceId, BTreeSet<ResourceId>>
     requirements
 }
 
-fn ending(report: &Report) -> RunEnding {
+pub(super) fn ending(report: &Report) -> RunEnding {
     let summary = report.summary();
     if summary.unresolved > 0 {
         RunEnding::Unresolved
     } else if summary.failed + summary.refused > 0 {
         RunEnding::Failed
-    } else if summary.unmet + summary.no_provider + summary.cannot_plan + summary.not_reached > 0 {
+    } else if summary.unmet + summary.no_provider + summary.cannot_plan + summary.not_reached + summary.kept > 0 {
         RunEnding::Incomplete
     } else {
         RunEnding::Converged

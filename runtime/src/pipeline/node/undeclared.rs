@@ -97,10 +97,17 @@ pub(super) fn notes(
     objects.retain(|resource, claim| !same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key)));
     let parts = parts.iter().map(|((resource, part), claim)| format!("{resource} (`{part}` in {})", claim.key)).collect();
     let objects = objects.iter().map(|(resource, claim)| format!("{resource} ({})", claim.key)).collect();
-    let deletes = admitted.catalog.resources.iter().any(|resource| resource.removed == Removed::Delete);
+    let deletes = view.deletes_removed(&admitted.catalog.owner)?
+        || admitted.catalog.resources.iter().any(|resource| resource.removed == Removed::Delete);
     let deletion = (!deletes).then_some("`manifest { removed = \"delete\" }` lets later runs delete what they created");
     let by_hand = "remove them from their files, or declare them with `ensure = \"absent\"`";
-    Ok([kept(parts, Some(by_hand)), kept(objects, deletion)].concat())
+    let unclaimed = view.recorded_without_claims(&admitted.catalog.owner)?.into_iter().filter(|(id, _)| !declared.contains(id));
+    let is_declared = |inputs: &str| {
+        admitted.catalog.resources.iter().any(|it| it.state.desired().is_some_and(|desired| desired.text() == inputs))
+    };
+    let commands =
+        unclaimed.filter(|(_, inputs)| !is_declared(inputs)).map(|(id, _)| format!("{id} (what its command has done)")).collect();
+    Ok([kept(parts, Some(by_hand)), kept(objects, deletion), kept(commands, None)].concat())
 }
 
 /// Returns a note for each object. The last one has the hint.

@@ -46,7 +46,7 @@ impl Disk {
         if step.path == self.directory && step.change == Change::Sync {
             self.names = names(&self.directory);
         }
-        if step.path.parent() != Some(&self.directory) {
+        if step.path.parent() != Some(&self.directory) || step.path.is_dir() {
             return;
         }
         match (&step.change, &step.to) {
@@ -94,7 +94,7 @@ impl Disk {
 /// Returns the current paths in a directory.
 fn names(directory: &Path) -> BTreeSet<PathBuf> {
     let Ok(entries) = fs::read_dir(directory) else { return BTreeSet::new() };
-    entries.map(|entry| entry.expect("a directory can be listed").path()).collect()
+    entries.map(|entry| entry.expect("a directory can be listed").path()).filter(|path| !path.is_dir()).collect()
 }
 
 impl Content {

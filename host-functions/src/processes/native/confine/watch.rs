@@ -77,7 +77,7 @@ impl<'a> OpenWatch<'a> {
         let known = self.known_secret_files.iter().filter_map(|path| rustix::fs::stat(path).ok());
         let known: Vec<Identity> = known.map(|stat| Identity::of(&stat)).collect();
         let is_moved =
-            |file: BorrowedFd<'_>| Label::Secret.is_on(file) && !Identity::of_fd(&file).is_ok_and(|found| known.contains(&found));
+            |file: BorrowedFd<'_>| Label::Secret.is_on(file) && !Identity::of_fd(file).is_ok_and(|found| known.contains(&found));
         loop {
             match self.queue.read_events() {
                 Ok(events) if events.iter().filter_map(FanotifyEvent::fd).any(is_moved) => return Some(true),

@@ -30,16 +30,18 @@ enum Applied {
 
 impl Turn<'_> {
     pub(super) async fn change(&mut self, attempt: &mut Attempt, mut reason: Reason) -> Result<(), JournalError> {
-        if !self.may_change(attempt, &reason).await? {
+        if !self.may_change(attempt, &reason).await? || !self.prepare_deletion() {
             return Ok(());
         }
         self.note_missing_parts().await;
+        self.note_earlier_group();
         let owed = self.owed().await?;
         let operation = Operation::Converge(journal_action(self.report.action));
         let token = self.run.journal().intend(self.intention(operation)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
         let applied = self.apply_and_verify(attempt, &reason).await;
+        self.created_paths.extend(attempt.host().end_change());
         let handled = matches!(applied, Applied::Converged { handled_refresh: true, .. });
         let closes = if handled { owed.iter().map(|owed| (owed.obligation, Closing::Handled)).collect() } else { Vec::new() };
         self.settle(token, applied, closes, attempt)?;

@@ -5,6 +5,7 @@
 //! the last settlement, including the extra instances that a shared action requires.
 
 mod change;
+mod irreversible;
 mod parts;
 mod prerequisite;
 mod record;
@@ -124,6 +125,10 @@ struct Turn<'a> {
     new_record: Option<Recorded>,
     /// Claims on the listed parts of a file that were missing before the change.
     missing_parts: Vec<Claim>,
+    /// Id of the group that had the name of a new user already.
+    earlier_group: Option<u32>,
+    /// Paths that this turn has created.
+    created_paths: std::collections::BTreeSet<Vec<u8>>,
 }
 
 /// Next step after a check.
@@ -152,6 +157,8 @@ impl<'a> Turn<'a> {
             needs_trace: false,
             new_record: None,
             missing_parts: Vec::new(),
+            earlier_group: None,
+            created_paths: [].into(),
         }
     }
 
@@ -169,10 +176,10 @@ impl<'a> Turn<'a> {
             self.fail(verdict::refused(self.module(), Phase::Check, why.clone(), None, &verdict::Seen::default()));
             return Ok(());
         }
-        if let Some(why) = self.reason_to_keep().await {
-            self.end(Outcome::Skipped, Action::Skip, why);
+        if self.keeps_object().await {
             return Ok(());
         }
+        let leaver = self.leaver();
         if !self.run.failed.contains(self.ready.id()) && self.repeat_check().await? {
             return self.note_what_is_still_owed().await;
         }
@@ -192,6 +199,7 @@ impl<'a> Turn<'a> {
                 break;
             }
         }
+        self.finish_deletion(leaver);
         self.note_what_is_still_owed().await
     }
 
@@ -252,7 +260,13 @@ impl<'a> Turn<'a> {
             self.fail(verdict);
             return Ok(Next::Over);
         }
+        let object = self.identified(object, &result);
         self.is_adopted = matches!(object, RecordedObject::Other(_));
+        if self.is_adopted && matches!(result, Ok(CheckResult::InSync(_))) {
+            self.report
+                .log
+                .push("warning: another object with the declared attributes has taken the place of the recorded one".to_owned());
+        }
         match object {
             RecordedObject::Other(verdict) if !matches!(result, Ok(CheckResult::InSync(_))) => {
                 self.fail(verdict);
@@ -265,7 +279,17 @@ impl<'a> Turn<'a> {
             return Ok(Next::Over);
         }
         match self.replacing_changes(&object, &result) {
-            Ok(changes) if !changes.is_empty() => return self.replace(changes).await,
+            Ok(changes) if !changes.is_empty() => {
+                // The old object must still be there if the new one is not valid.
+                if let Ok(CheckResult::NeedsApply(needed @ Needed { validation: Some(validation), .. })) = &result
+                    && let Err(verdict) = self.validate(attempt, validation, needed)
+                {
+                    (self.report.action, self.report.changes) = (Action::Replace, changes);
+                    self.fail(verdict);
+                    return Ok(Next::Over);
+                }
+                return self.replace(changes).await;
+            }
             Ok(_) => {}
             Err(error) => {
                 self.fail(verdict::refused(self.module(), Phase::Check, error.to_string(), None, &denials::of(attempt)));
@@ -319,6 +343,7 @@ impl<'a> Turn<'a> {
             self.note_obstacle();
             return Ok(Next::Over);
         }
+        self.report.prerequisites.extend(self.units_to_stop().iter().map(|unit| format!("stop and disable {unit}")));
         match (needed.prerequisite, self.run.mode) {
             (Some(action), mode) => self.prerequisite(attempt, action, mode, reason).await,
             (None, RunMode::Noop) => {
@@ -346,6 +371,7 @@ impl<'a> Turn<'a> {
     fn note_needed(&mut self, needed: &Needed, attempt: &mut Attempt) {
         self.report.action = needed.action;
         self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
+        self.report.irreversible = self.irreversible(needed).filter(|_| self.run.mode == RunMode::Noop);
         let show = self.run.mode == RunMode::Noop || needed.action != Action::Create;
         self.report.changes = needed.changes.iter().map(|change| told(change, show, attempt)).collect();
         let (desired, component) = (&self.ready.managed, self.ready.module().digest());

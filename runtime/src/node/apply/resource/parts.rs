@@ -42,9 +42,14 @@ impl Turn<'_> {
         if !self.lists_parts() {
             return BTreeSet::new();
         }
+        let gives_access = self.ready.claims().any(Claim::gives_access);
+        // All parts of such a resource have the same claim, so they can only go together.
         self.ready
             .claims()
-            .filter(|claim| is_created || self.missing_parts.contains(claim) || self.run.created_parts.contains(claim))
+            .filter(|claim| claim.qualifier != "*")
+            .filter(|claim| {
+                is_created || gives_access || self.missing_parts.contains(claim) || self.run.created_parts.contains(claim)
+            })
             .cloned()
             .collect()
     }

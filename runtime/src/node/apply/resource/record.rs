@@ -8,6 +8,7 @@ use crate::model::canonical::CanonicalJson;
 use crate::model::catalog::Removed;
 use crate::model::description::{ABSENT, Description};
 use crate::model::desired_state::DesiredState;
+use crate::model::key::Key;
 use crate::model::report::{Action, RunMode};
 use crate::node::journal::{JournalError, Recorded, Removal};
 
@@ -37,6 +38,12 @@ impl Turn<'_> {
             },
         };
         let mut removal = Removal { is_created, created_parts: self.created_parts(is_created), ..Removal::default() };
+        let earlier =
+            self.recorded().filter(|recorded| self.names_object_of(recorded)).map(|recorded| &recorded.removal.created_paths);
+        let exists = |path: &&Key| self.report.action == Action::Unchanged || self.run.node.path_exists(&path.0).unwrap_or(true);
+        let new = self.created_paths.iter().cloned().map(Key);
+        removal.created_paths = earlier.into_iter().flatten().filter(exists).cloned().chain(new).collect();
+        self.add_account(&mut removal);
         if self.ready.removed() == Removed::Delete {
             removal.deletes = true;
             removal.requires = self.run.requirements.get(self.ready.id()).cloned().unwrap_or_default();

@@ -113,7 +113,9 @@ impl Turn<'_> {
         let token = self.run.journal().intend(self.intention(Operation::Refresh)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
+        attempt.host().is_refreshing = true;
         let refreshed = self.refresh_and_check(attempt, &reason).await;
+        self.created_paths.extend(attempt.host().end_change());
         let closed = |closing| owed.iter().map(|owed| (owed.obligation, closing)).collect();
         let settlement = match refreshed {
             Refreshed::Done { unchanged, output, outputs, observed } => {

@@ -17,8 +17,10 @@ use crate::node::journal::{JournalError, Recorded};
 
 /// The object that has the name of the recorded one.
 pub(super) enum RecordedObject {
-    /// There is none, or the type has no stable ids.
+    /// There is no record, or the type has no stable ids.
     Unknown,
+    /// The recorded object no longer exists.
+    Gone,
     /// The recorded object, with its current outputs.
     Same(Json),
     /// Another object. It may stay as it is, but no run can change it.
@@ -47,17 +49,32 @@ impl Turn<'_> {
         let observed = read.map_err(|error| verdict::of_error(self.module(), Phase::Check, error, &Seen::default()))?;
         let is_same = |observed: &Json| observed.get(id) == prior.outputs.as_ref().and_then(|outputs| outputs.get(id));
         match observed {
-            Some(observed) if !self.may_have_created() && !is_same(&observed) => {
-                let message = format!("another object has the same name: its `{id}` is not the recorded one");
-                let release = self.ready.claims().next().map(|claim| {
-                    let Claim { domain, key, .. } = claim;
-                    format!("; to manage it instead, run `runtime release {} {domain}:{key}`", self.run.owner)
-                });
-                let hint = Some(format!("rename or delete that object{}", release.unwrap_or_default()));
-                Ok(RecordedObject::Other(verdict::refused(self.module(), Phase::Check, message, hint, &Seen::default())))
-            }
-            observed => Ok(observed.map_or(RecordedObject::Unknown, RecordedObject::Same)),
+            Some(observed) if !self.may_have_created() && !is_same(&observed) => Ok(self.other_object()),
+            observed => Ok(observed.map_or(RecordedObject::Gone, RecordedObject::Same)),
         }
+    }
+
+    /// Takes the result of the check into account. A type that looks objects up by their id finds another one only by its name.
+    pub(super) fn identified(&self, object: RecordedObject, result: &Result<CheckResult, AttemptError>) -> RecordedObject {
+        let finds_object = match result {
+            Ok(CheckResult::InSync(reading)) => reading.outputs.is_some(),
+            Ok(CheckResult::NeedsApply(needed)) => needed.action != Action::Create,
+            _ => false,
+        };
+        let has_same_name = self.ready.is_removal() || self.own_record().is_some();
+        let is_other = matches!(object, RecordedObject::Gone) && finds_object && has_same_name && !self.may_have_created();
+        if is_other { self.other_object() } else { object }
+    }
+
+    fn other_object(&self) -> RecordedObject {
+        let id = self.selectors().stable_id.as_deref().unwrap_or_default();
+        let message = format!("another object has the same name: its `{id}` is not the recorded one");
+        let release = self.ready.claims().next().map(|claim| {
+            let Claim { domain, key, .. } = claim;
+            format!("; to manage it instead, run `runtime release {} {domain}:{key}`", self.run.owner)
+        });
+        let hint = Some(format!("rename or delete that object{}", release.unwrap_or_default()));
+        RecordedObject::Other(verdict::refused(self.module(), Phase::Check, message, hint, &Seen::default()))
     }
 
     /// Returns true if an interrupted or failed run may have created an object that is not on record.
@@ -80,7 +97,7 @@ impl Turn<'_> {
         result: &Result<CheckResult, AttemptError>,
     ) -> Result<Vec<Change>, DefinitionError> {
         let observed = match object {
-            RecordedObject::Unknown => None,
+            RecordedObject::Unknown | RecordedObject::Gone => None,
             RecordedObject::Same(outputs) => Some(outputs),
             RecordedObject::Other(_) => return Ok(Vec::new()),
         };
@@ -220,6 +237,10 @@ impl Comparison<'_> {
     ) -> Result<Vec<Change>, DefinitionError> {
         let mut changes: Vec<Change> = Vec::new();
         for name in self.selectors.replace.iter().chain(&self.selectors.replace_when) {
+            // Only a rule for drift replaces an object whose input is the same.
+            if !recorded.is_null() && recorded.get(name) == desired.get(name) {
+                continue;
+            }
             let found = needed.iter().filter(|change| change.attribute == *name);
             let found = found.map(|change| (change.before.as_ref(), change.after.as_ref()));
             for (before, after) in found.chain([(recorded.get(name), desired.get(name))]) {

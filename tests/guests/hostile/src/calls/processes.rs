@@ -8,6 +8,7 @@ use super::{Answer, done, seen};
 pub fn call(function: &str, with: &With<'_>) -> Option<Answer> {
     match function {
         "processes#query" => seen(processes::query(&command(with))),
+        "processes#on-undo" => seen(processes::on_undo(&command(with))),
         "processes#run" => seen(processes::run(&command(with))),
         "processes#pause" => done(processes::pause(if with.is("for-ever") { u64::MAX } else { 1 })),
         _ => None,

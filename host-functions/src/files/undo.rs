@@ -1,0 +1,302 @@
+//! Reads and restores the state of a file, directory or link, for an [undo](crate::undo).
+
+use std::fs::File;
+use std::io::{self, Read, Seek as _};
+use std::path::Path;
+use std::sync::Arc;
+
+use rustix::fd::AsFd as _;
+use rustix::fs::{AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid};
+use rustix::io::Errno;
+
+use super::attributes::set_on_open;
+use super::extended::Extended;
+use super::labels::Label;
+use super::observe::open_file;
+use super::resolved_path::ResolvedPath;
+use super::secret_files::has_private_key;
+use super::{MAX_READ, diff};
+use crate::access::{Attributes, join, split};
+use crate::context::HostContext;
+use crate::error::CallError;
+use crate::text::escape_bytes;
+use crate::tree::protected::Touch;
+use crate::tree::resolve::{Target, open_directory};
+use crate::undo::{Bytes, Extent, ObjectName, ObjectState, PathKind, PathState};
+
+/// Name under which an undo stages objects. It makes one step at a time, and a later one removes what a crash has left.
+const STAGING_NAME: &str = ".runtime-undo";
+
+impl HostContext {
+    /// Returns the open directory of a recorded path, or `None` if it is missing. Fails if a link leads there now.
+    fn recorded_place(&self, path: &[u8]) -> Result<Option<ResolvedPath>, CallError> {
+        let (directory, name) = split(path).ok_or_else(|| CallError::invalid("`/` has no record"))?;
+        match open_directory(self.node().root(), directory)? {
+            Target::Opened { fd, path: real } if real == directory => {
+                Ok(Some(ResolvedPath { parent: Arc::new(fd), name: name.to_vec(), shown: escape_bytes(path) }))
+            }
+            Target::Opened { .. } => Err(CallError::UnsafePath(format!("a link leads to `{}` now", escape_bytes(path)))),
+            Target::Missing { .. } | Target::NotDirectory { .. } => Ok(None),
+        }
+    }
+
+    /// Returns the state of the object at `path`. With `stores`, it has all that restoring the object needs.
+    pub(crate) fn path_state(&self, path: &[u8], extent: Extent, stores: bool) -> Result<ObjectState, CallError> {
+        let Some(resolved) = self.recorded_place(path)? else { return Ok(ObjectState::Absent) };
+        let Some((handle, stat)) = resolved.handle()? else { return Ok(ObjectState::Absent) };
+        let file_type = FileType::from_raw_mode(stat.st_mode);
+        let has_extended = matches!(file_type, FileType::RegularFile | FileType::Directory);
+        let extended = if has_extended { Extended::of(&resolved, handle.as_fd())? } else { Extended::default() };
+        // Whoever gets such a file may change it, so its rights return only with its content.
+        let raises_rights = stores && (stat.st_mode & 0o6000 != 0 || extended.raises_rights());
+        let kind = match file_type {
+            FileType::RegularFile if extent == Extent::Attributes && !raises_rights => PathKind::File(None),
+            FileType::RegularFile => {
+                let digest = self.node().recorder().digest(&opened(&resolved, &stat)?, stores);
+                PathKind::File(Some(digest.map_err(|error| failed(&resolved, "reading", &error))?))
+            }
+            FileType::Directory => PathKind::Directory,
+            FileType::Symlink => {
+                let target =
+                    rustix::fs::readlinkat(&handle, "", Vec::new()).map_err(|errno| resolved.failed("reading", errno))?;
+                PathKind::Symlink(Bytes(target.into_bytes()))
+            }
+            _ => PathKind::Special,
+        };
+        let secret = file_type.is_file().then(|| self.node().secret_files().find(self.node().root(), &resolved, &stat)).flatten();
+        let mut extended: Vec<_> = extended.0.into_iter().map(|(name, value)| (Bytes(name), Bytes(value))).collect();
+        extended.sort();
+        let (owner, group, mode) = (stat.st_uid, stat.st_gid, stat.st_mode & 0o7777);
+        Ok(ObjectState::Path(Box::new(PathState { kind, owner, group, mode, identity: identity(&stat), extended, secret })))
+    }
+
+    /// Returns the names in the directory at `path`, or `None` if there is no directory.
+    pub(crate) fn entry_names(&self, path: &[u8]) -> Option<Vec<Vec<u8>>> {
+        let resolved = self.recorded_place(path).ok()??;
+        let entries = Dir::new(open_subdirectory(&resolved, &resolved.name).ok()?).ok()?;
+        let names = entries.filter_map(|entry| Some(entry.ok()?.file_name().to_bytes().to_vec()));
+        Some(names.filter(|name| !matches!(name.as_slice(), b"." | b"..") && name != STAGING_NAME.as_bytes()).collect())
+    }
+
+    /// Returns the device of the nearest directory above `path` that exists.
+    pub(crate) fn device_above(&self, path: &[u8]) -> Option<u64> {
+        let mut paths = std::iter::successors(Some(path), |path| Some(split(path)?.0));
+        paths.find_map(|path| Some(rustix::fs::fstat(&self.recorded_place(path).ok()??.parent).ok()?.st_dev))
+    }
+
+    /// Returns the real paths of the object at `path` and all beneath it, each directory before its contents.
+    pub(crate) fn tree_paths(&self, path: &[u8]) -> Result<Vec<Vec<u8>>, CallError> {
+        let real = split(path).and_then(|(directory, name)| Some(join(&self.node().real_directory(directory)?, name)));
+        let (mut found, mut next) = (Vec::from_iter(real), 0);
+        while let Some(path) = found.get(next).cloned() {
+            self.check_deadline()?;
+            found.extend(self.entry_names(&path).into_iter().flatten().map(|name| join(&path, &name)));
+            next += 1;
+        }
+        Ok(found)
+    }
+
+    /// Returns the real path of the object that `path` has led to. Fails if a link on the way leads elsewhere by now.
+    fn real_path_of(&self, path: &[u8], resolved: &ResolvedPath) -> Result<Option<Vec<u8>>, CallError> {
+        let path = path.strip_suffix(b"/").unwrap_or(path);
+        let real = split(path).and_then(|(directory, name)| Some(join(&self.node().real_directory(directory)?, name)));
+        let Some(real) = real else { return Ok(None) };
+        let directory_of = |place: &ResolvedPath| rustix::fs::fstat(&place.parent).ok().map(|stat| identity(&stat));
+        match self.recorded_place(&real)?.is_some_and(|place| directory_of(&place) == directory_of(resolved)) {
+            true => Ok(Some(real)),
+            false => Err(CallError::UnsafePath(format!("another process replaced a directory above `{}`", resolved.shown))),
+        }
+    }
+
+    /// Records the object that `path` has led to.
+    pub(super) fn record_resolved(&mut self, path: &[u8], resolved: &ResolvedPath, extent: Extent) -> Result<(), CallError> {
+        match self.real_path_of(path, resolved)? {
+            Some(real) => self.record_object(ObjectName::Path(Bytes(real)), extent).map(drop),
+            None => self.record_unreachable(path),
+        }
+    }
+
+    /// Records the object that `path` has led to and all beneath it, contents first.
+    pub(super) fn record_tree(&mut self, path: &[u8], resolved: &ResolvedPath) -> Result<(), CallError> {
+        let Some(real) = self.real_path_of(path, resolved)? else { return self.record_unreachable(path) };
+        let found = self.tree_paths(&real)?;
+        found.iter().rev().try_for_each(|path| self.check_deadline().and_then(|()| self.record_path(path, Extent::Whole)))
+    }
+
+    /// Returns the difference from the file at `path` to the `copy` of its old content, if both are texts without a secret.
+    #[expect(clippy::disallowed_methods, reason = "the copy lies in the program's own state directory")]
+    pub(crate) fn restored_text_diff(&self, path: &[u8], copy: &Path) -> Option<String> {
+        let text = |file: File| {
+            let mut bytes = Vec::new();
+            file.take(u64::from(MAX_READ) + 1).read_to_end(&mut bytes).ok()?;
+            let is_plain = !has_private_key(&bytes) && !self.node().known_secrets().are_in(&bytes);
+            Some(bytes).filter(|bytes| is_plain && bytes.len() <= MAX_READ as usize)
+        };
+        let found = self.recorded_place(path).ok()?.and_then(|resolved| Some((resolved.stat().ok()??, resolved)));
+        let present = found.map_or(Some(Vec::new()), |(stat, resolved)| text(opened(&resolved, &stat).ok()?))?;
+        diff::of_texts(&present, &text(File::open(copy).ok()?)?)
+    }
+
+    /// Gives the object at `path` this state. `contents` is the directory with the copies of old contents.
+    #[expect(clippy::disallowed_methods, reason = "the copy lies in the program's own state directory")]
+    pub(crate) fn restore_path(&self, path: &[u8], state: &ObjectState, contents: &Path) -> Result<(), CallError> {
+        let Some(resolved) = self.recorded_place(path)? else {
+            let missing = || CallError::WrongKind(format!("the directory of `{}` does not exist", escape_bytes(path)));
+            return if *state == ObjectState::Absent { Ok(()) } else { Err(missing()) };
+        };
+        let touch = if state == &ObjectState::Absent { Touch::Displace } else { Touch::InPlace };
+        if self.node().protected().find_path(path, touch).is_some() {
+            return Err(CallError::PermissionDenied(format!("`{}` belongs to this program now", resolved.shown)));
+        }
+        self.node().packages().file_changed(path);
+        let ObjectState::Path(state) = state else {
+            remove(&resolved, &resolved.name)?;
+            self.unmark(&resolved, None);
+            return resolved.sync_directory();
+        };
+        let found = resolved.stat()?;
+        match (&state.kind, found) {
+            (PathKind::File(Some(digest)), _) => {
+                let read = |error| failed(&resolved, "reading the old content of", &error);
+                let mut copy = File::open(contents.join(digest)).map_err(read)?;
+                if self.node().recorder().digest(&copy, false).map_err(read)? != *digest {
+                    return Err(CallError::Other(format!("the copy of the old content of `{}` is damaged", resolved.shown)));
+                }
+                copy.rewind().map_err(read)?;
+                self.put_file(&resolved, path, state, &mut copy)
+            }
+            (PathKind::File(None), Some(stat)) if stat.st_nlink == 1 || identity(&stat) == state.identity => {
+                give(&resolved, &opened(&resolved, &stat)?, state)
+            }
+            (PathKind::Directory, _) => {
+                if !found.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode).is_dir()) {
+                    remove(&resolved, &resolved.name)?;
+                    rustix::fs::mkdirat(&resolved.parent, &resolved.name, Mode::RWXU)
+                        .map_err(|errno| resolved.failed("creating", errno))?;
+                }
+                let directory =
+                    open_subdirectory(&resolved, &resolved.name).map_err(|errno| resolved.failed("opening", errno))?;
+                give(&resolved, &directory.into(), state).and_then(|()| resolved.sync_directory())
+            }
+            (PathKind::Symlink(Bytes(target)), _) => {
+                remove(&resolved, STAGING_NAME.as_bytes())?;
+                let (owner, group) = (Some(Uid::from_raw(state.owner)), Some(Gid::from_raw(state.group)));
+                rustix::fs::symlinkat(target, &resolved.parent, STAGING_NAME)
+                    .and_then(|()| rustix::fs::chownat(&resolved.parent, STAGING_NAME, owner, group, AtFlags::SYMLINK_NOFOLLOW))
+                    .map_err(|errno| resolved.failed("creating the link", errno))?;
+                commit(&resolved)
+            }
+            _ => Err(CallError::UnsafePath(format!("`{}` is another object now, or has other hard links", resolved.shown))),
+        }
+    }
+
+    /// Replaces the content of an existing file of the host, and keeps its attributes.
+    pub(crate) fn rewrite_file(&self, path: &[u8], content: &[u8]) -> Result<(), CallError> {
+        let (ObjectState::Path(state), Some(resolved)) =
+            (self.path_state(path, Extent::Attributes, true)?, self.recorded_place(path)?)
+        else {
+            return Err(CallError::NotFound);
+        };
+        self.put_file(&resolved, path, &PathState { secret: None, ..*state }, &mut &*content)
+    }
+
+    fn put_file(&self, resolved: &ResolvedPath, path: &[u8], state: &PathState, content: &mut dyn Read) -> Result<(), CallError> {
+        // A mounted file cannot be replaced, and the other names of a file that was overwritten need the old content too.
+        let is_file = |stat: &Stat| FileType::from_raw_mode(stat.st_mode).is_file();
+        let is_shared =
+            resolved.stat()?.filter(is_file).is_some_and(|stat| stat.st_nlink > 1 && identity(&stat) == state.identity);
+        let is_in_place = resolved.is_mount_point() || (is_shared && state.mode & 0o6000 == 0);
+        let (name, how) = match is_in_place {
+            true => (resolved.name.as_slice(), OFlags::TRUNC),
+            false => {
+                remove(resolved, STAGING_NAME.as_bytes()).map(|()| (STAGING_NAME.as_bytes(), OFlags::CREATE | OFlags::EXCL))?
+            }
+        };
+        let file = rustix::fs::openat(
+            &resolved.parent,
+            name,
+            how | OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
+            Mode::RUSR | Mode::WUSR,
+        );
+        let mut file = File::from(file.map_err(|errno| resolved.failed("writing", errno))?);
+        if let Some(secret) = &state.secret {
+            let mark = super::SecretFile { path: path.to_vec(), ..secret.clone() };
+            Label::Secret.set(file.as_fd(), mark.label().as_bytes());
+            self.node().secret_files().add([mark]).map_err(|error| failed(resolved, "recording the secret in", &error))?;
+        }
+        let written = io::copy(content, &mut file).map_err(|error| failed(resolved, "writing", &error));
+        let placed =
+            written.and_then(|_| give(resolved, &file, state)).and_then(|()| if is_in_place { Ok(()) } else { commit(resolved) });
+        placed.inspect_err(|_| drop(remove(resolved, STAGING_NAME.as_bytes())))?;
+        if state.secret.is_none() {
+            self.unmark(resolved, rustix::fs::fstat(&file).ok().as_ref());
+        }
+        Ok(())
+    }
+
+    /// Gives a directory of this `owner` to root, and closes it, so that a later user with that id cannot enter it.
+    pub(crate) fn close_directory(&mut self, path: &[u8], owner: u32) -> Result<(), CallError> {
+        let Some(path) = self.node().real_directory(path).filter(|real| real != b"/") else { return Ok(()) };
+        let ObjectState::Path(state) = self.path_state(&path, Extent::Attributes, false)? else { return Ok(()) };
+        if state.kind != PathKind::Directory || state.owner != owner {
+            return Ok(());
+        }
+        self.record_path(&path, Extent::Attributes)?;
+        let (owner, group) = self.node().run_as();
+        self.restore_path(&path, &ObjectState::Path(Box::new(PathState { owner, group, mode: 0o700, ..*state })), Path::new(""))
+    }
+}
+
+fn identity(stat: &Stat) -> (u64, u64) {
+    (stat.st_dev, stat.st_ino)
+}
+
+fn opened(resolved: &ResolvedPath, stat: &Stat) -> Result<File, CallError> {
+    let file = open_file(resolved, stat)?;
+    file.map(File::from).ok_or_else(|| CallError::Busy(format!("another process replaced `{}`", resolved.shown)))
+}
+
+fn open_subdirectory(resolved: &ResolvedPath, name: &[u8]) -> Result<rustix::fd::OwnedFd, Errno> {
+    rustix::fs::openat(
+        &resolved.parent,
+        name,
+        OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC,
+        Mode::empty(),
+    )
+}
+
+/// Sets owner, extended attributes and mode, in the order in which none undoes another, and syncs the object.
+fn give(resolved: &ResolvedPath, object: &File, state: &PathState) -> Result<(), CallError> {
+    let attributes = Attributes { owner: Some(state.owner), group: Some(state.group), mode: Some(state.mode) };
+    set_on_open(resolved, object.as_fd(), Attributes { mode: None, ..attributes })?;
+    Extended(state.extended.iter().map(|(name, value)| (name.0.clone(), value.0.clone())).collect())
+        .give(resolved, object.as_fd())?;
+    set_on_open(resolved, object.as_fd(), attributes)?;
+    object.sync_all().map_err(|error| failed(resolved, "syncing", &error))
+}
+
+/// Removes the entry `name`, if it is there and no directory with contents.
+fn remove(resolved: &ResolvedPath, name: &[u8]) -> Result<(), CallError> {
+    let removed = match rustix::fs::unlinkat(&resolved.parent, name, AtFlags::empty()) {
+        Err(Errno::ISDIR) => rustix::fs::unlinkat(&resolved.parent, name, AtFlags::REMOVEDIR),
+        removed => removed,
+    };
+    match removed {
+        Ok(()) | Err(Errno::NOENT) => Ok(()),
+        Err(errno) => Err(resolved.failed("removing", errno)),
+    }
+}
+
+/// Puts the staged object in place.
+fn commit(resolved: &ResolvedPath) -> Result<(), CallError> {
+    if resolved.stat()?.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode).is_dir()) {
+        remove(resolved, &resolved.name)?;
+    }
+    rustix::fs::renameat(&resolved.parent, STAGING_NAME, &resolved.parent, &resolved.name)
+        .map_err(|errno| resolved.failed("replacing", errno))?;
+    resolved.sync_directory()
+}
+
+fn failed(resolved: &ResolvedPath, doing: &str, error: &io::Error) -> CallError {
+    resolved.failed(doing, Errno::from_io_error(error).unwrap_or(Errno::IO))
+}

@@ -1,0 +1,92 @@
+//! Reads and restores parameters and mounts, for an [undo](crate::undo).
+
+use super::{MOUNT, ParameterName, UNMOUNT};
+use crate::context::HostContext;
+use crate::error::CallError;
+use crate::facts::mounts::{self, Mount};
+use crate::processes::native::Ended;
+use crate::processes::own::run_tool;
+use crate::text::with_output;
+use crate::undo::ObjectState;
+
+/// Flags that a remount keeps unless it names their opposite.
+const FLAGS: [(&str, &str); 5] =
+    [("nosuid", "suid"), ("nodev", "dev"), ("noexec", "exec"), ("noatime", "atime"), ("nodiratime", "diratime")];
+
+pub(crate) fn parameter_value(name: &str) -> Result<Option<String>, CallError> {
+    match super::read(&ParameterName::parse(name)?) {
+        // Some can only be written.
+        Err(CallError::PermissionDenied(_)) => Ok(None),
+        value => value,
+    }
+}
+
+pub(crate) fn restore_parameter(name: &str, value: &str) -> Result<(), CallError> {
+    super::set(&ParameterName::parse(name)?, value)
+}
+
+/// Returns the parameters that the kernel resets when this one changes.
+#[expect(clippy::disallowed_methods, reason = "lists the kernel's interfaces")]
+pub(crate) fn coupled_parameters(name: &str) -> Vec<String> {
+    let family = match name {
+        "net.ipv4.ip_forward" | "net.ipv4.conf.all.forwarding" => "ipv4",
+        "net.ipv6.conf.all.forwarding" => "ipv6",
+        _ => return Vec::new(),
+    };
+    let entries = std::fs::read_dir(format!("/proc/sys/net/{family}/conf")).into_iter().flatten().flatten();
+    let interfaces = entries.filter_map(|entry| entry.file_name().into_string().ok()).filter(|interface| interface != "all");
+    let names = interfaces.map(|interface| format!("net.{family}.conf.{}.forwarding", interface.replace('.', "/")));
+    let redirects = (family == "ipv4").then(|| "net.ipv4.conf.all.accept_redirects".to_owned());
+    names.chain(redirects).filter(|name| ParameterName::parse(name).is_ok()).collect()
+}
+
+impl HostContext {
+    pub(crate) fn mount_state(&self, path: &str) -> ObjectState {
+        let mount = self.node().real_directory(path.as_bytes()).and_then(|real| mounts::read()?.remove(&real));
+        mount.map_or(ObjectState::Absent, |Mount { kind, source, options }| ObjectState::Mount { source, kind, options })
+    }
+
+    pub(crate) fn is_tmpfs(&self, path: &str) -> bool {
+        matches!(self.mount_state(path), ObjectState::Mount { kind, .. } if kind == "tmpfs" || kind == "ramfs")
+    }
+
+    /// Takes a file system from `/etc/fstab`, which is restored before. Only that knows the source of a bind mount.
+    pub(crate) fn restore_mount(&self, path: &str, earlier: &ObjectState) -> Result<(), CallError> {
+        self.check_directories_above(path.as_bytes())?;
+        let origin = |state: &ObjectState| match state {
+            ObjectState::Mount { source, kind, .. } => Some((source.clone(), kind.clone())),
+            _ => None,
+        };
+        let present = origin(&self.mount_state(path));
+        if present.is_some() && present != origin(earlier) {
+            self.mount_tool(&[UNMOUNT, path])?;
+        }
+        let ObjectState::Mount { source, kind, options } = earlier else { return Ok(()) };
+        if present != origin(earlier) {
+            match self.mount_tool(&[MOUNT, path]) {
+                Err(_) if !source.starts_with('/') => {
+                    self.mount_tool(&[MOUNT, "-t", kind, "-o", &options.join(","), "--", source, path])?
+                }
+                mounted => mounted?,
+            }
+        }
+        if self.mount_state(path) == *earlier {
+            return Ok(());
+        }
+        let cleared =
+            FLAGS.iter().filter(|(flag, _)| !options.iter().any(|option| option == flag)).map(|(_, opposite)| *opposite);
+        let options: Vec<&str> = ["remount"].into_iter().chain(cleared).chain(options.iter().map(String::as_str)).collect();
+        self.mount_tool(&[MOUNT, "-o", &options.join(","), path])
+    }
+
+    fn mount_tool(&self, command: &[&str]) -> Result<(), CallError> {
+        let words: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
+        let report = run_tool(self.node().root(), self.node().runner(), &words, self.remaining());
+        let report = report.map_err(|error| CallError::Other(format!("cannot run `{}`: {error}", command[0])))?;
+        if report.ended == Ended::Exited(0) {
+            Ok(())
+        } else {
+            Err(CallError::Other(with_output(&format!("`{}` failed", command[0]), &report.stderr)))
+        }
+    }
+}

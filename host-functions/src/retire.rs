@@ -1,0 +1,149 @@
+//! What the host does around the deletion of objects that are no longer declared. No module sees enough of the node for it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::access::{PathPattern, join, split};
+use crate::accounts::{NewGroup, UserChange};
+use crate::assets::NoAssets;
+use crate::context::HostContext;
+use crate::error::CallError;
+use crate::node::Node;
+pub use crate::systemd::undo::unit_at;
+use crate::undo::{Extent, ObjectState, PathKind};
+
+const TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
+/// Returns true if an editor has removed all values from this text. Headers of sections, and names of empty objects, may be left.
+fn has_no_values(text: &[u8]) -> bool {
+    let is_empty = |line: &str| {
+        let line = line.trim().trim_end_matches(',');
+        let is_header =
+            line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).is_some_and(|name| !name.contains([',', '"']));
+        is_header || matches!(line, "" | "{" | "}" | "{}") || line.ends_with(": {}") || line.ends_with(": {")
+    };
+    str::from_utf8(text).is_ok_and(|text| text.lines().all(is_empty))
+}
+
+/// Changes for one resource whose deletion the policy allows. An undo takes them back.
+pub struct Retirement(HostContext);
+
+impl Retirement {
+    /// Begins the changes for `resource`. Paths in `denied` stay as they are.
+    pub fn new(node: &Arc<Node>, resource: &str, denied: &[PathPattern]) -> Self {
+        let permissions = crate::files::host_permissions(denied, b"/");
+        let mut context = HostContext::new(Arc::clone(node), permissions, Arc::new(NoAssets), Instant::now() + TIMEOUT);
+        context.act_for(resource);
+        Self(context)
+    }
+
+    /// Returns the paths of the entries of a directory. Anything else has none.
+    pub fn entries(&self, path: &[u8]) -> Vec<Vec<u8>> {
+        let real = split(path).and_then(|(directory, name)| Some(join(&self.0.node().real_directory(directory)?, name)));
+        real.and_then(|real| self.0.entry_names(&real)).into_iter().flatten().map(|name| join(path, &name)).collect()
+    }
+
+    /// Returns the units that systemd loses with the file at `path`: none if it has another file for them.
+    pub fn units_of(&self, path: &[u8]) -> Vec<String> {
+        self.0.units_of(path)
+    }
+
+    /// Stops and disables a unit.
+    ///
+    /// # Errors
+    /// If systemd refuses.
+    pub fn stop_unit(&mut self, name: &str) -> Result<(), CallError> {
+        self.0.stop_and_disable(name)
+    }
+
+    /// Makes systemd forget the units whose files are gone.
+    pub fn reload_units(&self) {
+        if let Err(error) = self.0.node().systemd().daemon_reload(self.0.deadline()) {
+            tracing::warn!(%error, "systemd still knows a unit whose file is gone");
+        }
+    }
+
+    /// Locks an account and lets it expire, so that no password and no key is accepted. Returns false for root, and for the login
+    /// of this run.
+    ///
+    /// # Errors
+    /// If the account cannot be changed.
+    #[expect(clippy::disallowed_methods, reason = "asks the kernel and `sudo` who has started this process")]
+    pub fn lock_account(&mut self, name: &str) -> Result<bool, CallError> {
+        let node = Arc::clone(self.0.node());
+        let logins = [std::fs::read_to_string("/proc/self/loginuid").ok(), std::env::var("SUDO_UID").ok()];
+        let is_own =
+            |id: u32| id == 0 || id == node.run_as().0 || logins.iter().flatten().any(|login| login.trim().parse() == Ok(id));
+        if node.user(name)?.is_none_or(|user| is_own(user.id)) {
+            return Ok(false);
+        }
+        let login = node.accounts().login(node.root(), name)?;
+        if !login.is_some_and(|login| login.locked && login.expires == Some(1)) {
+            self.0.record_user(name)?;
+            let change = UserChange { locked: Some(true), expires: Some(Some(1)), ..UserChange::default() };
+            node.accounts().change_user(node.root(), name, &change, None, self.0.deadline())?;
+        }
+        Ok(true)
+    }
+
+    /// Returns true if `path` is the mount point of a file system in memory.
+    pub fn is_tmpfs(&self, path: &[u8]) -> bool {
+        self.0.node().root().is_system() && str::from_utf8(path).is_ok_and(|path| self.0.is_tmpfs(path))
+    }
+
+    /// Creates a group again that the tools have deleted with the user of its name.
+    ///
+    /// # Errors
+    /// If it cannot be created.
+    pub fn keep_group(&mut self, name: &str, id: u32) -> Result<(), CallError> {
+        let node = Arc::clone(self.0.node());
+        if node.group(name)?.is_some() {
+            return Ok(());
+        }
+        self.0.record_user(name)?;
+        node.accounts().create_group(
+            node.root(),
+            name,
+            &NewGroup { id: Some(id), system: false, members: Vec::new() },
+            self.0.deadline(),
+        )
+    }
+
+    /// Gives a directory of a deleted `owner` to root, with mode 0700. Does nothing to any other object.
+    ///
+    /// # Errors
+    /// If the directory cannot be changed.
+    pub fn close_directory(&mut self, path: &[u8], owner: u32) -> Result<(), CallError> {
+        if self.is_denied(path) { Ok(()) } else { self.0.close_directory(path, owner) }
+    }
+
+    /// Removes a directory without entries, or a file without values. `path` has no symbolic links. Returns true if nothing is left.
+    ///
+    /// # Errors
+    /// If it cannot be removed.
+    pub fn remove_if_empty(&mut self, path: &[u8]) -> Result<bool, CallError> {
+        let is_empty = match self.0.path_state(path, Extent::Attributes, false)?.path_kind() {
+            Some(PathKind::Directory) => self.0.entry_names(path).is_some_and(|names| names.is_empty()),
+            Some(PathKind::File(_)) => {
+                self.0.node().root().read_file(path, 4_096).is_ok_and(|text| text.is_some_and(|text| has_no_values(&text)))
+            }
+            Some(_) => false,
+            None => return Ok(true),
+        };
+        if !is_empty || self.is_denied(path) {
+            return Ok(false);
+        }
+        self.0.record_path(path, Extent::Whole)?;
+        self.0.restore_path(path, &ObjectState::Absent, std::path::Path::new("")).map(|()| true)
+    }
+
+    fn is_denied(&self, path: &[u8]) -> bool {
+        self.0.permissions().grant.files.deny.iter().any(|pattern| pattern.matches(path))
+    }
+}
+
+impl Drop for Retirement {
+    fn drop(&mut self) {
+        self.0.end_change();
+    }
+}

@@ -1,0 +1,216 @@
+//! The record of one run: a directory with the file `log`, and a file for each old content.
+//!
+//! The log has a line of JSON for each entry. The first is the header, which belongs to the caller.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::state::{Bytes, Extent, ObjectName, ObjectState};
+use crate::processes::native::{Identity, Order};
+
+const FILE_NAME: &str = "log";
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Entry {
+    /// Written before the change.
+    Before {
+        resource: String,
+        object: ObjectName,
+        state: ObjectState,
+    },
+    /// Written when the change of the resource has ended.
+    After {
+        object: ObjectName,
+        state: ObjectState,
+    },
+    Action {
+        resource: String,
+        action: Action,
+    },
+    /// A package manager is at work for the resource, or has succeeded. Only then are its changes known.
+    Transaction {
+        resource: String,
+        is_open: bool,
+    },
+    /// An undo has made the action with this index.
+    Done(usize),
+}
+
+/// Step of an undo that no state describes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Action {
+    /// The run has reloaded or restarted a service, which must read the restored files too.
+    Refresh { service: ObjectName, is_reload: bool },
+    /// The run has refreshed a resource with this command.
+    Repeat(RecordedCommand),
+    /// The module has named this command to take its change back.
+    Undo(RecordedCommand),
+    /// The run has done something of which there is no record. The text says what.
+    Irreversible(String),
+}
+
+/// A program with all its inputs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RecordedCommand {
+    /// Command line without sensitive values.
+    pub(super) shown: String,
+    pub(super) has_secret: bool,
+    program: String,
+    arguments: Vec<Bytes>,
+    environment: Vec<(String, Bytes)>,
+    directory: String,
+    identity: Option<Identity>,
+    umask: u32,
+    stdin: Bytes,
+    timeout: Duration,
+}
+
+impl RecordedCommand {
+    pub(crate) fn new(order: &Order, shown: String, has_secret: bool) -> Self {
+        Self {
+            shown,
+            has_secret,
+            program: order.program.clone(),
+            arguments: order.arguments.iter().map(|argument| Bytes(argument.to_vec())).collect(),
+            environment: order.environment.iter().map(|(name, value)| (name.clone(), Bytes(value.to_vec()))).collect(),
+            directory: order.directory.clone(),
+            identity: order.identity.clone(),
+            umask: order.umask,
+            stdin: Bytes(order.stdin.to_vec()),
+            timeout: order.timeout,
+        }
+    }
+
+    /// Returns `base` with this command.
+    pub(super) fn order(&self, base: Order) -> Order {
+        let bytes = |Bytes(bytes): &Bytes| Zeroizing::new(bytes.clone());
+        Order {
+            program: self.program.clone(),
+            arguments: self.arguments.iter().map(bytes).collect(),
+            environment: self.environment.iter().map(|(name, value)| (name.clone(), bytes(value))).collect(),
+            directory: self.directory.clone(),
+            identity: self.identity.clone(),
+            umask: self.umask,
+            stdin: bytes(&self.stdin),
+            timeout: self.timeout,
+            ..base
+        }
+    }
+}
+
+/// An object that the run has changed.
+#[derive(Debug)]
+pub(super) struct ChangedObject {
+    /// Resource that has changed it first.
+    pub(super) resource: String,
+    pub(super) name: ObjectName,
+    pub(super) before: ObjectState,
+    /// `None` if the run was killed during the change.
+    pub(super) after: Option<ObjectState>,
+}
+
+/// The record of one run.
+#[derive(Debug)]
+pub struct Log {
+    pub(super) directory: PathBuf,
+    /// In the order of their first change.
+    pub(super) objects: Vec<ChangedObject>,
+    /// Actions that no undo has made yet, each with its index and resource.
+    pub(super) actions: Vec<(usize, String, Action)>,
+}
+
+#[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
+impl Log {
+    /// Returns the header of the log in `directory`, or `None` if the run was killed before it was complete.
+    pub fn header<T: DeserializeOwned>(directory: &Path) -> Option<T> {
+        serde_json::from_slice(&BufReader::new(File::open(directory.join(FILE_NAME)).ok()?).split(b'\n').next()?.ok()?).ok()
+    }
+
+    /// Reads the log in `directory`. Skips an entry that a crash has cut, since its change never began.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn read(directory: &Path) -> io::Result<Self> {
+        let (mut objects, mut positions) = (Vec::<ChangedObject>::new(), BTreeMap::new());
+        let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+        for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
+            match serde_json::from_slice(&line?) {
+                Ok(Entry::Before { resource, object, state }) => match positions.get(&object) {
+                    Some(&position) => ChangedObject::change_again(&mut objects[position], state),
+                    None => {
+                        positions.insert(object.clone(), objects.len());
+                        objects.push(ChangedObject { resource, name: object, before: state, after: None });
+                    }
+                },
+                Ok(Entry::After { object, state }) => {
+                    if let Some(&position) = positions.get(&object) {
+                        objects[position].after = Some(state);
+                    }
+                }
+                Ok(Entry::Action { resource, action }) => actions.push((actions.len(), resource, action)),
+                Ok(Entry::Transaction { resource, is_open: true }) => drop(open.insert(resource)),
+                Ok(Entry::Transaction { resource, is_open: false }) => drop(open.remove(&resource)),
+                Ok(Entry::Done(index)) => drop(done.insert(index)),
+                Err(_) => {}
+            }
+        }
+        actions.retain(|(index, ..)| !done.contains(index));
+        let unfinished = || Action::Irreversible("its package manager did not finish, and may have changed packages".to_owned());
+        actions.extend(open.into_iter().map(|resource| (usize::MAX, resource, unfinished())));
+        Ok(Self { directory: directory.to_owned(), objects, actions })
+    }
+
+    /// Returns true if the run has changed an object, or has done anything else that an undo can answer.
+    pub fn has_changes(&self) -> bool {
+        self.objects.iter().any(|object| !object.after.as_ref().is_some_and(|after| after.matches(&object.before)))
+            || self.actions.iter().any(|(.., action)| !matches!(action, Action::Irreversible(_)))
+    }
+
+    /// Notes durably that the action with this index is made.
+    pub(super) fn mark_done(&self, index: usize) -> io::Result<()> {
+        let file = open_to_append(&self.directory, &serde_json::Value::Null)?;
+        append(&file, &Entry::Done(index))?;
+        file.sync_data()
+    }
+}
+
+impl ChangedObject {
+    /// Adds the content from a later state, if only attributes had changed until then.
+    fn change_again(&mut self, later: ObjectState) {
+        self.after = None;
+        if self.before.extent() == Extent::Attributes
+            && let (ObjectState::Path(before), ObjectState::Path(later)) = (&mut self.before, later)
+        {
+            before.kind = later.kind;
+        }
+    }
+}
+
+/// Opens the log in `directory`. A new one gets the `header`.
+#[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
+pub(super) fn open_to_append(directory: &Path, header: &serde_json::Value) -> io::Result<File> {
+    let mut file = OpenOptions::new().append(true).create(true).mode(0o600).open(directory.join(FILE_NAME))?;
+    // The line end closes an entry that a crash has cut.
+    let start = if file.metadata()?.len() == 0 { header.to_string() } else { String::new() };
+    file.write_all((start + "\n").as_bytes())?;
+    file.sync_data()?;
+    File::open(directory)?.sync_all()?;
+    Ok(file)
+}
+
+/// Appends an entry with one write, so that those of several threads do not mix.
+pub(super) fn append(mut file: &File, entry: &Entry) -> io::Result<()> {
+    let mut line = Zeroizing::new(serde_json::to_vec(entry)?);
+    line.push(b'\n');
+    file.write_all(&line)
+}

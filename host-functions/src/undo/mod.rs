@@ -1,0 +1,34 @@
+//! Records how each object was before a run changed it, and puts it back.
+//!
+//! Every host function that changes the node calls the [`Recorder`] first, so a module writes nothing for an undo, and
+//! cannot avoid the record. An [`Undo`] compares one [`Log`] with the node. It records its own changes in the same way.
+
+mod log;
+mod plan;
+mod record;
+pub(crate) mod recorder;
+mod restore;
+mod state;
+
+pub use log::Log;
+pub use plan::{Step, StepEffect, Undo};
+pub use recorder::{NewLog, Recorder};
+
+pub(crate) use log::{Action, RecordedCommand};
+pub(crate) use state::{Bytes, Extent, ObjectName, ObjectState, PathKind, PathState, ServiceState};
+
+/// Programs that change nothing which an undo would miss. The host records the mount point of the first two.
+const REVERSIBLE_PROGRAMS: [&[&str]; 5] = [
+    &[crate::kernel::MOUNT],
+    &[crate::kernel::UNMOUNT],
+    &["/usr/bin/apt-get", "update"],
+    &["/usr/bin/pacman-key"],
+    &["/usr/bin/systemd-run", "--quiet", "--collect"],
+];
+
+/// Returns true if a built-in type can run this command line without a loss for an undo. `None` is a sensitive word.
+pub fn is_reversible(line: &[Option<String>]) -> bool {
+    let starts_line =
+        |words: &&[&str]| words.iter().map(|word| Some(*word)).eq(line.iter().take(words.len()).map(Option::as_deref));
+    REVERSIBLE_PROGRAMS.iter().any(starts_line)
+}

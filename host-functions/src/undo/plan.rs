@@ -1,0 +1,280 @@
+//! Compares the log of a run with the node, and decides what an undo does.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::log::{Action, ChangedObject, Log};
+use super::state::{Bytes, ObjectName, ObjectState, PathKind, Store};
+use crate::access::{PathPattern, join};
+use crate::assets::NoAssets;
+use crate::context::HostContext;
+use crate::node::Node;
+
+/// Time limit of each step.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// One thing that an undo does, or cannot do.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Step {
+    /// Address of the resource that has made the change.
+    pub resource: String,
+    /// The object, such as `/etc/motd` or `user alice`, or a command line.
+    pub subject: String,
+    /// Domain and key of a claim on the object.
+    pub claim: Option<(&'static str, String)>,
+    /// Result of the step.
+    pub effect: StepEffect,
+    /// The present state in a few words. `None` for an absent object, and for a command.
+    pub present: Option<String>,
+    /// The earlier state, in the same form.
+    pub earlier: Option<String>,
+    /// Difference of the content, if it is a text without secrets.
+    pub diff: Option<String>,
+    /// Access that the step gives back, such as a password.
+    pub warning: Option<&'static str>,
+    pub(super) source: Source,
+}
+
+/// Result of a step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StepEffect {
+    /// The object returns.
+    Create,
+    /// The object gets its earlier state.
+    Update,
+    /// The object goes, since the run has created it.
+    Delete,
+    /// A command runs, or a service is refreshed.
+    Run,
+    /// The change stays, for this reason.
+    Keep(String),
+    /// The step has failed with this message.
+    Failed(String),
+}
+
+/// Position of a step's origin in the log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    Object(usize),
+    Action(usize),
+}
+
+/// Undo of one run.
+pub struct Undo {
+    pub(super) context: HostContext,
+    pub(super) log: Log,
+    /// Steps for the objects, newest first, and then those for actions.
+    pub steps: Vec<Step>,
+}
+
+impl Undo {
+    /// Plans the undo of `log`, and changes nothing.
+    ///
+    /// Paths in `denied` stay. Upgraded and removed packages return only with `packages`. `interrupted` is the log of an
+    /// earlier attempt at this undo that was killed.
+    pub fn plan(node: &Arc<Node>, log: Log, denied: &[PathPattern], packages: bool, interrupted: Option<&Log>) -> Self {
+        let permissions = crate::files::host_permissions(denied, b"/");
+        let mut context = HostContext::new(Arc::clone(node), permissions, Arc::new(NoAssets), Instant::now());
+        let half_restored = interrupted.iter().flat_map(|log| &log.objects).filter(|object| object.after.is_none());
+        let half_restored: BTreeSet<&ObjectName> = half_restored.map(|object| &object.name).collect();
+        let mut steps = Vec::new();
+        for (index, object) in log.objects.iter().enumerate().rev() {
+            context.set_deadline(Instant::now() + TIMEOUT);
+            let planner = Planner { context: &context, log: &log, denied, packages, is_resumed: interrupted.is_some() };
+            steps.extend(planner.step(index, object, half_restored.contains(&object.name)));
+        }
+        keep_occupied_directories(&context, &log, &mut steps);
+        for (index, (_, resource, action)) in log.actions.iter().enumerate() {
+            let (subject, effect) = match action {
+                Action::Refresh { service, .. } if !was_active(&log, service) => continue,
+                Action::Refresh { service, is_reload: true } => (format!("reload of {service}"), StepEffect::Run),
+                Action::Refresh { service, is_reload: false } => (format!("restart of {service}"), StepEffect::Run),
+                Action::Repeat(command) | Action::Undo(command) => (command.shown.clone(), StepEffect::Run),
+                Action::Irreversible(what) => (String::new(), StepEffect::Keep(what.clone())),
+            };
+            let step = Step::new(resource, subject, effect, Source::Action(index));
+            let is_same =
+                |other: &Step| (&other.resource, &other.subject, &other.effect) == (resource, &step.subject, &step.effect);
+            if !steps.iter().any(is_same) {
+                steps.push(step);
+            }
+        }
+        Self { context, log, steps }
+    }
+}
+
+impl Step {
+    fn new(resource: &str, subject: String, effect: StepEffect, source: Source) -> Self {
+        Self {
+            resource: resource.to_owned(),
+            subject,
+            claim: None,
+            effect,
+            present: None,
+            earlier: None,
+            diff: None,
+            warning: None,
+            source,
+        }
+    }
+
+    /// Returns true if the step changes the node.
+    pub fn is_change(&self) -> bool {
+        !matches!(self.effect, StepEffect::Keep(_) | StepEffect::Failed(_))
+    }
+}
+
+fn was_active(log: &Log, service: &ObjectName) -> bool {
+    let before = log.objects.iter().find(|object| object.name == *service).map(|object| &object.before);
+    matches!(before, Some(ObjectState::Service(state)) if state.is_active)
+}
+
+struct Planner<'p> {
+    context: &'p HostContext,
+    log: &'p Log,
+    denied: &'p [PathPattern],
+    packages: bool,
+    /// True if a killed undo may have unmounted what the run had mounted.
+    is_resumed: bool,
+}
+
+impl Planner<'_> {
+    /// Returns the step for one object, or `None` if it has its earlier state.
+    fn step(&self, index: usize, object: &ChangedObject, is_half_restored: bool) -> Option<Step> {
+        let ChangedObject { resource, name, before, after } = object;
+        let is_service = matches!(before, ObjectState::Service(_));
+        // A service that the run has refreshed may have failed since.
+        if !is_service && after.as_ref().is_some_and(|after| after.matches(before)) {
+            return None;
+        }
+        let step = |effect| Step::new(resource, name.to_string(), effect, Source::Object(index));
+        let present = match self.context.state_of(name, before.extent(), Store::Nothing) {
+            Ok(present) => present,
+            Err(error) => return Some(step(StepEffect::Keep(format!("its state cannot be read: {error}")))),
+        };
+        let earlier = object.state_to_restore(&present);
+        if present.matches(&earlier) {
+            let (ObjectName::Path(Bytes(path)), ObjectState::Absent, Some(ObjectState::Path(left))) = (name, &present, after)
+            else {
+                return None;
+            };
+            let is_hidden = !self.is_resumed && self.context.device_above(path) != Some(left.identity.0);
+            return is_hidden.then(|| step(StepEffect::Keep("another file system is at its place now".to_owned())));
+        }
+        let is_untouched = match (&present, after) {
+            (ObjectState::Service(present), Some(ObjectState::Service(after))) => {
+                present.boot == after.boot || matches!(before, ObjectState::Service(before) if before.boot == present.boot)
+            }
+            (ObjectState::Groups(_), _) | (_, None) => true,
+            (present, Some(after)) => present.matches(after),
+        };
+        let obstacle = match is_untouched || is_half_restored {
+            true => self.obstacle(name, &earlier, &present),
+            false => Some("somebody has changed it since".to_owned()),
+        };
+        let effect = match (obstacle, &earlier, &present) {
+            (Some(reason), ..) => return Some(step(StepEffect::Keep(reason))),
+            (None, ObjectState::Absent, _) => StepEffect::Delete,
+            (None, _, ObjectState::Absent) => StepEffect::Create,
+            _ => StepEffect::Update,
+        };
+        let (diff, warning) = (self.diff(name, &earlier, &present), warning(name, &earlier, &present));
+        Some(Step { claim: name.claim(), present: present.summary(), earlier: earlier.summary(), diff, warning, ..step(effect) })
+    }
+
+    /// Returns the reason why an object that nobody has changed cannot get its earlier state.
+    fn obstacle(&self, name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> Option<String> {
+        match (name, earlier.path_kind()) {
+            (ObjectName::Path(Bytes(path)), _) if self.denied.iter().any(|pattern| pattern.matches(path)) => {
+                Some("the policy denies this path".to_owned())
+            }
+            (_, Some(PathKind::Special)) => Some("it was a device, a pipe or a socket".to_owned()),
+            (_, Some(PathKind::File(Some(digest)))) if rustix::fs::stat(self.log.directory.join(digest)).is_err() => {
+                Some("there was no room for a copy of its old content".to_owned())
+            }
+            (_, Some(PathKind::File(None))) if !matches!(present.path_kind(), Some(PathKind::File(_))) => {
+                Some("its old content is not on record".to_owned())
+            }
+            (ObjectName::Package(..), _) if *earlier != ObjectState::Absent && !self.packages => {
+                let version = earlier.summary().unwrap_or_default();
+                Some(format!("its data may not fit version {version} any more; `--packages` installs that version again"))
+            }
+            _ => None,
+        }
+    }
+
+    fn diff(&self, name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> Option<String> {
+        let (ObjectName::Path(Bytes(path)), ObjectState::Path(state)) = (name, earlier) else { return None };
+        let PathKind::File(Some(digest)) = &state.kind else { return None };
+        // No plan has shown the content of a file that the run has deleted.
+        let is_public =
+            |state: &ObjectState| matches!(state, ObjectState::Path(path) if path.mode & 0o004 != 0) && !has_secret(state);
+        let lists_keys = warning(name, earlier, present).is_some() && !has_secret(earlier) && !has_secret(present);
+        if !(lists_keys || (is_public(earlier) && is_public(present))) {
+            return None;
+        }
+        self.context.restored_text_diff(path, &self.log.directory.join(digest))
+    }
+}
+
+impl ChangedObject {
+    /// Returns the state that an undo gives the object. A user keeps the memberships that others have changed since.
+    pub(super) fn state_to_restore(&self, present: &ObjectState) -> ObjectState {
+        match (&self.before, &self.after, present) {
+            (ObjectState::Groups(before), Some(ObjectState::Groups(after)), ObjectState::Groups(present)) => {
+                ObjectState::Groups(&(present - &(after - before)) | &(before - after))
+            }
+            _ => self.before.clone(),
+        }
+    }
+}
+
+fn has_secret(state: &ObjectState) -> bool {
+    matches!(state, ObjectState::Path(path) if path.secret.is_some())
+}
+
+fn warning(name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> Option<&'static str> {
+    match (name, earlier, present) {
+        (ObjectName::User(_), ObjectState::Account(_), ObjectState::Absent) => Some("the account becomes valid again"),
+        (ObjectName::User(_), ObjectState::Account(earlier), ObjectState::Account(present)) => (earlier.get("/etc/shadow")
+            != present.get("/etc/shadow"))
+        .then_some("its earlier password, lock and expiry date return"),
+        _ if has_secret(earlier) => Some("an earlier secret returns"),
+        (ObjectName::Path(Bytes(path)), ObjectState::Path(_), _)
+            if path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys") =>
+        {
+            Some("the earlier keys log in again")
+        }
+        _ => None,
+    }
+}
+
+/// Keeps each directory and tmpfs that would go although it holds something that stays.
+fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [Step]) {
+    let mut leaving: Vec<(&[u8], bool, &mut Step)> = Vec::new();
+    for step in steps.iter_mut().filter(|step| step.is_change()) {
+        let Source::Object(index) = step.source else { continue };
+        let object = &log.objects[index];
+        match &object.name {
+            ObjectName::Path(Bytes(path)) if object.before.path_kind() != Some(&PathKind::Directory) => {
+                leaving.push((path, true, step));
+            }
+            ObjectName::Mount(path) if context.is_tmpfs(path) && step.effect == StepEffect::Delete => {
+                leaving.push((path.as_bytes(), false, step));
+            }
+            _ => {}
+        }
+    }
+    // Contents come before their directory.
+    leaving.sort_by(|left, right| right.0.cmp(left.0).then(left.1.cmp(&right.1)));
+    let mut gone = BTreeSet::new();
+    for (path, is_path, step) in leaving {
+        let mut entries = context.entry_names(path).unwrap_or_default().into_iter().map(|name| join(path, &name));
+        match entries.find(|entry| !gone.contains(entry.as_slice())) {
+            Some(entry) => step.effect = StepEffect::Keep(format!("it holds `{}`", crate::text::escape_bytes(&entry))),
+            None if is_path && step.effect == StepEffect::Delete => drop(gone.insert(path)),
+            None => {}
+        }
+    }
+}

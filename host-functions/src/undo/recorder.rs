@@ -1,0 +1,178 @@
+//! Writes the log of a run.
+
+use std::collections::BTreeMap;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use sha2::{Digest as _, Sha256};
+
+use super::log::{self, Entry};
+use super::state::{Extent, ObjectName, ObjectState, PathKind};
+use crate::error::CallError;
+
+/// Place and settings of a log.
+#[derive(Debug)]
+pub struct NewLog {
+    /// Directory that only root can access. An existing log in it is continued.
+    pub directory: PathBuf,
+    /// First entry of the log.
+    pub header: serde_json::Value,
+    /// Key for the digests of contents.
+    pub key: String,
+    /// Maximum size of all old contents, in bytes.
+    pub room: u64,
+}
+
+type CreateLog = Box<dyn Fn() -> io::Result<NewLog> + Send>;
+
+/// Record of the current run. Without a log, it only knows which paths each resource has created.
+#[derive(Default)]
+pub struct Recorder(Mutex<Recording>);
+
+#[derive(Default)]
+pub(super) struct Recording {
+    create_log: Option<CreateLog>,
+    pub(super) log: Option<Arc<OpenLog>>,
+    /// Key for a plan of an undo, which has no log.
+    key: String,
+    /// Objects whose earlier state is in the log.
+    pub(super) recorded: BTreeMap<ObjectName, Extent>,
+    /// Objects whose change has not ended, by resource. True for one that did not exist.
+    pub(super) changing: BTreeMap<String, BTreeMap<ObjectName, bool>>,
+}
+
+pub(super) struct OpenLog {
+    file: File,
+    directory: PathBuf,
+    room: AtomicU64,
+    copies: AtomicU64,
+}
+
+impl std::fmt::Debug for Recorder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Recorder").finish_non_exhaustive()
+    }
+}
+
+impl Recorder {
+    /// Starts a new record. `create_log` is called at the first change, so a run without changes writes nothing.
+    pub fn start(&self, create_log: impl Fn() -> io::Result<NewLog> + Send + 'static) {
+        *self.lock() = Recording { create_log: Some(Box::new(create_log)), ..Recording::default() };
+    }
+
+    /// Creates the log now.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn open_now(&self) -> io::Result<()> {
+        self.log().map(drop)
+    }
+
+    /// Ends the record, and makes it durable.
+    ///
+    /// # Errors
+    /// If the log cannot be written.
+    pub fn finish(&self) -> io::Result<()> {
+        std::mem::take(&mut *self.lock()).log.map_or(Ok(()), |log| log.file.sync_data())
+    }
+
+    /// Sets the key for the digests of contents.
+    pub fn set_key(&self, key: String) {
+        self.lock().key = key;
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Recording> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn log(&self) -> io::Result<Option<Arc<OpenLog>>> {
+        let mut recording = self.lock();
+        if let (None, Some(create_log)) = (&recording.log, &recording.create_log) {
+            let NewLog { directory, header, key, room } = create_log()?;
+            let file = log::open_to_append(&directory, &header)?;
+            recording.log = Some(Arc::new(OpenLog { file, directory, room: room.into(), copies: 0.into() }));
+            recording.key = key;
+        }
+        Ok(recording.log.clone())
+    }
+
+    /// Returns the keyed digest of the rest of `file`. With `stores`, also copies it to the log's directory, if there is room.
+    pub(crate) fn digest(&self, file: &File, stores: bool) -> io::Result<String> {
+        let log = if stores { self.log()? } else { None };
+        let size = file.metadata()?.len();
+        let take_room =
+            |log: &Arc<OpenLog>| log.room.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |room| room.checked_sub(size));
+        let mut copy = log.filter(|log| take_room(log).is_ok()).and_then(|log| ContentCopy::new(&log).ok());
+        let mut hash = Sha256::new_with_prefix(&self.lock().key);
+        // A file that keeps growing has an end too.
+        let (mut rest, mut buffer) = (file.take(size), vec![0; usize::try_from(size).unwrap_or(usize::MAX).clamp(1, 1 << 18)]);
+        loop {
+            let count = rest.read(&mut buffer)?;
+            if count == 0 {
+                break;
+            }
+            hash.update(&buffer[..count]);
+            // A full disk must not stop the change that would free it.
+            copy = copy.filter(|copy| (&copy.file).write_all(&buffer[..count]).is_ok());
+        }
+        let digest = hex::encode(hash.finalize());
+        if let Some(copy) = copy {
+            let _ = copy.keep_as(&digest);
+        }
+        Ok(digest)
+    }
+
+    /// Returns true if the log of this run has all that restoring `state` needs.
+    pub(super) fn can_restore(&self, state: &ObjectState) -> bool {
+        let Some(log) = self.lock().log.clone() else { return true };
+        match state.path_kind() {
+            Some(PathKind::File(Some(digest))) => rustix::fs::stat(log.directory.join(digest)).is_ok(),
+            kind => kind != Some(&PathKind::Special),
+        }
+    }
+
+    pub(super) fn append(&self, entry: &Entry) -> Result<(), CallError> {
+        let Some(log) = self.log().map_err(not_recorded)? else { return Ok(()) };
+        log::append(&log.file, entry).map_err(not_recorded)?;
+        // If the power fails, an undo may miss a new object or an old mode, but no old content.
+        let has_content =
+            matches!(entry, Entry::Before { state, .. } if matches!(state.path_kind(), Some(PathKind::File(Some(_)))));
+        let is_of_path = matches!(entry, Entry::Before { object: ObjectName::Path(_), .. } | Entry::After { .. });
+        if has_content || !is_of_path { log.file.sync_data().map_err(not_recorded) } else { Ok(()) }
+    }
+}
+
+/// Old content on its way to the log's directory. Dropping it removes an unfinished copy.
+struct ContentCopy {
+    file: File,
+    path: PathBuf,
+}
+
+#[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
+impl ContentCopy {
+    fn new(log: &OpenLog) -> io::Result<Self> {
+        let path = log.directory.join(format!("copy-{}", log.copies.fetch_add(1, Ordering::SeqCst)));
+        Ok(Self { file: OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&path)?, path })
+    }
+
+    fn keep_as(self, digest: &str) -> io::Result<()> {
+        self.file.sync_data()?;
+        std::fs::rename(&self.path, self.path.with_file_name(digest))?;
+        File::open(self.path.with_file_name("."))?.sync_all()
+    }
+}
+
+impl Drop for ContentCopy {
+    fn drop(&mut self) {
+        let _ = rustix::fs::unlink(&self.path);
+    }
+}
+
+pub(super) fn not_recorded(error: io::Error) -> CallError {
+    let errno = rustix::io::Errno::from_io_error(&error).unwrap_or(rustix::io::Errno::IO);
+    CallError::system(errno, "recording the present state for `runtime undo`")
+}

@@ -1,0 +1,242 @@
+//! Makes the steps of an undo.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use super::log::{Action, ChangedObject, RecordedCommand};
+use super::plan::{Source, StepEffect, TIMEOUT, Undo};
+use super::state::{Bytes, ObjectName, ObjectState, PathKind, Store};
+use crate::accounts::Kind as AccountKind;
+use crate::error::CallError;
+use crate::packages::{Change, Manager, Verb};
+use crate::processes::native::{Ended, Manner};
+use crate::processes::own::own_order;
+use crate::text::with_output;
+
+/// Part of an undo. Each has its steps in the order of the plan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// They need the files and services of the run.
+    UndoCommands,
+    /// systemd needs the file of a unit to stop and disable it.
+    StopServices,
+    /// Directories that the run has removed, outermost first.
+    Directories,
+    Objects,
+    /// A second time, now that their groups are back.
+    Memberships,
+    /// After the files, so that the earlier repositories are there.
+    Packages,
+    StartServices,
+    Refreshes,
+}
+
+impl Undo {
+    /// Makes all steps. One that fails gets [`StepEffect::Failed`], and the others go on.
+    ///
+    /// Each step can be made again, so a new plan completes an undo that was killed.
+    pub fn apply(&mut self) {
+        self.make_stage(Stage::UndoCommands);
+        self.stop_units_that_lose_their_file();
+        self.make_stage(Stage::StopServices);
+        self.make_stage(Stage::Directories);
+        self.make_stage(Stage::Objects);
+        self.make_stage(Stage::Memberships);
+        self.restore_packages();
+        self.reload_units();
+        self.make_stage(Stage::StartServices);
+        self.make_stage(Stage::Refreshes);
+    }
+
+    fn positions(&self, stage: Stage) -> Vec<usize> {
+        let is_in_stage = |position: &usize| match self.steps[*position].source {
+            Source::Action(index) => match self.log.actions[index].2 {
+                Action::Undo(_) => stage == Stage::UndoCommands,
+                _ => stage == Stage::Refreshes,
+            },
+            Source::Object(index) => match &self.log.objects[index] {
+                ChangedObject { before: ObjectState::Service(_), .. } => {
+                    matches!(stage, Stage::StopServices | Stage::StartServices)
+                }
+                ChangedObject { name: ObjectName::Package(..) | ObjectName::Hold(..), .. } => stage == Stage::Packages,
+                ChangedObject { before, .. } if before.path_kind() == Some(&PathKind::Directory) => stage == Stage::Directories,
+                ChangedObject { name: ObjectName::Memberships(_), .. } => matches!(stage, Stage::Objects | Stage::Memberships),
+                _ => stage == Stage::Objects,
+            },
+        };
+        let mut positions: Vec<usize> =
+            (0..self.steps.len()).filter(|it| self.steps[*it].is_change()).filter(is_in_stage).collect();
+        match stage {
+            Stage::Directories => positions.sort_by_key(|position| &self.steps[*position].subject),
+            Stage::UndoCommands | Stage::StartServices => positions.reverse(),
+            _ => {}
+        }
+        positions
+    }
+
+    fn make_stage(&mut self, stage: Stage) {
+        for position in self.positions(stage) {
+            self.begin(position);
+            let made = match self.steps[position].source {
+                Source::Object(index) => self.restore(index, stage),
+                Source::Action(index) => self.act(index),
+            };
+            self.context.end_change();
+            if let Err(error) = made {
+                self.steps[position].effect = StepEffect::Failed(error.to_string());
+            }
+        }
+    }
+
+    /// Such a unit may have been started by its socket, or by hand.
+    fn stop_units_that_lose_their_file(&mut self) {
+        let mut units = Vec::new();
+        for (position, step) in self.steps.iter().enumerate().filter(|(_, step)| step.effect == StepEffect::Delete) {
+            if let Source::Object(index) = step.source
+                && let ObjectName::Path(Bytes(path)) = &self.log.objects[index].name
+            {
+                units.extend(self.context.units_of(path).into_iter().map(|unit| (position, unit)));
+            }
+        }
+        // A socket or timer would start its service again.
+        units.sort_by_key(|(_, unit)| unit.ends_with(".service"));
+        for (position, unit) in units {
+            self.begin(position);
+            if let Err(error) = self.context.stop_and_disable(&unit) {
+                self.steps[position].effect = StepEffect::Failed(error.to_string());
+            }
+            self.context.end_change();
+        }
+    }
+
+    fn begin(&mut self, position: usize) {
+        self.context.act_for(&self.steps[position].resource);
+        self.context.set_deadline(Instant::now() + TIMEOUT);
+    }
+
+    fn restore(&mut self, index: usize, stage: Stage) -> Result<(), CallError> {
+        let (object, context) = (&self.log.objects[index], &mut self.context);
+        if !context.record_object(object.name.clone(), object.before.extent())? {
+            return Err(CallError::TooLarge("there is no room for a copy of its present content".to_owned()));
+        }
+        let earlier = match object.before {
+            ObjectState::Groups(_) => {
+                object.state_to_restore(&context.state_of(&object.name, object.before.extent(), Store::Nothing)?)
+            }
+            _ => object.before.clone(),
+        };
+        let value = if let ObjectState::Value(value) = &earlier { Some(value.as_str()) } else { None };
+        match (&object.name, &earlier) {
+            (ObjectName::Path(Bytes(path)), _) => context.restore_path(path, &earlier, &self.log.directory),
+            (ObjectName::Unit(name), ObjectState::Service(state)) => {
+                context.restore_unit(name, state, stage == Stage::StartServices)
+            }
+            (ObjectName::OpenrcService(name), ObjectState::Service(state)) => {
+                context.restore_openrc_service(name, state, stage == Stage::StartServices)
+            }
+            (ObjectName::User(name), _) => context.restore_account(AccountKind::User, name, &earlier),
+            (ObjectName::Group(name), _) => context.restore_account(AccountKind::Group, name, &earlier),
+            (ObjectName::Memberships(user), ObjectState::Groups(groups)) => context.restore_groups_of(user, groups),
+            (ObjectName::Parameter(name), _) => {
+                value.map_or(Ok(()), |value| crate::kernel::undo::restore_parameter(name, value))?;
+                let coupled = crate::kernel::undo::coupled_parameters(name);
+                self.log.objects.iter().try_for_each(|other| match (&other.name, &other.before) {
+                    (ObjectName::Parameter(name), ObjectState::Value(value)) if coupled.contains(name) => {
+                        crate::kernel::undo::restore_parameter(name, value)
+                    }
+                    _ => Ok(()),
+                })
+            }
+            (ObjectName::Firewall(name), _) => context.replace_firewall_table(name, value),
+            (ObjectName::Mount(path), _) => context.restore_mount(path, &earlier),
+            (name, _) => Err(CallError::Other(format!("the record of {name} is damaged"))),
+        }
+    }
+
+    /// Restores all packages of a manager in one transaction, since they may need each other.
+    fn restore_packages(&mut self) {
+        let mut transactions = BTreeMap::<(u8, Manager), Vec<(usize, Change)>>::new();
+        for position in self.positions(Stage::Packages) {
+            let Source::Object(index) = self.steps[position].source else { continue };
+            let ChangedObject { name, before, .. } = &self.log.objects[index];
+            let (ObjectName::Package(manager, subject) | ObjectName::Hold(manager, subject)) = name else { continue };
+            let (turn, verb, version) = match (matches!(name, ObjectName::Hold(..)), before) {
+                (true, ObjectState::Absent) => (0, Verb::Unhold, None),
+                (true, _) => (2, Verb::Hold, None),
+                (false, ObjectState::Value(version)) => {
+                    let verb = match &self.steps[position].present {
+                        Some(present) if manager.compare(version, present).is_lt() => Verb::Downgrade,
+                        Some(_) => Verb::Upgrade,
+                        None => Verb::Install,
+                    };
+                    (1, verb, Some(version.clone()))
+                }
+                (false, _) => (1, Verb::Remove, None),
+            };
+            transactions
+                .entry((turn, *manager))
+                .or_default()
+                .push((position, Change { subject: subject.clone(), verb, version }));
+        }
+        for ((_, manager), changes) in transactions {
+            let (positions, changes): (Vec<usize>, Vec<Change>) = changes.into_iter().unzip();
+            self.begin(positions[0]);
+            let restored = self.context.restore_packages(manager, changes);
+            self.context.end_change();
+            if let Err(error) = restored {
+                positions.into_iter().for_each(|position| self.steps[position].effect = StepEffect::Failed(error.to_string()));
+            }
+        }
+    }
+
+    /// Makes systemd read the restored units. Goes by the log, since a killed undo may have restored them.
+    fn reload_units(&mut self) {
+        let is_of_systemd = |object: &ChangedObject| match &object.name {
+            ObjectName::Path(Bytes(path)) => path == b"/etc/fstab" || memchr::memmem::find(path, b"/systemd/").is_some(),
+            name => matches!(name, ObjectName::Unit(_)),
+        };
+        let systemd = self.context.node().systemd();
+        if systemd.is_init() && self.log.objects.iter().any(is_of_systemd) {
+            // If systemd does not answer, the steps for its units say so.
+            let _ = systemd.daemon_reload(Instant::now() + TIMEOUT);
+        }
+    }
+
+    fn act(&mut self, index: usize) -> Result<(), CallError> {
+        let (number, _, action) = self.log.actions[index].clone();
+        match &action {
+            Action::Refresh { service, is_reload } => {
+                self.context.record_object(service.clone(), super::Extent::Whole)?;
+                self.context.record_action(action.clone())?;
+                match service {
+                    ObjectName::Unit(name) => self.context.refresh_unit(name, *is_reload),
+                    ObjectName::OpenrcService(name) => self.context.refresh_openrc_service(name, *is_reload),
+                    _ => Ok(()),
+                }
+            }
+            Action::Repeat(command) => self.context.record_action(action.clone()).and_then(|()| self.run(command)),
+            Action::Undo(command) => {
+                self.context.record_action(Action::Irreversible(format!("it has run `{}`", command.shown)))?;
+                self.run(command)?;
+                self.log
+                    .mark_done(number)
+                    .map_err(|error| CallError::Other(format!("recording that the command has run: {error}")))
+            }
+            Action::Irreversible(_) => Ok(()),
+        }
+    }
+
+    fn run(&self, command: &RecordedCommand) -> Result<(), CallError> {
+        let node = self.context.node();
+        let ran = own_order(node.root(), &[], TIMEOUT, Manner::Free).and_then(|base| node.runner().run(&command.order(base)));
+        let report = ran.map_err(|error| CallError::Other(format!("cannot run the command: {error}")))?;
+        node.packages().invalidate();
+        match report.ended {
+            Ended::Exited(0) => Ok(()),
+            _ if command.has_secret || node.known_secrets().are_in(&report.stderr) => {
+                Err(CallError::Other("the command failed; its output is sensitive".to_owned()))
+            }
+            _ => Err(CallError::Other(with_output("the command failed", &report.stderr))),
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! `apply --confirm`: the node takes a run back by itself, unless somebody confirms it in time.
+//!
+//! Before the first change, the run stores this program, writes the file `pending`, and starts a unit that also starts at boot.
+//! Whoever renames that file first decides: the confirmation, or the unit.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use super::error::NodeError;
+use super::request::NodeRequest;
+use super::undo::{UndoRequest, undo_run};
+use crate::model::ids::RunId;
+use crate::model::report::Report;
+use crate::node::state::StoreError;
+use crate::node::state::undo_logs::{UndoLogs, failed, read_json, write_json};
+use crate::pipeline::error::RunError;
+
+const UNIT: &str = "runtime-confirm.service";
+const UNIT_PATH: &str = "/etc/systemd/system/runtime-confirm.service";
+
+/// Names of the file while the run awaits its confirmation, once the time is over, and after the undo.
+const PENDING: &str = "pending";
+const EXPIRED: &str = "expired";
+const UNDONE: &str = "undone";
+
+const POLL: Duration = Duration::from_millis(200);
+
+/// A run that awaits its confirmation.
+#[derive(Debug, Serialize, Deserialize)]
+struct Pending {
+    run: RunId,
+    /// Time from the end of the run.
+    within: Duration,
+    process: i32,
+    boot: String,
+}
+
+#[expect(clippy::disallowed_methods, reason = "reads the kernel's id of this boot")]
+fn boot_id() -> String {
+    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default()
+}
+
+#[expect(clippy::disallowed_methods, reason = "controls the program's own unit")]
+fn systemctl(arguments: &[&str]) -> Result<(), NodeError> {
+    let output = Command::new("systemctl").args(arguments).env("PATH", "/usr/bin:/bin").output();
+    let output = output.map_err(|error| NodeError::CannotAwait(format!("cannot run `systemctl`: {error}")))?;
+    let message = || NodeError::CannotAwait(host_functions::text::with_output("`systemctl` failed", &output.stderr));
+    if output.status.success() { Ok(()) } else { Err(message()) }
+}
+
+/// Fails while a run awaits its confirmation. Its undo would meet the changes of another run.
+pub(super) fn refuse_pending(request: &NodeRequest) -> Result<(), RunError> {
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let pending = [PENDING, EXPIRED].iter().find_map(|name| read_json::<Pending>(&logs.file(name)));
+    pending.map_or(Ok(()), |pending| Err(NodeError::AwaitsConfirmation { run: pending.run }.into()))
+}
+
+/// Makes the node take `run` back unless it is confirmed `within` this time after its end.
+#[expect(clippy::disallowed_methods, reason = "stores this program and its unit")]
+pub(super) fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), RunError> {
+    if request.root != Path::new("/") || !Path::new("/run/systemd/system").is_dir() {
+        return Err(NodeError::CannotAwait("it needs the running system, with systemd".to_owned()).into());
+    }
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
+    let (program, state) = (absolute(&logs.file("program")), absolute(&request.state_dir));
+    let policy =
+        request.policy.as_ref().map_or("--without-policy".to_owned(), |path| format!("--policy={}", absolute(path).display()));
+    let words = [
+        program.display().to_string(),
+        "undo".to_owned(),
+        "--unconfirmed".to_owned(),
+        format!("--state-dir={}", state.display()),
+        policy,
+    ];
+    if words.iter().any(|word| word.contains(|c: char| c.is_control() || "\"\\$%".contains(c))) {
+        return Err(NodeError::CannotAwait("the path of the state or the policy has a special character".to_owned()).into());
+    }
+    let unit = format!(
+        "[Unit]\nDescription=Undo of a run that nobody confirms\nRequiresMountsFor=\"{}\"\n\n\
+         [Service]\nType=exec\nExecStart=\"{}\"\nRestart=on-failure\nRestartSec=2\nKillMode=process\n\n[Install]\nWantedBy=multi-user.target\n",
+        state.display(),
+        words.join("\" \"")
+    );
+    let process = rustix::process::getpid().as_raw_nonzero().get();
+    let armed = || {
+        write_json(&logs.file(PENDING), &Pending { run: run.clone(), within, process, boot: boot_id() })?;
+        let _ = fs::remove_file(&program);
+        fs::copy("/proc/self/exe", &program)
+            .and_then(|_| fs::File::open(&program)?.sync_all())
+            .map_err(failed("write", &program))?;
+        fs::write(UNIT_PATH, unit).map_err(failed("write", Path::new(UNIT_PATH)))?;
+        [&["enable", UNIT][..], &["restart", UNIT]].into_iter().try_for_each(systemctl)?;
+        // The unit and its link must outlast a loss of power.
+        let directory = fs::File::open("/etc/systemd/system").map_err(failed("open", Path::new(UNIT_PATH)))?;
+        Ok(rustix::fs::syncfs(directory).map_err(std::io::Error::from).map_err(failed("sync", Path::new(UNIT_PATH)))?)
+    };
+    armed().inspect_err(|_: &RunError| disarm(&logs))
+}
+
+/// Removes all that awaits a confirmation.
+#[expect(clippy::disallowed_methods, reason = "removes this program's copy and its unit")]
+fn disarm(logs: &UndoLogs) {
+    let _ = fs::remove_file(logs.file(PENDING));
+    // What stays behind does nothing without that file.
+    let _ = systemctl(&["disable", "--no-reload", UNIT]);
+    let _ = (fs::remove_file(UNIT_PATH), fs::remove_file(logs.file("program")), systemctl(&["daemon-reload"]));
+}
+
+/// Keeps the run whose id starts with `run`, or any that awaits its confirmation. Returns its id, or `None` if none awaits one.
+///
+/// # Errors
+/// If the time is over.
+#[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, RunError> {
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let named =
+        |name: &str| read_json::<Pending>(&logs.file(name)).map(|pending| pending.run).filter(|id| id.as_str().starts_with(run));
+    if let Some(run) = named(PENDING)
+        && fs::remove_file(logs.file(PENDING)).is_ok()
+    {
+        crate::private_directory::sync(&logs.file(".")).map_err(StoreError::from)?;
+        disarm(&logs);
+        return Ok(Some(run));
+    }
+    match (named(EXPIRED).or_else(|| named(UNDONE)), read_json::<Pending>(&logs.file(PENDING))) {
+        (Some(run), _) => Err(NodeError::TooLateToConfirm { run }.into()),
+        (None, Some(other)) => Err(NodeError::AwaitsConfirmation { run: other.run }.into()),
+        (None, None) => Ok(None),
+    }
+}
+
+/// Waits for the confirmation, and takes the run back if none comes. Returns the report of that undo.
+///
+/// # Errors
+/// If the undo cannot start. The unit then tries again.
+#[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, RunError> {
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let (pending, expired) = (logs.file(PENDING), logs.file(EXPIRED));
+    if let Some(Pending { within, process, .. }) = read_json::<Pending>(&pending).filter(|pending| pending.boot == boot_id()) {
+        let is_running =
+            || rustix::process::Pid::from_raw(process).is_some_and(|id| rustix::process::test_kill_process(id).is_ok());
+        let mut ended = Instant::now();
+        while pending.exists() && ended.elapsed() < within {
+            ended = if is_running() { Instant::now() } else { ended };
+            std::thread::sleep(POLL);
+        }
+    }
+    let _ = fs::rename(&pending, &expired);
+    let Some(Pending { run, .. }) = read_json(&expired) else { return Ok(None) };
+    let report = loop {
+        match undo_run(request, &UndoRequest { run: Some(run.to_string()), packages: false }) {
+            Err(RunError::Node(NodeError::Store(StoreError::Locked { .. }))) => std::thread::sleep(POLL),
+            // The run was killed before its first change.
+            Err(RunError::Node(NodeError::NoLog { .. })) => break None,
+            undone => break Some(undone?.1),
+        }
+    };
+    disarm(&logs);
+    fs::rename(&expired, logs.file(UNDONE)).map_err(failed("rename", &expired))?;
+    Ok(report)
+}
