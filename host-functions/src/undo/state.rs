@@ -202,7 +202,7 @@ impl ObjectState {
     }
 }
 
-/// What is kept of a file whose state is read.
+/// Selects whether reading the state of a file also copies its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Store {
     Nothing,

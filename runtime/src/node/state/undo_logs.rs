@@ -17,7 +17,7 @@ use crate::private_directory::{self, DirectoryError};
 /// File in the directory of a log that says that its undo has ended: `true` if no step failed.
 const ENDED: &str = "ended";
 
-/// How much the logs may keep.
+/// Limits on the number and the size of the logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct UndoLimits {
     /// Number of runs. With 0, nothing is recorded.
@@ -46,7 +46,7 @@ pub struct LogHeader {
     pub undo: Option<UndoHeader>,
 }
 
-/// What an undo does.
+/// Target and options of an undo.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct UndoHeader {

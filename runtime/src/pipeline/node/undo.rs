@@ -22,7 +22,7 @@ use crate::node::state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLimits
 use crate::node::state::{FingerprintKey, RunKind, RunStart, Snapshot, Store, View, secret_files};
 use crate::pipeline::error::RunError;
 
-/// What to take back.
+/// Selects the run that an undo takes back.
 #[derive(Debug, Clone, Default)]
 pub struct UndoRequest {
     /// Beginning of the id of the run. `None` is the newest apply that has changed something, and is not undone.
