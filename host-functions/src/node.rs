@@ -197,9 +197,19 @@ impl Node {
 
     /// Returns the size of the regular file at `path`, and the time of its last write in Unix milliseconds.
     pub fn size_and_time(&self, path: &[u8]) -> Option<(i64, i64)> {
-        let Target::Opened { fd, .. } = resolve::open(&self.root, path, OFlags::PATH).ok()? else { return None };
-        let stat = rustix::fs::fstat(fd).ok().filter(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())?;
+        let stat = self.regular_file(path)?;
         Some((stat.st_size, stat.st_mtime.saturating_mul(1_000).saturating_add(stat.st_mtime_nsec as i64 / 1_000_000)))
+    }
+
+    /// Returns a text that differs after each change of the regular file at `path`, or `None` if there is none.
+    pub fn file_stamp(&self, path: &[u8]) -> Option<String> {
+        let stat = self.regular_file(path)?;
+        Some(format!("{} {}.{:09}", stat.st_ino, stat.st_ctime, stat.st_ctime_nsec))
+    }
+
+    fn regular_file(&self, path: &[u8]) -> Option<Stat> {
+        let Target::Opened { fd, .. } = resolve::open(&self.root, path, OFlags::PATH).ok()? else { return None };
+        rustix::fs::fstat(fd).ok().filter(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())
     }
 
     /// Returns the requests to end the run.

@@ -1,4 +1,5 @@
-//! What the host does around the deletion of objects that are no longer declared. No module sees enough of the node for it.
+//! Stops the units, locks the accounts and removes the directories of resources that are no longer declared. No module sees
+//! enough of the node for that.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -56,13 +57,6 @@ impl Retirement {
         self.0.stop_and_disable(name)
     }
 
-    /// Makes systemd forget the units whose files are gone.
-    pub fn reload_units(&self) {
-        if let Err(error) = self.0.node().systemd().daemon_reload(self.0.deadline()) {
-            tracing::warn!(%error, "systemd still knows a unit whose file is gone");
-        }
-    }
-
     /// Locks an account and lets it expire, so that no password and no key is accepted. Returns false for root, and for the login
     /// of this run.
     ///
@@ -109,12 +103,12 @@ impl Retirement {
         )
     }
 
-    /// Gives a directory of a deleted `owner` to root, with mode 0700. Does nothing to any other object.
+    /// Gives a directory or file of a deleted `owner` to root alone. Does nothing to any other object.
     ///
     /// # Errors
-    /// If the directory cannot be changed.
-    pub fn close_directory(&mut self, path: &[u8], owner: u32) -> Result<(), CallError> {
-        if self.is_denied(path) { Ok(()) } else { self.0.close_directory(path, owner) }
+    /// If it cannot be changed.
+    pub fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), CallError> {
+        if self.is_denied(path) { Ok(()) } else { self.0.give_to_root(path, owner) }
     }
 
     /// Removes a directory without entries, or a file without values. `path` has no symbolic links. Returns true if nothing is left.

@@ -225,9 +225,8 @@ fn unknown_run_is_usage_error() {
     assert_snapshot!(node.run(&["show", "newest"]), @r#"
     exit 64
     --- stderr
-    error: invalid value 'newest' for '[RUN]': expected 1 to 32 lower-case hex digits
-
-    For more information, try '--help'.
+    usage error: `newest` is neither the id of a run nor a file
+    hint: `runtime history` lists the ids
     "#);
     // There are sixteen possible first digits, so two of seventeen runs share one.
     for _ in 0..14 {

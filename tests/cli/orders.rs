@@ -199,7 +199,8 @@ fn plan_shows_resources_awaiting_change() {
       + hostile.it will be created
           path = (changed)
 
-      ~ file.reader will be changed
+      + file.reader will be created
+          ensure = "file"
           note: the preview is incomplete: reads `hostile.it.stamp`, which is known only after the change of `hostile.it`
 
       + hostile.other will be created
@@ -210,7 +211,7 @@ fn plan_shows_resources_awaiting_change() {
           content:
             +z
 
-    plan: 4 to create, 1 to change
+    plan: 5 to create
     "#);
     node.run(&["apply", "site.wasm.tar", "--policy", "policy.hcl"]).success();
     assert_eq!(node.read("root/srv/reader"), "db1: written by the hostile guest\n");

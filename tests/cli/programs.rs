@@ -345,6 +345,16 @@ resource "file" "config" {{
 }
 
 #[test]
+fn every_health_check_counts() {
+    let checks = ["exit 0", "echo down; exit 1", "touch /srv/asked"]
+        .map(|script| format!("health {{\ncommand = [\"/bin/sh\", \"-c\", \"{script}\"]\n}}\n"));
+    let node = compiled(&format!("resource \"file\" \"a\" {{\npath = \"/srv/a\"\nmeta {{\n{}}}\n}}\n", checks.concat()));
+    let output = apply(&node).to_string();
+    assert!(output.contains("health: critical: `/bin/sh -c echo down; exit 1`: exited with code 1: down\n"), "{output}");
+    assert!(output.starts_with("exit 1") && node.root().join("srv/asked").exists(), "{output}");
+}
+
+#[test]
 fn failing_health_check_is_retried() {
     let manifest = |script: &str| {
         format!(

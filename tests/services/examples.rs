@@ -41,6 +41,9 @@ impl Example {
         self.on.machine.write("/etc/runtime/policy.hcl", policy);
         let run = |command: &str| run(&[command, "--detailed-exitcode"]);
         let changed = run("apply").exits_with(2).stdout;
+        if let Some((_, id)) = changed.split_once("`runtime confirm ") {
+            let _ = self.on.run(&["confirm", &id[..8]]).success();
+        }
         let _ = run("apply").success();
         let _ = run("plan").success();
         changed

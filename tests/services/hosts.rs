@@ -220,3 +220,31 @@ fn host_that_locks_the_controller_out_undoes_the_run() {
     assert_eq!(machine.read("/etc/ssh/sshd_config.d/a.conf"), "AllowUsers admin\n");
     assert!(hosts.query(&["undo"], &["web1"]).status().unwrap().success() && !machine.has("/etc/ssh/sshd_config.d/a.conf"));
 }
+
+#[test]
+fn firewall_that_locks_the_controller_out_is_undone() {
+    let hosts = Hosts::with(&["web1"], Setup::boot);
+    let machine = &hosts.machines[0].1;
+    machine.shell("apt-get install -qq -y nftables > /dev/null; ip link set lo up; systemctl restart ssh");
+    // From now on, each login passes the firewall of the machine.
+    let relay = machine.command(&[
+        "bash",
+        "-c",
+        "timeout 2 bash -c ': < /dev/tcp/127.0.0.1/22' && exec 3<> /dev/tcp/127.0.0.1/22 && { cat <&0 >&3 & cat <&3; }",
+    ]);
+    let words: Vec<String> = std::iter::once(relay.get_program()).chain(relay.get_args()).map(ssh::quoted).collect();
+    std::fs::write(hosts.path("web1"), format!("exec {}\n", words.join(" "))).unwrap();
+    let apply = |port: u16, confirm: &str, options: &[&str]| {
+        let rules = format!("chain input {{\\ntype filter hook input priority 0\\ntcp dport {port} tcp flags == syn drop\\n}}");
+        let site = format!("resource \"firewall\" \"a\" {{\n  name = \"a\"\n  rules = \"{rules}\"\n  {confirm}\n}}\n");
+        std::fs::write(hosts.path("site.hcl"), site).unwrap();
+        let output = hosts.command("apply", &["web1"]).args(options).output().unwrap();
+        machine.shell("while systemctl is-active -q runtime-confirm; do sleep 0.2; done");
+        let in_force = machine.shell("nft list ruleset | cat - /etc/nftables.d/a.nft | grep -c 'dport 23'");
+        assert_eq!(in_force, "2\n", "{}", String::from_utf8_lossy(&output.stdout));
+        output.status.code()
+    };
+    assert_eq!(apply(23, "confirm = 60", &[]), Some(0));
+    assert_eq!(apply(22, "", &["--confirm=5s"]), Some(1));
+    assert_eq!(apply(22, "confirm = 5", &[]), Some(1));
+}

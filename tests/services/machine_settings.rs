@@ -155,6 +155,8 @@ fn mount_changes_options_and_hides_nothing() {
     assert!(on.machine.has("/srv/cache/kept"), "it was not mounted again");
 
     on.compile(&CACHE.replace("\"tmpfs\"", "\"/dev/none\"").replacen("/dev/none", "/dev/none2", 1));
+    says(&on.site("apply").exits_with(3), "contains files");
+    on.machine.shell("rm /srv/cache/kept");
     let _ = on.site("apply").exits_with(1);
     assert!(!on.machine.read("/etc/fstab").contains("/dev/none"), "a wrong device does not stop the next boot");
 }
@@ -235,40 +237,6 @@ fn firewall_is_managed() {
     says(&on.site("plan").exits_with(1), "the rules have a `}` without its `{`");
     on.compile(&FILTER.replace("accept # both", "allow"));
     says(&on.site("plan").exits_with(1), "nft rejects the rules");
-}
-
-#[test]
-fn unconfirmed_firewall_is_restored() {
-    let on = with_nftables();
-    on.machine.shell(
-        "apt-get install -qq nftables openssh-server; useradd mallory; mkdir -p /run/sshd /root/.ssh
-         ssh-keygen -q -t ed25519 -N '' -f /root/key; cp /root/key.pub /root/.ssh/authorized_keys",
-    );
-    let end_wait = || on.machine.shell("while test -e /run/firewall-filter.nft; do pkill -x sleep || true; done");
-    let _ = on.converges(FILTER);
-    let log_in = || {
-        let options = "-o BatchMode=yes -o StrictHostKeyChecking=no -o 'ProxyCommand=/usr/sbin/sshd -i' -i /root/key";
-        on.machine.shell(&format!("ssh {options} localhost journalctl --sync"))
-    };
-    log_in();
-    let changed = FILTER.replace("23", "24").replace("name = \"filter\"", "name = \"filter\"\n  confirm = 300");
-    says(&on.converges(&changed), "log in over SSH within 300 seconds");
-    on.machine
-        .shell("cp /usr/bin/logger /tmp/sshd; runuser -u mallory -- /tmp/sshd -t sshd 'Accepted nothing'; journalctl --sync");
-    on.machine.shell(
-        "ip link set lo up; systemctl start ssh; ssh -o BatchMode=yes -o StrictHostKeyChecking=no -i /root/key 127.0.0.1 journalctl --sync",
-    );
-    end_wait();
-    let (rules, file) = (on.machine.shell("nft list ruleset"), on.machine.read("/etc/nftables.d/filter.nft"));
-    assert!(rules.contains("{ 22, 23 }") && file.contains("{ 22, 23 }"), "{rules}{file}");
-
-    let _ = on.converges(&changed);
-    on.compile(&changed.replace("24", "25"));
-    says(&on.site("apply").exits_with(1), "the last change still awaits its confirmation");
-    log_in();
-    end_wait();
-    let rules = on.machine.shell("nft list ruleset");
-    assert!(rules.contains("{ 22, 24 }"), "{rules}");
 }
 
 #[test]

@@ -30,6 +30,7 @@ mod queries;
 mod readers;
 mod refresh;
 mod removals;
+mod replacement;
 mod retiring;
 mod secret_files;
 mod servers;

@@ -522,3 +522,38 @@ fn locked_account_stays_locked() {
     says(&on.converges(&resource("user", "a", user)), "the home directory belongs to the user 0");
     on.machine.shell("passwd -S ann | grep ' L ' && grep salt /etc/shadow");
 }
+
+#[test]
+fn systemd_reads_its_files_without_a_service() {
+    let on = On::systemd();
+    on.unit("a.service", "ExecStart=/bin/sleep infinity");
+    on.machine.shell("systemctl start a");
+    let drop_in = |value: &str| {
+        let content = format!(r#"content = "[Service]\nEnvironment=A={value}\n""#);
+        resource("file", "a", &format!(r#"path = "/etc/systemd/system/a.service.d/a.conf"; parents = true; {content}"#))
+    };
+    let in_force = || on.machine.shell("systemctl show --value -p Environment a");
+    let _ = on.converges(&drop_in("1"));
+    assert_eq!(in_force(), "A=1\n");
+    let kills = r#"shell = "pkill -KILL -f 'runtime [a]pply'"; always = true; meta { require = [file.a] }"#;
+    on.compile(&(drop_in("2") + &resource("exec", "a", kills)));
+    assert_ne!(on.site("apply").code, Some(0));
+    let _ = on.manifest("apply", &drop_in("2"));
+    assert_eq!(in_force(), "A=2\n");
+    let _ = on.converges(&resource("host", "a", r#"locale = "POSIX""#));
+    assert_eq!(on.machine.shell("systemd-run -qP printenv LANG"), "POSIX\n");
+}
+
+#[test]
+fn keys_in_another_home_are_claimed() {
+    let on = On::without_init();
+    on.machine.shell("useradd -m -d /srv/git -p '*' git");
+    let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFs alice";
+    let header = |name: &str| format!("manifest {{\n  name = \"{name}\"\n  removed = \"delete\"\n}}\n");
+    let _ = on.converges(&(header("keys") + &resource("ssh_key", "a", &format!(r#"user = "git"; keys = ["{key}"]"#))));
+    on.compile(&(header("other") + &resource("file", "a", r#"path = "/srv/git/.ssh/authorized_keys"; content = """#)));
+    says(&on.site("apply").exits_with(4), "ssh_key.a");
+    on.compile(&header("keys"));
+    let _ = on.run(&["apply", "/root/site/site.wasm.tar", "--allow-removals"]).success();
+    on.machine.shell("! grep -r alice /srv/git");
+}

@@ -1,4 +1,7 @@
 //! `runtime undo`, `--undo-on-failure` and `--confirm`, judged by the machine.
+#![allow(clippy::disallowed_methods, reason = "copies the disk of a machine")]
+
+use testkit::machine::System;
 
 use crate::services::on::{On, resource, says};
 
@@ -158,14 +161,16 @@ fn unconfirmed_run_is_undone_after_kill_and_boot() {
     on.machine.shell(wait);
     assert!(!on.machine.has("/srv/a") && !on.machine.has("/etc/systemd/system/runtime-confirm.service"));
 
-    // A container keeps the id of the kernel's boot, so the test changes the recorded one, and starts what a boot starts.
     on.compile(&file("/srv/b", r#"content = "b""#));
     let _ = on.run(&["apply", BUNDLE, "--confirm=1h"]).success();
-    on.machine.shell(&format!(
-        r#"systemctl kill runtime-confirm; systemctl stop runtime-confirm; sed -i 's/"boot":"/&x/' /var/lib/runtime/undo/pending
-        systemctl start multi-user.target; {wait}"#
-    ));
-    assert!(!on.machine.has("/srv/b"));
+    // Another machine boots from the disk as it is now, as after a loss of power.
+    let disk = tempfile::tempdir().unwrap();
+    let copied = std::process::Command::new("cp").arg("-a").arg(on.machine.written().join(".")).arg(disk.path()).status();
+    assert!(copied.unwrap().success() && disk.path().join("srv/b").exists());
+    drop(on);
+    let restarted = crate::with_runtime(System::Debian).with_layer(disk.path().to_owned()).boot();
+    assert!(restarted.shell(&format!("{wait}; journalctl --sync; journalctl -u runtime-confirm")).contains("file.b deleted"));
+    assert!(!restarted.has("/srv/b"));
 }
 
 #[test]

@@ -83,6 +83,7 @@ resource "mount" "temporary" {
 
 # --- Network --------------------------------------------------------------------------------------
 
+# After a change, log in again and run `runtime confirm`, or the node takes the run back. `--on` does that for you.
 resource "firewall" "filter" {
   name    = "filter"
   confirm = 120

@@ -279,6 +279,9 @@ impl fmt::Display for Rule {
             Rule::Phase { phase, operation } => write!(f, "the {phase} phase does not allow {operation}"),
             Rule::NoIntent => f.write_str("the resource has no open intent in the journal"),
             Rule::Effects { access } => write!(f, "the resource's effects do not allow `{}` on this path", access.as_str()),
+            Rule::ObjectEffects { domain: Domain::Package, verb: "remove" } => {
+                f.write_str("the change would also remove this package, which the resource's effects do not allow")
+            }
             Rule::ObjectEffects { domain, verb } => {
                 write!(f, "the resource's effects do not allow `{verb}` on this {}", domain.as_str())
             }

@@ -176,7 +176,7 @@ impl HostContext {
         }
         self.record_object(ObjectName::Memberships(name.to_owned()), Extent::Whole)?;
         self.restore_groups_of(name, &BTreeSet::new())?;
-        id.parse().map_or(Ok(()), |id| self.close_directory(field(line, HOME_FIELD).as_bytes(), id))
+        id.parse().map_or(Ok(()), |id| self.give_to_root(field(line, HOME_FIELD).as_bytes(), id))
     }
 
     /// Calls `edit` with the lines of each existing file, and writes those that it changes.

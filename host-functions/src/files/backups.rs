@@ -104,7 +104,7 @@ impl HostContext {
             let path = NodePath::parse(backup_name(path.as_bytes(), number))?;
             let request = requests::commit(&path);
             let kept = self.locate(&request, &path)?.needed()?;
-            self.record_path(path.as_bytes(), Extent::Whole)?;
+            self.record_resolved(path.as_bytes(), &kept, Extent::Whole)?;
             if directory(&kept)? != directory(resolved)? {
                 return Err(CallError::Changed(format!(
                     "the parent directory of `{}` was replaced since the file was staged",

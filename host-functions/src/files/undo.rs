@@ -234,16 +234,18 @@ impl HostContext {
         Ok(())
     }
 
-    /// Gives a directory of this `owner` to root, and closes it, so that a later user with that id cannot enter it.
-    pub(crate) fn close_directory(&mut self, path: &[u8], owner: u32) -> Result<(), CallError> {
+    /// Gives a directory or file of this `owner` to root alone, so that a later user with that id cannot use it.
+    pub(crate) fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), CallError> {
         let Some(path) = self.node().real_directory(path).filter(|real| real != b"/") else { return Ok(()) };
         let ObjectState::Path(state) = self.path_state(&path, Extent::Attributes, false)? else { return Ok(()) };
-        if state.kind != PathKind::Directory || state.owner != owner {
-            return Ok(());
-        }
+        let mode = match state.kind {
+            PathKind::Directory if state.owner == owner => 0o700,
+            PathKind::File(_) if state.owner == owner => 0o600,
+            _ => return Ok(()),
+        };
         self.record_path(&path, Extent::Attributes)?;
         let (owner, group) = self.node().run_as();
-        self.restore_path(&path, &ObjectState::Path(Box::new(PathState { owner, group, mode: 0o700, ..*state })), Path::new(""))
+        self.restore_path(&path, &ObjectState::Path(Box::new(PathState { owner, group, mode, ..*state })), Path::new(""))
     }
 }
 

@@ -26,6 +26,22 @@ const MAX_FILES: usize = 1_024;
 /// Maximum size read from a unit file, in bytes.
 const MAX_DEFINITION: u64 = 1024 * 1024;
 
+/// Returns true for the path of a file that systemd reads only at boot and at a reload.
+pub fn is_read_at_reload(path: &[u8]) -> bool {
+    const SETTINGS: [&str; 5] = ["etc/systemd/system.conf", "etc/locale.conf", "etc/default/locale", "etc/fstab", "etc/crypttab"];
+    let Some(path) = str::from_utf8(path).ok().and_then(|path| path.strip_prefix('/')) else { return false };
+    let mut directories = DIRECTORIES.iter().chain(&["lib/systemd/system"]);
+    let is_in_units = directories.any(|directory| path.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/')));
+    // A link may lead to a unit anywhere.
+    let is_unit =
+        matches!(path.rsplit_once('.'), Some((_, "service" | "socket" | "timer" | "path" | "mount" | "target" | "slice")));
+    is_in_units
+        || is_unit
+        || SETTINGS.contains(&path)
+        || path.starts_with("etc/systemd/system.conf.d/")
+        || path.starts_with("etc/init.d/")
+}
+
 /// Returns true if the unit has a drop-in that systemd has not read. `base` is the path of the
 /// node's `/`.
 pub(super) fn has_unread_drop_in(base: &Path, unit: &Unit) -> bool {

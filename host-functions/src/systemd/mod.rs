@@ -17,12 +17,15 @@ pub(crate) mod undo;
 mod unit;
 mod wait;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bus::{Bus, until};
 use definitions::Install;
+pub use definitions::is_read_at_reload;
 pub use error::SystemdError;
 pub use name::{MAX_UNIT_NAME, UnitName, UnitNameError};
 pub use unit::Unit;
@@ -67,6 +70,8 @@ pub struct Systemd {
     /// system.
     base: Option<PathBuf>,
     bus: Bus,
+    /// Resources that have changed a file of systemd since it has read them.
+    unread_writers: Mutex<BTreeSet<String>>,
 }
 
 impl fmt::Debug for Systemd {
@@ -84,7 +89,7 @@ impl Systemd {
     /// without a running system.
     pub fn new(base: Option<&Path>) -> Self {
         let socket = base.unwrap_or(Path::new("/")).join(SOCKET);
-        Self { base: base.map(Path::to_owned), bus: Bus::new(socket) }
+        Self { base: base.map(Path::to_owned), bus: Bus::new(socket), unread_writers: Mutex::default() }
     }
 
     /// Returns true if systemd is the init system of the node.
@@ -255,7 +260,21 @@ impl Systemd {
     /// Fails if systemd refuses, or has not finished at the deadline.
     pub fn daemon_reload(&self, deadline: Instant) -> Result<(), SystemdError> {
         self.require()?;
-        self.bus.with_manager(deadline, move |manager, deadline| async move { until(deadline, manager.ask("Reload", &())).await })
+        let writers = self.take_unread_writers();
+        let reloaded = self
+            .bus
+            .with_manager(deadline, move |manager, deadline| async move { until(deadline, manager.ask("Reload", &())).await });
+        reloaded.inspect_err(|_| writers.iter().for_each(|resource| self.note_unread(resource)))
+    }
+
+    /// Notes that `resource` has changed a file that systemd [reads at a reload](is_read_at_reload).
+    pub fn note_unread(&self, resource: &str) {
+        self.unread_writers.lock().unwrap_or_else(PoisonError::into_inner).insert(resource.to_owned());
+    }
+
+    /// Returns the resources whose files systemd has not read yet, and forgets them.
+    pub fn take_unread_writers(&self) -> BTreeSet<String> {
+        std::mem::take(&mut self.unread_writers.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 

@@ -10,6 +10,12 @@ use crate::accounts::Kind as AccountKind;
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::log::Level;
+use crate::systemd::is_read_at_reload;
+
+/// Returns true for a directory such as `multi-user.target.wants`, and for its entries.
+fn is_enabling_link(path: &[u8]) -> bool {
+    path.split(|byte| *byte == b'/').any(|name| name.ends_with(b".wants") || name.ends_with(b".requires"))
+}
 
 impl HostContext {
     /// Returns the present state of an object. With a `store`, the content of a file is copied there.
@@ -107,6 +113,12 @@ impl HostContext {
         let changing = node.recorder().lock().changing.remove(&self.permissions().resource).unwrap_or_default();
         let has_log = node.recorder().lock().log.is_some();
         let mut created = BTreeSet::new();
+        // systemd reads the links by itself when it enables a unit.
+        let has_unit = changing.keys().any(|object| matches!(object, ObjectName::Unit(_)));
+        let is_of_systemd = |object: &ObjectName| matches!(object, ObjectName::Path(Bytes(path)) if is_read_at_reload(path) && !(has_unit && is_enabling_link(path)));
+        if changing.keys().any(is_of_systemd) {
+            node.systemd().note_unread(&self.permissions().resource);
+        }
         for (object, was_absent) in changing {
             self.set_deadline(deadline.max(std::time::Instant::now() + PATIENCE));
             let extent = node.recorder().lock().recorded.get(&object).copied().filter(|_| has_log).unwrap_or(Extent::Attributes);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use runtime_sdk::path::AbsolutePath;
-use runtime_sdk::{Capability, Output, Principal};
+use runtime_sdk::{Capability, Output, Presence, Principal};
 
 use crate::desired::{ChangedIf, ShowOutput};
 use crate::umask::Umask;
@@ -30,9 +30,14 @@ pub struct Attributes {
     /// code 0. After the command it must exit with code 0, or the resource fails. The guard runs on
     /// a private copy of the node and changes nothing.
     pub unless: Option<Vec<Word>>,
-    /// Program and arguments that take the command back, in the same environment. `runtime undo` runs it. Without it, the
-    /// command cannot be undone. The state keeps it with its sensitive values, like an old content.
+    /// Program and arguments that take the command back, in the same environment. `runtime undo` runs it, and so does
+    /// `removed = "delete"` once the resource is no longer declared. Without it, the command cannot be undone. The log of
+    /// the run keeps it with its sensitive values, like an old content.
     pub undo: Option<Vec<Word>>,
+    /// `absent` runs `undo` instead, if `creates` or `unless` finds the effect of the command. Without these guards, it
+    /// runs once.
+    #[attribute(ensure)]
+    pub ensure: Presence,
     /// Absolute paths of local sockets, or of directories with sockets, that `only_if` and `unless`
     /// may connect to: `["/run/postgresql"]` for `psql`, `["/run/dbus/system_bus_socket"]` for
     /// `systemctl`. Guards also run in a plan, so list a socket only for guards that read and

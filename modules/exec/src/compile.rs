@@ -49,6 +49,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
         only_if: Attributes::only_if(parameters)?,
         unless: Attributes::unless(parameters)?,
         undo: Attributes::undo(parameters)?,
+        ensure: Attributes::ensure(parameters)?,
         sockets: sockets(parameters)?,
         refresh_only: Attributes::refresh_only(parameters)?,
         always: Attributes::always(parameters)?,
@@ -92,6 +93,7 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
         "umask": desired.umask, "stdin": desired.stdin, "tries": desired.tries, "try_sleep": desired.try_sleep,
         "timeout": desired.timeout, "sensitive": desired.sensitive, "show_output": desired.show_output,
         "parallel": desired.parallel, "undo": desired.undo,
+        "ensure": desired.ensure,
     }))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use runtime_sdk::{AttributeType, Diagnostic, Effect, Footprint, Principal, Type, Value};
+use runtime_sdk::{AttributeType, Diagnostic, Effect, Footprint, Presence, Principal, Type, Value};
 use serde::{Deserialize, Serialize};
 
 use crate::umask::Umask;
@@ -65,6 +65,8 @@ pub struct Desired {
     pub unless: Option<Vec<Word>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undo: Option<Vec<Word>>,
+    #[serde(default = "present", skip_serializing_if = "is_present")]
+    pub ensure: Presence,
     /// Sockets that guards may connect to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sockets: Vec<String>,
@@ -105,6 +107,14 @@ pub struct Desired {
     /// True if the output is sensitive.
     pub sensitive: bool,
     pub show_output: ShowOutput,
+}
+
+fn present() -> Presence {
+    Presence::Present
+}
+
+fn is_present(ensure: &Presence) -> bool {
+    *ensure == Presence::Present
 }
 
 impl Desired {

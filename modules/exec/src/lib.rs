@@ -2,8 +2,7 @@
 //!
 //! Each declaration says when its command runs: by a guard (`creates`, `unless`, `only_if`), by
 //! `refresh_only` or by `always`. Guards run as queries, which cannot change the node, so a plan
-//! evaluates them too. Unsupported on purpose: a search path for the program, an implicit shell,
-//! and `ensure`, since a command has no state.
+//! evaluates them too. Unsupported on purpose: a search path for the program, and an implicit shell.
 
 mod attributes;
 
@@ -16,6 +15,7 @@ mod guard;
 mod program;
 
 mod umask;
+mod undo;
 
 mod validate;
 
@@ -25,7 +25,7 @@ mod work;
 
 use runtime_sdk::{
     Capability, CheckResult, Compiled, Context, Definition, DefinitionResult, Footprint, InterruptedOperation, NodeResult,
-    Outcome, Output, Parameters, ResourceType, Semantics, TestedState, Verification,
+    Outcome, Output, Parameters, Presence, ResourceType, Semantics, TestedState, Verification,
 };
 
 pub use desired::Desired;
@@ -72,15 +72,21 @@ impl ResourceType for Exec {
     type Applied = work::Applied;
 
     fn check(desired: &Desired, context: &Context) -> NodeResult<CheckResult<work::Work>> {
-        work::check(desired, context.follows_failure)
+        match desired.ensure {
+            Presence::Present => work::check(desired, context.follows_failure),
+            Presence::Absent => undo::check(desired, context.prior.as_ref()),
+        }
     }
 
     fn apply(desired: &Desired, work: &work::Work, _context: &Context) -> NodeResult<(Outcome, work::Applied)> {
-        work::apply(desired, work)
+        work::apply(&undo::effective(desired), work)
     }
 
     fn verify(desired: &Desired, _work: &work::Work, applied: &work::Applied, _context: &Context) -> NodeResult<Verification> {
-        work::verify(desired, applied)
+        match desired.ensure {
+            Presence::Present => work::verify(desired, applied),
+            Presence::Absent => undo::verify(desired, applied),
+        }
     }
 
     fn refresh(desired: &Desired, _context: &Context) -> NodeResult<Outcome> {
@@ -88,6 +94,6 @@ impl ResourceType for Exec {
     }
 
     fn recover(desired: &Desired, _operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
-        work::recover(desired)
+        work::recover(&undo::effective(desired))
     }
 }

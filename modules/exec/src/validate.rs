@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use runtime_sdk::{DefinitionResult, Diagnostic, Principal, Semantics, path};
+use runtime_sdk::{DefinitionResult, Diagnostic, Presence, Principal, Semantics, path};
 
 use crate::desired::{ChangedIf, Desired, footprint};
-use crate::program;
 use crate::word::Word;
+use crate::{program, undo};
 
 /// Extra time for guards and observation, beside the command itself.
 const BESIDE: Duration = Duration::from_secs(120);
@@ -24,7 +24,8 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if desired.only_if.is_some() || desired.unless.is_some() {
         semantics = semantics.capability("processes.query");
     }
-    if desired.undo.is_some() {
+    let is_present = desired.ensure == Presence::Present;
+    if desired.undo.is_some() && is_present {
         semantics = semantics.capability("processes.undo");
     }
     if !desired.sockets.is_empty() {
@@ -36,17 +37,22 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
     if [&desired.user, &desired.group].into_iter().any(|account| matches!(account, Some(Principal::Name(_)))) {
         semantics = semantics.capability("accounts.read");
     }
-    for program in program::declared(desired) {
+    for program in program::declared(&undo::effective(desired)) {
         semantics = semantics.program(program);
     }
     semantics.accepts_refresh = true;
-    semantics.only_refreshed = desired.refresh_only;
+    semantics.only_refreshed = desired.refresh_only && is_present;
     Ok(semantics)
 }
 
 /// Checks all attributes and their combinations.
 pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_command(desired)?;
+    if desired.ensure == Presence::Absent && desired.undo.is_none() {
+        return Err(Diagnostic::at("ensure", "`ensure = \"absent\"` needs `undo`")
+            .hint("name the command that takes this one back")
+            .into());
+    }
     for (attribute, guard) in [("only_if", &desired.only_if), ("unless", &desired.unless), ("undo", &desired.undo)] {
         if let Some(guard) = guard {
             check_program(attribute, guard)?;

@@ -4,7 +4,7 @@ use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::{self, Finished, Status};
 use runtime_sdk::{
     Action, Change, CheckResult, Diagnostic, EffectClass, Failure, HostError, LifecycleError, Needed, NodeResult, Outcome,
-    Progress, Reading, Verification, log,
+    Presence, Progress, Reading, Verification, log,
 };
 use serde_json::{Value, json};
 
@@ -23,13 +23,13 @@ const WAY_OUT: &str = "remove it to run the command again, or keep it with `runt
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Work {
     /// `None` if the user or group does not exist yet.
-    ids: Option<Ids>,
+    pub ids: Option<Ids>,
 }
 
 /// Data that `apply` passes to `verify`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Applied {
-    ids: Ids,
+    pub ids: Ids,
 }
 
 /// Checks whether the command is needed.
@@ -84,7 +84,9 @@ pub fn apply(desired: &Desired, work: &Work) -> NodeResult<(Outcome, Applied)> {
         None => Ids::of(desired)?,
     };
     let finished = run(desired, ids)?;
-    Ok((Outcome { handled_refresh: true, ..outcome(desired, &finished)? }, Applied { ids }))
+    let outcome = outcome(desired, &finished)?;
+    let outputs = outcome.outputs.filter(|_| desired.ensure == Presence::Present);
+    Ok((Outcome { handled_refresh: true, outputs, ..outcome }, Applied { ids }))
 }
 
 /// Runs the command because a subscribed resource changed, unless a guard says that it is not

@@ -6,13 +6,12 @@
 mod desired;
 
 use runtime_sdk::node::unchanged;
-use runtime_sdk::processes::{self, Status};
-use runtime_sdk::systemd::{self, ActiveState, FileState};
+use runtime_sdk::systemd::{self, FileState};
 use runtime_sdk::text_file::UNCHANGED;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, FileName, Footprint, FoundFile,
-    HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence, Progress, Semantics,
-    StateType, TestedState, Value, kernel, owned_files,
+    HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, Semantics, StateType,
+    TestedState, Value, kernel, owned_files,
 };
 use serde::Serialize;
 
@@ -30,8 +29,8 @@ pub struct Attributes {
     pub name: FileName,
     /// Content of the table, in the language of `nft`: chains with their rules, and sets.
     pub rules: Option<String>,
-    /// Seconds in which somebody must log in over SSH after a change. Otherwise the old rules return. A
-    /// reboot in this time keeps the new rules.
+    /// Seconds in which somebody must confirm a run that changes the table, as with `apply --confirm`. Otherwise the
+    /// node takes the whole run back. `--on` confirms it with a new login.
     pub confirm: Option<u32>,
     /// `absent` removes the table.
     #[attribute(ensure, identity, exported)]
@@ -47,7 +46,7 @@ impl Definition for Firewall {
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
-        let mut capabilities: Vec<_> = ["/etc/nftables.d", "/etc/nftables.d/*", "/etc/systemd/system/*", "/run/*"]
+        let mut capabilities: Vec<_> = ["/etc/nftables.d", "/etc/nftables.d/*", "/etc/systemd/system/*"]
             .into_iter()
             .flat_map(|scope| {
                 [
@@ -64,7 +63,6 @@ impl Definition for Firewall {
             Capability::new("systemd", "start", "*", "to load the table again when `nftables.service` is reloaded"),
             Capability::new("systemd", "stop", "*", "to remove the table"),
             Capability::new("systemd", "disable", "*", "to remove the table"),
-            Capability::new("processes", "run", "*", "to restore the old rules if nobody confirms the new ones"),
         ]);
         capabilities
     }
@@ -193,16 +191,12 @@ impl StateType for Firewall {
     }
 
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
-        let (name, mut progress, mut outcome) = (&desired.name, Progress::new(), Outcome::changed());
+        let (name, mut progress) = (&desired.name, Progress::new());
         if !state.has_nft && desired.rules.is_some() {
             let hint = "declare the package `nftables`";
             return Err(unchanged(Diagnostic::new("`nft` is not installed on this node").hint(hint)));
         }
         let live = state.live.as_ref();
-        if let (Some(seconds), Some(live)) = (desired.confirm, live.filter(|live| live.rules != live.wanted)) {
-            await_confirmation(desired, seconds, live.rules.as_deref(), &mut progress)?;
-            outcome.output = Some(format!("log in over SSH within {seconds} seconds, or the old rules return"));
-        }
         let is_enabled = live.and_then(|live| live.is_enabled);
         if desired.rules.is_none() && is_enabled == Some(true) {
             progress.stepwise("stop the unit of the table", systemd::stop(&desired::unit(name)))?;
@@ -217,30 +211,12 @@ impl StateType for Firewall {
             progress.stepwise("load the table at boot", systemd::enable(&desired::unit(name)))?;
             progress.stepwise("start the unit of the table", systemd::start(&desired::unit(name)))?;
         }
-        Ok(outcome)
+        Ok(Outcome::changed())
     }
 
     fn recover(desired: &Desired, operation: &InterruptedOperation, _context: &Context) -> NodeResult<()> {
         owned_files::recover(&desired::paths(&desired.name), operation)
     }
-}
-
-/// Starts the unit that restores the old rules.
-fn await_confirmation(desired: &Desired, seconds: u32, rules: Option<&str>, progress: &mut Progress) -> NodeResult<()> {
-    let awaited = systemd::status(&desired::confirmation(&desired.name)).before_change("look for an unconfirmed change")?;
-    if awaited.active_state == ActiveState::Active {
-        let error = Diagnostic::at("confirm", "the last change still awaits its confirmation");
-        return Err(unchanged(error.hint("log in over SSH, and run again once the time is over")));
-    }
-    let [_, _, path] = desired::paths(&desired.name);
-    let old = [OwnedFile::text(path, "confirm", Some(desired.script(rules)))];
-    owned_files::apply(&old, &owned_files::read(&old)?, progress)?;
-    let finished = progress.stepwise("await the confirmation", processes::run(&desired.restore_later(seconds)))?;
-    if finished.status == Status::Exited(0) {
-        return Ok(());
-    }
-    let words = finished.last_words(1_000).unwrap_or_else(|| finished.status.words());
-    Err(progress.failed(Diagnostic::at("confirm", format!("cannot await the confirmation: {words}"))))
 }
 
 #[cfg(test)]

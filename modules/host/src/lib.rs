@@ -29,7 +29,7 @@ pub struct Attributes {
     /// Time zone, such as `Europe/Berlin` or `UTC`.
     #[attribute(identity, exported)]
     pub timezone: Option<String>,
-    /// Locale of logins, and of services from the next boot, such as `en_US.UTF-8`. The node must have it: see `locale -a`.
+    /// Locale of logins and of services, such as `en_US.UTF-8`. The node must have it: see `locale -a`.
     #[attribute(identity, exported)]
     pub locale: Option<String>,
     /// Names for addresses in `/etc/hosts`, such as `{ "10.0.0.5" = ["db1"] }`. Other lines stay.

@@ -191,7 +191,12 @@ impl StateType for Mount {
             Err(HostError::Unsupported(_)) => (true, None),
             mounted => (false, mounted.before_change("read the mount point")?),
         };
-        let mounted = mounted.map(|mount| Mounted { is_declared: mount.is_from_source, options: mount.options });
+        // A file system in memory ignores the name of its device, and loses its files when it is unmounted.
+        let in_memory = mounted.as_ref().map(|mount| mount.filesystem.clone()).filter(|kind| kind == "tmpfs" || kind == "ramfs");
+        let is_same_memory = desired.entry.as_ref().is_some_and(|entry| in_memory.as_ref() == Some(&entry.fstype));
+        let mounted =
+            mounted.map(|mount| Mounted { is_declared: mount.is_from_source || is_same_memory, options: mount.options });
+        let displaces_files = mounted.as_ref().is_none_or(|mounted| in_memory.is_some() && !mounted.is_declared);
         let text = table.as_deref().unwrap_or_default();
         let is_same = |other: &str| match kernel::is_same_mount_point(path, other.as_bytes()) {
             Err(HostError::InvalidArgument(_)) => Ok(false),
@@ -201,7 +206,7 @@ impl StateType for Mount {
         let (edited, has_other_options) = (desired.edit(&plain), desired.changes_options(&plain));
         let entry = edited == text;
         let has_files =
-            mounted.is_none() && desired.path != "/" && desired.mounted().is_some() && !desired::is_of_kernel(&desired.path) && {
+            displaces_files && desired.path != "/" && desired.mounted().is_some() && !desired::is_of_kernel(&desired.path) && {
                 let object = Object::open(path).before_change("open the mount point")?;
                 match object.read_directory() {
                     Err(HostError::NotFound) => false,

@@ -187,7 +187,12 @@ impl StateType for Permissions {
         let left = state.count.saturating_sub(MAX_NAMED as u64);
         let more = if left > 0 { format!(" and {left} more") } else { String::new() };
         let attribute = if desired.mode.is_some() { "mode" } else { "owner" };
-        Ok(vec![Change::new(attribute, Some("other".into()), Some("as declared".into()), format!("{named}{more}"))?])
+        Ok(vec![Change::new(
+            attribute,
+            Some(format!("{} with another", state.count).into()),
+            Some("as declared".into()),
+            format!("{named}{more}"),
+        )?])
     }
 
     fn obstacle(_desired: &Desired, state: &State) -> Option<String> {

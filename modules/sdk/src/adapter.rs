@@ -22,7 +22,13 @@ use crate::{
 pub struct Adapter<T>(PhantomData<T>);
 
 /// Returns the result of `describe`.
+///
+/// # Panics
+/// If a rule names a field that the desired state lacks. The host then refuses the module.
 pub(crate) fn describe<T: Definition>() -> pure::Description {
+    if let Some(field) = T::rules().missing_field::<T::Desired>() {
+        panic!("a rule selects `{field}`, but the desired state has no field with this name");
+    }
     pure::Description {
         type_name: T::TYPE.into(),
         schema_version: T::SCHEMA_VERSION,
@@ -129,15 +135,24 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
     fn check(state: String, context: Context) -> NodeResult<lifecycle::CheckResult> {
         let desired: T::Desired = desired(&state)?;
         Ok(match T::check(&desired, &context)? {
-            CheckResult::InSync(Reading { observed, outputs, refreshable }) => {
+            CheckResult::InSync(Reading { observed, outputs, refreshable, validation }) => {
                 let (observed, outputs) = (text(observed.as_ref())?, text(outputs.as_ref())?);
-                lifecycle::CheckResult::InSync(lifecycle::Reading { observed, outputs, refreshable })
+                lifecycle::CheckResult::InSync(lifecycle::Reading { observed, outputs, refreshable, validation })
             }
             CheckResult::Skipped(reason) => lifecycle::CheckResult::Skipped(reason),
             CheckResult::CannotPlan(reason) => lifecycle::CheckResult::CannotPlan(reason),
             CheckResult::NeedsApply(needed) => {
-                let Needed { action, changes, work, incomplete_preview, prerequisite, handles_refresh, planned, validation } =
-                    needed;
+                let Needed {
+                    action,
+                    changes,
+                    work,
+                    incomplete_preview,
+                    prerequisite,
+                    handles_refresh,
+                    planned,
+                    validation,
+                    stable_id,
+                } = needed;
                 let held = HeldWork::<T> { desired, work, is_applied: Cell::new(false), applied: OnceCell::new() };
                 lifecycle::CheckResult::NeedsApply(lifecycle::Needed {
                     action,
@@ -148,6 +163,7 @@ impl<T: ResourceType> lifecycle::Guest for Adapter<T> {
                     handles_refresh,
                     planned,
                     validation,
+                    stable_id,
                 })
             }
         })

@@ -263,7 +263,7 @@ impl Effect {
     }
 
     /// Extends the effects in `/home/NAME` to the real home of that user, once `accounts::read_user` has returned it.
-    /// The policy must grant those paths too. They are not claimed.
+    /// The policy must grant those paths too. The type claims them in its inspection.
     pub fn home(name: &str) -> Self {
         Self { qualifier: Some("home".into()), ..Self::user(name, &["read"]) }
     }

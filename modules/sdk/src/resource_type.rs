@@ -98,6 +98,8 @@ pub struct Reading {
     pub outputs: Option<Value>,
     /// True if a refresh has work to do.
     pub refreshable: bool,
+    /// A program that must succeed before a [rule](crate::Rules) replaces the object.
+    pub validation: Option<Validation>,
 }
 
 /// The necessary work and its preview.
@@ -119,6 +121,8 @@ pub struct Needed<W> {
     pub planned: Vec<PlannedObject>,
     /// A program that must accept the future state of the node before the work is applied.
     pub validation: Option<Validation>,
+    /// [Stable id](crate::Rules::stable_id) of the object that exists now.
+    pub stable_id: Option<String>,
 }
 
 impl<W> Needed<W> {
@@ -133,6 +137,7 @@ impl<W> Needed<W> {
             handles_refresh: false,
             planned: Vec::new(),
             validation: None,
+            stable_id: None,
         }
     }
 }

@@ -1,17 +1,21 @@
 //! Rules for replacing objects that cannot be changed in place.
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Error as _, Visitor, value};
 use serde_json::Value;
 
 use crate::{Change, DefinitionError, DefinitionResult, RecordSelectors, json};
 
-/// Compares two values, which are JSON null if an attribute is not set.
-type Predicate = Box<dyn Fn(&Value, &Value) -> DefinitionResult<bool>>;
+/// Compares two values, which are JSON null if an attribute is not set. `None` if they have another type.
+type Predicate = Box<dyn Fn(&Value, &Value) -> Option<bool>>;
 
 /// Rules for replacing an object: the host deletes it with `ensure = "absent"`, then creates it
 /// again. [`Definition::rules`](crate::Definition::rules) returns them.
 ///
 /// Each attribute must be a field of the desired state with the same name, and cannot be sensitive.
+/// `tags.zone` selects a key of a map, or an attribute of a single block.
+///
+/// An attribute that is not set has the value null. A function gets null only if it takes an `Option`; otherwise it
+/// counts as false.
 ///
 /// ```
 /// use runtime_sdk::Rules;
@@ -30,7 +34,7 @@ pub struct Rules {
     replace_when: Vec<(String, Predicate)>,
     configuration: Vec<String>,
     drift: Vec<(String, Predicate)>,
-    stable_id: Option<String>,
+    pub(crate) stable_id: Option<String>,
 }
 
 impl Rules {
@@ -92,6 +96,21 @@ impl Rules {
         }
     }
 
+    pub(crate) fn can_replace(&self) -> bool {
+        !(self.replace.is_empty() && self.replace_when.is_empty() && self.configuration.is_empty() && self.drift.is_empty())
+    }
+
+    /// Returns a selected field that the struct `D` lacks.
+    pub(crate) fn missing_field<D: DeserializeOwned>(&self) -> Option<String> {
+        let with_predicate = self.equality.iter().chain(&self.replace_when).map(|(name, _)| name);
+        let selectors = with_predicate.chain(&self.replace).filter_map(|selector| selector.split('.').next());
+        let mut selected = selectors.chain(self.configuration.first().map(|_| "configuration")).peekable();
+        selected.peek()?;
+        let mut fields = None;
+        let _ = D::deserialize(FieldNames(&mut fields));
+        selected.find(|name| fields.is_some_and(|fields| !fields.contains(name))).map(str::to_owned)
+    }
+
     pub(crate) fn is_equal(&self, attribute: &str, left: &Value, right: &Value) -> DefinitionResult<bool> {
         ask(&self.equality, "equality", attribute, left, right)
     }
@@ -107,26 +126,61 @@ impl Rules {
     /// Removes the changes whose old and new value are equivalent.
     pub(crate) fn drop_equal(&self, changes: &mut Vec<Change>) {
         let value = |text: &Option<String>| text.as_deref().and_then(|text| json::parse::<Value>(text).ok()).unwrap_or_default();
-        changes.retain(|change| {
-            let same = self.is_equal(&change.attribute, &value(&change.before), &value(&change.after));
-            !same.unwrap_or(false)
+        changes.retain(|Change { attribute, before, after, .. }| {
+            let (before, after) = (value(before), value(after));
+            let is_equal = |name: &str, before, after| self.is_equal(name, before, after).unwrap_or(false);
+            let mut keys = before.as_object().into_iter().chain(after.as_object()).flat_map(|members| members.keys());
+            let has_equal_keys = before.is_object()
+                && after.is_object()
+                && before != after
+                && keys.all(|key| {
+                    before.get(key) == after.get(key) || is_equal(&format!("{attribute}.{key}"), &before[key], &after[key])
+                });
+            !is_equal(attribute, &before, &after) && !has_equal_keys
         });
+    }
+}
+
+/// Notes the names of the fields that a struct asks for.
+struct FieldNames<'f>(&'f mut Option<&'static [&'static str]>);
+
+impl<'de> serde::Deserializer<'de> for FieldNames<'_> {
+    type Error = value::Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
+        Err(value::Error::custom("there are no values"))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Self::Error> {
+        *self.0 = Some(fields);
+        self.deserialize_any(visitor)
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct newtype_struct seq
+        tuple tuple_struct map enum identifier ignored_any
     }
 }
 
 fn predicate<T: DeserializeOwned + 'static>(ask: fn(&T, &T) -> bool) -> Predicate {
     Box::new(move |left, right| {
-        let decode = |value: &Value| {
-            let decoded = serde_json::from_value::<T>(value.clone());
-            decoded.map_err(|_| DefinitionError::Other("a rule compares values of another type".into()))
+        let decode = |value: &Value| match serde_json::from_value::<T>(value.clone()) {
+            Err(_) if value.is_null() => Some(None),
+            decoded => decoded.ok().map(Some),
         };
-        Ok(ask(&decode(left)?, &decode(right)?))
+        Some(decode(left)?.zip(decode(right)?).is_some_and(|(left, right)| ask(&left, &right)))
     })
 }
 
 fn ask(rules: &[(String, Predicate)], kind: &str, name: &str, left: &Value, right: &Value) -> DefinitionResult<bool> {
     match rules.iter().find(|(known, _)| known == name) {
-        Some((_, ask)) => ask(left, right),
+        Some((_, ask)) => ask(left, right)
+            .ok_or_else(|| DefinitionError::Other(format!("the rule for `{name}` compares values of another type"))),
         None => Err(DefinitionError::Unsupported(format!("the type has no {kind} rule for `{name}`"))),
     }
 }
@@ -150,6 +204,24 @@ mod tests {
         assert!(!rules().must_replace("size", &json!(1), &json!(2)).unwrap());
         assert!(matches!(rules().must_replace("size", &json!("a"), &json!(2)), Err(DefinitionError::Other(_))));
         assert!(matches!(rules().is_equal("size", &json!(1), &json!(1)), Err(DefinitionError::Unsupported(_))));
+    }
+
+    #[test]
+    fn null_reaches_only_predicates_that_take_it() {
+        assert!(!rules().must_replace("size", &json!(2), &Value::Null).unwrap());
+        let optional = Rules::new().replace_when("size", |_: &Option<u64>, desired| desired.is_none());
+        assert!(optional.must_replace("size", &json!(2), &Value::Null).unwrap());
+    }
+
+    #[test]
+    fn selector_needs_its_field() {
+        #[derive(serde::Deserialize)]
+        struct Desired {
+            #[serde(rename = "encoding")]
+            _encoding: String,
+        }
+        assert_eq!(Rules::new().replace("encoding.part").missing_field::<Desired>(), None);
+        assert_eq!(rules().missing_field::<Desired>().as_deref(), Some("size"));
     }
 
     #[test]

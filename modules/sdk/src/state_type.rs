@@ -80,13 +80,14 @@ pub trait StateType: Definition {
 
     /// Returns the outputs of an object that matches the desired state: a JSON object with those
     /// that `outputs()` lists. The default, `None`, keeps the outputs that the last run recorded.
+    /// A type with a [stable id](crate::Rules::stable_id) returns them for any object that exists.
     /// Pure: no host calls.
     fn current_outputs(_desired: &Self::Desired, _state: &Self::State) -> NodeResult<Option<Value>> {
         Ok(None)
     }
 
     /// Changes the object from `state` to the desired state. Add outputs to the result with
-    /// [`Outcome::outputs`].
+    /// [`Outcome::outputs`]. Here, `observed` in the context's `prior` is `state`.
     fn apply(desired: &Self::Desired, state: &Self::State, context: &Context) -> NodeResult<Outcome>;
 
     /// Copies what only the state before a change shows, such as which files existed, into the state that is recorded.
@@ -128,18 +129,27 @@ impl<T: StateType> ResourceType for T {
         let changes = differences::<T>(desired, &state)?;
         if changes.is_empty() {
             let (observed, outputs) = (Some(json::value(&state)?), T::current_outputs(desired, &state)?);
-            return Ok(CheckResult::InSync(Reading { observed, outputs, refreshable: false }));
+            let validation = T::rules().can_replace().then(|| T::validation(desired, &state)).flatten();
+            return Ok(CheckResult::InSync(Reading { observed, outputs, refreshable: false, validation }));
         }
         if let Some(reason) = T::obstacle(desired, &state) {
             return Ok(CheckResult::CannotPlan(reason));
         }
         let (planned, validation) = (T::planned(desired, &state), T::validation(desired, &state));
         let action = T::action(desired, &state);
-        Ok(CheckResult::NeedsApply(Needed { planned, validation, ..Needed::new(action, changes, state) }))
+        let stable_id = match T::rules().stable_id.filter(|_| action != Action::Create) {
+            Some(output) => T::current_outputs(desired, &state)?.and_then(|outputs| Some(outputs[output].as_str()?.to_owned())),
+            None => None,
+        };
+        Ok(CheckResult::NeedsApply(Needed { planned, validation, stable_id, ..Needed::new(action, changes, state) }))
     }
 
     fn apply(desired: &T::Desired, state: &T::State, context: &Context) -> NodeResult<(Outcome, ())> {
-        Ok((<T as StateType>::apply(desired, state, context)?, ()))
+        let mut context = context.clone();
+        if let Some(prior) = &mut context.prior {
+            prior.observed = Some(json::canonical(state)?);
+        }
+        Ok((<T as StateType>::apply(desired, state, &context)?, ()))
     }
 
     fn verify(desired: &T::Desired, before: &T::State, (): &(), context: &Context) -> NodeResult<Verification> {

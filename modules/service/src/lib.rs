@@ -138,7 +138,11 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
     let is_unread = found.definition_changed && desired.daemon_reload && desired.needs_definition();
     if differences.changes.is_empty() && !is_unread {
         differences.refused(EffectClass::BeforeChange)?;
-        return Ok(CheckResult::InSync(Reading { observed: Some(observed(&found)), outputs: None, refreshable: desired.runs() }));
+        return Ok(CheckResult::InSync(Reading {
+            observed: Some(observed(&found)),
+            refreshable: desired.runs(),
+            ..Reading::default()
+        }));
     }
     let mut needed = Needed::new(Action::Update, differences.changes, found);
     needed.incomplete_preview = differences.refusal.map(|refusal| refusal.message);

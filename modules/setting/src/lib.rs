@@ -32,7 +32,7 @@ pub struct Attributes {
     #[attribute(identity, exported)]
     pub path: AbsolutePath,
     /// Values by name. An object is a section, or contains nested values. A list sets a name several
-    /// times in files with lines, and the declared values replace all that the name has. `null` removes a value from this file. One that you drop from `values` stays in the file.
+    /// times in files with lines, and the declared values replace all that the name has. `null` removes a value from this file. One that you drop from `values` stays in the file, unless a run has added it and `removed` is `"delete"`.
     /// Each text may be sensitive.
     #[attribute(identity)]
     pub values: Settings,

@@ -8,9 +8,9 @@ use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::readers::Reader;
 use runtime_sdk::text_file::{self, Lines, UNCHANGED};
 use runtime_sdk::{
-    AccountName, Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Effect,
-    Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress, ResourceId,
-    Safety, Semantics, StateType, TestedState, TextFile, accounts, owned_files,
+    AccountName, Action, Capability, Catalog, Change, Claim, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge,
+    Effect, Footprint, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, Progress,
+    ResourceId, Safety, Semantics, StateType, TestedState, TextFile, accounts, owned_files,
 };
 use serde::{Deserialize, Serialize};
 
@@ -234,9 +234,15 @@ pub struct KeyFile {
 impl StateType for SshKey {
     type State = Vec<KeyFile>;
 
-    /// Looks up the home before any resource runs, so that a `tree` around it spares the keys.
+    /// Claims the keys in a home outside `/home`. A `tree` around that home then spares them too.
     fn inspect(desired: &Desired, _context: &Context) -> NodeResult<Safety> {
-        desired.located().map(|_| Safety { claims: Vec::new(), affected_paths: Vec::new() })
+        let located = desired.located()?;
+        let paths = if located == *desired { Vec::new() } else { located.paths() };
+        let effects =
+            paths.iter().flat_map(|path| located.parts().into_iter().map(move |part| Effect::edit_path(&**path, &part)));
+        let claim =
+            |Effect { domain, key, qualifier, .. }| Claim { domain, key, qualifier: Option::unwrap_or_default(qualifier) };
+        Ok(Safety { claims: effects.map(claim).collect(), affected_paths: Vec::new() })
     }
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<Vec<KeyFile>> {

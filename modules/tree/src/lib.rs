@@ -5,6 +5,8 @@ mod state;
 
 use std::collections::BTreeMap;
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Object, discard_staged};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
@@ -152,7 +154,9 @@ impl StateType for Tree {
         let removed = state.obsolete.iter().take(MAX_NAMED);
         let removed = removed.map(|name| Change::new(&format!("files.{name}"), None, Some("absent".into()), "not declared"));
         let (written, obsolete) = (state.differing.len().saturating_sub(limit), state.obsolete.len().saturating_sub(MAX_NAMED));
-        let more = format!("{written} more to write, {obsolete} more to remove");
+        // With the checksum, a saved plan covers the files that it does not name.
+        let checksum = BuildHasherDefault::<DefaultHasher>::new().hash_one((&state.differing, &state.obsolete));
+        let more = format!("{written} more to write, {obsolete} more to remove (list {checksum:016x})");
         let more = (written + obsolete > 0).then(|| Change::new("files", None, Some(more.into()), "too many to name"));
         let overridden = state.overridden.as_deref().map(|reason| Change::new("path", None, None, reason));
         let is_new = !state.exists && desired.ensure() == Presence::Present;

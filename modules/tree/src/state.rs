@@ -82,7 +82,9 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
     let recorded = of_last_run(desired, context);
     let is_known = recorded.is_some();
     let Record { own, adopted, copied } = recorded.unwrap_or_default();
-    let mut found: Vec<String> = own.difference(&adopted).cloned().collect();
+    // A rule of sudo goes once it is no longer declared, whoever has added or changed it.
+    let gives_access = desired.path == "/etc/sudoers.d";
+    let mut found: Vec<String> = own.iter().filter(|name| gives_access || !adopted.contains(*name)).cloned().collect();
     let mut state = State { exists: top.is_some(), is_known, owner, group, ..State::default() };
     let mut declared: BTreeSet<String> = desired.directories().into_iter().map(|name| format!("{name}/")).collect();
     if let Some(archive) = desired.archive(owner, group) {
@@ -127,7 +129,11 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
         add_found(desired, "", 0, &mut found)?;
     }
     found.retain(|name| !declared.contains(name));
-    let earlier = context.prior.as_ref().and_then(|prior| json::parse::<Desired>(&prior.inputs).ok()).filter(|_| !desired.purge);
+    let earlier = context
+        .prior
+        .as_ref()
+        .and_then(|prior| json::parse::<Desired>(&prior.inputs).ok())
+        .filter(|_| !desired.purge && !gives_access);
     for (name, text) in earlier.iter().flat_map(Desired::texts).filter(|(_, text)| !text.is_sensitive()) {
         if desired.files.is_some()
             && found.contains(name)

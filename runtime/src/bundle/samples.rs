@@ -58,7 +58,9 @@ pub(crate) fn resource(name: &str, assets: &[AssetSource]) -> Resource {
         affected_paths: vec![path.as_str().into()],
         timeout_ms: None,
         control: None,
-        health: None,
+        health: Vec::new(),
+        forbids_replacement: false,
+        adopts: false,
         state: State::Compiled {
             desired: CanonicalJson::new(&json!({ "path": path, "mode": 420 })).expect("the desired state is JSON"),
             semantics,

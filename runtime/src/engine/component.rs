@@ -133,7 +133,7 @@ fn link_lifecycle<I: Interface>(code: &Code) -> wasmtime::Result<Half<LifecycleS
 }
 
 impl<K: Kind> Component<K> {
-    /// Links a compiled component and calls `describe`. No other function of it runs.
+    /// Links a compiled component and has it describe itself, without host functions.
     pub(super) fn load(digest: ComponentDigest, code: &Code, definition_deadline: Duration) -> Result<Self, EngineError> {
         let world = |source| EngineError::World { digest, source };
         let loaded = Self(Arc::new(Inner {
@@ -195,9 +195,9 @@ impl<K: Kind> Component<K> {
     pub(super) fn instantiate_definition(
         &self,
         store: &mut Store<DefinitionState>,
-    ) -> wasmtime::Result<<K::Definition as Interface>::Guest> {
+    ) -> wasmtime::Result<(Instance, <K::Definition as Interface>::Guest)> {
         let instance = self.0.definition.instance.instantiate(&mut *store)?;
-        self.0.definition.interface.load(store, &instance)
+        Ok((instance, self.0.definition.interface.load(store, &instance)?))
     }
 
     /// Creates an instance that runs on the node.

@@ -40,6 +40,7 @@ const HOSTCALL_BYTES: usize = 16 << 20;
 pub struct Session<K: Kind> {
     pub(super) component: Component<K>,
     pub(super) store: Store<DefinitionState>,
+    pub(super) instance: wasmtime::component::Instance,
     pub(super) guest: <K::Definition as Interface>::Guest,
     /// Function that is being called.
     function: &'static str,
@@ -61,7 +62,7 @@ impl<K: Kind> Component<K> {
         store.set_hostcall_fuel(HOSTCALL_BYTES);
         clock::hold_to(&mut store, started + self.definition_deadline());
         match self.instantiate_definition(&mut store) {
-            Ok(guest) => Ok(Session { component: self.clone(), store, guest, function, started, calls: 0 }),
+            Ok((instance, guest)) => Ok(Session { component: self.clone(), store, instance, guest, function, started, calls: 0 }),
             Err(error) => Err(failure(self, function, &store, &error, started)),
         }
     }

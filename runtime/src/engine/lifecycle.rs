@@ -200,6 +200,7 @@ impl Attempt {
                 observed: self.kept(FUNCTION, reading.observed)?,
                 outputs: self.outputs(FUNCTION, reading.outputs)?,
                 refreshable: reading.refreshable,
+                validation: reading.validation.map(translate::validation),
             })),
             wit::CheckResult::Skipped(reason) => Ok(CheckResult::Skipped(convert::message(&reason))),
             wit::CheckResult::CannotPlan(reason) => Ok(CheckResult::CannotPlan(convert::message(&reason))),
@@ -220,6 +221,7 @@ impl Attempt {
                     handles_refresh: needed.handles_refresh,
                     planned: planned.map_err(|message| self.broken(FUNCTION, message))?,
                     validation: needed.validation.map(translate::validation),
+                    stable_id: needed.stable_id.filter(|_| self.module.description().selectors.stable_id.is_some()),
                 }))
             }
         }

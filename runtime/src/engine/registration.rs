@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use crate::model::description::{Attribute, AttributeType, Block, CONFIGURATION, Description, Selectors, is_secret_slot};
+use crate::model::description::{
+    Attribute, AttributeType, Block, BlockKind, CONFIGURATION, Description, Selectors, is_secret_slot,
+};
 use crate::model::instance_key::FOR_EACH;
 use crate::model::provider::ProviderDescription;
 
@@ -157,9 +159,26 @@ fn check_ensure(description: &Description) -> Result<(), String> {
 fn check_selectors(description: &Description) -> Result<(), String> {
     let Selectors { equality, replace, replace_when, configuration, drift, stable_id } = &description.selectors;
     let comparable = |attributes: &[Attribute], name: &str| attributes.iter().any(|a| a.name == name && !a.sensitive);
-    let own = |name: &&String| !comparable(&description.attributes, name);
-    if let Some(name) = equality.iter().chain(replace).chain(replace_when).find(own) {
+    let is_unknown = |name: &&String| match name.split_once('.') {
+        None => !comparable(&description.attributes, name),
+        Some((outer, inner)) => match description.block(outer) {
+            Some(block) => block.kind != BlockKind::Single || outer == CONFIGURATION || !comparable(&block.attributes, inner),
+            None => {
+                let has_keys = |it: &Attribute| matches!(it.attribute_type, AttributeType::Map(_) | AttributeType::Any);
+                inner.is_empty()
+                    || !comparable(&description.attributes, outer)
+                    || !description.attribute(outer).is_some_and(has_keys)
+            }
+        },
+    };
+    let of_inputs = || equality.iter().chain(replace).chain(replace_when);
+    if let Some(name) = of_inputs().find(is_unknown) {
         return Err(format!("the selector `{name}` is not an attribute, or is sensitive"));
+    }
+    for (outer, inner) in of_inputs().filter_map(|name| name.split_once('.')) {
+        if of_inputs().any(|name| name == outer) {
+            return Err(format!("the selectors `{outer}` and `{outer}.{inner}` overlap"));
+        }
     }
     let of_block = |name: &&String| !comparable(description.attributes_of(Some(CONFIGURATION)), name);
     if let Some(name) = configuration.iter().find(of_block) {

@@ -43,7 +43,30 @@ impl Kind for ResourceTypeWorld {
     fn describe(session: &mut Session<Self>) -> Result<Result<Description, String>, CallError> {
         let answer = session.guest.call_describe(&mut session.store);
         let described = convert::description(session.returned(answer)?);
-        Ok(described.and_then(|description| registration::check(&description).map(|()| description)))
+        Ok(described.and_then(|description| {
+            registration::check(&description)?;
+            match description.selectors.stable_id.is_some() && session.lacks_read() {
+                true => Err("a type with a stable id must implement `read` (in the SDK: `read_recorded`)".into()),
+                false => Ok(description),
+            }
+        }))
+    }
+}
+
+impl TypeSession {
+    /// Returns true if the lifecycle function `read` answers `unsupported`. One that is implemented traps here, or rejects
+    /// its input.
+    fn lacks_read(&mut self) -> bool {
+        use lifecycle::{Context, LifecycleError, OperationReason, Prior};
+        type Answer = (Result<Option<String>, LifecycleError>,);
+        let interface = self.instance.get_export_index(&mut self.store, None, "runtime:module/lifecycle@0.1.0");
+        let Some(index) = self.instance.get_export_index(&mut self.store, interface.as_ref(), "read") else { return false };
+        let prior = Prior { inputs: "{}".into(), outputs: None, observed: None };
+        let reason = OperationReason::Converge;
+        let context =
+            Context { remaining_ms: 0, reason, staging_name: None, prior: None, changed: Vec::new(), follows_failure: false };
+        let read = self.instance.get_typed_func::<(Prior, Context), Answer>(&mut self.store, index);
+        matches!(read.and_then(|read| read.call(&mut self.store, (prior, context))), Ok((Err(LifecycleError::Unsupported(_)),)))
     }
 }
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use host_functions::access::PATH;
+use host_functions::access::{ANY, Domain, PATH};
 use host_functions::text::escape;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
@@ -130,9 +130,9 @@ pub struct Resource {
     pub timeout_ms: Option<u64>,
     /// Condition for skipping the resource.
     pub control: Option<Box<Control>>,
-    /// Health check, if declared.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub health: Option<Box<Health>>,
+    /// Health checks, in the order of the manifest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub health: Vec<Health>,
     /// Desired state.
     pub state: State,
     /// Providers that a node may select, with their options. Only for types with providers.
@@ -141,6 +141,12 @@ pub struct Resource {
     /// Fate of the object once the resource is no longer declared.
     #[serde(default, skip_serializing_if = "Removed::is_keep")]
     pub removed: Removed,
+    /// True if no run may replace the object.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forbids_replacement: bool,
+    /// True if the object counts as one that a run has created, whoever made it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub adopts: bool,
     /// True if the resource is no longer declared, and the run deletes its object. Never in a
     /// bundle.
     #[serde(skip)]
@@ -188,6 +194,12 @@ impl Resource {
     pub fn footprint(&self) -> Footprint {
         let Self { claims, effects, affected_paths, .. } = self;
         Footprint { claims: claims.clone(), effects: effects.clone(), affected_paths: affected_paths.clone() }
+    }
+
+    /// Returns the effect with which the resource may start any program, if it has this action: `run` or `query`.
+    pub fn any_program(&self, action: &str) -> Option<&Effect> {
+        let is_any = |effect: &&Effect| effect.domain == Domain::Process.as_str() && effect.key.0 == ANY.as_bytes();
+        self.effects.iter().filter(is_any).find(|effect| effect.actions.iter().any(|other| other == action))
     }
 
     /// Returns the claims of the resource and of all its possible providers.

@@ -52,6 +52,13 @@ impl Description {
         self.attributes.iter().filter(|attribute| attribute.names_object())
     }
 
+    /// Returns true if this attribute of the block `configuration` says where an object is. Others are credentials, for example.
+    pub fn locates(&self, name: &str) -> bool {
+        let is_identity = |attribute: &Attribute| attribute.name == name && attribute.identity;
+        self.selectors.configuration.iter().any(|it| it == name)
+            || self.attributes_of(Some(CONFIGURATION)).iter().any(is_identity)
+    }
+
     /// Returns true if `ensure = "absent"` deletes an object of the type.
     pub fn can_delete(&self) -> bool {
         self.ensure.iter().any(|ensure| ensure.values.iter().any(|(value, _)| value == ABSENT))
@@ -295,6 +302,11 @@ pub struct Capability {
     pub reason: String,
 }
 
+/// Returns true if `name` is the attribute `outer`, or a part of it, such as `tags.zone`.
+pub fn is_within(name: &str, outer: &str) -> bool {
+    name.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
 /// Rules for replacing an object.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -318,7 +330,7 @@ impl Selectors {
     /// block `configuration` have its name in front: `configuration.server`.
     pub fn replaces(&self, name: &str) -> bool {
         let configured = name.strip_prefix(CONFIGURATION).and_then(|rest| rest.strip_prefix('.'));
-        let is_listed = |names: &[String], name: &str| names.iter().any(|listed| listed == name);
+        let is_listed = |names: &[String], name: &str| names.iter().any(|listed| is_within(listed, name));
         match configured {
             Some(name) => is_listed(&self.configuration, name),
             None => [&self.replace, &self.replace_when, &self.drift].iter().any(|names| is_listed(names, name)),

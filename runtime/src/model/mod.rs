@@ -9,6 +9,7 @@ pub mod asset;
 pub mod attribute_path;
 pub mod canonical;
 pub mod catalog;
+pub mod conventions;
 pub mod description;
 pub mod desired_state;
 pub mod digest;

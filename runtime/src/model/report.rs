@@ -119,6 +119,9 @@ pub struct ResourceReport {
     /// Attributes that wait for another resource, and may then replace the object.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub may_replace: BTreeSet<String>,
+    /// Attributes that wait for another resource, if the plan has compared all others.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub pending: BTreeSet<String>,
     /// Shared actions that ran before it, or would run.
     pub prerequisites: Vec<String>,
     /// Refresh that was due, with its result.
@@ -138,12 +141,22 @@ pub struct ResourceReport {
 
 impl ResourceReport {
     /// Returns the report of an object that is no longer declared, and should have gone. `claim` names it for `runtime release`.
-    pub fn kept(id: ResourceId, why: &str, owner: &OwnerName, claim: Option<&super::catalog::Claim>) -> Self {
-        let release = claim.map(|claim| {
-            format!("; remove it by hand, or keep it with `runtime release {owner} {}:{}`", claim.domain, claim.key)
-        });
-        let reason = Some(format!("it is no longer declared, but {why}{}", release.unwrap_or_default()));
+    pub fn undeleted(id: ResourceId, why: &str, owner: &OwnerName, claim: Option<&super::catalog::Claim>) -> Self {
+        let way_out = match claim {
+            Some(claim) => format!("remove it by hand, or keep it with `runtime release {owner} {}:{}`", claim.domain, claim.key),
+            None => "to keep it, declare it for one more run with `meta { removed = \"keep\" }`".to_owned(),
+        };
+        let reason = Some(format!("it is no longer declared, but {why}; {way_out}"));
         Self { outcome: Outcome::Kept, action: Action::Skip, reason, ..Self::untouched(id) }
+    }
+
+    /// Returns true if an apply would try a change. That includes a deletion at which the last one has failed.
+    pub fn is_planned(&self) -> bool {
+        self.outcome == Outcome::WouldChange || self.is_failed_deletion()
+    }
+
+    pub fn is_failed_deletion(&self) -> bool {
+        (self.outcome, self.action) == (Outcome::Kept, Action::Delete)
     }
 
     /// Returns true if its module logged a warning.
@@ -179,6 +192,7 @@ impl ResourceReport {
             incomplete_preview: None,
             irreversible: None,
             may_replace: BTreeSet::new(),
+            pending: BTreeSet::new(),
             prerequisites: Vec::new(),
             refresh: None,
             health: None,

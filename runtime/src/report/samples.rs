@@ -46,6 +46,7 @@ pub(crate) fn resource(id: &str, outcome: Outcome, action: Action) -> ResourceRe
         reason: None,
         incomplete_preview: None,
         may_replace: Default::default(),
+        pending: Default::default(),
         prerequisites: Vec::new(),
         refresh: None,
         health: None,

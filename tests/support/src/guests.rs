@@ -128,6 +128,9 @@ pub const REFRESHABLE: &[u8] = named("refreshable");
 /// A guest whose objects have ids and are replaced.
 pub const VOLUME: &[u8] = named("volume");
 
+/// A guest that looks objects up by their id, and has required attributes and a sensitive credential.
+pub const BUCKET: &[u8] = named("bucket");
+
 /// A provider for `package` that attempts more than its permissions allow.
 pub const PACKAGE_ROGUE: &[u8] = named("package_rogue");
 

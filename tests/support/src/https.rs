@@ -21,6 +21,8 @@ pub struct Asked {
     pub range: Option<String>,
     /// The header `If-Range`.
     pub if_range: Option<String>,
+    /// The header `Authorization`.
+    pub authorization: Option<String>,
     /// Number of earlier requests for the same path.
     pub earlier: usize,
 }
@@ -215,7 +217,8 @@ fn serve(
     let asked = {
         let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
         let earlier = log.iter().filter(|asked| asked.path == path).count();
-        let asked = Asked { range: header("range"), if_range: header("if-range"), path, earlier };
+        let asked =
+            Asked { range: header("range"), if_range: header("if-range"), authorization: header("authorization"), path, earlier };
         log.push(asked.clone());
         asked
     };

@@ -119,6 +119,12 @@ pub struct SourceOptions {
     /// all_proxy. no_proxy lists hosts that are accessed without a proxy.
     #[arg(long = "allow-url", value_name = "PREFIX")]
     pub allowed_addresses: Vec<Prefix>,
+    /// Log in to servers with the passwords and headers in this file
+    ///
+    /// Each line is `PREFIX login USER:PASSWORD` or `PREFIX header NAME: VALUE`. It is sent only to
+    /// the URLs below PREFIX, also after a redirect, and is not part of the bundle.
+    #[arg(long, value_name = "FILE")]
+    pub url_logins: Option<PathBuf>,
     /// Maximum size of a source, in `KiB`, `MiB` or `GiB` [default: 1GiB]
     #[arg(long, value_name = "SIZE", value_parser = parse::size)]
     pub max_source_size: Option<u64>,

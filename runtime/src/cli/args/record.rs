@@ -46,13 +46,20 @@ Examples:
   runtime show RUN                                  # an id from `runtime history`
   runtime show --json")]
 pub struct ShowArgs {
-    /// Id of the run, or a unique prefix [default: the newest run]
-    #[arg(value_name = "RUN", value_parser = parse::run)]
+    /// Id of the run, a unique prefix, or the file of a saved plan [default: the newest run]
+    #[arg(value_name = "RUN")]
     pub run: Option<String>,
     #[command(flatten)]
     pub state: StateOptions,
     #[command(flatten)]
     pub hosts: QueryOptions,
+}
+
+impl ShowArgs {
+    /// Returns the file of a saved plan, if the operand is not the id of a run.
+    pub fn plan(&self) -> Option<&std::path::Path> {
+        self.run.as_deref().filter(|text| parse::run(text).is_err()).map(std::path::Path::new)
+    }
 }
 
 /// Show which manifest manages an object, and what changed it last

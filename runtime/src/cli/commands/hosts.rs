@@ -329,7 +329,9 @@ impl Shared<'_> {
             self.ask_first(&host, &target.name, &bundle)?;
         }
         let run = host.run(self.command, bundle, &self.options);
-        let run = match self.confirm_within {
+        // A resource may ask for a confirmation too. The node then knows the time, and refuses one that is late.
+        let is_awaited = run.as_ref().is_ok_and(|run| run.report.as_ref().is_ok_and(|report| report.awaits_confirmation));
+        let run = match self.confirm_within.or(is_awaited.then_some(Duration::from_secs(60))) {
             Some(within) => host.confirmed(run, within),
             None => run,
         };

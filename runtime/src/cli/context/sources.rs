@@ -1,6 +1,6 @@
 //! Settings for the sources of assets, from options and environment variables.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::super::args::SourceOptions;
 use super::super::error::CliError;
@@ -16,6 +16,16 @@ pub(super) fn settings(options: &SourceOptions, environment: &Environment) -> Re
         timeout: options.source_timeout.unwrap_or(sources::DEFAULT_TIMEOUT),
         ca_file: options.ca_file.clone(),
         proxy: environment.proxy(),
+        logins: options.url_logins.as_deref().map(logins).transpose()?.unwrap_or_default(),
+    })
+}
+
+#[expect(clippy::disallowed_methods, reason = "reads the file that the user named")]
+fn logins(path: &Path) -> Result<sources::Logins, CliError> {
+    let text = std::fs::read_to_string(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?;
+    zeroize::Zeroizing::new(text).parse().map_err(|line| CliError::Usage {
+        message: format!("line {line} of `{}` is not a login", path.display()),
+        hint: "write `https://HOST/PATH/ login USER:PASSWORD` or `https://HOST/PATH/ header NAME: VALUE`".to_owned(),
     })
 }
 

@@ -89,7 +89,7 @@ fn resource_lines<'a>(resource: &Resource, edges: impl Iterator<Item = &'a Edge>
     rows.extend(edges.map(|edge| row("after", format!("{} ({}, {})", edge.prerequisite, reason(&edge.reason), edge.source))));
     rows.extend(resource.timeout_ms.map(|timeout| row("timeout", format!("{timeout} ms"))));
     rows.extend(resource.control.as_ref().map(|control| row("control", control_text(control))));
-    rows.extend(resource.health.as_ref().map(|health| row("health", health_text(health))));
+    rows.extend(resource.health.iter().map(|health| row("health", health_text(health))));
     let mut lines = vec![format!("  {}  {}", resource.id, resource.source)];
     lines.extend(table(&rows, "    "));
     lines

@@ -17,7 +17,7 @@ use crate::language::{Lowering, suggest};
 use crate::model::expression::SourceSpan;
 
 /// Blocks that can occur several times. [`Reader::content`] returns only the last one.
-const REPEATED: [&str; 2] = ["validation", "precondition"];
+const REPEATED: [&str; 3] = ["validation", "precondition", "health"];
 
 /// Parser for the blocks of one text. It collects errors and continues.
 pub(in crate::controller) struct Reader<'s> {

@@ -272,8 +272,12 @@ pub struct Meta {
     pub control: Option<Arc<Gate>>,
     /// Provider that replaces the node's selection.
     pub provider: Option<(ProviderName, SourceSpan)>,
-    /// Health check to run after the resource was applied.
-    pub health: Option<Health>,
+    /// Health checks to run after the resource was applied.
+    pub health: Vec<Health>,
+    /// False if no run may replace the object.
+    pub replace: Option<bool>,
+    /// True if an object that no run has created counts as created.
+    pub adopt: Option<bool>,
     /// Fate of the object once the resource is no longer declared. `None` uses the value of the
     /// manifest.
     pub removed: Option<Removed>,

@@ -421,6 +421,8 @@ impl<'s> Reader<'s> {
             let span = self.header(block);
             let error = self.error(&span, format!("the configuration of `{type_name}` has no effect"));
             error.label = "no resource uses it".to_owned();
+            error.hint =
+                Some("remove it: a node deletes undeclared objects with the configuration that it has recorded".to_owned());
         }
         for resource in of_type {
             let configuration = ChildBlock { labels: Vec::new(), ..self.child_block(block, &resource.id, names) };

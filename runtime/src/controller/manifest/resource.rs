@@ -22,7 +22,7 @@ use crate::model::units;
 
 pub(super) const META: Allowed = Allowed {
     block: "a `meta` block",
-    attributes: &["require", "before", "subscribe", "notify", "timeout", "provider", "removed"],
+    attributes: &["require", "before", "subscribe", "notify", "timeout", "provider", "removed", "replace", "adopt"],
     blocks: &["control", "precondition", "health"],
     later: &[],
 };
@@ -158,7 +158,9 @@ impl Reader<'_> {
             timeout_ms: self.timeout(&found),
             control: found.blocks.get("control").map(|control| Arc::new(self.control(control, id, names))),
             provider: self.provider(&found),
-            health: found.blocks.get("health").and_then(|health| self.health(health)),
+            health: block.body.get_blocks("health").filter_map(|health| self.health(health)).collect(),
+            replace: self.flag(&found, "replace"),
+            adopt: self.flag(&found, "adopt"),
             removed: self.removed(&found),
             ..Meta::default()
         };
@@ -192,6 +194,10 @@ impl Reader<'_> {
     pub(super) fn removed(&mut self, found: &Found<'_>) -> Option<Removed> {
         let parse = |json: &Json| Removed::parse(json.as_str()?);
         self.constant_as(found, "removed", "`\"keep\"` or `\"delete\"`", parse).map(|(removed, _)| removed)
+    }
+
+    fn flag(&mut self, found: &Found<'_>, name: &str) -> Option<bool> {
+        self.constant_as(found, name, "`true` or `false`", Json::as_bool).map(|(value, _)| value)
     }
 
     fn provider(&mut self, found: &Found<'_>) -> Option<(ProviderName, SourceSpan)> {

@@ -134,6 +134,7 @@ impl AcquireError {
             Self::TooLarge { .. } => Some("to allow larger files, raise `--max-source-size`".to_owned()),
             Self::TimedOut { .. } => Some("to allow more time, raise `--source-timeout`".to_owned()),
             Self::Tls { .. } => Some("to trust your own certificates, pass `--ca-file FILE` or set `SSL_CERT_FILE`".to_owned()),
+            Self::Status { status: 401 | 403 } => Some("if the server needs a login, pass `--url-logins FILE`".to_owned()),
             Self::Proxy { .. } => Some("check the proxy in `https_proxy`, or add the host to `no_proxy`".to_owned()),
             _ => None,
         }

@@ -26,7 +26,7 @@ use sha2::{Digest as _, Sha256};
 use crate::model::digest::AssetDigest;
 
 pub use error::{AcquireError, RedirectError};
-pub use fetch::{Address, Prefix, PrefixError, ProxySettings};
+pub use fetch::{Address, Logins, Prefix, PrefixError, ProxySettings};
 
 /// Default maximum size of a source, in bytes (1 GiB).
 pub const DEFAULT_MAX_SIZE: u64 = 1 << 30;
@@ -51,6 +51,7 @@ pub struct Settings {
     /// PEM file with trusted certificates, in addition to the system's.
     pub ca_file: Option<PathBuf>,
     pub proxy: ProxySettings,
+    pub logins: Logins,
     /// Checksums from the lock file, by address.
     pub pins: BTreeMap<String, AssetDigest>,
 }
@@ -64,6 +65,7 @@ impl Default for Settings {
             timeout: DEFAULT_TIMEOUT,
             ca_file: None,
             proxy: ProxySettings::default(),
+            logins: Logins::default(),
             pins: BTreeMap::new(),
         }
     }

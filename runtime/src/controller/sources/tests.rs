@@ -196,6 +196,22 @@ fn slow_download_times_out() {
 }
 
 #[test]
+fn login_goes_only_beneath_its_prefix() {
+    let mut bench = Bench::new(|asked| match (asked.path.as_str(), asked.authorization.as_deref()) {
+        ("/pub/own/a", Some("Basic YTpi")) => Reply::redirect("/pub/token/b"),
+        ("/pub/token/b", Some("Bearer c")) => Reply::redirect("/pub/c"),
+        ("/pub/c", None) => Reply::body("c"),
+        _ => Reply::status(401),
+    });
+    assert!(bench.refusal("/pub/own/a").hint().unwrap().contains("--url-logins"));
+    let base = bench.server.address("/pub");
+    bench.settings.logins =
+        format!("# ours\n{base}/own login a:b\n{base}/token  header Authorization: Bearer c\n").parse().unwrap();
+    bench.fetch("/pub/own/a", AssetDigest::of(b"c")).unwrap();
+    assert_eq!(format!("\n{base} a:b").parse::<Logins>().unwrap_err(), 2);
+}
+
+#[test]
 fn redirects_must_stay_allowed() {
     let bench = Bench::new(|asked| match asked.path.as_str() {
         "/pub/a" => Reply::redirect("b?x=1"),

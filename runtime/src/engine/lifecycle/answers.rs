@@ -83,6 +83,8 @@ pub struct Needed {
     pub planned: Vec<PlannedObject<Content>>,
     /// Program that must accept the planned state before it is applied.
     pub validation: Option<Validation>,
+    /// Stable id of the object that exists now.
+    pub stable_id: Option<String>,
 }
 
 /// Program that checks the planned state of the node.
@@ -103,6 +105,8 @@ pub struct Reading {
     pub outputs: Option<Json>,
     /// True if a refresh would change something.
     pub refreshable: bool,
+    /// Program that must succeed before a rule replaces the object.
+    pub validation: Option<Validation>,
 }
 
 /// Result of a check.

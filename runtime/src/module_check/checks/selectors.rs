@@ -2,8 +2,10 @@
 
 use serde_json::{Value as Json, json};
 
+use crate::declaration::deletion::absent_state;
 use crate::engine::{DefinitionError, RecordedState, TypeSession};
-use crate::model::description::AttributeType;
+use crate::model::description::{ABSENT, AttributeType};
+use crate::model::ids::ResourceId;
 use crate::module_check::probe::{Answer, Case, Probe};
 use crate::module_check::rule::Rule;
 use crate::module_check::subject::{Subject, words};
@@ -31,6 +33,33 @@ pub(in crate::module_check) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
         comparison.check(probe, NO_NAME, &[json!("a"), json!("b")], false, None);
     }
     migrations(probe, subjects, description.schema_version);
+    if selectors.can_replace() {
+        subjects.iter().for_each(|subject| replaceable(probe, subject));
+    }
+}
+
+/// Checks that the host finds each selected attribute in the desired state, and can delete the object.
+fn replaceable(probe: &Probe<'_>, Subject { sample, desired, .. }: &Subject) {
+    let (Some(desired), selectors) = (desired, &probe.description().selectors) else { return };
+    let is_missing = |name: &&String| sample.attributes.contains_key(*name) && desired.get(name).is_none();
+    if let Some(name) = selectors
+        .equality
+        .iter()
+        .chain(&selectors.replace)
+        .chain(&selectors.replace_when)
+        .find(is_missing)
+        .filter(|_| desired["ensure"] != ABSENT)
+    {
+        probe.fail(
+            Rule::SelectorsTotal,
+            Some(sample),
+            format!("a selector lists `{name}`, but the desired state has no such field"),
+        );
+    }
+    let id = ResourceId { type_name: sample.type_name.clone(), name: "deleted".parse().expect("a valid name") };
+    if let Err(error) = absent_state(probe.module, &id, desired) {
+        probe.fail(Rule::SelectorsTotal, Some(sample), format!("the object cannot be deleted for a replacement: {error}"));
+    }
 }
 
 /// Returns values of an attribute from compiled states, and other values of its type.

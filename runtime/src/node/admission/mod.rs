@@ -35,7 +35,7 @@ use crate::model::ids::{ProviderName, TypeName};
 use crate::model::report::{Note, Severity};
 
 pub use error::{AdmissionError, FactDifference};
-pub use modules::{Builtins, builtin_modules, module_permissions};
+pub use modules::{Builtins, builtin_modules, module_permissions, stored_module};
 pub use orders::OrderError;
 
 /// A bundle that this node accepts.

@@ -92,6 +92,14 @@ pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<Builtins, Adm
     Ok(builtins)
 }
 
+/// Returns the module of the type `name` that an earlier run has stored. `None` if policy refuses it, or it no longer loads.
+pub fn stored_module(name: &TypeName, bytes: &[u8], policy: &Policy, engine: &Engine) -> Option<AdmittedModule> {
+    let digest = ComponentDigest::of(bytes);
+    let identity = ModuleIdentity { name, digest, builtin: builtin(name, digest), required: &BTreeSet::new() };
+    let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
+    admitted(engine.load(bytes).ok().filter(|module| module.type_name() == name)?, *grant).ok()
+}
+
 /// Returns the permissions of a module that is not loaded, without effects and assets. `None` if policy
 /// refuses the module.
 pub fn module_permissions(

@@ -15,8 +15,23 @@ use crate::model::health::{Health, HealthFormat, HealthReport, HealthStatus};
 /// Maximum length of a stored message, in bytes.
 const MAX_MESSAGE: usize = 1_000;
 
-/// Runs the check until it succeeds or all tries are used. Blocks.
-pub(super) fn check(node: &Node, health: &Health) -> HealthReport {
+/// Runs all checks, and returns the worst result. With several, its message names each command that is not ok. Blocks.
+pub(super) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> {
+    let results: Vec<HealthReport> = checks.iter().map(|health| check(node, health)).collect();
+    let mut worst = results.iter().max_by_key(|result| result.status)?.clone();
+    if checks.len() > 1 {
+        let named = |(health, result): (&Health, &HealthReport)| {
+            format!("`{}`: {}", shown(&health.command.join(" ")), result.message.as_deref().unwrap_or(result.status.as_str()))
+        };
+        let messages: Vec<String> =
+            checks.iter().zip(&results).filter(|(_, it)| it.status != HealthStatus::Ok).map(named).collect();
+        worst.message = (!messages.is_empty()).then(|| messages.join("; "));
+    }
+    Some(worst)
+}
+
+/// Runs the check until it succeeds or all tries are used.
+fn check(node: &Node, health: &Health) -> HealthReport {
     let mut tries = 1;
     loop {
         let (status, message) = ask(node, health);

@@ -4,6 +4,7 @@
 //! A dry run (noop) takes the same path but stops after the check of each resource. The desired
 //! state comes from `resolve`, and `report` formats the result.
 
+mod approval;
 mod denials;
 mod gate;
 mod group;
@@ -24,6 +25,7 @@ use crate::model::report::{Action, ResourceReport};
 
 pub use crate::node::apply::secret_fingerprints::SecretFingerprints;
 pub use crate::node::apply::shared_actions::SharedActions;
+pub use approval::Approval;
 pub use preview::Preview;
 pub use recover::{Modules, Recovery, Unresolved, recover};
 pub use run::Run;

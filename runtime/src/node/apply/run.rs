@@ -1,13 +1,14 @@
 //! State that all resources of one run share.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use host_functions::assets::AssetSource;
 use host_functions::{HostContext, Node};
 use serde_json::Value as Json;
 
+use super::approval::Approval;
 use super::preview::Preview;
 use super::recover::Unresolved;
 use super::resource::Ended;
@@ -18,8 +19,8 @@ use crate::engine::{Attempt, AttemptError, Reason};
 use crate::model::catalog::Claim;
 use crate::model::ids::{OwnerName, ResourceId};
 use crate::model::report::{Action, Outcome, ResourceReport, RunMode};
-use crate::model::saved_plan::SavedPlan;
-use crate::node::journal::{JournalError, JournalHandle, Recorded};
+use crate::model::saved_plan::Premises;
+use crate::node::journal::{IntendedState, JournalError, JournalHandle, Recorded};
 use crate::node::policy::Refusal;
 use crate::node::resolve::{Available, Groups, Outputs, ResolvedResource};
 use crate::node::traces::Traces;
@@ -47,12 +48,14 @@ pub struct Run {
     pub failed: BTreeSet<ResourceId>,
     /// Paths of the resources that are no longer declared, with those that runs have created for them.
     pub removed_paths: BTreeSet<Vec<u8>>,
+    /// Resources whose object the last apply has failed to delete, with the reason. Empty in an apply.
+    pub failed_deletions: BTreeMap<ResourceId, String>,
     /// Units that a resource starts or stops itself.
     pub controlled_units: BTreeSet<String>,
     /// Resources whose record this version of their module cannot read, and the reason.
     pub incompatible: BTreeMap<ResourceId, String>,
     /// Resources whose last creation was interrupted. Their objects may exist without a record.
-    pub interrupted_creations: BTreeSet<ResourceId>,
+    pub interrupted_creations: BTreeMap<ResourceId, IntendedState>,
     /// Resources by type, to find conflicts within a type.
     pub groups: Groups,
     /// Outputs of resources, for the resources that read them.
@@ -66,7 +69,13 @@ pub struct Run {
     /// Shared actions that the run has performed.
     pub shared_actions: SharedActions,
     /// Saved plan that limits the run to its changes.
-    pub approved: Option<Arc<SavedPlan>>,
+    pub approval: Option<Approval>,
+    /// Premises of the changes so far. `None` unless the plan is saved.
+    pub premises: Option<Mutex<BTreeMap<ResourceId, Premises>>>,
+    /// Claims of other manifests. Empty unless a type of the run replaces objects by rules.
+    pub claims_of_others: Vec<Claim>,
+    /// Makes the node take the run back, unless it is confirmed within this time after its end. The error is a message.
+    pub await_confirmation: Box<dyn Fn(Duration) -> Result<(), String> + Send + Sync>,
     /// Checks that earlier runs made.
     pub traces: Arc<Traces>,
     /// True if files are read even if they have not changed since the last run.
@@ -102,7 +111,7 @@ impl Run {
             Outcome::Changed => known(outputs, Available::Silent),
             Outcome::Unchanged => known(outputs.or_else(recorded), Available::Silent),
             Outcome::Skipped => known(recorded(), Available::Skipped),
-            Outcome::WouldChange => Available::WouldChange(outputs),
+            Outcome::WouldChange => Available::WouldChange { lasting: outputs, recorded: recorded() },
             _ => return report,
         };
         self.outputs.note(report.id.clone(), available);

@@ -142,7 +142,9 @@ mod tests {
             affected_paths: vec![],
             timeout_ms: None,
             control: None,
-            health: None,
+            health: Vec::new(),
+            forbids_replacement: false,
+            adopts: false,
             state: State::Compiled {
                 desired: CanonicalJson::new(&serde_json::Value::Null).unwrap(),
                 semantics: semantics.clone(),

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use host_functions::access::{ANY, Domain, PATH};
+use host_functions::access::{Domain, PATH};
 use tokio::runtime::Handle;
 
 use super::resource::Ended;
@@ -221,10 +221,8 @@ fn editors<'c>(catalog: &'c Catalog, plan: &ResolvedCatalog) -> BTreeMap<&'c Key
 }
 
 /// Returns true if a resource may run any program, and does not say that others may run at the same time.
-fn runs_any_program(catalog: &Catalog, index: usize) -> bool {
-    let is_any = |effect: &&Effect| effect.domain == Domain::Process.as_str() && effect.key.0 == ANY.as_bytes();
-    let mut effects = catalog.resources[index].effects.iter().filter(is_any);
-    effects.any(|effect| effect.actions.iter().any(|action| action == "run") && effect.qualifier.as_deref() != Some("parallel"))
+fn runs_alone(resource: &Resource) -> bool {
+    resource.any_program("run").is_some_and(|effect| effect.qualifier.as_deref() != Some("parallel"))
 }
 
 fn changes(effect: &Effect) -> bool {
@@ -274,7 +272,7 @@ impl Walk<'_> {
             let (catalog, edited, runs_command) = (self.catalog, &self.edited, self.runs_command);
             let is_free = |index| {
                 edited_files(catalog, index).all(|file| !edited.contains(file))
-                    && !(runs_command && runs_any_program(catalog, index))
+                    && !(runs_command && runs_alone(&catalog.resources[index]))
             };
             let Some(index) = self.schedule.next(is_free) else { return self.next_postponed() };
             let task = match self.planned[index].take().expect("each resource starts once") {
@@ -318,7 +316,7 @@ impl Walk<'_> {
 
     /// Returns true if the resource must not run beside another such one. Two commands may change the same thing unseen.
     fn is_serial(&self, index: usize) -> bool {
-        self.run.mode == RunMode::Apply && runs_any_program(self.catalog, index)
+        self.run.mode == RunMode::Apply && runs_alone(&self.catalog.resources[index])
     }
 
     /// Starts no further resource.

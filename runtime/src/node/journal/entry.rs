@@ -55,6 +55,15 @@ pub struct Intention {
     pub cgroup: Option<String>,
 }
 
+/// State of the object that an interrupted change was to create.
+#[derive(Debug, Clone, PartialEq)]
+pub struct IntendedState {
+    /// True if the run was killed. Any other has looked for the object itself.
+    pub is_lost: bool,
+    pub schema_version: u32,
+    pub desired: CanonicalJson,
+}
+
 /// Outcome of an intent.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settlement {
@@ -189,6 +198,9 @@ pub struct Removal {
     /// Resource that names another object now, instead of this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<ResourceId>,
+    /// Addresses that the resource had before it was renamed.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_addresses: BTreeSet<ResourceId>,
     /// Resources that this one depended on. Their objects are deleted later.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub requires: BTreeSet<ResourceId>,

@@ -21,7 +21,9 @@ mod crash_tests;
 mod tests;
 
 pub use actor::{Journal, JournalError, JournalHandle};
-pub use entry::{Action, Entry, Event, Intention, Moment, Observer, OpenObligation, Operation, Recorded, Removal, Settlement};
+pub use entry::{
+    Action, Entry, Event, IntendedState, Intention, Moment, Observer, OpenObligation, Operation, Recorded, Removal, Settlement,
+};
 pub use obligation::{Closing, ObligationEvent, ObligationStatus, next_obligation};
 pub use staging::{StagingName, StagingNameError, random_name, random_run_id};
 pub use status::{Ending, IllegalOrder, IntentEvent, IntentId, Resolution, Status, next};

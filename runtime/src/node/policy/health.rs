@@ -12,7 +12,7 @@ impl Policy {
     /// Returns a refusal for each health check of `catalog` that may not run. Without a policy
     /// file all may run, and with one only those that it lists.
     pub fn refused_health_checks(&self, catalog: &Catalog) -> Vec<Refusal> {
-        let checks = catalog.resources.iter().filter_map(|resource| Some((&resource.id, resource.health.as_deref()?)));
+        let checks = catalog.resources.iter().flat_map(|resource| resource.health.iter().map(|health| (&resource.id, health)));
         checks.filter_map(|(id, health)| self.refused_health(id, health)).collect()
     }
 

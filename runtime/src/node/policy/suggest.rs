@@ -74,7 +74,8 @@ pub fn suggest(
 }
 
 fn health(resources: &[Resource]) -> Option<String> {
-    let checked: Vec<_> = resources.iter().filter_map(|resource| Some((&resource.id, resource.health.as_ref()?))).collect();
+    let checked: Vec<_> =
+        resources.iter().flat_map(|resource| resource.health.iter().map(|health| (&resource.id, health))).collect();
     let words = |command: &[String]| command_line(&command.iter().cloned().map(Some).collect::<Vec<_>>());
     let lines: BTreeSet<String> = checked.iter().map(|(_, health)| words(&health.command)).collect();
     let list: String = lines.iter().map(|line| format!("    {line},\n")).collect();

@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 
 use super::error::ResolveError;
 use super::outputs::Unread;
+use super::resolved::EvaluatedInputs;
 use super::sources::Sources;
 use crate::engine::{Child, DefinitionError, Module, ParameterError, Parameters};
 use crate::language::slots::{SlotPath, SlotValues};
@@ -18,6 +19,7 @@ use crate::language::{Budget, NodeScope, evaluate_on_node, slots};
 use crate::model::attribute_path::AttributePath;
 use crate::model::catalog::{DeferredBlock, EdgeReason, ProviderOptions, Resource, State};
 use crate::model::description::{Attribute, Output};
+use crate::model::digest::AssetDigest;
 use crate::model::expression::Expression;
 use crate::model::ids::{ProviderName, ResourceId, SecretName, SecretSlot};
 use crate::model::node_query::NodeQuery;
@@ -36,6 +38,9 @@ pub(super) struct NodeValues {
     reading: RefCell<Vec<String>>,
     /// First output that was read but is not known.
     pub(super) unread: RefCell<Option<Unread>>,
+    /// Number of outputs that were [assumed](super::Outputs::assume). `None` if none may be.
+    assumed: Cell<Option<usize>>,
+    pub(super) inputs: RefCell<EvaluatedInputs>,
 }
 
 impl NodeValues {
@@ -45,7 +50,14 @@ impl NodeValues {
             resolving: RefCell::default(),
             reading: RefCell::default(),
             unread: RefCell::default(),
+            assumed: Cell::new(None),
+            inputs: RefCell::default(),
         }
+    }
+
+    /// Returns values with which attributes can read the outputs that a plan does not know.
+    pub(super) fn assuming(sources: &Arc<Sources>) -> Self {
+        Self { assumed: Cell::new(Some(0)), ..Self::new(sources) }
     }
 
     pub(super) fn module(&self, id: &ResourceId) -> &Module {
@@ -57,7 +69,15 @@ impl NodeValues {
     }
 
     fn read_output(&self, id: &ResourceId, output: &Output) -> Result<Value, String> {
-        self.sources.outputs.read(id, output).map_err(|unread| {
+        let read = self.sources.outputs.read(id, output);
+        // A gate decides if there is anything to compare, so it assumes nothing.
+        if let (Err(_), Some(count), true) = (&read, self.assumed.get(), self.resolving.borrow().is_some())
+            && let Some(value) = self.sources.outputs.assume(id, output)
+        {
+            self.assumed.set(Some(count + 1));
+            return Ok(value);
+        }
+        read.map_err(|unread| {
             let words = unread.words();
             self.unread.borrow_mut().get_or_insert(unread);
             words
@@ -257,6 +277,18 @@ impl DeferredAttributes {
         concealed.map_err(|_| self.fail(format!("a sensitive part of `{name}` is nested too deep, or its keys are too long")))
     }
 
+    fn note_input(&self, name: &str, value: Option<&Json>, is_assumed: bool) {
+        if self.node.resolving.borrow().as_ref() != Some(&self.id) {
+            return;
+        }
+        let (path, mut inputs) = (self.path(name), self.node.inputs.borrow_mut());
+        if is_assumed {
+            inputs.pending.insert(path.block.map_or_else(|| name.to_owned(), |(block, _)| format!("{block}.{name}")));
+        } else if let Some(value) = value {
+            inputs.digests.insert(path.to_string(), AssetDigest::of(value.to_string().as_bytes()).hex());
+        }
+    }
+
     /// Returns true if the resource at `address` precedes this one. The controller ensures this
     /// for all references that it can know.
     fn goes_after(&self, address: &str) -> bool {
@@ -297,7 +329,9 @@ impl Parameters for DeferredAttributes {
         if let Some(value) = self.known.borrow().get(name) {
             return Ok(value.clone());
         }
+        let assumed = self.node.assumed.get();
         let value = self.evaluate(name)?;
+        self.note_input(name, value.as_ref(), self.node.assumed.get() != assumed);
         self.known.borrow_mut().insert(name.to_owned(), value.clone());
         Ok(value)
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use host_functions::Node;
 
 use super::assets::{Made, RunAssets};
+use super::attributes::NodeValues;
 use super::groups::Groups;
 use super::inspect::Inspection;
 use super::resolved::ResolvedResource;
@@ -43,7 +44,7 @@ impl DeferredResource {
     pub async fn resolve(&self) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
         let Resolver { sources, node, assets, groups } = &*self.resolver;
         let mut made = Made::new();
-        let resolved = on_large_stack(|| resolve(sources, self.index, &mut made));
+        let resolved = on_large_stack(|| resolve(NodeValues::new(sources), self.index, &mut made));
         let mut resolved = resolved.map_err(|unresolved| match unresolved {
             Unresolved::Ended(report) => report,
             Unresolved::Deferred(unread) => {
@@ -54,5 +55,13 @@ impl DeferredResource {
         assets.add(made);
         Inspection::new(node, assets, groups).late(&mut resolved).await?;
         Ok(resolved)
+    }
+
+    /// Resolves the resource for a plan, with assumed values for the outputs that may change. `None` if its module rejects them.
+    pub fn assume(&self) -> Option<Box<ResolvedResource>> {
+        let (Resolver { sources, assets, .. }, mut made) = (&*self.resolver, Made::new());
+        let resolved = on_large_stack(|| resolve(NodeValues::assuming(sources), self.index, &mut made)).ok()?;
+        assets.add(made);
+        Some(resolved)
     }
 }

@@ -35,6 +35,7 @@ use crate::engine::{Conflict, on_large_stack};
 use crate::model::catalog::Resource;
 use crate::model::report::ResourceReport;
 use assets::Made;
+use attributes::NodeValues;
 use deferred::Resolver;
 use resource::Unresolved;
 use sources::Sources;
@@ -46,7 +47,7 @@ pub use groups::Groups;
 pub use inspect::InspectionTraces;
 pub use outputs::{Available, Outputs};
 pub use provider::SelectedProvider;
-pub use removal::{TypeModules, denial, listed_parts, removal};
+pub use removal::{TypeModules, denial, is_of_configuration, listed_parts, removal};
 pub use resolved::ResolvedResource;
 pub use secrets::RunSecrets;
 
@@ -102,7 +103,11 @@ pub fn resolve(
     let sources = Arc::new(Sources::new(admitted, node, identity, outputs.clone(), Arc::clone(&secrets)));
     let mut made = Made::new();
     let all = 0..admitted.catalog.resources.len();
-    let resolved: Vec<_> = on_large_stack(|| all.map(|index| resource::resolve(&sources, index, &mut made)).collect());
+    let resolved = on_large_stack(|| {
+        let mut resolved: Vec<_> = all.map(|index| resource::resolve(NodeValues::new(&sources), index, &mut made)).collect();
+        removal::configure(&mut resolved, &secrets);
+        resolved
+    });
     let assets = Arc::new(RunAssets::new(admitted.bundle.clone(), made, secrets));
     let effects = admitted.catalog.resources.iter().flat_map(Resource::all_effects);
     node.announce(effects.map(|effect| (effect.domain.as_str(), effect.key.0.as_slice())));

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use super::error::ResolveError;
 use crate::language::value::{Marks, Value};
@@ -20,8 +20,8 @@ use crate::model::report::{Action, Outcome, ResourceReport};
 pub enum Available {
     /// Outputs as a JSON object.
     Known(Json),
-    /// A dry run (noop) would change the resource. Only the outputs in this object stay the same.
-    WouldChange(Option<Json>),
+    /// A dry run (noop) would change the resource. Only the `lasting` outputs stay the same.
+    WouldChange { lasting: Option<Json>, recorded: Option<Json> },
     /// The resource was skipped, and no earlier run recorded its outputs.
     Skipped,
     /// The module returned no outputs, and no earlier run recorded any.
@@ -38,6 +38,17 @@ impl Outputs {
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(id, Arc::new(available));
     }
 
+    /// Returns a value for an output that may change: the recorded one, or else any of its type. With it, a plan can compare
+    /// the other attributes of a resource that reads the output.
+    pub(super) fn assume(&self, id: &ResourceId, output: &Output) -> Option<Value> {
+        let available = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()?;
+        let Available::WouldChange { recorded, .. } = &*available else { return None };
+        let any = [json!("not-known-yet"), json!(0), json!(false), json!([]), json!({})];
+        let mut values = recorded.iter().filter_map(|recorded| recorded.get(&output.name)).chain(&any);
+        let value = Value::from_json(values.find(|value| output.output_type.accepts(value))?).ok()?;
+        Some(if output.sensitive { value.marked(&Marks::sensitive()) } else { value })
+    }
+
     /// Returns the value of an output.
     ///
     /// # Errors
@@ -47,7 +58,7 @@ impl Outputs {
         let unread = |why| Unread { resource: id.clone(), output: output.name.clone(), why };
         let json = match available.as_deref() {
             None => return Err(unread(Why::NotYet)),
-            Some(Available::WouldChange(lasting)) => {
+            Some(Available::WouldChange { lasting, .. }) => {
                 lasting.as_ref().and_then(|lasting| lasting.get(&output.name)).ok_or_else(|| unread(Why::WouldChange))?
             }
             Some(Available::Skipped) => return Err(unread(Why::Skipped)),
@@ -156,8 +167,6 @@ fn waiting(resource: &Resource, selectors: &Selectors) -> BTreeSet<String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::model::description::AttributeType;
 

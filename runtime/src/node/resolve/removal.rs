@@ -1,20 +1,22 @@
 //! Resources that delete an object: the attributes that name it, with `ensure = "absent"`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use serde_json::Value as Json;
 
 use super::resolved::ResolvedResource;
+use super::resource::Unresolved;
+use super::secrets::RunSecrets;
+use crate::declaration::deletion::{absent_state, with_credentials};
 use crate::declaration::providers::NoOptions;
-use crate::engine::{
-    Child, DefinitionError, Module, ParameterError, Parameters, Provider, Validated, canonical_json, on_large_stack,
-};
+use crate::engine::{DefinitionError, Module, Provider, Validated, canonical_json, on_large_stack};
 use crate::model::canonical::CanonicalJson;
 use crate::model::catalog::{Claim, Effect, Footprint, ProviderOptions, Providers, Removed, Resource, Source, State};
-use crate::model::description::{ABSENT, Attribute, CONFIGURATION, Description};
+use crate::model::description::CONFIGURATION;
 use crate::model::desired_state::DesiredState;
-use crate::model::ids::{ProviderName, ResourceId};
+use crate::model::ids::{ProviderName, ResourceId, SecretSlot};
+use crate::model::secret::slot_of;
 use crate::node::admission::required_access;
 use crate::node::admission::{AdmittedModule, AdmittedProvider};
 use crate::node::journal::Recorded;
@@ -28,13 +30,8 @@ pub struct TypeModules<'m> {
 }
 
 /// Returns the resource that deletes the object of `recorded`, or the reason why it cannot be
-/// deleted. `configuration` is the current one, if there is any.
-pub fn removal(
-    id: &ResourceId,
-    recorded: &Recorded,
-    configuration: Option<&Json>,
-    modules: TypeModules<'_>,
-) -> Result<Resource, String> {
+/// deleted.
+pub fn removal(id: &ResourceId, recorded: &Recorded, modules: TypeModules<'_>) -> Result<Resource, String> {
     let module = &modules.module.module;
     let description = module.description();
     if !description.can_delete() {
@@ -45,33 +42,15 @@ pub fn removal(
     }
     let managed = DesiredState::read(recorded.inputs.json(), description.has_providers)?;
     let failed = |error: DefinitionError| error.to_string();
-    let (compiled, validated, providers, recorded) = on_large_stack(|| {
-        let compile = |is_given: fn(&Attribute) -> bool| {
-            let parameters = Rc::new(Given::absent(&managed.desired, configuration, description, is_given));
-            module.compile(id, parameters).map_err(failed)
-        };
+    let (desired, validated, providers, recorded) = on_large_stack(|| {
         let recorded = module.validate(&managed.desired).map(|recorded| recorded.footprint).unwrap_or_default();
-        let deletion = |is_given| {
-            let compiled = compile(is_given)?;
-            let validated = module.validate(&compiled.desired).map_err(failed)?;
-            Ok::<_, String>((compiled, validated))
-        };
-        let is_same_object = |(_, validated): &(_, Validated)| {
-            let claims = &recorded.claims;
-            claims.is_empty() || validated.footprint.claims.iter().all(|claim| claims.iter().any(|other| other.covers(claim)))
-        };
-        // Some objects need more than their name, such as the format of a file, or a path that has a default.
-        let by_name = deletion(Attribute::names_object);
-        let (compiled, validated) = match by_name {
-            Ok(by_name) if is_same_object(&by_name) => by_name,
-            by_name => deletion(|attribute| attribute.identity && !attribute.destructive).or(by_name)?,
-        };
+        let (desired, validated) = absent_state(module, id, &managed.desired).map_err(failed)?;
         let provider = managed.provider.as_ref().map(|recorded| {
             let known = modules.providers.and_then(|providers| providers.get(&recorded.provider));
             let admitted = known.ok_or_else(|| format!("the provider `{}` is not available", recorded.provider))?;
-            with_provider(id, &admitted.provider, &validated.footprint, &compiled.desired).map_err(failed)
+            with_provider(id, &admitted.provider, &validated.footprint, &desired).map_err(failed)
         });
-        Ok::<_, String>((compiled, validated, provider.transpose()?, recorded))
+        Ok::<_, String>((desired, validated, provider.transpose()?, recorded))
     })?;
     let mut footprint = validated.footprint;
     footprint.effects.extend(reads(recorded.effects, &footprint.effects));
@@ -83,25 +62,43 @@ pub fn removal(
         affected_paths: footprint.affected_paths,
         timeout_ms: None,
         control: None,
-        health: None,
-        state: State::Compiled { desired: canonical_json(&compiled.desired)?, semantics: validated.semantics },
+        health: Vec::new(),
+        forbids_replacement: false,
+        adopts: false,
+        state: State::Compiled { desired: canonical_json(&desired)?, semantics: validated.semantics },
         providers: providers.map(Box::new),
         removed: Removed::Delete,
         is_removal: true,
     })
 }
 
-/// Splits a state whose objects a list names. Returns a state with its claims for each item.
+/// Splits a state whose objects a list or an object names. Returns a state with its claims for each item or value.
 pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<(CanonicalJson, Vec<Claim>)> {
     let desired = desired.json();
-    let list = module.description().naming_attributes().find_map(|it| Some((&it.name, desired.get(&it.name)?.as_array()?)));
-    let Some((name, items)) = list else { return Vec::new() };
-    let single = |item: &Json| {
+    let mut names = module.description().naming_attributes().map(|attribute| &attribute.name);
+    let Some(name) = names.find(|name| desired[name].is_array() || desired[name].is_object()) else { return Vec::new() };
+    let parts = match &desired[name] {
+        Json::Array(items) => items.iter().map(|item| Json::Array(vec![item.clone()])).collect(),
+        values => single_values(values),
+    };
+    let single = |part: Json| {
         let mut state = desired.clone();
-        state[name] = Json::Array(vec![item.clone()]);
+        state[name] = part;
         Some((canonical_json(&state).ok()?, module.validate(&state).ok()?.footprint.claims))
     };
-    on_large_stack(|| items.iter().filter_map(single).collect())
+    on_large_stack(|| parts.into_iter().filter_map(single).collect())
+}
+
+/// Returns each value of nested objects alone, within the same objects. Null declares none.
+fn single_values(values: &Json) -> Vec<Json> {
+    match values {
+        Json::Null => Vec::new(),
+        Json::Object(members) if !members.is_empty() && !slot_of(values).is_ok_and(|slot| slot.is_some()) => members
+            .iter()
+            .flat_map(|(name, inner)| single_values(inner).into_iter().map(move |value| serde_json::json!({ name: value })))
+            .collect(),
+        value => vec![value.clone()],
+    }
 }
 
 /// Returns the effects that are not in `known`, reduced to reading. The run needs them to compare the object
@@ -137,57 +134,58 @@ impl ResolvedResource {
     /// # Errors
     /// Returns the reason why it cannot be deleted.
     pub fn removal(&self, recorded: &Recorded) -> Result<Self, String> {
-        let current = self.desired.json();
-        let modules = TypeModules { module: self.admitted(), providers: None };
-        let resource = removal(self.id(), recorded, current.get(CONFIGURATION), modules)?;
+        let inputs = with_credentials(recorded.inputs.json(), &self.desired.json()[CONFIGURATION], self.module().description());
+        let recorded = Recorded { inputs: canonical_json(&inputs)?, ..recorded.clone() };
+        let resource = removal(self.id(), &recorded, TypeModules { module: self.admitted(), providers: None })?;
         match denial(self.admitted(), &resource) {
             Some(why) => Err(why),
             None => Ok(self.with_resource(resource)),
         }
     }
-}
 
-/// Attributes of a declaration, or of its block `configuration`.
-struct Given {
-    attributes: BTreeMap<String, Json>,
-    known: BTreeSet<String>,
-    configuration: Option<Rc<Given>>,
-}
-
-impl Given {
-    /// Returns the recorded values of the attributes with `is_given`, and `ensure = "absent"`.
-    fn absent(inputs: &Json, configuration: Option<&Json>, description: &Description, is_given: fn(&Attribute) -> bool) -> Self {
-        let given = description.attributes.iter().filter(|attribute| is_given(attribute));
-        let named = given.filter_map(|attribute| Some((attribute.name.clone(), inputs.get(&attribute.name)?.clone())));
-        let mut attributes: BTreeMap<String, Json> = named.collect();
-        attributes.insert("ensure".to_owned(), Json::from(ABSENT));
-        let given = Self { attributes, known: names(&description.attributes), configuration: None };
-        let Some(Json::Object(recorded)) = inputs.get(CONFIGURATION) else { return given };
-        // The recorded configuration finds the object. Everything else in it, such as credentials,
-        // may be out of date.
-        let finds = |name: &String| description.selectors.configuration.contains(name);
-        let current = configuration.and_then(Json::as_object).unwrap_or(recorded);
-        let known = names(description.attributes_of(Some(CONFIGURATION)));
-        let attributes = recorded.iter().filter(|(name, _)| finds(name)).chain(current.iter().filter(|(name, _)| !finds(name)));
-        let attributes = attributes.map(|(name, value)| (name.clone(), value.clone())).collect();
-        Self { configuration: Some(Rc::new(Self { attributes, known, configuration: None })), ..given }
-    }
-}
-
-fn names(attributes: &[Attribute]) -> BTreeSet<String> {
-    attributes.iter().map(|attribute| attribute.name.clone()).collect()
-}
-
-impl Parameters for Given {
-    fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
-        match self.attributes.get(name) {
-            None if !self.known.contains(name) => Err(ParameterError::Unknown),
-            value => Ok(value.filter(|value| !value.is_null()).cloned()),
+    /// Returns this deletion with the credentials of `sibling`, if that has the same type and server.
+    fn with_credentials_of(&self, sibling: &Self, secrets: &RunSecrets) -> Option<Self> {
+        let (description, own) = (self.module().description(), self.desired.json());
+        let current = sibling.desired.json().get(CONFIGURATION)?.clone();
+        let mut names = description.attributes_of(Some(CONFIGURATION)).iter().map(|attribute| &attribute.name);
+        if names.any(|name| description.locates(name) && current[name] != own[CONFIGURATION][name]) {
+            return None;
         }
+        // A resource can use only its own slots.
+        let mut text = current.to_string();
+        for slot in &sibling.secrets {
+            let (_, attribute) = slot.as_str().split_once('/')?;
+            if is_of_configuration(slot) {
+                let copy = format!("{}/{attribute}", self.id().slot_path());
+                secrets.copy(slot, copy.parse().ok()?);
+                text = text.replace(slot.as_str(), &copy);
+            }
+        }
+        let desired = with_credentials(own, &serde_json::from_str(&text).ok()?, description);
+        let semantics = self.module().validate(&desired).ok()?.semantics;
+        let state = State::Compiled { desired: canonical_json(&desired).ok()?, semantics };
+        let mut configured = self.with_resource(Resource { state, ..self.resource().clone() });
+        configured.secret_limit.clone_from(&sibling.secret_limit);
+        Some(configured)
     }
+}
 
-    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
-        let configuration = self.configuration.iter().filter(|_| block == CONFIGURATION);
-        Ok(configuration.map(|given| Child { label: None, parameters: Rc::clone(given) as Rc<dyn Parameters> }).collect())
+/// Returns true for a slot in the block `configuration`.
+pub fn is_of_configuration(slot: &SecretSlot) -> bool {
+    let path = slot.as_str().split_once('/').and_then(|(_, path)| path.strip_prefix(CONFIGURATION));
+    path.is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_'))
+}
+
+/// Gives each deletion the current credentials of its type. Requires a large stack.
+pub(super) fn configure(resources: &mut [Result<Box<ResolvedResource>, Unresolved>], secrets: &RunSecrets) {
+    let has_configuration =
+        |it: &&mut Box<ResolvedResource>| it.provider.is_none() && it.module().description().block(CONFIGURATION).is_some();
+    let (deletions, declared): (Vec<_>, Vec<_>) =
+        resources.iter_mut().flatten().filter(has_configuration).partition(|it| it.is_removal());
+    for deletion in deletions {
+        let mut siblings = declared.iter().filter(|sibling| sibling.id().type_name == deletion.id().type_name);
+        if let Some(configured) = siblings.find_map(|sibling| deletion.with_credentials_of(sibling, secrets)) {
+            **deletion = configured;
+        }
     }
 }

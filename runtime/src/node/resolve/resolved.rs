@@ -3,7 +3,7 @@
 //! A run holds one for each resource of the catalog. To save memory, it refers to the catalog,
 //! stores only what the catalog lacks, and creates the permissions when an attempt begins.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -51,6 +51,17 @@ pub struct ResolvedResource {
     pub(super) secret_limit: Option<Box<SecretLimit>>,
     /// Secret slots that the desired state and the provider's options name.
     pub secrets: BTreeSet<SecretSlot>,
+    /// `None` if the catalog has the values of all attributes.
+    pub inputs: Option<Box<EvaluatedInputs>>,
+}
+
+/// Attributes that the node has evaluated for a resource.
+#[derive(Debug, Default, PartialEq)]
+pub struct EvaluatedInputs {
+    /// Digest of each known value, by the path of its attribute. It covers the slot of a sensitive value, not the value.
+    pub digests: BTreeMap<String, String>,
+    /// Attributes whose value a plan only assumes, because they read outputs that may change.
+    pub pending: BTreeSet<String>,
 }
 
 impl ResolvedResource {
@@ -65,7 +76,7 @@ impl ResolvedResource {
     /// Returns the same resource with the declaration in `removal`, which must be compiled.
     pub(super) fn with_resource(&self, removal: Resource) -> Self {
         let desired = removal.state.desired().expect("the declaration is compiled").clone();
-        Self {
+        let mut resolved = Self {
             catalog: Arc::clone(&self.catalog),
             index: self.index,
             admitted: self.admitted.clone(),
@@ -76,8 +87,21 @@ impl ResolvedResource {
             provider: None,
             safety: None,
             secrets: BTreeSet::new(),
-            secret_limit: None,
-        }
+            secret_limit: self.secret_limit.clone(),
+            inputs: None,
+        };
+        resolved.note_slots();
+        resolved
+    }
+
+    /// Returns all other resources that the manifest declares.
+    pub fn other_resources(&self) -> impl Iterator<Item = &Resource> {
+        self.catalog.resources.iter().filter(|other| other.id != *self.id() && !other.is_removal)
+    }
+
+    /// Returns the claims of the [other resources](Self::other_resources).
+    pub fn declared_by_others(&self) -> impl Iterator<Item = &Claim> {
+        self.other_resources().flat_map(Resource::all_claims)
     }
 
     pub fn semantics(&self) -> &Semantics {
@@ -151,8 +175,8 @@ impl ResolvedResource {
         paths.map(|path| SecretFile { path: path.to_vec(), widest_mode: self.secret_limit.as_ref().map(|limit| limit.mode) })
     }
 
-    pub fn health(&self) -> Option<&Health> {
-        self.resource().health.as_deref()
+    pub fn health(&self) -> &[Health] {
+        &self.resource().health
     }
 
     /// Returns the deadline and the memory limit.
@@ -208,6 +232,7 @@ impl ResolvedResource {
             safety: None,
             secrets: BTreeSet::new(),
             secret_limit: None,
+            inputs: None,
         }
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use super::assets::Made;
 use super::attributes::{DeferredAttributes, NodeValues};
@@ -10,8 +9,7 @@ use super::check_against_catalog::check_state;
 use super::compile::compile_here;
 use super::error::ResolveError;
 use super::outputs::Unread;
-use super::resolved::ResolvedResource;
-use super::sources::Sources;
+use super::resolved::{EvaluatedInputs, ResolvedResource};
 use super::{gate, provider};
 use crate::engine::canonical_json;
 use crate::model::canonical::CanonicalJson;
@@ -31,8 +29,8 @@ pub(super) enum Unresolved {
 
 /// Resolves the resource at `index` of the catalog, and adds the content of deferred values to
 /// `made`. Requires a large stack.
-pub(super) fn resolve(sources: &Arc<Sources>, index: usize, made: &mut Made) -> Result<Box<ResolvedResource>, Unresolved> {
-    let node = Rc::new(NodeValues::new(sources));
+pub(super) fn resolve(values: NodeValues, index: usize, made: &mut Made) -> Result<Box<ResolvedResource>, Unresolved> {
+    let node = Rc::new(values);
     let resolved = resolve_with(&node, index, made);
     // An unknown output takes precedence, because the module may have misinterpreted the failed
     // read.
@@ -59,6 +57,7 @@ fn resolve_with(node: &Rc<NodeValues>, index: usize, made: &mut Made) -> Result<
     let mut resolved = Box::new(ResolvedResource::new(&node.sources, index, desired, semantics));
     provider::resolve(node, resource, &mut resolved, made)?;
     resolved.note_slots();
+    resolved.inputs = Some(node.inputs.take()).filter(|inputs| *inputs != EvaluatedInputs::default()).map(Box::new);
     resolved.secret_limit = node.sources.secrets.limit(&resource.id).map(Box::new);
     Ok(resolved)
 }

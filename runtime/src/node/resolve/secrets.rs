@@ -46,6 +46,12 @@ impl RunSecrets {
         self.values.write().unwrap_or_else(PoisonError::into_inner).extend(values);
     }
 
+    /// Gives the slot `to` the value of the slot `from`.
+    pub(super) fn copy(&self, from: &SecretSlot, to: SecretSlot) {
+        let value = self.slot(from).map(|value| (to, value));
+        self.values.write().unwrap_or_else(PoisonError::into_inner).extend(value);
+    }
+
     /// Returns the value of a slot.
     pub fn slot(&self, slot: &SecretSlot) -> Option<SecretValue> {
         self.values.read().unwrap_or_else(PoisonError::into_inner).get(slot).cloned()

@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use rusqlite::Row;
 
@@ -7,6 +7,7 @@ use super::rows::{digest, parsed, word};
 use super::store::{Store, View};
 use crate::model::digest::ComponentDigest;
 use crate::model::ids::{OwnerName, ResourceId, RunId};
+use crate::node::journal::IntendedState;
 use crate::node::journal::entry::{Action, Entry, Event, OpenObligation, Operation};
 use crate::node::journal::obligation::{Closing, ObligationStatus};
 use crate::node::journal::staging::StagingName;
@@ -36,10 +37,13 @@ pub struct OpenIntent {
 
 /// Owner and resource of the objects that a run may have created without recording them: it was
 /// killed, or the creation failed.
-const INTERRUPTED_CREATIONS: &str = "SELECT owner, resource FROM intents AS late \
+const INTERRUPTED_CREATIONS: &str = "SELECT owner, resource, intent, schema_version, desired, \
+     (SELECT ending IS NULL FROM runs WHERE run = late.run) AS is_lost FROM intents AS late \
      WHERE action IN ('create', 'replace') AND status NOT IN ('done', 'not_started') \
          AND NOT EXISTS (SELECT 1 FROM intents AS next WHERE next.owner = late.owner AND next.resource = late.resource \
-             AND next.intent > late.intent AND next.status = 'done' AND next.reason = 'converge')";
+             AND next.intent > late.intent AND next.status = 'done' AND next.reason = 'converge') \
+         AND NOT EXISTS (SELECT 1 FROM runs AS later WHERE later.owner = late.owner AND later.ending != 'refused' \
+             AND later.sequence > (SELECT sequence FROM runs WHERE run = late.run))";
 
 /// Number of open intents and obligations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,15 +72,26 @@ impl View {
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
 
-    /// Returns the resources whose last creation was interrupted or failed.
+    /// Returns the resources whose last creation was interrupted or failed, each with the state that it intended.
+    /// The next run that ends has had its chance to find the object.
     ///
     /// # Errors
     /// If the database cannot be read.
-    pub fn interrupted_creations(&self, owner: &OwnerName) -> Result<BTreeSet<ResourceId>, StoreError> {
+    pub fn interrupted_creations(&self, owner: &OwnerName) -> Result<BTreeMap<ResourceId, IntendedState>, StoreError> {
         let failed = self.failed("read the journal");
-        let query = format!("SELECT resource FROM ({INTERRUPTED_CREATIONS}) WHERE owner = ?1");
+        let query = format!("SELECT * FROM ({INTERRUPTED_CREATIONS}) WHERE owner = ?1 ORDER BY intent");
         let mut statement = self.connection.prepare(&query).map_err(&failed)?;
-        let rows = statement.query_map([owner.as_str()], |row| parsed(row, "resource")).map_err(&failed)?;
+        let intended = |row: &Row<'_>| {
+            Ok((
+                parsed(row, "resource")?,
+                IntendedState {
+                    is_lost: row.get("is_lost")?,
+                    schema_version: row.get("schema_version")?,
+                    desired: super::rows::kept(row, "desired")?,
+                },
+            ))
+        };
+        let rows = statement.query_map([owner.as_str()], intended).map_err(&failed)?;
         rows.collect::<rusqlite::Result<_>>().map_err(&failed)
     }
 

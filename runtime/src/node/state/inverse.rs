@@ -60,6 +60,25 @@ impl Store {
     pub fn apply_inverse(&mut self, run: &RunId, kept: &BTreeSet<String>) -> Result<(), StoreError> {
         let failed = super::error::database(self.view().path.clone(), "restore the earlier records");
         let batch = self.batch()?;
+        // A later run without changes may have renamed a resource. Its rows first get the address that the statements name.
+        let renamed = "SELECT owner, resource, former.value FROM recorded, json_each(removal, '$.former_addresses') AS former \
+                       WHERE former.value IN (SELECT resource FROM inverse WHERE run = ?1) \
+                       AND resource NOT IN (SELECT resource FROM inverse WHERE run = ?1) \
+                       AND (owner, former.value) NOT IN (SELECT owner, resource FROM recorded)";
+        let restore_addresses = || {
+            let mut query = batch.connection().prepare(renamed)?;
+            let rows = query.query_map([run.as_str()], |row| Ok([row.get(0)?, row.get(1)?, row.get(2)?]))?;
+            for values in rows.collect::<rusqlite::Result<Vec<[String; 3]>>>()? {
+                for (table, ..) in TABLES {
+                    batch.connection().execute(
+                        &format!("UPDATE OR IGNORE {table} SET resource = ?3 WHERE owner = ?1 AND resource = ?2"),
+                        values.clone(),
+                    )?;
+                }
+            }
+            Ok(())
+        };
+        restore_addresses().map_err(&failed)?;
         let read = || {
             let mut query =
                 batch.connection().prepare("SELECT resource, statement FROM inverse WHERE run = ?1 ORDER BY sequence DESC")?;

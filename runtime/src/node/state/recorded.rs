@@ -9,6 +9,7 @@ use super::error::StoreError;
 use super::rows::{digest, json_or_null, kept, kept_or_null, parsed, read_or_null};
 use super::store::{Store, View};
 use crate::model::catalog::Claim;
+use crate::model::digest::ComponentDigest;
 use crate::model::ids::{OwnerName, ResourceId, RunId};
 use crate::node::journal::entry::Recorded;
 
@@ -75,6 +76,29 @@ impl View {
     pub fn last_applied(&self, owner: &OwnerName) -> Result<Option<i64>, StoreError> {
         let sql = "SELECT max(ended_at) FROM runs WHERE owner = ?1 AND kind = 'apply' AND ending != 'refused'";
         self.connection.query_row(sql, [owner.as_str()], |row| row.get(0)).map_err(self.failed("read the runs"))
+    }
+
+    /// Returns the components that have recorded objects which `owner` wants deleted one day, each with one such resource.
+    ///
+    /// # Errors
+    /// If the database cannot be read.
+    pub fn deleting_components(&self, owner: &OwnerName) -> Result<Vec<(ResourceId, ComponentDigest)>, StoreError> {
+        let failed = self.failed("read recorded state");
+        let sql =
+            "SELECT resource, component FROM recorded WHERE owner = ?1 AND json_extract(removal, '$.deletes') GROUP BY component";
+        let mut statement = self.connection.prepare(sql).map_err(&failed)?;
+        let rows = statement.query_map([owner.as_str()], |row| Ok((parsed(row, "resource")?, digest(row, "component")?)));
+        rows.map_err(&failed)?.collect::<rusqlite::Result<_>>().map_err(&failed)
+    }
+
+    /// Returns true if a record names the component with this hexadecimal digest, or one that an undo can bring back.
+    ///
+    /// # Errors
+    /// If the database cannot be read.
+    pub fn names_component(&self, digest: &str) -> Result<bool, StoreError> {
+        let sql = "SELECT EXISTS (SELECT 1 FROM recorded WHERE hex(component) = upper(?1)) \
+                   OR EXISTS (SELECT 1 FROM inverse WHERE instr(statement, upper(?1)))";
+        self.connection.query_row(sql, [digest], |row| row.get(0)).map_err(self.failed("read recorded state"))
     }
 
     /// Returns true if a manifest wants the objects of its resources deleted once they are no longer declared.
@@ -158,16 +182,30 @@ impl Store {
         batch.commit()
     }
 
-    /// Gives the recorded state of each resource in `moved` a new address.
+    /// Gives the recorded state and the open refreshes of each resource in `moved` a new address.
     ///
     /// # Errors
     /// If the database cannot be written. Nothing is then moved.
-    pub fn move_records(&mut self, owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
+    pub fn move_records(&mut self, run: &RunId, owner: &OwnerName, moved: &[(ResourceId, ResourceId)]) -> Result<(), StoreError> {
         if moved.is_empty() {
             return Ok(());
         }
-        let batch = self.batch()?;
-        batch.move_rows(&["recorded"], owner, moved)?;
+        let mut batch = self.batch()?;
+        let mut records = Vec::new();
+        // All are read before any is written, since resources may swap their addresses.
+        for (from, to) in moved {
+            let sql = format!("DELETE FROM recorded WHERE owner = ?1 AND resource = ?2 RETURNING {COLUMNS}");
+            let taken = batch.connection().query_row(&sql, params![owner.as_str(), from.to_string()], from_row).optional();
+            records.extend(taken.map_err(batch.failed("move recorded state"))?.map(|(_, record)| (from, to, record)));
+        }
+        for (from, to, mut record) in records {
+            record.removal.former_addresses.insert(record.removal.successor.take().unwrap_or_else(|| from.clone()));
+            batch.record(run, owner, to, &record)?;
+            let sql = "UPDATE OR IGNORE obligations SET subscriber = ?3 WHERE owner = ?1 AND subscriber = ?2 AND status IN ('pending', 'owed') \
+                       AND NOT EXISTS (SELECT 1 FROM claims WHERE owner = ?1 AND resource = ?2)";
+            let updated = batch.connection().execute(sql, params![owner.as_str(), from.to_string(), to.to_string()]);
+            updated.map_err(batch.failed("move refreshes"))?;
+        }
         batch.commit()
     }
 

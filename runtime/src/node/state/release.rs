@@ -43,6 +43,8 @@ pub struct Release {
     pub owner: OwnerName,
     /// Object to release; `None` releases all objects of the owner.
     pub object: Option<Object>,
+    /// Resources whose objects should have gone. If one of them holds `object`, all other holders keep it.
+    pub undeleted: Vec<ResourceId>,
     /// Unix time in milliseconds, for display only.
     pub at: i64,
 }
@@ -105,8 +107,12 @@ impl View {
     /// # Errors
     /// [`StoreError::Blocked`] if an affected resource has an interrupted change, because the
     /// state of its object is unknown. Also if the database cannot be read.
-    pub fn releasable(&self, owner: &OwnerName, object: Option<&Object>) -> Result<Released, StoreError> {
-        let claims: Vec<HeldClaim> = self.holdings(Some(owner), object)?.into_iter().map(|holding| holding.held).collect();
+    pub fn releasable(&self, Release { owner, object, undeleted, .. }: &Release) -> Result<Released, StoreError> {
+        let mut claims: Vec<HeldClaim> =
+            self.holdings(Some(owner), object.as_ref())?.into_iter().map(|holding| holding.held).collect();
+        if object.is_some() && claims.iter().any(|held| undeleted.contains(&held.resource)) {
+            claims.retain(|held| undeleted.contains(&held.resource));
+        }
         let concerns = |resource: &ResourceId| object.is_none() || claims.iter().any(|held| held.resource == *resource);
         let is_lost = |open: &OpenIntent| open.status.is_lost() && concerns(&open.resource);
         if let Some(open) = self.open_intents(Some(owner))?.into_iter().find(is_lost) {
@@ -130,8 +136,8 @@ impl Store {
     /// # Errors
     /// Same as [`View::releasable`], and if the database cannot be written.
     pub fn release(&mut self, release: &Release) -> Result<Released, StoreError> {
-        let Release { run, owner, object, at } = release;
-        let released = self.view().releasable(owner, object.as_ref())?;
+        let Release { run, owner, object, at, .. } = release;
+        let released = self.view().releasable(release)?;
         let failed = self.view().open_intents(Some(owner))?.into_iter();
         let failed = failed.filter(|open| object.is_none() || released.claims.iter().any(|held| held.resource == open.resource));
         let failed: Vec<OpenIntent> = failed.collect();

@@ -62,7 +62,7 @@ pub(super) fn admit(store: &mut Store, owner: &str, resources: Vec<Claimed>, kep
 /// Returns the release of everything that `owner` holds, or of one path.
 pub(super) fn release(owner: &str, path: Option<&str>) -> Release {
     let object = path.map(|path| Object { domain: "path".into(), key: Key::from(path) });
-    Release { run: random_run_id(), owner: name(owner), object, at: 7 }
+    Release { run: random_run_id(), owner: name(owner), object, undeleted: Vec::new(), at: 7 }
 }
 
 fn conflicts(result: Result<(), StoreError>) -> String {

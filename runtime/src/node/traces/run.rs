@@ -108,7 +108,7 @@ impl RunTrace {
 fn is_traceable(catalog: &Catalog) -> bool {
     catalog.secrets.is_empty()
         && catalog.node_secrets.is_empty()
-        && catalog.resources.iter().all(|resource| resource.health.is_none())
+        && catalog.resources.iter().all(|resource| resource.health.is_empty())
         && node_queries(catalog).is_empty()
 }
 

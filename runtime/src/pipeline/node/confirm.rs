@@ -1,4 +1,4 @@
-//! `apply --confirm`: the node takes a run back by itself, unless somebody confirms it in time.
+//! Makes the node take a run back by itself, unless somebody confirms it in time: `apply --confirm`, and `confirm` of a firewall.
 //!
 //! Before the first change, the run stores this program, writes the file `pending`, and starts a unit that also starts at boot.
 //! Whoever renames that file first decides: the confirmation, or the unit.
@@ -6,6 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,9 @@ const PENDING: &str = "pending";
 const EXPIRED: &str = "expired";
 const UNDONE: &str = "undone";
 
+/// File that a restart removes. Unlike the id of the boot, it also shows the restart of a container.
+const SAME_BOOT: &str = "/run/runtime-confirm";
+
 const POLL: Duration = Duration::from_millis(200);
 
 /// A run that awaits its confirmation.
@@ -36,12 +40,35 @@ struct Pending {
     /// Time from the end of the run.
     within: Duration,
     process: i32,
-    boot: String,
 }
 
-#[expect(clippy::disallowed_methods, reason = "reads the kernel's id of this boot")]
-fn boot_id() -> String {
-    fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default()
+/// Confirmation that an apply awaits, once its request or a resource asks for one.
+#[derive(Default)]
+pub(super) struct Confirmation {
+    /// `None` if the run has no log.
+    run: Option<(NodeRequest, RunId)>,
+    within: Mutex<Option<Duration>>,
+}
+
+impl Confirmation {
+    pub(super) fn of(request: &NodeRequest, run: &RunId, has_log: bool) -> Self {
+        Self { run: has_log.then(|| (request.clone(), run.clone())), within: Mutex::default() }
+    }
+
+    /// Makes the node take the run back unless it is confirmed `within` this time after its end. The first time counts.
+    pub(super) fn request(&self, within: Duration) -> Result<(), RunError> {
+        let (request, run) = self.run.as_ref().ok_or(NodeError::UndoDisabled)?;
+        let mut armed = self.within.lock().unwrap_or_else(PoisonError::into_inner);
+        if armed.is_none() {
+            arm(request, run, within)?;
+            *armed = Some(within);
+        }
+        Ok(())
+    }
+
+    pub(super) fn within(&self) -> Option<Duration> {
+        *self.within.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 #[expect(clippy::disallowed_methods, reason = "controls the program's own unit")]
@@ -59,9 +86,8 @@ pub(super) fn refuse_pending(request: &NodeRequest) -> Result<(), RunError> {
     pending.map_or(Ok(()), |pending| Err(NodeError::AwaitsConfirmation { run: pending.run }.into()))
 }
 
-/// Makes the node take `run` back unless it is confirmed `within` this time after its end.
 #[expect(clippy::disallowed_methods, reason = "stores this program and its unit")]
-pub(super) fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), RunError> {
+fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), RunError> {
     if request.root != Path::new("/") || !Path::new("/run/systemd/system").is_dir() {
         return Err(NodeError::CannotAwait("it needs the running system, with systemd".to_owned()).into());
     }
@@ -88,7 +114,8 @@ pub(super) fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Resul
     );
     let process = rustix::process::getpid().as_raw_nonzero().get();
     let armed = || {
-        write_json(&logs.file(PENDING), &Pending { run: run.clone(), within, process, boot: boot_id() })?;
+        fs::write(SAME_BOOT, "").map_err(failed("write", Path::new(SAME_BOOT)))?;
+        write_json(&logs.file(PENDING), &Pending { run: run.clone(), within, process })?;
         let _ = fs::remove_file(&program);
         fs::copy("/proc/self/exe", &program)
             .and_then(|_| fs::File::open(&program)?.sync_all())
@@ -108,7 +135,12 @@ fn disarm(logs: &UndoLogs) {
     let _ = fs::remove_file(logs.file(PENDING));
     // What stays behind does nothing without that file.
     let _ = systemctl(&["disable", "--no-reload", UNIT]);
-    let _ = (fs::remove_file(UNIT_PATH), fs::remove_file(logs.file("program")), systemctl(&["daemon-reload"]));
+    let _ = (
+        fs::remove_file(UNIT_PATH),
+        fs::remove_file(SAME_BOOT),
+        fs::remove_file(logs.file("program")),
+        systemctl(&["daemon-reload"]),
+    );
 }
 
 /// Keeps the run whose id starts with `run`, or any that awaits its confirmation. Returns its id, or `None` if none awaits one.
@@ -142,7 +174,7 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, Ru
 pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, RunError> {
     let logs = UndoLogs::of(&request.state_dir)?;
     let (pending, expired) = (logs.file(PENDING), logs.file(EXPIRED));
-    if let Some(Pending { within, process, .. }) = read_json::<Pending>(&pending).filter(|pending| pending.boot == boot_id()) {
+    if let Some(Pending { within, process, .. }) = read_json::<Pending>(&pending).filter(|_| Path::new(SAME_BOOT).exists()) {
         let is_running =
             || rustix::process::Pid::from_raw(process).is_some_and(|id| rustix::process::test_kill_process(id).is_ok());
         let mut ended = Instant::now();

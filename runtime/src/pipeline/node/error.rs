@@ -10,7 +10,7 @@ use super::export::ExportError;
 use crate::engine::Conflict;
 use crate::language::suggest;
 use crate::model::catalog::{Claim, Object};
-use crate::model::ids::{OwnerName, RunId};
+use crate::model::ids::{OwnerName, ResourceId, RunId};
 use crate::model::report::REPORT_VERSION;
 use crate::node::admission::AdmissionError;
 use crate::node::journal::JournalError;
@@ -77,6 +77,8 @@ pub enum NodeError {
     /// Too many objects would be deleted for a change that nobody confirmed.
     #[error("{removals} of the {objects} objects of `{owner}` are no longer declared and would be deleted")]
     ManyRemovals { owner: OwnerName, removals: usize, objects: usize },
+    #[error("`{resource}` cannot be deleted: another resource declares one of its files, and `{rest}` would stay")]
+    PartlyDeclared { owner: OwnerName, resource: ResourceId, rest: String },
     /// The node has already accepted a newer release of the manifest.
     #[error("`{owner}` has the serial {serial}, but this node has already accepted {newest}")]
     OlderSerial { owner: OwnerName, serial: u64, newest: u64 },
@@ -206,6 +208,7 @@ impl NodeError {
             Self::PolicyMissing
             | Self::StalePlan { .. }
             | Self::ManyRemovals { .. }
+            | Self::PartlyDeclared { .. }
             | Self::OlderSerial { .. }
             | Self::OtherAudience { .. }
             | Self::Claims(_)
@@ -241,6 +244,9 @@ impl NodeError {
             Self::PolicyMissing => Some("restore it, or pass `--without-policy` once to run without a policy from now on".into()),
             Self::StalePlan { .. } | Self::NoPlan { .. } => Some("plan again: `runtime plan SITE.hcl --out FILE`".into()),
             Self::ManyRemovals { .. } => Some("check the plan, and then pass `--allow-removals`".into()),
+            Self::PartlyDeclared { owner, rest, .. } => {
+                Some(format!("apply once without the new resource, or keep the file with `runtime release {owner} path:{rest}`"))
+            }
             Self::OlderSerial { .. } => Some("to go back to the older release, pass `--allow-older`".into()),
             Self::OtherAudience { .. } => Some("add a name of this node to `audience` in the `manifest` block".into()),
             Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be taken back: {}", listed(known))),

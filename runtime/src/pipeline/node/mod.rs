@@ -2,6 +2,7 @@
 
 mod accept;
 mod claims;
+mod commands;
 mod confirm;
 mod context;
 pub(super) mod error;
@@ -16,6 +17,7 @@ mod repeat;
 mod request;
 mod run;
 mod saved_plans;
+mod stored_modules;
 mod stored_report;
 mod suggest_policy;
 mod time;

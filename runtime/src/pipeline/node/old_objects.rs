@@ -5,18 +5,24 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_functions::Node;
-use host_functions::access::PATH;
+use host_functions::access::{Domain, PATH};
+use serde_json::Value as Json;
 
 use super::undeclared::own_claim;
-use crate::engine::Module;
-use crate::model::catalog::{Claim, DIRECTORY, PERMISSIONS, REST, Resource};
+use crate::declaration::comparison::Comparison;
+use crate::engine::{Module, on_large_stack};
+use crate::model::canonical::CanonicalJson;
+use crate::model::catalog::{Catalog, Claim, DIRECTORY, PERMISSIONS, REST, Resource, State};
+use crate::model::description::ABSENT;
 use crate::model::digest::AssetDigest;
+use crate::model::expression::Kind;
 use crate::model::ids::ResourceId;
 use crate::model::properties::Properties;
 use crate::node::admission::Admitted;
 use crate::node::journal::{Recorded, Removal};
 use crate::node::resolve::{RealDirectories, listed_parts};
-use crate::node::state::DroppedPart;
+use crate::node::state::{DroppedPart, View};
+use crate::pipeline::error::RunError;
 
 /// Claims by resource.
 pub(super) type ClaimsOf = BTreeMap<ResourceId, Vec<Claim>>;
@@ -30,14 +36,15 @@ pub(super) fn moved(
 ) -> Vec<(ResourceId, ResourceId)> {
     let old_address = |resource: &Resource| {
         let id = &resource.id;
-        // A resource that may be skipped must not lose its object.
-        if resource.control.is_some() {
+        // A resource that may be skipped, or may not be replaced, must not lose its object.
+        if resource.control.is_some() || resource.forbids_replacement {
             return None;
         }
         let held = own_claim(id, own.get(id)?)?;
         let claim = own_claim(id, resource.all_claims())?;
-        // Values of kernel parameters, for example, are not part of the object.
-        let is_part = |held: &&Claim| held.domain == PATH || held.domain == claim.domain;
+        // Values of kernel parameters, for example, are not part of the object. Nor is a home part of its account.
+        let is_part =
+            |held: &&Claim| held.domain == claim.domain || (held.domain == PATH && claim.domain != Domain::User.as_str());
         let is_shared = |held: &Claim| resource.all_claims().any(|claim| claim.overlaps(held));
         let is_other = held.domain == claim.domain
             && (&held.key, &held.qualifier) != (&claim.key, &claim.qualifier)
@@ -47,6 +54,88 @@ pub(super) fn moved(
     };
     let resources = admitted.catalog.resources.iter();
     resources.filter_map(|resource| Some((resource.id.clone(), old_address(resource)?))).collect()
+}
+
+/// Returns true if two names of values in a file differ only in their spelling. Many programs take them for the same.
+pub(super) fn may_be_respelled(old: &Claim, new: &Claim) -> bool {
+    let name = |claim: &Claim| claim.qualifier.strip_prefix("setting ").map(|name| name.to_lowercase().replace('-', "_"));
+    old.key == new.key && name(old).is_some() && name(old) == name(new)
+}
+
+/// Returns the resources whose object another one of their type declares now, each with that heir.
+pub(super) fn heirs(
+    catalog: &Catalog,
+    own: &ClaimsOf,
+    is_recorded: impl Fn(&ResourceId) -> bool,
+) -> BTreeMap<ResourceId, ResourceId> {
+    let keeps_object = |resource: &&Resource| {
+        let held = own.get(&resource.id).filter(|_| is_recorded(&resource.id)).map_or(&[][..], Vec::as_slice);
+        let domain = own_claim(&resource.id, held).map(|claim| &claim.domain);
+        held.iter()
+            .filter(|held| Some(&held.domain) == domain)
+            .any(|held| resource.all_claims().any(|claim| claim.overlaps(held)))
+    };
+    let (keeping, others): (Vec<_>, Vec<_>) = catalog.resources.iter().partition(keeps_object);
+    let keeping: BTreeSet<&ResourceId> = keeping.into_iter().map(|resource| &resource.id).collect();
+    let new = others.into_iter().filter(|resource| !resource.is_removal);
+    let mut new: BTreeMap<_, _> =
+        new.filter_map(|it| Some(((&it.id.type_name, own_claim(&it.id, it.all_claims())?), &it.id))).collect();
+    let left = own.iter().filter(|(id, _)| is_recorded(id) && !keeping.contains(id));
+    left.filter_map(|(id, claims)| Some((id.clone(), new.remove(&(&id.type_name, own_claim(id, claims)?))?.clone()))).collect()
+}
+
+/// Returns the resources that name their object differently than in the last run, and whose type has a rule for that: it is
+/// the same object, or the resource replaces it.
+pub(super) fn left_to_rules(
+    admitted: &Admitted,
+    view: &View,
+    own: impl Fn() -> Result<ClaimsOf, RunError>,
+) -> Result<BTreeSet<ResourceId>, RunError> {
+    let (mut resources, interrupted) = (BTreeSet::new(), view.interrupted_creations(&admitted.catalog.owner)?);
+    for resource in &admitted.catalog.resources {
+        let module = &admitted.modules[&resource.id.type_name].module;
+        let selectors = &module.description().selectors;
+        if !selectors.can_replace() && selectors.equality.is_empty() {
+            continue;
+        }
+        let Some(recorded) = view.recorded(&admitted.catalog.owner, &resource.id)? else { continue };
+        let (last, comparison) = (recorded.inputs.json(), Comparison(module));
+        let desired = resource.state.desired().map_or_else(|| with_literals(last.clone(), &resource.state), CanonicalJson::json);
+        let is_respelled = module.description().naming_attributes().any(|it| last[&it.name] != desired[&it.name])
+            && comparison.has_same_name(&last, &desired);
+        let is_as_recorded = on_large_stack(|| module.validate(&last)).is_ok_and(|it| it.footprint.claims == resource.claims);
+        if is_respelled
+            || is_as_recorded
+            || (!recorded.converged && interrupted.contains_key(&resource.id))
+            || (desired["ensure"] != ABSENT && comparison.relocating(&last, &desired).is_ok_and(|changes| !changes.is_empty()))
+        {
+            resources.insert(resource.id.clone());
+        }
+    }
+    if !resources.is_empty() {
+        // An heir gets another record, so it cannot replace its old object.
+        for heir in heirs(&admitted.catalog, &own()?, |_| true).values() {
+            resources.remove(heir);
+        }
+    }
+    Ok(resources)
+}
+
+/// Returns `last` with the values that the catalog has for a deferred state. They include all that name the object.
+fn with_literals(mut last: Json, state: &State) -> Json {
+    for (block, attributes) in state.deferred_parts() {
+        let part = match block {
+            Some(block) => last.get_mut(&block.name),
+            None => Some(&mut last),
+        };
+        let literals = attributes.iter().filter_map(|(name, it)| {
+            if let Kind::Literal(value) = &it.kind { Some((name.clone(), value.clone())) } else { None }
+        });
+        if let Some(Json::Object(fields)) = part {
+            fields.extend(literals);
+        }
+    }
+    last
 }
 
 /// Returns the address for the old object of `id`. A name that is too long is replaced by its digest.
@@ -89,7 +178,7 @@ pub(super) fn dropped_parts(
 ) -> Vec<DroppedPart> {
     let resources = &admitted.catalog.resources;
     let listed = LazyCell::new(|| BTreeSet::from_iter(with_real_paths(node, resources.iter().flat_map(content_claims))));
-    let is_listed = |claim: &Claim| listed.iter().any(|other| other.overlaps(claim));
+    let is_listed = |claim: &Claim| listed.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other));
     let is_used = |claim: &Claim| listed.contains(claim) || with_real_paths(node, [claim]).iter().any(is_listed);
     let mut dropped = Vec::new();
     for (id, record) in recorded.iter_mut().filter(|(_, record)| record.removal.deletes) {
@@ -100,8 +189,10 @@ pub(super) fn dropped_parts(
         }
         let (Some(module), Some(held)) = (module(id), own.get_mut(id)) else { continue };
         let parts = listed_parts(&module, &record.inputs);
-        // A single part is the whole object of its resource.
-        if parts.len() == 1 && record.removal.is_created {
+        // A single part is the whole object of its resource, and so are values that all go together.
+        let goes_whole =
+            || resources.iter().all(|it| it.id != *id) && !held.iter().any(|claim| claim.gives_access() || is_used(claim));
+        if record.removal.is_created && (parts.len() == 1 || goes_whole()) {
             continue;
         }
         record.removal.is_created = false;

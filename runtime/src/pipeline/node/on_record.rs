@@ -10,7 +10,7 @@ use super::stored_report;
 use super::time::milliseconds;
 use crate::model::catalog::Object;
 use crate::model::ids::{OwnerName, ResourceId, RunId};
-use crate::model::report::Report;
+use crate::model::report::{Outcome, Report};
 use crate::node::journal::{Entry, random_run_id};
 use crate::node::state::{Holding, Location, OpenIntent, Release, Released, RunRecord, Snapshot, Store, View};
 use crate::pipeline::error::RunError;
@@ -132,16 +132,27 @@ fn find(view: &View, wanted: Option<&str>) -> Result<Option<RunRecord>, RunError
 /// - The state cannot be used.
 pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, RunError> {
     let ReleaseRequest { state, owner, object, noop } = request;
+    let run = random_run_id();
+    let asked = |view: &View| {
+        let kept = super::removals::last_report(view, owner)?.into_iter().filter(|report| report.outcome == Outcome::Kept);
+        let undeleted = kept.map(|report| report.id).collect();
+        Ok::<_, RunError>(Release {
+            run: run.clone(),
+            owner: owner.clone(),
+            object: object.clone(),
+            undeleted,
+            at: milliseconds(),
+        })
+    };
     if *noop {
         let snapshot = state.look()?;
-        let released = snapshot.view().releasable(owner, object.as_ref())?;
+        let released = snapshot.view().releasable(&asked(snapshot.view())?)?;
         return summary(snapshot.view(), request, None, released);
     }
     let Some(mut store) = Store::open_existing(&state.location())? else {
         return Err(NodeError::UnknownOwner { owner: owner.clone(), known: Vec::new() }.into());
     };
-    let run = random_run_id();
-    let asked = Release { run: run.clone(), owner: owner.clone(), object: object.clone(), at: milliseconds() };
+    let asked = asked(store.view())?;
     let released = store.release(&asked)?;
     let run = (!released.is_empty()).then_some(run);
     summary(store.view(), request, run, released)

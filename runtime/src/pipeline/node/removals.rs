@@ -11,15 +11,19 @@ use std::sync::Arc;
 use host_functions::Node;
 use host_functions::access::{Domain, PATH};
 use host_functions::retire::{Retirement, unit_at};
-use serde_json::Value as Json;
 
 use super::context::RunContext;
 use super::error::NodeError;
 use super::migration::records;
-use super::old_objects::{ClaimsOf, content_claims, declared_claims, dropped_parts, moved, with_real_paths};
+use super::old_objects::{
+    ClaimsOf, content_claims, declared_claims, dropped_parts, heirs, left_to_rules, may_be_respelled, moved, with_real_paths,
+};
 use super::undeclared::own_claim;
-use crate::model::catalog::{Catalog, Claim, DIRECTORY, Edge, EdgeReason, Module, REST, Resource};
-use crate::model::description::CONFIGURATION;
+use super::{commands, stored_report};
+use crate::engine::on_large_stack;
+use crate::model::catalog::{Catalog, Claim, DIRECTORY, Edge, EdgeReason, Module, REST, Resource, State};
+use crate::model::conventions::{copies_of_line, declared_lines, is_sudo_rule};
+use crate::model::description::is_within;
 use crate::model::ids::{OwnerName, ProviderName, ResourceId};
 use crate::model::properties::Properties;
 use crate::model::report::{Note, Outcome, ResourceReport, Severity};
@@ -27,8 +31,11 @@ use crate::node::admission::{Admitted, AdmittedModule, AdmittedProvider, Builtin
 use crate::node::apply::Unresolved;
 use crate::node::journal::Recorded;
 use crate::node::resolve::{TypeModules, denial, removal};
-use crate::node::state::{DroppedPart, Holding, OldObjects, Store, View};
+use crate::node::state::{DroppedPart, Holding, OldObjects, RUNS_KEPT, RunKind, Store, View};
 use crate::pipeline::error::RunError;
+
+/// Maximum size of a file in which copies of a line are counted, in bytes.
+const MAX_TEXT: u64 = 64 << 20;
 
 /// Objects that stay although their manifest wants them deleted.
 #[derive(Default)]
@@ -48,7 +55,7 @@ impl Kept {
     fn add_undeletable(&mut self, id: &ResourceId, why: &str, owner: &OwnerName, claims: &[Claim]) {
         self.noted.insert(id.clone());
         self.denied.insert(id.clone());
-        self.undeletable.push(ResourceReport::kept(id.clone(), why, owner, own_claim(id, claims)));
+        self.undeletable.push(ResourceReport::undeleted(id.clone(), why, owner, own_claim(id, claims)));
     }
 }
 
@@ -73,8 +80,9 @@ pub(super) fn add(
     limit: bool,
 ) -> Result<Kept, RunError> {
     let owner = admitted.catalog.owner.clone();
+    let left_to_rules = left_to_rules(admitted, view, || Ok(holders(view, &owner)?.0))?;
     if !view.deletes_removed(&owner)? {
-        return Ok(Kept::default());
+        return Ok(Kept { noted: left_to_rules, ..Kept::default() });
     }
     let mut recorded = records(view, admitted)?.recorded;
     let (mut own, others) = holders(view, &owner)?;
@@ -82,11 +90,27 @@ pub(super) fn add(
     let module = |id: &ResourceId| Some(modules(admitted, context, &builtins, id).ok()?.module.module.clone());
     let parts =
         dropped_parts(admitted, &context.node, &mut recorded, &mut own, |id| module(id).filter(|_| !unresolved.contains_key(id)));
-    let mut kept = separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts);
+    for (id, record) in &recorded {
+        // A replacement that was refused, or has failed, leaves the claims of the new object with the record of the old one.
+        let module =
+            admitted.modules.get(&id.type_name).map(|it| &it.module).filter(|it| it.description().selectors.can_replace());
+        if let Some((module, held)) = module.zip(own.get_mut(id))
+            && let Ok(validated) = on_large_stack(|| module.validate(&record.inputs.json()))
+            && !validated.footprint.claims.iter().all(|claim| held.contains(claim))
+        {
+            *held = with_real_paths(&context.node, &validated.footprint.claims);
+        }
+    }
+    let mut kept = separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts, left_to_rules);
     let declared: BTreeSet<&ResourceId> = admitted.catalog.resources.iter().map(|resource| &resource.id).collect();
     let is_gone = |(id, recorded): &(&ResourceId, &Recorded)| {
-        let is_ours = recorded.removal.is_created || own.get(*id).is_some_and(|claims| claims.iter().any(gives_access_as_whole));
-        recorded.removal.deletes && is_ours && !declared.contains(id) && !unresolved.contains_key(id)
+        let gives_access = || {
+            own.get(*id).is_some_and(|claims| claims.iter().any(gives_access_as_whole)) || is_sudo_rule(&recorded.inputs.json())
+        };
+        recorded.removal.deletes
+            && !declared.contains(id)
+            && !unresolved.contains_key(id)
+            && (recorded.removal.is_created || gives_access())
     };
     let gone: BTreeMap<&ResourceId, &Recorded> = recorded.iter().filter(is_gone).collect();
     if gone.is_empty() {
@@ -99,32 +123,84 @@ pub(super) fn add(
     let is_new = |resource: &&Resource| {
         recorded.get(&resource.id).is_none_or(|recorded| resource.state.desired() != Some(&recorded.inputs))
     };
+    let is_unrecorded = |resource: &Resource| !recorded.contains_key(&resource.id);
+    let heirs = heirs(&admitted.catalog, &own, |id| recorded.contains_key(id));
+    let last_addresses: BTreeSet<ResourceId> = last_report(view, &owner)?.into_iter().map(|report| report.id).collect();
+    // The catalog does not say which object such a resource names.
+    let is_new_and_skipped = |resource: &&Resource| resource.state == State::Skipped && !last_addresses.contains(&resource.id);
     for (&id, recorded) in &gone {
-        // Without a claim, the object may belong to somebody else.
-        let Some(claims) = own.get(id) else { continue };
+        let claims = match own.get(id) {
+            Some(claims) => claims.as_slice(),
+            None if commands::is_left_to_undo(&admitted.catalog, id, recorded, &is_unrecorded) => &[],
+            // Without a claim, the object may belong to somebody else.
+            None => continue,
+        };
         let is_used = |claim: &Claim| match claim.is_on_part_of_file() {
-            true => contents.iter().any(|other| other.overlaps(claim)),
+            true => contents.iter().any(|other| other.overlaps(claim) || may_be_respelled(claim, other)),
             false => in_use.iter().any(|other| other.overlaps(claim) && !other.leaves_room(claim)),
         };
         if claims.iter().any(is_used) {
+            // A file that gives access keeps what the run has written, and no resource would see it.
+            let has_only_parts =
+                |claim: &&Claim| contents.iter().filter(|other| other.overlaps(claim)).all(Claim::is_on_part_of_file);
+            let is_left_over = |claim: &Claim| {
+                let is_own_file =
+                    claim.domain == PATH && claim.qualifier.is_empty() && recorded.removal.created_paths.contains(&claim.key);
+                is_own_file && !is_used(claim) && context.node.file_stamp(&claim.key.0).is_some()
+            };
+            let whole = claims.iter().filter(|claim| claim.qualifier.is_empty() && is_access_file(claim)).find(has_only_parts);
+            if whole.is_some() && !Properties::of_desired(&recorded.inputs.json()).has_no_content() {
+                let why = "other resources declare only parts of the file, and the rest may still give access";
+                kept.add_undeletable(id, why, &owner, claims);
+            } else if !heirs.contains_key(id)
+                && let Some(rest) = claims.iter().find(|claim| is_left_over(claim))
+            {
+                // It can neither be deleted, nor keep its claims beside those of the new resource.
+                return Err(NodeError::PartlyDeclared { owner, resource: id.clone(), rest: rest.key.to_string() }.into());
+            }
             continue;
         }
         let is_shared = |holding: &&Holding| claims.iter().any(|claim| holding.held.claim.overlaps(claim));
-        if let Some(inner) = own_claim(id, claims).and_then(|claim| in_use.iter().find(|other| lies_in(other, claim))) {
+        // A resource that lists its files can leave the directory to others.
+        let listed = Properties::of_desired(&recorded.inputs.json())
+            .files
+            .filter(|_| recorded.removal.successor.is_some() || claims.iter().any(Claim::gives_access));
+        let is_at_risk = |other: &Claim, directory: &Claim| {
+            listed.as_ref().is_none_or(|files| {
+                files.iter().any(|name| other.key.0 == [&directory.key.0, b"/".as_slice(), name.as_bytes()].concat())
+            })
+        };
+        if let Some(inner) =
+            own_claim(id, claims).and_then(|claim| in_use.iter().find(|other| lies_in(other, claim) && is_at_risk(other, claim)))
+        {
             kept.denied.insert(id.clone());
             kept.noted.insert(id.clone());
             notes.push(keeps(id, &format!("`{}` lies in it", inner.key)));
             continue;
         }
-        let mut heirs = admitted.catalog.resources.iter().filter(|resource| may_take_over(resource, id, claims));
-        let doubt = heirs.find(is_new).map(|heir| format!("`{}` may declare it now", heir.id));
+        let may_repeat = |heir: &&Resource| !claims.iter().any(is_access_file) || repeats_access(heir, recorded);
+        let mut editors =
+            admitted.catalog.resources.iter().filter(|resource| may_take_over(resource, id, claims)).filter(may_repeat);
+        let is_access = claims.iter().any(is_access_file);
+        let mut skipped = admitted
+            .catalog
+            .resources
+            .iter()
+            .filter(is_new_and_skipped)
+            .filter(|it| it.id.type_name == id.type_name && !is_access);
+        let doubt = editors.find(is_new).or_else(|| skipped.next()).map(|heir| format!("`{}` may declare it now", heir.id));
         if let Some(why) = doubt.or_else(|| foreign_content(&context.node, recorded, claims, last_applied)) {
             kept.noted.insert(id.clone());
             notes.push(keeps(id, &why));
             continue;
         }
         if let Some(Holding { owner, held }) = others.iter().find(is_shared) {
-            kept.shared.push((owner.clone(), held.resource.clone()));
+            let stable_id =
+                admitted.modules.get(&id.type_name).and_then(|it| it.module.description().selectors.stable_id.as_ref());
+            let id_of = |recorded: &Recorded| Some(recorded.outputs.as_ref()?[stable_id?].clone());
+            if view.recorded(owner, &held.resource)?.is_some_and(|theirs| id_of(&theirs) == id_of(recorded)) {
+                kept.shared.push((owner.clone(), held.resource.clone()));
+            }
             kept.noted.insert(id.clone());
             notes.push(keeps(id, &format!("`{owner}` declares it too")));
             continue;
@@ -135,7 +211,7 @@ pub(super) fn add(
             continue;
         }
         let removal = modules.and_then(|modules| {
-            let resource = deletion((id, recorded), configuration(admitted, id, recorded, modules).as_ref(), claims, modules)?;
+            let resource = deletion((id, recorded), claims, modules)?;
             let providers = modules.providers.cloned().unwrap_or_default();
             denial(modules.module, &resource).map_or(Ok(Deletion { module: modules.module.clone(), providers, resource }), Err)
         });
@@ -151,15 +227,30 @@ pub(super) fn add(
     let has_successor = |deletion: &&Deletion| {
         recorded[&deletion.resource.id].removal.successor.as_ref().is_some_and(|new| declared.contains(new))
     };
-    let undeclared = removals.iter().filter(|deletion| !has_successor(deletion)).count();
-    // The parts of a declared resource count as one object.
-    let objects = recorded.len() - kept.old.parts.iter().filter(|part| declared.contains(&part.of)).count();
+    // The parts of a resource count as one object.
+    let whole: BTreeMap<_, _> = kept.old.parts.iter().map(|part| (&part.id, &part.of)).collect();
+    let undeclared = removals.iter().filter(|deletion| !has_successor(deletion)).map(|deletion| &deletion.resource.id);
+    let undeclared = undeclared.map(|id| whole.get(id).copied().unwrap_or(id)).collect::<BTreeSet<_>>().len();
+    let objects = recorded.len() - whole.values().filter(|of| declared.contains(*of)).count();
     if limit && undeclared * 2 > objects {
         return Err(NodeError::ManyRemovals { owner, removals: undeclared, objects }.into());
     }
     admitted.notes.extend(notes);
     extend(admitted, removals, &recorded);
     Ok(kept)
+}
+
+/// Returns true for a claim on a file with SSH keys or rules of sudo, or on a part of one.
+fn is_access_file(claim: &Claim) -> bool {
+    let path = claim.key.0.as_slice();
+    claim.domain == PATH && (claim.gives_access() || path == b"/etc/sudoers" || path.ends_with(b"/authorized_keys"))
+}
+
+/// Returns true if `heir` declares each key or rule of `recorded` again.
+fn repeats_access(heir: &Resource, recorded: &Recorded) -> bool {
+    let (old, new) = (recorded.inputs.json(), heir.state.desired().map(|desired| desired.json()).unwrap_or_default());
+    let (old, new) = (declared_lines(&old), declared_lines(&new));
+    !old.is_empty() && old.iter().all(|line| new.contains(line))
 }
 
 /// Returns true if the claim gives access, and is not one of several parts that [`dropped_parts`] finds.
@@ -203,7 +294,12 @@ fn may_take_over(resource: &Resource, id: &ResourceId, held: &[Claim]) -> bool {
 /// Returns the reason to keep a file whose content its module cannot judge, because the record has none, or only a secret.
 fn foreign_content(node: &Node, recorded: &Recorded, held: &[Claim], last_applied: i64) -> Option<String> {
     let (inputs, properties) = (recorded.inputs.json(), Properties::of_desired(&recorded.inputs.json()));
-    let path = inputs["path"].as_str().filter(|_| held.iter().any(|claim| claim.domain == PATH))?;
+    let path =
+        inputs["path"].as_str().filter(|_| held.iter().any(|claim| claim.domain == PATH) && !held.iter().any(is_access_file))?;
+    let text = || Some(String::from_utf8_lossy(&node.root().read_file(path.as_bytes(), MAX_TEXT).ok()??).into_owned());
+    if let Some(copies) = copies_of_line(&inputs, text) {
+        return (copies > 1).then(|| format!("`{path}` has the line once more"));
+    }
     let inner = properties.files.iter().flatten().map(|name| format!("{path}/{name}"));
     inner.chain([path.to_owned()]).find_map(|path| match node.size_and_time(path.as_bytes())? {
         (1.., _) if properties.has_no_content() && properties.files.is_none() => {
@@ -234,12 +330,13 @@ fn separate_old_objects(
     own: &mut ClaimsOf,
     unresolved: &BTreeMap<ResourceId, Unresolved>,
     parts: Vec<DroppedPart>,
+    left_to_rules: BTreeSet<ResourceId>,
 ) -> Kept {
     let is_deletable = |id: &ResourceId, recorded: &Recorded| {
-        recorded.removal.deletes && recorded.removal.is_created && !unresolved.contains_key(id)
+        recorded.removal.deletes && recorded.removal.is_created && !unresolved.contains_key(id) && !left_to_rules.contains(id)
     };
     let moved = moved(admitted, own, |id| recorded.get(id).is_some_and(|recorded| is_deletable(id, recorded)));
-    let mut kept = Kept { old: OldObjects { moved, parts }, ..Kept::default() };
+    let mut kept = Kept { old: OldObjects { moved, parts }, noted: left_to_rules, ..Kept::default() };
     rename(recorded, &kept.old.moved);
     rename(own, &kept.old.moved);
     let old_addresses: BTreeMap<_, _> = kept.old.moved.iter().map(|(id, old)| (id, old)).collect();
@@ -272,40 +369,53 @@ fn lies_in(inner: &Claim, outer: &Claim) -> bool {
     is_directory && inner.domain == PATH && path.is_some_and(|path| path.starts_with(b"/"))
 }
 
-/// Gives entries a new address.
+/// Gives entries a new address, all at once, since two may swap theirs.
 pub(super) fn rename<T>(entries: &mut BTreeMap<ResourceId, T>, moved: &[(ResourceId, ResourceId)]) {
-    for (from, to) in moved {
-        if let Some(entry) = entries.remove(from) {
-            entries.insert(to.clone(), entry);
-        }
-    }
+    let taken: Vec<_> = moved.iter().filter_map(|(from, to)| Some((to.clone(), entries.remove(from)?))).collect();
+    entries.extend(taken);
 }
 
-/// Returns the resources that were only renamed, with their new address: the same type has a new
-/// resource for the same object.
+/// Returns the records that pass to another address, because another resource of their type declares the object now. Those
+/// in `moved` have the address for an old object by then.
 ///
 /// # Errors
 /// If the state cannot be read.
-pub(super) fn renamed(view: &View, admitted: &Admitted) -> Result<Vec<(ResourceId, ResourceId)>, RunError> {
+pub(super) fn renamed(
+    view: &View,
+    admitted: &Admitted,
+    moved: &[(ResourceId, ResourceId)],
+) -> Result<Vec<(ResourceId, ResourceId)>, RunError> {
     let recorded = view.recorded_of(&admitted.catalog.owner)?;
-    let resources = &admitted.catalog.resources;
-    let mut new = BTreeMap::new();
-    for resource in resources.iter().filter(|resource| !recorded.contains_key(&resource.id)) {
-        if let Some(claim) = own_claim(&resource.id, resource.all_claims()) {
-            new.insert((&resource.id.type_name, claim), &resource.id);
+    let (own, _) = holders(view, &admitted.catalog.owner)?;
+    let interrupted = view.interrupted_creations(&admitted.catalog.owner)?;
+    let mut renamed = heirs(&admitted.catalog, &own, |id| recorded.contains_key(id) || interrupted.contains_key(id));
+    rename(&mut renamed, moved);
+    Ok(renamed.into_iter().chain(commands::renamed(&admitted.catalog, &recorded)).collect())
+}
+
+/// Returns the resources in the newest report of an apply.
+///
+/// # Errors
+/// If the state cannot be read.
+pub(super) fn last_report(view: &View, owner: &OwnerName) -> Result<Vec<ResourceReport>, RunError> {
+    for run in view.runs(Some(owner), RUNS_KEPT)?.into_iter().filter(|run| run.kind == RunKind::Apply) {
+        if let Some(report) = view.report(&run.run)?.and_then(|text| stored_report::decode(&run.run, &text).ok()) {
+            return Ok(report.resources);
         }
     }
-    if new.is_empty() || recorded.is_empty() {
-        return Ok(Vec::new());
-    }
-    let declared: BTreeSet<&ResourceId> = resources.iter().map(|resource| &resource.id).collect();
-    let (own, _) = holders(view, &admitted.catalog.owner)?;
-    let gone = own.iter().filter(|(id, _)| recorded.contains_key(id) && !declared.contains(id));
-    let new_address = |(id, claims): (&ResourceId, &Vec<Claim>)| {
-        let to = new.get(&(&id.type_name, own_claim(id, claims)?))?;
-        Some((id.clone(), (*to).clone()))
-    };
-    Ok(gone.filter_map(new_address).collect())
+    Ok(Vec::new())
+}
+
+/// Returns the objects that the last apply has failed to delete, with the reason.
+///
+/// # Errors
+/// If the state cannot be read.
+pub(super) fn failed_deletions(view: &View, catalog: &Catalog) -> Result<BTreeMap<ResourceId, String>, RunError> {
+    let deletes = catalog.resources.iter().any(|resource| resource.is_removal);
+    let failed = if deletes { last_report(view, &catalog.owner)? } else { Vec::new() }
+        .into_iter()
+        .filter(ResourceReport::is_failed_deletion);
+    Ok(failed.filter_map(|report| Some((report.id, report.reason?))).collect())
 }
 
 /// Returns the claims of the owner by resource, and those of all other owners.
@@ -333,31 +443,21 @@ fn modules<'m>(
     let load = || builtin_modules(&context.policy, &context.engine).map_err(|error| error.to_string());
     let builtins = builtins.get_or_init(load).as_ref().map_err(String::clone)?;
     let module = builtins.modules.get(&id.type_name);
-    let module = module.ok_or_else(|| format!("the bundle has no module `{}`", id.type_name))?;
+    let module = module
+        .ok_or_else(|| format!("neither the bundle nor the node has a module `{}` that the policy allows", id.type_name))?;
     Ok(TypeModules { module, providers: builtins.providers.get(&id.type_name) })
-}
-
-/// Returns the configuration that the manifest has for the same server as the recorded one.
-fn configuration(admitted: &Admitted, id: &ResourceId, recorded: &Recorded, modules: TypeModules<'_>) -> Option<Json> {
-    let recorded = recorded.inputs.json();
-    let recorded = recorded.get(CONFIGURATION)?;
-    let finds = &modules.module.module.description().selectors.configuration;
-    let is_same = |current: &Json| finds.iter().all(|name| current.get(name) == recorded.get(name));
-    let of_type = admitted.catalog.resources.iter().filter(|resource| resource.id.type_name == id.type_name);
-    let mut current = of_type.filter_map(|resource| resource.state.desired()?.json().get(CONFIGURATION).cloned());
-    current.find(is_same)
 }
 
 /// Returns the resource that deletes the object of `id`, or the reason why it cannot be deleted.
 /// `held` are the recorded claims.
-fn deletion(
-    (id, recorded): (&ResourceId, &Recorded),
-    configuration: Option<&Json>,
-    held: &[Claim],
-    modules: TypeModules<'_>,
-) -> Result<Resource, String> {
-    let resource = removal(id, recorded, configuration, modules)?;
-    match other_object(id, held, &resource.claims) {
+fn deletion((id, recorded): (&ResourceId, &Recorded), held: &[Claim], modules: TypeModules<'_>) -> Result<Resource, String> {
+    let resource = removal(id, recorded, modules)?;
+    // A resource that follows the home of its user claims other paths than it declares.
+    let follows_home = resource
+        .effects
+        .iter()
+        .any(|effect| effect.domain == Domain::User.as_str() && effect.qualifier.as_deref() == Some("home"));
+    match other_object(id, held, &resource.claims).filter(|_| !follows_home) {
         Some(other) if other.domain == PATH => Err(format!("a symbolic link leads from its path to `{}`", other.key)),
         Some(other) => Err(format!("it also manages `{}`", other.key)),
         None => Ok(resource),
@@ -402,17 +502,28 @@ fn extend(admitted: &mut Admitted, removals: Vec<Deletion>, recorded: &BTreeMap<
             reason,
             source: resource.source.clone(),
         };
-        let new = removal
-            .successor
-            .iter()
-            .filter(|new| declared.contains(*new))
-            .map(|new| edge(new, &resource.id, EdgeReason::Require));
+        let successor =
+            removal.successor.as_ref().and_then(|id| catalog.resources.iter().find(|it| it.id == *id && !it.is_removal));
+        let is_nested = |old: &Claim, new: &Claim| {
+            old.is_on_part_of_file()
+                && old.key == new.key
+                && (is_within(&old.qualifier, &new.qualifier) || is_within(&new.qualifier, &old.qualifier))
+        };
+        let new = successor.into_iter().filter_map(|new| match &resource.claims {
+            // A revoked key waits for nothing that may fail.
+            claims if claims.iter().any(Claim::gives_access) => None,
+            // A value is in the way of the values that are nested under its name.
+            claims if claims.iter().any(|old| new.claims.iter().any(|new| is_nested(old, new))) => {
+                Some(edge(&resource.id, &new.id, EdgeReason::Require))
+            }
+            _ => Some(edge(&new.id, &resource.id, EdgeReason::Require)),
+        });
         let later = removal.requires.intersection(&removed).map(|required| edge(&resource.id, required, EdgeReason::Require));
         let parents = parents.map(|parent| edge(&resource.id, parent, EdgeReason::Require));
         let refreshed = removal.subscribers.intersection(&declared).map(|it| edge(&resource.id, it, EdgeReason::Subscribe));
         let mut edges: Vec<Edge> = new.chain(later).chain(parents).chain(refreshed).collect();
         // Only then: a resource between the deletion and a refresh could close a cycle.
-        if removal.subscribers.is_disjoint(&declared) {
+        if removal.subscribers.is_disjoint(&declared) && !resource.claims.iter().any(Claim::gives_access) {
             let former = declared
                 .iter()
                 .filter(|id| recorded.get(*id).is_some_and(|recorded| recorded.removal.requires.contains(&resource.id)));
@@ -427,24 +538,29 @@ fn extend(admitted: &mut Admitted, removals: Vec<Deletion>, recorded: &BTreeMap<
         }
         catalog.resources.push(resource);
     }
-    // A resource that declares the same value in other words then finds it missing, and adds it in this run.
-    for removal in catalog.resources.iter().filter(|resource| resource.is_removal) {
-        for heir in catalog.resources.iter().filter(|it| !it.is_removal && may_take_over(it, &removal.id, &removal.claims)) {
-            if !leads(&catalog.edges, &heir.id, &removal.id) && !leads(&catalog.edges, &removal.id, &heir.id) {
-                let (prerequisite, dependent, source) = (removal.id.clone(), heir.id.clone(), removal.source.clone());
-                catalog.edges.push(Edge { prerequisite, dependent, reason: EdgeReason::Require, source });
-            }
+    let (removals, declared): (Vec<&Resource>, Vec<&Resource>) =
+        catalog.resources.iter().partition(|resource| resource.is_removal);
+    let has_claim = |resource: &Resource, holds: fn(&Claim) -> bool| resource.claims.iter().any(holds);
+    let mut orders = Vec::new();
+    for &removal in &removals {
+        // A resource that declares the same value in other words then finds it missing, and adds it in this run.
+        orders.extend(declared.iter().filter(|it| may_take_over(it, &removal.id, &removal.claims)).map(|heir| (removal, *heir)));
+        // An account cannot go while a service runs under it.
+        if has_claim(removal, |claim| claim.domain == Domain::User.as_str()) {
+            let units =
+                removals.iter().filter(|it| has_claim(it, |claim| claim.qualifier == REST || unit_at(&claim.key.0).is_some()));
+            orders.extend(units.map(|unit| (*unit, removal)));
+        }
+        // The undo of a command may need what goes with it, and must not take back the work of a new command.
+        if removal.claims.is_empty() {
+            let new = declared.iter().filter(|it| it.id.type_name == removal.id.type_name && !recorded.contains_key(&it.id));
+            orders.extend(removals.iter().filter(|it| !it.claims.is_empty()).chain(new).map(|later| (removal, *later)));
         }
     }
-    // An account cannot go while a service runs under it.
-    let removals = || catalog.resources.iter().filter(|resource| resource.is_removal);
-    let has_claim = |resource: &Resource, holds: fn(&Claim) -> bool| resource.claims.iter().any(holds);
-    for account in removals().filter(|it| has_claim(it, |claim| claim.domain == Domain::User.as_str())) {
-        for unit in removals().filter(|it| has_claim(it, |claim| claim.qualifier == REST || unit_at(&claim.key.0).is_some())) {
-            if !leads(&catalog.edges, &account.id, &unit.id) && !leads(&catalog.edges, &unit.id, &account.id) {
-                let (prerequisite, dependent, source) = (unit.id.clone(), account.id.clone(), unit.source.clone());
-                catalog.edges.push(Edge { prerequisite, dependent, reason: EdgeReason::Require, source });
-            }
+    for (first, later) in orders {
+        if !leads(&catalog.edges, &first.id, &later.id) && !leads(&catalog.edges, &later.id, &first.id) {
+            let (prerequisite, dependent, source) = (first.id.clone(), later.id.clone(), first.source.clone());
+            catalog.edges.push(Edge { prerequisite, dependent, reason: EdgeReason::Require, source });
         }
     }
     catalog.edges.sort_by(|left, right| left.key().cmp(&right.key()));
@@ -482,7 +598,7 @@ pub(super) fn forget(
         let removed = Retirement::new(&context.node, &id.to_string(), context.policy.denied_files()).remove_if_empty(&path.0);
         let is_named = || reports.iter().any(|report| report.id == *id && report.outcome == Outcome::Skipped);
         if !removed.is_ok_and(|is_gone| is_gone) && !is_named() {
-            let message = format!("a run has created `{path}` for {id}; it is kept, because it holds something else");
+            let message = format!("a run has created `{path}` for {id}; it is kept, because it is not empty");
             notes.push(Note { severity: Severity::Info, message, hint: None });
         }
     }

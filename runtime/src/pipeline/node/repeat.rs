@@ -86,7 +86,11 @@ pub(super) fn last_run(
 
 /// Repeats the host calls of the last apply of this bundle, under the lock of a plan.
 fn unchanged(request: &NodeRequest, opened: &mut Opened) -> Option<Unchanged> {
-    if request.health_only || request.approved.is_some() || request.save_plan.is_some() {
+    if request.health_only
+        || request.approved.is_some()
+        || request.save_plan.is_some()
+        || super::confirm::refuse_pending(request).is_err()
+    {
         return None;
     }
     let snapshot = Snapshot::open_unchecked(&location(request), &request.scratch)?;

@@ -2,27 +2,32 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use host_functions::assets::AssetSource;
 use host_functions::files::KnownContent;
+use host_functions::systemd::is_read_at_reload;
 
 use super::claims::Claims;
+use super::confirm::Confirmation;
 use super::context::{Opened, RunContext, VerifiedBundle};
 use super::error::NodeError;
 use super::migration::Records;
 use super::removals::Kept;
 use super::request::NodeRequest;
 use super::time::{milliseconds, now};
-use super::{confirm, last_run, migration, recovery, removals, saved_plans, stored_report, undeclared, undo};
+use super::{confirm, last_run, migration, recovery, removals, saved_plans, stored_modules, stored_report, undeclared, undo};
 use crate::model::catalog::{Catalog, Claim, Removed};
 use crate::model::ids::{OwnerName, ResourceId, RunId};
-use crate::model::report::{Note, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
+use crate::model::report::{Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
+use crate::model::saved_plan::Premises;
 use crate::node::admission::Admitted;
 use crate::node::apply::Observer;
-use crate::node::apply::{Pace, Preview, Recovery, Run, SecretFingerprints, SharedActions, Subscriptions, Unresolved, walk};
-use crate::node::journal::{self, Journal, JournalHandle, OpenObligation, random_run_id};
+use crate::node::apply::{
+    Approval, Pace, Preview, Recovery, Run, SecretFingerprints, SharedActions, Subscriptions, Unresolved, walk,
+};
+use crate::node::journal::{self, IntendedState, Journal, JournalHandle, OpenObligation, random_run_id};
 use crate::node::resolve::{ResolvedCatalog, RunSecrets, resolve};
 use crate::node::secrets;
 use crate::node::state::undo_logs::LogHeader;
@@ -43,13 +48,16 @@ struct NodeRun<'r> {
     bundle_content: Option<KnownContent>,
     /// Reports of the objects that are no longer declared, and cannot be deleted.
     undeletable: Vec<ResourceReport>,
+    confirmation: Arc<Confirmation>,
 }
 
 /// Records of earlier runs.
 struct EarlierRuns {
     records: Records,
     created_parts: BTreeSet<Claim>,
-    interrupted_creations: BTreeSet<ResourceId>,
+    claims_of_others: Vec<Claim>,
+    interrupted_creations: BTreeMap<ResourceId, IntendedState>,
+    failed_deletions: BTreeMap<ResourceId, String>,
     unresolved: BTreeMap<ResourceId, Unresolved>,
     failed: BTreeSet<ResourceId>,
     obligations: Vec<OpenObligation>,
@@ -68,17 +76,21 @@ pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
     run.check_release(view)?;
     run.check_origin(view)?;
     undo::refuse_interrupted(request)?;
+    let release = undo::release_of(&run.admitted, request)?;
     if !request.health_only {
-        undo::check_hold(request, run.owner(), &undo::release_of(&run.admitted, request)?, None)?;
+        undo::check_hold(request, run.owner(), &release, None)?;
     }
     run.context.node.audit().name_run(run.owner().as_str(), None);
     let secrets = run.secrets()?;
     let open = view.open_intents(Some(run.owner()))?;
     let unresolved = recovery::lost(&open);
+    stored_modules::load(&mut run.admitted, view, &run.context, &request.state_dir)?;
     let kept = removals::add(&mut run.admitted, view, &run.context, &unresolved, false)?;
     run.note_undeclared(view, &unresolved, &kept)?;
     let mut records = migration::records(view, &run.admitted)?;
+    let renamed = removals::renamed(view, &run.admitted, &kept.old.moved)?;
     removals::rename(&mut records.recorded, &kept.old.moved);
+    removals::rename(&mut records.recorded, &renamed);
     records.recorded.extend(kept.old.parts.into_iter().map(|part| (part.id, part.recorded)));
     let resolved = run.resolve(secrets)?;
     let fingerprints =
@@ -89,20 +101,28 @@ pub(super) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
         return Err(NodeError::Claims(conflicts).into());
     }
     drop(claims);
-    let obligations = view.open_obligations(run.owner())?;
+    let mut obligations = view.open_obligations(run.owner())?;
+    for owed in &mut obligations {
+        let new = renamed
+            .iter()
+            .find(|(from, _)| *from == owed.subscriber && run.admitted.catalog.resources.iter().all(|it| it.id != *from));
+        owed.subscriber = new.map_or(&owed.subscriber, |(_, to)| to).clone();
+    }
     let earlier = EarlierRuns {
         records,
         created_parts: BTreeSet::new(),
+        claims_of_others: run.claims_of_others(view)?,
         interrupted_creations: view.interrupted_creations(run.owner())?,
+        failed_deletions: removals::failed_deletions(view, &run.admitted.catalog)?,
         unresolved,
         failed: open.into_iter().map(|intent| intent.resource).collect(),
         obligations,
         spent: BTreeMap::new(),
         fingerprints,
     };
-    let resources = run.walk(resolved, earlier, None)?;
+    let (resources, premises) = run.walk(resolved, earlier, None)?;
     let report = run.report(None, resources);
-    saved_plans::write(request, view, &report)?;
+    saved_plans::write(request, view, &report, release, premises)?;
     Ok(report)
 }
 
@@ -128,13 +148,16 @@ pub(super) fn apply(
     confirm::refuse_pending(request)?;
     let (mut store, completed) = undo::complete_interrupted(store, &run.context, request)?;
     let completed = completed.map(|report| undo_note("completed an interrupted undo first", &report));
-    saved_plans::check(request, store.view(), &run.admitted)?;
     let release = undo::release_of(&run.admitted, request)?;
+    saved_plans::check(request, store.view(), &release)?;
     undo::check_hold(request, run.owner(), &release, completed.as_ref())?;
     run.admitted.notes.extend(completed);
     store.set_origin(&request.root, request.policy.is_some() && is_system(request))?;
     let secrets = run.secrets()?;
+    stored_modules::load(&mut run.admitted, store.view(), &run.context, &request.state_dir)?;
+    run.note_unread_files(store.view())?;
     let id = random_run_id();
+    run.confirmation = Arc::new(Confirmation::of(request, &id, run.context.policy.undo_limits().runs > 0));
     run.context.node.audit().name_run(run.owner().as_str(), Some(id.as_str()));
     store.begin_run(&RunStart { run: id.clone(), kind: RunKind::Apply, owner: Some(run.owner().clone()), at: milliseconds() })?;
     last_run::mark(store.view(), request, &id)?;
@@ -146,21 +169,24 @@ pub(super) fn apply(
         let kept = removals::add(&mut run.admitted, store.view(), &run.context, &recovery.unresolved, limit)?;
         run.note_undeclared(store.view(), &recovery.unresolved, &kept)?;
         let taken = run.take_claims(&mut store, &id, secrets, recovery, kept)?;
-        request.confirm_within.map_or(Ok(()), |within| confirm::arm(request, &id, within))?;
+        stored_modules::store(&run.admitted, &request.state_dir)?;
+        request.confirm_within.map_or(Ok(()), |within| run.confirmation.request(within))?;
         Ok(taken)
     });
     let (resolved, earlier, trace) = begun.map_err(|error| recovery::end_early(&mut store, &id, error))?;
     let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
     let walked = run.walk(resolved, earlier, Some(journal.handle()));
     let finished = journal.finish();
-    let (resources, mut store) = (walked?, finished?);
+    let ((mut resources, _), mut store) = (walked?, finished?);
     let leftovers = removals::forget(&mut store, &run.admitted, &run.context, &resources)?;
+    run.reload_systemd(&mut resources);
     run.admitted.notes.extend(leftovers);
     // The next run has to decide again about objects that are no longer declared.
     let trace = trace.filter(|_| run.admitted.notes.len() == notes_before);
     run.traces.write(&resources, trace.map(|trace| trace.with_admission(admission_notes, run.bundle_content)));
     let mut report = run.report(Some(id.clone()), resources);
     let has_changes = undo::end_log(&mut store, &run.context, request, &report)?;
+    stored_modules::prune(store.view(), &request.state_dir)?;
     store.put_report(&id, &stored_report::encode(&report), &report.summary())?;
     store.end_run(&id, ending(&report), milliseconds(), None)?;
     let is_undone =
@@ -170,8 +196,8 @@ pub(super) fn apply(
         let (_, _, undone) = undo::undo_locked(store, &run.context, request, &what)?;
         report.notes.push(undo_note("the run has failed, so its changes are taken back", &undone));
     }
-    report.awaits_confirmation = request.confirm_within.is_some() && has_changes && !is_undone;
-    match request.confirm_within {
+    report.awaits_confirmation = run.confirmation.within().is_some() && has_changes && !is_undone;
+    match run.confirmation.within() {
         Some(within) if report.awaits_confirmation => report.notes.push(Note {
             severity: Severity::Info,
             message: format!("the node takes this run back unless it is confirmed within {} s", within.as_secs()),
@@ -210,6 +236,7 @@ impl<'r> NodeRun<'r> {
             traces,
             bundle_content: verified.content,
             undeletable: Vec::new(),
+            confirmation: Arc::default(),
         })
     }
 
@@ -256,6 +283,42 @@ impl<'r> NodeRun<'r> {
             });
         }
         Ok(())
+    }
+
+    fn claims_of_others(&self, view: &View) -> Result<Vec<Claim>, RunError> {
+        let replaces = self.admitted.modules.values().any(|admitted| admitted.module.description().selectors.can_replace());
+        let holdings = if replaces { view.holdings(None, None)? } else { Vec::new() };
+        Ok(holdings.into_iter().filter(|holding| holding.owner != *self.owner()).map(|holding| holding.held.claim).collect())
+    }
+
+    /// Notes the files of systemd that the last apply may have written without a reload, because it was killed or has failed.
+    fn note_unread_files(&self, view: &View) -> Result<(), RunError> {
+        let last = view.runs(Some(self.owner()), 1)?.pop();
+        if last.is_some_and(|last| {
+            last.kind == RunKind::Apply && !matches!(last.ending, Some(RunEnding::Converged | RunEnding::Incomplete))
+        }) {
+            let holdings = view.holdings(Some(self.owner()), None)?;
+            let writers = holdings.iter().filter(|holding| is_read_at_reload(&holding.held.claim.key.0));
+            writers.for_each(|holding| self.context.node.systemd().note_unread(&holding.held.resource.to_string()));
+        }
+        Ok(())
+    }
+
+    /// Makes systemd read the files that have changed since its last reload. If it does not, their resources have failed.
+    fn reload_systemd(&self, reports: &mut [ResourceReport]) {
+        const TIMEOUT: Duration = Duration::from_secs(120);
+        let systemd = self.context.node.systemd();
+        let writers = systemd.take_unread_writers();
+        if !writers.is_empty()
+            && systemd.is_init()
+            && let Err(error) = systemd.daemon_reload(Instant::now() + TIMEOUT)
+        {
+            let has_converged = |report: &ResourceReport| matches!(report.outcome, Outcome::Changed | Outcome::Unchanged);
+            for report in reports.iter_mut().filter(|report| has_converged(report) && writers.contains(&report.id.to_string())) {
+                (report.outcome, report.reason) =
+                    (Outcome::Failed, Some(format!("systemd has not read its files again: {error}")));
+            }
+        }
     }
 
     fn secrets(&self) -> Result<RunSecrets, RunError> {
@@ -309,22 +372,25 @@ impl<'r> NodeRun<'r> {
         };
         let RunContext { policy, node, .. } = &self.context;
         let trace = RunTrace::new(&self.admitted, &resolved, claims.directories, &receipt, policy, node);
-        let renamed = removals::renamed(store.view(), &self.admitted)?;
+        let renamed = removals::renamed(store.view(), &self.admitted, &kept.old.moved)?;
         let keeps_claims = claims.kept.into_iter().chain(kept.denied.iter().cloned()).collect();
         store.admit(&Admission { run: id.clone(), receipt, resources: claims.taken, kept: keeps_claims, old: kept.old })?;
         secret_files::save_from_now(state_dir, node.secret_files())?;
-        store.move_records(self.owner(), &renamed)?;
+        store.move_records(id, self.owner(), &renamed)?;
         store.hand_over(&kept.shared)?;
         let mut records = migration::records(store.view(), &self.admitted)?;
         let created_parts = records.recorded.values().flat_map(|recorded| &recorded.removal.created_parts).cloned().collect();
         undeclared::forget(store, &self.admitted, &mut records.recorded, &kept.denied)?;
         let obligations = undeclared::open_obligations(store, &self.admitted)?;
         let Recovery { unresolved, spent, .. } = recovery;
-        let interrupted_creations = store.view().interrupted_creations(self.owner())?;
+        let mut interrupted_creations = store.view().interrupted_creations(self.owner())?;
+        removals::rename(&mut interrupted_creations, &renamed);
         let earlier = EarlierRuns {
             records,
             created_parts,
+            claims_of_others: self.claims_of_others(store.view())?,
             interrupted_creations,
+            failed_deletions: BTreeMap::new(),
             unresolved,
             failed: BTreeSet::new(),
             obligations,
@@ -334,15 +400,14 @@ impl<'r> NodeRun<'r> {
         Ok((resolved, earlier, trace))
     }
 
-    /// Processes every resource. Without a journal, nothing is changed.
+    /// Processes every resource. Without a journal, nothing is changed. Also returns the premises of a plan that is saved.
     fn walk(
         &self,
         resolved: ResolvedCatalog,
         earlier: EarlierRuns,
         journal: Option<JournalHandle>,
-    ) -> Result<Vec<ResourceReport>, RunError> {
-        let EarlierRuns { records, created_parts, interrupted_creations, unresolved, failed, obligations, spent, fingerprints } =
-            earlier;
+    ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), RunError> {
+        let confirmation = Arc::clone(&self.confirmation);
         let (request, catalog, runtime) = (self.request, &self.admitted.catalog, self.context.runtime.handle());
         let mut run = Run {
             mode: request.mode,
@@ -350,27 +415,31 @@ impl<'r> NodeRun<'r> {
             owner: catalog.owner.clone(),
             node: Arc::clone(&self.context.node),
             assets: Arc::clone(&resolved.assets) as Arc<dyn AssetSource>,
-            fingerprints,
+            fingerprints: earlier.fingerprints,
             journal,
-            removed_paths: removals::paths(catalog, &records.recorded),
+            removed_paths: removals::paths(catalog, &earlier.records.recorded),
             controlled_units: removals::controlled_units(catalog),
-            recorded: records.recorded,
-            created_parts,
-            unresolved,
-            failed,
-            incompatible: records.incompatible,
-            interrupted_creations,
+            recorded: earlier.records.recorded,
+            created_parts: earlier.created_parts,
+            unresolved: earlier.unresolved,
+            failed: earlier.failed,
+            incompatible: earlier.records.incompatible,
+            interrupted_creations: earlier.interrupted_creations,
+            failed_deletions: earlier.failed_deletions,
             groups: resolved.groups.clone(),
             outputs: resolved.outputs.clone(),
             preview: Preview::default(),
-            subscriptions: Subscriptions::new(&catalog.edges, &obligations),
+            subscriptions: Subscriptions::new(&catalog.edges, &earlier.obligations),
             requirements: requirements(catalog),
-            approved: request.approved.clone(),
+            approval: request.approved.as_ref().map(|plan| Approval::new(plan, &self.context.node)),
+            premises: request.save_plan.as_ref().map(|_| Mutex::default()),
+            claims_of_others: earlier.claims_of_others,
+            await_confirmation: Box::new(move |within| confirmation.request(within).map_err(|error| error.to_string())),
             shared_actions: SharedActions::default(),
             traces: Arc::clone(&self.traces),
             // A saved plan may come from `plan --full`.
             full: request.full || request.approved.is_some() || self.context.policy.reads_all_files(),
-            spent,
+            spent: earlier.spent,
         };
         if run.full {
             run.node.read_all_files();
@@ -379,10 +448,13 @@ impl<'r> NodeRun<'r> {
         let left_over = [undeclared::unresolved(&self.admitted, &run.unresolved), self.undeletable.clone()].concat();
         self.observer.begun(resolved.resources.len() + left_over.len());
         let pace = Pace { parallelism: request.parallelism, fail_fast: request.fail_fast };
-        let mut resources = walk(&Arc::new(run), catalog, resolved, pace, self.observer, runtime)?;
+        let run = Arc::new(run);
+        let mut resources = walk(&run, catalog, resolved, pace, self.observer, runtime)?;
         left_over.iter().for_each(|report| self.observer.resource(report));
         resources.extend(left_over);
-        Ok(resources)
+        let premises =
+            run.premises.as_ref().map(|saved| std::mem::take(&mut *saved.lock().unwrap_or_else(PoisonError::into_inner)));
+        Ok((resources, premises.unwrap_or_default()))
     }
 
     fn report(&self, run: Option<RunId>, resources: Vec<ResourceReport>) -> Report {

@@ -1,5 +1,6 @@
 //! Writes and reads saved plans, and compares them with the node.
 
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -7,10 +8,10 @@ use std::sync::Arc;
 
 use super::error::NodeError;
 use super::request::NodeRequest;
+use crate::model::ids::{OwnerName, ResourceId, RunId};
 use crate::model::report::Report;
-use crate::model::saved_plan::{PLAN_VERSION, SavedPlan};
-use crate::node::admission::Admitted;
-use crate::node::state::{View, machine};
+use crate::model::saved_plan::{PLAN_VERSION, Premises, SavedPlan};
+use crate::node::state::{RUNS_KEPT, RunKind, View, machine};
 use crate::pipeline::error::RunError;
 
 /// Maximum size of a plan file, in bytes.
@@ -21,9 +22,26 @@ const MAX_PLAN: u64 = 256 << 20;
 /// # Errors
 /// If the file cannot be written, or the state cannot be read.
 #[expect(clippy::disallowed_methods, reason = "writes the file that the user named")]
-pub(super) fn write(request: &NodeRequest, view: &View, report: &Report) -> Result<(), RunError> {
+pub(super) fn write(
+    request: &NodeRequest,
+    view: &View,
+    report: &Report,
+    release: String,
+    mut premises: BTreeMap<ResourceId, Premises>,
+) -> Result<(), RunError> {
     let Some(path) = &request.save_plan else { return Ok(()) };
-    let plan = SavedPlan::new(report, machine(&request.root)?, &view.recorded_by(&report.owner)?);
+    let mut runs = view.recorded_by(&report.owner)?;
+    let changing = report.resources.iter().filter(|resource| resource.is_planned()).map(|resource| &resource.id);
+    let premises =
+        changing.map(|id| (id.clone(), Premises { run: runs.remove(id), ..premises.remove(id).unwrap_or_default() })).collect();
+    let plan = SavedPlan {
+        plan_version: PLAN_VERSION,
+        machine: machine(&request.root)?,
+        release,
+        last_undo: last_undo(view, &report.owner)?,
+        report: report.clone(),
+        premises,
+    };
     let text = serde_json::to_string_pretty(&plan).expect("a plan is plain data") + "\n";
     // A new file takes the name, since another user may have put a link or a file of their own there.
     let replace = || {
@@ -36,6 +54,10 @@ pub(super) fn write(request: &NodeRequest, view: &View, report: &Report) -> Resu
         false => replace(),
     };
     Ok(written.map_err(|source| NodeError::SavePlan { path: path.clone(), source })?)
+}
+
+fn last_undo(view: &View, owner: &OwnerName) -> Result<Option<RunId>, RunError> {
+    Ok(view.runs(Some(owner), RUNS_KEPT)?.into_iter().find(|run| run.kind == RunKind::Undo).map(|run| run.run))
 }
 
 /// Reads a plan file.
@@ -58,22 +80,26 @@ pub fn read(path: &Path) -> Result<Arc<SavedPlan>, RunError> {
     }
 }
 
-/// Checks that the plan of the request was made for this bundle and node, and that no run has changed
+/// Checks that the plan of the request was made for this release and node, and that no run has changed
 /// its resources since.
 ///
 /// # Errors
 /// [`NodeError::StalePlan`] if not. Also if the state cannot be read.
-pub(super) fn check(request: &NodeRequest, view: &View, admitted: &Admitted) -> Result<(), RunError> {
+pub(super) fn check(request: &NodeRequest, view: &View, release: &str) -> Result<(), RunError> {
     let Some(plan) = &request.approved else { return Ok(()) };
     let stale = |reason: &str| Err(NodeError::StalePlan { reason: reason.to_owned() }.into());
-    if plan.owner != admitted.catalog.owner || plan.bundle != admitted.bundle.digest() {
+    // A node that has never had a secret has no key for their fingerprint, which comes last.
+    if plan.release != release && !(plan.release.ends_with(' ') && release.starts_with(&plan.release)) {
         return stale("it was made for another manifest, or for another version of it");
     }
     if plan.machine != machine(&request.root)? {
         return stale("it was made for another node");
     }
-    let runs = view.recorded_by(&plan.owner)?;
-    match plan.resources.iter().find(|(id, permitted)| runs.get(id) != permitted.run.as_ref()) {
+    if last_undo(view, &plan.report.owner)?.is_some_and(|undo| Some(undo) != plan.last_undo) {
+        return stale("a later undo has changed the node");
+    }
+    let runs = view.recorded_by(&plan.report.owner)?;
+    match plan.premises.iter().find(|(id, premises)| runs.get(id) != premises.run.as_ref()) {
         Some((id, _)) => stale(&format!("a later run has changed `{id}`")),
         None => Ok(()),
     }

@@ -75,9 +75,23 @@ pub(super) fn notes(
         let is_part = claim.is_on_part_of_file() && !claims.contains(claim);
         is_part && !admitted.catalog.resources.iter().flat_map(content_claims).any(|other| other.covers(claim))
     };
+    let (mut memberships, mut files) = (Vec::new(), Vec::new());
+    let by_id: BTreeMap<&ResourceId, &Resource> =
+        admitted.catalog.resources.iter().map(|resource| (&resource.id, resource)).collect();
     for Holding { held: HeldClaim { resource, claim }, .. } in view.holdings(Some(&admitted.catalog.owner), None)? {
         if unresolved.contains_key(&resource) || noted.contains(&resource) {
             continue;
+        }
+        if !claims.contains(&claim)
+            && let Some(current) = by_id.get(&resource).filter(|it| !it.is_removal && it.control.is_none())
+        {
+            if claim.qualifier.starts_with("member:")
+                && current.state.desired().is_some_and(|desired| desired.json()["membership"] != "exact")
+            {
+                memberships.push(format!("{resource} (member of {})", claim.key));
+            } else if is_dropped_file(view, admitted, current, &claim)? {
+                files.push((resource.clone(), claim.clone()));
+            }
         }
         let is_managed = managed.contains(&(&claim.domain, &claim.key));
         // A unit has aliases and a path may have links, which only a run finds.
@@ -95,19 +109,43 @@ pub(super) fn notes(
         }
     }
     objects.retain(|resource, claim| !same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key)));
+    let files: Vec<_> = files
+        .into_iter()
+        .filter(|(resource, claim)| same.contains(resource) && !managed.contains(&(&claim.domain, &claim.key)))
+        .collect();
     let parts = parts.iter().map(|((resource, part), claim)| format!("{resource} (`{part}` in {})", claim.key)).collect();
-    let objects = objects.iter().map(|(resource, claim)| format!("{resource} ({})", claim.key)).collect();
+    let objects = objects.into_iter().chain(files).map(|(resource, claim)| format!("{resource} ({})", claim.key)).collect();
     let deletes = view.deletes_removed(&admitted.catalog.owner)?
         || admitted.catalog.resources.iter().any(|resource| resource.removed == Removed::Delete);
     let deletion = (!deletes).then_some("`manifest { removed = \"delete\" }` lets later runs delete what they created");
     let by_hand = "remove them from their files, or declare them with `ensure = \"absent\"`";
-    let unclaimed = view.recorded_without_claims(&admitted.catalog.owner)?.into_iter().filter(|(id, _)| !declared.contains(id));
+    let unclaimed = view
+        .recorded_without_claims(&admitted.catalog.owner)?
+        .into_iter()
+        .filter(|(id, _)| !declared.contains(id) && !noted.contains(id));
     let is_declared = |inputs: &str| {
         admitted.catalog.resources.iter().any(|it| it.state.desired().is_some_and(|desired| desired.text() == inputs))
     };
     let commands =
         unclaimed.filter(|(_, inputs)| !is_declared(inputs)).map(|(id, _)| format!("{id} (what its command has done)")).collect();
-    Ok([kept(parts, Some(by_hand)), kept(objects, deletion), kept(commands, None)].concat())
+    Ok([
+        kept(parts, Some(by_hand)),
+        kept(objects, deletion),
+        kept(commands, None),
+        kept(memberships, Some("`membership = \"exact\"` removes a user from the groups that it does not list")),
+    ]
+    .concat())
+}
+
+/// Returns true for a file that an attribute of `resource` has named in the last run, such as the key of a certificate.
+fn is_dropped_file(view: &View, admitted: &Admitted, resource: &Resource, claim: &Claim) -> Result<bool, RunError> {
+    if claim.domain != PATH || !claim.qualifier.is_empty() {
+        return Ok(false);
+    }
+    let last = view.recorded(&admitted.catalog.owner, &resource.id)?.map(|recorded| recorded.inputs.json()).unwrap_or_default();
+    Ok(last
+        .as_object()
+        .is_some_and(|fields| fields.values().any(|value| value.as_str().is_some_and(|path| path.as_bytes() == claim.key.0))))
 }
 
 /// Returns a note for each object. The last one has the hint.

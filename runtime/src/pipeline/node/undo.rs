@@ -93,7 +93,9 @@ pub(super) fn undo_locked(
     undo.apply();
 
     recorder.finish().map_err(failed("write", &place))?;
-    let is_left = |step: &&Step| !step.is_change() && !step.subject.is_empty();
+    let restored: BTreeSet<&String> = undo.steps.iter().filter(|step| step.is_change()).map(|step| &step.resource).collect();
+    // A resource keeps its record if an object stays, or if a program has made all its changes.
+    let is_left = |step: &&Step| !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource));
     store.record_inverse(&own_run)?;
     store.apply_inverse(target, &undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect())?;
     let report = selection.report(Some(id.clone()), &undo.steps, started);

@@ -63,11 +63,14 @@ fn is_wanted(claim: &Claim, wanted: &str) -> bool {
 /// Looks for the resource in the reports of its manifest, the newest first.
 fn managed(view: &View, Holding { owner, held }: Holding) -> Result<Managed, RunError> {
     let mut managed = Managed { object: held.claim, owner, resource: held.resource, source: None, changed: None };
+    let former =
+        view.recorded(&managed.owner, &managed.resource)?.map(|recorded| recorded.removal.former_addresses).unwrap_or_default();
     for run in view.runs(Some(&managed.owner), RUNS_KEPT)? {
         let Some(text) = view.report(&run.run)? else { continue };
         // Reports of other versions are left out.
         let Ok(mut report) = stored_report::decode(&run.run, &text) else { continue };
-        report.resources.retain(|found| found.id == managed.resource);
+        let is_renamed = report.resources.iter().all(|found| found.id != managed.resource);
+        report.resources.retain(|found| if is_renamed { former.contains(&found.id) } else { found.id == managed.resource });
         report.notes.clear();
         let Some(found) = report.resources.first() else { continue };
         managed.source = managed.source.or_else(|| found.source.clone());

@@ -35,6 +35,7 @@ impl Guest for AllTypes {
         let differing = differing(&desired)?;
         if differing.is_empty() {
             return Ok(CheckResult::InSync(Reading {
+                validation: None,
                 observed: Some("{}".into()),
                 outputs: Some(outputs(&desired)?),
                 refreshable: false,
@@ -56,6 +57,7 @@ impl Guest for AllTypes {
             handles_refresh: false,
             planned: Vec::new(),
             validation: None,
+            stable_id: None,
         }))
     }
 

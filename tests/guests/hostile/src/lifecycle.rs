@@ -77,6 +77,7 @@ impl Guest for Hostile {
         if act == Some(Act::ClaimSuccess) || looks && is_there(&desired.path)? && answers {
             let stamp = outputs::found(desired.path.as_bytes());
             return Ok(CheckResult::InSync(Reading {
+                validation: None,
                 observed: Some(text(act, "{}".into())),
                 outputs: outputs::of(act, &stamp),
                 refreshable: false,
@@ -95,6 +96,7 @@ impl Guest for Hostile {
             handles_refresh: false,
             planned: Vec::new(),
             validation: None,
+            stable_id: None,
         }))
     }
 

@@ -95,7 +95,12 @@ impl Guest for Refreshable {
         let (changes, found) = changes(&desired)?;
         let prerequisite = is_there(&desired.beside("reload"))?.then(|| RELOAD.to_owned());
         if changes.is_empty() && prerequisite.is_none() {
-            return Ok(CheckResult::InSync(Reading { observed: None, outputs: outputs(&desired)?, refreshable: desired.active }));
+            return Ok(CheckResult::InSync(Reading {
+                validation: None,
+                observed: None,
+                outputs: outputs(&desired)?,
+                refreshable: desired.active,
+            }));
         }
         Ok(CheckResult::NeedsApply(Needed {
             action: if found.is_some() { Action::Update } else { Action::Create },
@@ -103,6 +108,7 @@ impl Guest for Refreshable {
             handles_refresh: activates(&desired, found.as_deref()),
             planned: Vec::new(),
             validation: None,
+            stable_id: None,
             work: Work::new(HeldWork(RefCell::new(desired))),
             incomplete_preview: None,
             prerequisite,

@@ -136,7 +136,7 @@ impl Evaluation {
             let error = Diagnostic::error(&block.span, format!("a role cannot contain the block `{}`", block.name));
             self.add(error.hint(format!("to set a variable to an object, write `{} = {{ … }}`", block.name)));
         }
-        if role.meta.provider.is_some() || role.meta.health.is_some() {
+        if role.meta.provider.is_some() || !role.meta.health.is_empty() {
             let error = Diagnostic::error(&role.span, "the `meta` block of a role cannot contain `provider` and `health`");
             self.add(error.hint("set them in the resources of the role".to_owned()));
         }
@@ -293,6 +293,8 @@ fn meta_in_role(own: &Meta, id: &ResourceId, outer: &Meta, member: Option<&Membe
         timeout_ms: own.timeout_ms.or(outer.timeout_ms),
         control: (if_.is_some() || unless.is_some()).then(|| Arc::new(Gate { if_, unless })),
         removed: own.removed.or(outer.removed),
+        replace: own.replace.or(outer.replace),
+        adopt: own.adopt.or(outer.adopt),
         ..own.clone()
     }
 }

@@ -10,7 +10,7 @@ use ureq::tls::{Certificate, RootCerts, TlsConfig, TlsProvider};
 use ureq::{Agent, Body, Error};
 
 use super::proxy::ProxySettings;
-use super::{AcquireError, Address};
+use super::{AcquireError, Address, Logins};
 use crate::controller::sources::RedirectError;
 
 /// Maximum number of redirects.
@@ -29,6 +29,7 @@ const MAX_VALIDATOR: usize = 256;
 pub(super) struct Client {
     agent: Agent,
     proxy: ProxySettings,
+    logins: Logins,
 }
 
 /// Address to fetch, with the check for redirects.
@@ -59,7 +60,7 @@ pub(super) struct Answer {
 }
 
 impl Client {
-    pub(super) fn new(roots: Vec<Certificate<'static>>, proxy: ProxySettings) -> Self {
+    pub(super) fn new(roots: Vec<Certificate<'static>>, proxy: ProxySettings, logins: Logins) -> Self {
         let tls = TlsConfig::builder()
             .provider(TlsProvider::Rustls)
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -81,13 +82,16 @@ impl Client {
             .timeout_per_write(Some(MAX_SILENCE))
             .max_response_header_size(MAX_HEAD)
             .build();
-        Self { agent: config.new_agent(), proxy }
+        Self { agent: config.new_agent(), proxy, logins }
     }
 
     fn ask(&self, address: &Address, rest: Option<&Rest>, deadline: Instant) -> Result<Response<Body>, AcquireError> {
         let proxy = self.proxy.of(address).map(ureq::Proxy::new).transpose();
         let proxy = proxy.map_err(|_| AcquireError::Proxy { reason: "invalid proxy URL".to_owned() })?;
-        let mut request = self.agent.get(address.as_str());
+        let mut request = self
+            .logins
+            .headers(address)
+            .fold(self.agent.get(address.as_str()), |request, (name, value)| request.header(name, value));
         if let Some(rest) = rest {
             request = request.header(header::RANGE, format!("bytes={}-", rest.from)).header(header::IF_RANGE, &rest.validator);
         }

@@ -5,6 +5,7 @@ mod address;
 mod client;
 mod download;
 mod keep;
+mod login;
 mod proxy;
 mod trust;
 
@@ -15,6 +16,7 @@ use super::{AcquireError, Acquired, Places, Progress, Settings, Stored};
 use crate::model::digest::AssetDigest;
 
 pub use address::{Address, Prefix, PrefixError};
+pub use login::Logins;
 pub use proxy::ProxySettings;
 
 use client::Client;
@@ -100,7 +102,7 @@ impl Fetcher {
         }
         let roots = trust::roots(self.settings.ca_file.as_deref())?;
         let made = Arc::new(Session {
-            client: Client::new(roots, self.settings.proxy.clone()),
+            client: Client::new(roots, self.settings.proxy.clone(), self.settings.logins.clone()),
             keep: Arc::new(Keep::open(&self.places).map_err(|source| AcquireError::Keep { source })?),
         });
         Ok(Arc::clone(session.insert(made)))

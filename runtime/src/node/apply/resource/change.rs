@@ -1,6 +1,8 @@
 //! Changes one resource: writes the intent, calls the module, verifies the result and settles the
 //! intent.
 
+use std::time::Instant;
+
 use serde_json::Value as Json;
 
 use super::Turn;
@@ -30,7 +32,7 @@ enum Applied {
 
 impl Turn<'_> {
     pub(super) async fn change(&mut self, attempt: &mut Attempt, mut reason: Reason) -> Result<(), JournalError> {
-        if !self.may_change(attempt, &reason).await? || !self.prepare_deletion() {
+        if !self.may_change(attempt, &reason).await? || !self.await_confirmation() || !self.prepare_deletion() {
             return Ok(());
         }
         self.note_missing_parts().await;
@@ -47,9 +49,14 @@ impl Turn<'_> {
         self.settle(token, applied, closes, attempt)?;
         let changed_nothing = self.report.failure.as_ref().is_some_and(|failure| failure.effect == EffectClass::BeforeChange);
         self.has_obstacle = changed_nothing && self.report.outcome == Outcome::Failed;
-        if let Some(told) = attempt.host().still_at_work() {
+        let creates = matches!(self.report.action, Action::Create | Action::Replace);
+        if creates && self.has_rules() && self.report.failure.is_some() && !changed_nothing {
+            self.started = Instant::now();
+            self.record_if_created(self.ready.managed.clone()).await?;
+        }
+        if let Some(reason) = attempt.host().still_at_work() {
             self.report.outcome = Outcome::Unresolved;
-            self.report.reason = Some(told.to_owned());
+            self.report.reason = Some(reason.to_owned());
             self.report.failure = None;
         }
         if !matches!(self.report.outcome, Outcome::Changed | Outcome::Unchanged) || owed.is_empty() {
@@ -100,8 +107,8 @@ impl Turn<'_> {
                 let ending = self.end_well(unchanged);
                 self.report.log.extend(output);
                 self.outputs.clone_from(&outputs);
-                // The earlier record of a deleted object stays until the run forgets it.
-                let record = (!self.ready.is_removal()).then(|| self.record(outputs, observed));
+                // The earlier record of an undeclared object stays until the run forgets it.
+                let record = (!self.ready.is_removal() || self.is_replacement).then(|| self.record(outputs, observed));
                 self.new_record.clone_from(&record);
                 Settlement { ending, record, detail: None, closes }
             }

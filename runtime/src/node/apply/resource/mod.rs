@@ -4,9 +4,12 @@
 //! host's gate stays closed (invariant I6). One deadline covers everything from the first check to
 //! the last settlement, including the extra instances that a shared action requires.
 
+mod approval;
 mod change;
+mod identity;
 mod irreversible;
 mod parts;
+mod pending;
 mod prerequisite;
 mod record;
 mod refresh;
@@ -15,9 +18,11 @@ mod replace;
 mod trace;
 mod validate;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Instant;
 
+use host_functions::access::PATH;
 use host_functions::processes::native::ControlGroup;
 use serde_json::Value as Json;
 
@@ -25,13 +30,13 @@ use super::run::Run;
 use super::verdict::Verdict;
 use super::{denials, group, health, verdict};
 use crate::engine::{Attempt, AttemptError, CallError, CheckResult, GuestChange, Needed, Reading, Reason};
-use crate::model::catalog::Claim;
+use crate::model::catalog::{Claim, REST};
 use crate::model::health::{HealthReport, HealthStatus};
+use crate::model::key::Key;
 use crate::model::report::{Action, Change, Outcome, Phase, ResourceReport, RunMode};
 use crate::node::journal::{JournalError, Recorded};
 use crate::node::policy::Refusal;
 use crate::node::resolve::{DeferredResource, ResolvedResource};
-use replace::RecordedObject;
 pub(super) use trace::repeated_check;
 
 /// Processes `ready` and returns the result.
@@ -45,6 +50,7 @@ pub(super) async fn take(run: &Arc<Run>, ready: &ResolvedResource) -> Result<End
     turn.trace_next_check().await;
     turn.note_replacement();
     turn.check_health();
+    turn.save_premises();
     if turn.report.outcome == Outcome::WouldChange {
         turn.outputs = turn.lasting_outputs();
     }
@@ -65,6 +71,7 @@ pub(super) async fn take_deferred(run: &Arc<Run>, deferred: &DeferredResource) -
     };
     let mut ended = match resolved {
         Ok(ready) => take(run, &ready).await?,
+        Err(report) if report.outcome == Outcome::CannotPlan => pending::compare_known_inputs(run, deferred, *report).await,
         Err(report) => Ended { report: *report, outputs: None, has_obstacle: false },
     };
     ended.report.duration_us = microseconds(started);
@@ -102,6 +109,8 @@ fn microseconds(since: Instant) -> u64 {
 struct Turn<'a> {
     run: &'a Arc<Run>,
     ready: &'a ResolvedResource,
+    /// State that an earlier run has left.
+    recorded: Option<Cow<'a, Recorded>>,
     /// Start of the deadline.
     started: Instant,
     /// Time just before the last check, on the clock of `SharedActions`.
@@ -115,8 +124,16 @@ struct Turn<'a> {
     has_obstacle: bool,
     /// True if this turn deletes the object that another one replaces.
     is_replacement: bool,
-    /// True if the object is not the recorded one, and needs no change.
+    /// True if another object than the recorded one has its name, and the resource manages that from now on.
     is_adopted: bool,
+    /// True if the recorded object gives way to one with another name, or in another place.
+    is_relocation: bool,
+    /// Stable id of the object that the last check has found.
+    found_id: Option<String>,
+    /// Stable id of the adopted object that this turn deletes for a replacement.
+    adopted_id: Option<String>,
+    /// Files whose content the planned change replaces or deletes.
+    written_files: Vec<Key>,
     /// Changes for which the old object was deleted.
     replaced: Option<Vec<Change>>,
     /// True if the calls of the last check could be repeated, but its arguments or answers are outdated.
@@ -144,6 +161,7 @@ impl<'a> Turn<'a> {
         Self {
             run,
             ready,
+            recorded: run.recorded.get(ready.id()).map(Cow::Borrowed),
             started,
             checked: 0,
             delivered: Vec::new(),
@@ -153,6 +171,10 @@ impl<'a> Turn<'a> {
             has_obstacle: false,
             is_replacement: false,
             is_adopted: false,
+            is_relocation: false,
+            found_id: None,
+            adopted_id: None,
+            written_files: Vec::new(),
             replaced: None,
             needs_trace: false,
             new_record: None,
@@ -176,6 +198,7 @@ impl<'a> Turn<'a> {
             self.fail(verdict::refused(self.module(), Phase::Check, why.clone(), None, &verdict::Seen::default()));
             return Ok(());
         }
+        self.recover_record().await?;
         if self.keeps_object().await {
             return Ok(());
         }
@@ -219,16 +242,17 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Runs the health check, if the resource has one and is in its desired state. A dry run
-    /// (noop) only reports the check as pending.
+    /// Runs the health checks, if the resource is in its desired state. A dry run (noop) only reports them as pending.
     fn check_health(&mut self) {
-        let Some(health) = self.ready.health() else { return };
+        if self.ready.health().is_empty() {
+            return;
+        }
         match (self.report.outcome, self.run.mode) {
             (Outcome::Unchanged | Outcome::WouldChange, RunMode::Noop) if !self.run.health_only => {
                 self.report.health = Some(HealthReport { status: HealthStatus::Pending, tries: 0, message: None });
             }
             (Outcome::Unchanged | Outcome::Changed, _) => {
-                let found = health::check(&self.run.node, health);
+                let Some(found) = health::check_all(&self.run.node, self.ready.health()) else { return };
                 if !found.status.is_well() {
                     self.report.outcome = Outcome::Failed;
                     self.report.reason = Some(format!("the health check is {}", found.status.as_str()));
@@ -260,39 +284,11 @@ impl<'a> Turn<'a> {
             self.fail(verdict);
             return Ok(Next::Over);
         }
-        let object = self.identified(object, &result);
-        self.is_adopted = matches!(object, RecordedObject::Other(_));
-        if self.is_adopted && matches!(result, Ok(CheckResult::InSync(_))) {
-            self.report
-                .log
-                .push("warning: another object with the declared attributes has taken the place of the recorded one".to_owned());
-        }
-        match object {
-            RecordedObject::Other(verdict) if !matches!(result, Ok(CheckResult::InSync(_))) => {
+        match self.replacing_changes(object, &result) {
+            Ok(changes) if changes.is_empty() => {}
+            Ok(changes) => return self.replace(attempt, changes, &result).await,
+            Err(verdict) => {
                 self.fail(verdict);
-                return Ok(Next::Over);
-            }
-            _ => {}
-        }
-        if let Some(verdict) = self.replaces_foreign_object(&result) {
-            self.fail(verdict);
-            return Ok(Next::Over);
-        }
-        match self.replacing_changes(&object, &result) {
-            Ok(changes) if !changes.is_empty() => {
-                // The old object must still be there if the new one is not valid.
-                if let Ok(CheckResult::NeedsApply(needed @ Needed { validation: Some(validation), .. })) = &result
-                    && let Err(verdict) = self.validate(attempt, validation, needed)
-                {
-                    (self.report.action, self.report.changes) = (Action::Replace, changes);
-                    self.fail(verdict);
-                    return Ok(Next::Over);
-                }
-                return self.replace(changes).await;
-            }
-            Ok(_) => {}
-            Err(error) => {
-                self.fail(verdict::refused(self.module(), Phase::Check, error.to_string(), None, &denials::of(attempt)));
                 return Ok(Next::Over);
             }
         }
@@ -325,6 +321,8 @@ impl<'a> Turn<'a> {
         (self.report.action, self.report.incomplete_preview, self.report.drift) = (Action::Unchanged, None, false);
         self.report.outcome = Outcome::Unchanged;
         self.outputs.clone_from(&reading.outputs);
+        self.warn_of_foreign_object();
+        self.warn_of_earlier_command();
         let refreshable = reading.refreshable;
         self.keep_unchanged(reading)?;
         self.refresh_in_sync(attempt, refreshable, reason).await
@@ -337,7 +335,7 @@ impl<'a> Turn<'a> {
             return Ok(Next::Over);
         }
         if let Some(validation) = &needed.validation
-            && let Err(verdict) = self.validate(attempt, validation, &needed)
+            && let Err(verdict) = self.validate(attempt, validation, &needed.planned)
         {
             self.fail(verdict);
             self.note_obstacle();
@@ -358,22 +356,20 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Returns the verdict on a change that the saved plan of the run does not have. The plan has a
-    /// replacement as one change.
-    fn not_approved(&self) -> Option<Verdict> {
-        let plan = self.run.approved.as_ref().filter(|_| !self.is_replacement && self.replaced.is_none())?;
-        let selectors = &self.ready.module().description().selectors;
-        let reason = plan.forbids(&self.report, selectors)?;
-        let hint = Some("plan again, and apply the new plan".to_owned());
-        Some(verdict::refused(self.module(), Phase::Check, reason, hint, &verdict::Seen::default()))
-    }
-
     fn note_needed(&mut self, needed: &Needed, attempt: &mut Attempt) {
         self.report.action = needed.action;
         self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
         self.report.irreversible = self.irreversible(needed).filter(|_| self.run.mode == RunMode::Noop);
         let show = self.run.mode == RunMode::Noop || needed.action != Action::Create;
-        self.report.changes = needed.changes.iter().map(|change| told(change, show, attempt)).collect();
+        self.report.changes = needed.changes.iter().map(|change| reported(change, show, attempt)).collect();
+        self.written_files = needed.changes.iter().filter_map(|change| Some(change.content.as_ref()?.path.clone())).collect();
+        // A resource with such claims deletes only its own files of a directory, or none.
+        let is_selective = self.ready.claims().any(|claim| claim.qualifier == REST || claim.is_on_part_of_file());
+        if matches!(needed.action, Action::Delete | Action::Replace) && !is_selective {
+            let paths = self.ready.claims().filter(|claim| claim.domain == PATH && !claim.key.0.ends_with(b"/**"));
+            self.written_files.extend(paths.map(|claim| claim.key.clone()));
+        }
+        self.warn_of_earlier_command();
         let (desired, component) = (&self.ready.managed, self.ready.module().digest());
         let fingerprint = self.run.fingerprints.of(self.ready);
         let is_drift = |recorded: &Recorded| recorded.difference_is_drift(desired, &component, fingerprint.as_deref());
@@ -404,6 +400,11 @@ impl<'a> Turn<'a> {
         Ok(false)
     }
 
+    /// Returns the verdict on a change that the host does not make.
+    fn refusal(&self, message: String, hint: &str) -> Verdict {
+        verdict::refused(self.module(), Phase::Check, message, Some(hint.to_owned()), &verdict::Seen::default())
+    }
+
     fn module(&self) -> &str {
         self.ready.id().type_name.as_str()
     }
@@ -427,7 +428,7 @@ impl<'a> Turn<'a> {
 
 /// Converts a change for the report. If `show` is set, includes the text difference of its
 /// content.
-fn told(change: &GuestChange, show: bool, attempt: &mut Attempt) -> Change {
+fn reported(change: &GuestChange, show: bool, attempt: &mut Attempt) -> Change {
     let diff = change.content.as_ref().filter(|_| show).and_then(|content| denials::text_diff(attempt, content));
     // Values from a file are as private as its difference.
     let is_hidden = change.content.is_some() && !diff.as_ref().is_some_and(|diff| diff.starts_with("@@"));

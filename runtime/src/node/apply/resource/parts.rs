@@ -17,7 +17,8 @@ impl Turn<'_> {
         has_only_parts && self.ready.provider.is_none() && {
             let desired = self.ready.desired.json();
             let mut names = self.ready.module().description().naming_attributes();
-            desired["ensure"] != ABSENT && names.any(|attribute| desired[&attribute.name].is_array())
+            desired["ensure"] != ABSENT
+                && names.any(|attribute| desired[&attribute.name].is_array() || desired[&attribute.name].is_object())
         }
     }
 

@@ -3,13 +3,15 @@
 use serde_json::Value as Json;
 
 use super::Turn;
+use crate::declaration::comparison::Comparison;
 use crate::engine::{Prior, Reading, canonical_json};
 use crate::model::canonical::CanonicalJson;
 use crate::model::catalog::Removed;
+use crate::model::conventions::have_same_effect;
 use crate::model::description::{ABSENT, Description};
 use crate::model::desired_state::DesiredState;
 use crate::model::key::Key;
-use crate::model::report::{Action, RunMode};
+use crate::model::report::{Action, Outcome, RunMode};
 use crate::node::journal::{JournalError, Recorded, Removal};
 
 impl Turn<'_> {
@@ -31,10 +33,12 @@ impl Turn<'_> {
         let is_created = match self.report.action {
             Action::Create => true,
             Action::Delete => false,
+            _ if self.ready.resource().adopts && !self.is_absent() => true,
+            _ if self.report.outcome == Outcome::Changed && self.is_command() => true,
             _ if self.is_adopted => false,
             _ => match self.recorded() {
                 Some(recorded) => recorded.removal.is_created && self.names_object_of(recorded),
-                None => self.run.interrupted_creations.contains(self.ready.id()),
+                None => !self.has_rules() && self.run.interrupted_creations.contains_key(self.ready.id()),
             },
         };
         let mut removal = Removal { is_created, created_parts: self.created_parts(is_created), ..Removal::default() };
@@ -43,6 +47,7 @@ impl Turn<'_> {
         let exists = |path: &&Key| self.report.action == Action::Unchanged || self.run.node.path_exists(&path.0).unwrap_or(true);
         let new = self.created_paths.iter().cloned().map(Key);
         removal.created_paths = earlier.into_iter().flatten().filter(exists).cloned().chain(new).collect();
+        removal.former_addresses = self.recorded().map(|recorded| recorded.removal.former_addresses.clone()).unwrap_or_default();
         self.add_account(&mut removal);
         if self.ready.removed() == Removed::Delete {
             removal.deletes = true;
@@ -54,10 +59,21 @@ impl Turn<'_> {
 
     /// Returns true if the resource still manages the object of `recorded`, and not its absence.
     pub(super) fn names_object_of(&self, recorded: &Recorded) -> bool {
-        let (desired, earlier) = (self.ready.desired.json(), self.desired_of(recorded));
-        let mut names = self.ready.module().description().naming_attributes();
-        let is_absent = desired.get("ensure").and_then(Json::as_str) == Some(ABSENT);
-        !is_absent && names.all(|attribute| desired.get(&attribute.name) == earlier.json().get(&attribute.name))
+        let (last, desired) = (self.desired_of(recorded).json(), self.ready.desired.json());
+        let is_same = || match self.is_command() {
+            true => have_same_effect(&last, &desired),
+            false => self.has_recorded_id() || Comparison(self.ready.module()).has_same_name(&last, &desired),
+        };
+        last["ensure"] != ABSENT && desired["ensure"] != ABSENT && is_same()
+    }
+
+    /// Returns true if the resource has no object but the effect of a command.
+    pub(super) fn is_command(&self) -> bool {
+        self.ready.resource().any_program("run").is_some() && self.ready.claims().next().is_none()
+    }
+
+    pub(super) fn is_absent(&self) -> bool {
+        self.ready.desired.json()["ensure"] == ABSENT
     }
 
     /// Records a resource that needed no change, so that the next run can detect drift.
@@ -75,7 +91,7 @@ impl Turn<'_> {
     }
 
     pub(super) fn recorded(&self) -> Option<&Recorded> {
-        self.run.recorded.get(self.ready.id())
+        self.recorded.as_deref()
     }
 
     /// Returns the recorded desired state without the part of the provider.
@@ -91,7 +107,10 @@ impl Turn<'_> {
 
     pub(super) fn prior(&self) -> Option<Prior> {
         let version = self.ready.module().description().schema_version;
-        self.recorded().filter(|recorded| recorded.schema_version == version).map(|recorded| self.prior_of(recorded))
+        let is_of_object = self.replaced.is_none() && self.adopted_id.is_none();
+        self.recorded()
+            .filter(|recorded| is_of_object && recorded.schema_version == version)
+            .map(|recorded| self.prior_of(recorded))
     }
 
     pub(super) fn prior_of(&self, recorded: &Recorded) -> Prior {

@@ -7,12 +7,19 @@ use host_functions::accounts::User;
 use host_functions::retire::{Retirement, unit_at};
 
 use super::Turn;
-use super::replace::RecordedObject;
+use super::identity::other_object;
 use crate::engine::{CheckResult, Reason};
-use crate::model::catalog::{Claim, REST};
+use crate::model::canonical::CanonicalJson;
+use crate::model::catalog::{Claim, Control, Program, REST};
+use crate::model::conventions::refers_to;
+use crate::model::ids::ResourceId;
 use crate::model::key::Key;
-use crate::model::report::{Action, Outcome, ResourceReport, RunMode};
+use crate::model::report::{Action, EffectClass, Outcome, ResourceReport, RunMode};
 use crate::node::journal::Removal;
+use crate::node::resolve::is_of_configuration;
+
+/// Directories in which a file with the name of a user has that user's mail or jobs.
+const SPOOLS: [&str; 4] = ["/var/mail", "/var/spool/mail", "/var/spool/cron/crontabs", "/var/spool/cron"];
 
 impl Turn<'_> {
     fn is_undeclared(&self) -> bool {
@@ -48,7 +55,8 @@ impl Turn<'_> {
         removal.earlier_group = earlier.map_or(self.earlier_group, |earlier| earlier.earlier_group);
         removal.created_paths.clear();
         let changes_id = self.report.changes.iter().any(|change| change.after == removal.user_id.map(Into::into));
-        removal.is_created &= changes_id || earlier.is_none_or(|earlier| earlier.user_id == removal.user_id);
+        removal.is_created &=
+            self.ready.resource().adopts || changes_id || earlier.is_none_or(|earlier| earlier.user_id == removal.user_id);
     }
 
     /// Ends the turn and returns true if the object stays.
@@ -65,8 +73,57 @@ impl Turn<'_> {
             self.end(Outcome::Skipped, Action::Skip, "no longer declared, kept because another account has its name".to_owned());
             return true;
         }
+        if let Some(other) = self.dependent() {
+            self.keep(&format!("`{other}` still names it"));
+            return true;
+        }
+        if self.lacks_secret() {
+            self.keep("its deletion needs a sensitive value, which no run records; declare it with `ensure = \"absent\"`");
+            return true;
+        }
         let reason = self.reason_to_keep().await;
         reason.map(|reason| self.keep(&reason)).is_some()
+    }
+
+    /// Returns a declared resource that needs the object of this deletion.
+    fn dependent(&self) -> Option<ResourceId> {
+        let mut whole =
+            self.ready.claims().filter(|claim| claim.qualifier.is_empty() && !claim.gives_access() && self.exists(claim));
+        whole.find_map(|claim| {
+            let name = claim.key.to_string();
+            let needs_it = |state: &CanonicalJson| state.text().contains(&name) && refers_to(&state.json(), claim);
+            let mut ungated =
+                self.ready.other_resources().filter(|other| other.control.as_deref().is_none_or(Control::is_constant));
+            ungated.find(|other| other.state.desired().is_some_and(needs_it)).map(|other| other.id.clone())
+        })
+    }
+
+    fn exists(&self, claim: &Claim) -> bool {
+        let (node, name) = (&self.run.node, claim.key.to_string());
+        match claim.domain.as_str() {
+            PATH => node.path_exists(&claim.key.0).unwrap_or(true),
+            domain if domain == Domain::User.as_str() => !matches!(node.user(&name), Ok(None)),
+            _ => !matches!(node.group(&name), Ok(None)),
+        }
+    }
+
+    /// Says that no run will take back what a command has done, if the resource declares another one in its place.
+    pub(super) fn warn_of_earlier_command(&mut self) {
+        let Some(last) = self.recorded().filter(|it| self.is_command() && it.removal.is_created) else { return };
+        if !last.inputs.json()["undo"].is_null() && !self.is_absent() && !self.names_object_of(last) {
+            self.report.log.push("warning: what the earlier command has done stays: this one has another effect, so no removal runs the earlier `undo`".to_owned());
+        }
+    }
+
+    /// Returns true if the configuration or a program of the deletion has a sensitive value that this run does not know.
+    fn lacks_secret(&self) -> bool {
+        let has_secret =
+            |program: &Program| program.line.iter().chain(program.environment.iter().map(|(_, it)| it)).any(Option::is_none);
+        let is_passed = self.ready.semantics().programs.iter().any(has_secret);
+        self.ready
+            .secrets
+            .iter()
+            .any(|slot| (is_passed || is_of_configuration(slot)) && self.run.fingerprints.secrets.slot(slot).is_none())
     }
 
     /// Reports an object that should have gone. An account is locked instead.
@@ -81,7 +138,7 @@ impl Turn<'_> {
         });
         let claim = self.ready.claims().find(|claim| claim.qualifier.is_empty()).or(self.ready.claims().next());
         let log = lock.into_iter().chain(std::mem::take(&mut self.report.log)).collect();
-        self.report = ResourceReport { log, ..ResourceReport::kept(self.ready.id().clone(), why, &self.run.owner, claim) };
+        self.report = ResourceReport { log, ..ResourceReport::undeleted(self.ready.id().clone(), why, &self.run.owner, claim) };
     }
 
     /// Returns an entry of the resource's directory that no resource of this run deletes.
@@ -163,39 +220,53 @@ impl Turn<'_> {
         self.run.node.user(&self.account()?).ok()?
     }
 
-    /// Completes a deletion. `leaver` is the account as it was before.
+    /// Completes a deletion, or reports that the object stays. `leaver` is the account as it was before.
     pub(super) fn finish_deletion(&mut self, leaver: Option<User>) {
-        if !self.is_undeclared() || self.run.mode == RunMode::Noop {
+        if !self.is_undeclared() {
             return;
         }
+        let failure = self.report.failure.as_ref();
+        let has_changed_nothing =
+            failure.is_some_and(|failure| failure.effect == EffectClass::BeforeChange) && self.run.approval.is_none();
         let mut retirement = self.retirement();
         match (self.report.outcome, leaver) {
             (Outcome::Changed, Some(user)) => {
-                if let Some((name, id)) = self.account().zip(self.recorded().and_then(|recorded| recorded.removal.earlier_group))
-                {
+                let name = self.account().unwrap_or_default();
+                let is_own_group = |claim: &Claim| claim.domain == Domain::Group.as_str() && claim.key.0 == name.as_bytes();
+                let declared_group = self.ready.declared_by_others().any(is_own_group).then_some(user.group);
+                if let Some(id) = self.recorded().and_then(|recorded| recorded.removal.earlier_group).or(declared_group) {
                     let error = retirement.keep_group(&name, id).err();
                     self.report
                         .log
                         .extend(error.map(|error| format!("warning: the group {name} is gone with the user: {error}")));
                 }
-                for path in self.run.removed_paths.iter().map(Vec::as_slice).chain([user.home.as_bytes()]) {
-                    let error = retirement.close_directory(path, user.id).err();
+                let home = Key::from(user.home.as_str());
+                if self.ready.declared_by_others().any(|claim| claim.domain == PATH && claim.key == home) {
+                    self.report
+                        .log
+                        .push(format!("warning: `{home}` passes to no other user; give it to the new one with `permissions`"));
+                }
+                let spooled = SPOOLS.map(|directory| format!("{directory}/{name}").into_bytes());
+                for path in self.run.removed_paths.iter().chain(&spooled).chain([&home.0]) {
+                    let error = retirement.give_to_root(path, user.id).err();
                     self.report
                         .log
                         .extend(error.map(|error| format!("warning: a later user with this id gets its files: {error}")));
                 }
             }
-            (Outcome::Changed, None)
-                if (self.ready.claims().any(|claim| unit_at(&claim.key.0).is_some())
-                    || !self.report.prerequisites.is_empty())
-                    && self.run.node.systemd().is_init() =>
+            (Outcome::Failed | Outcome::Refused, leaver)
+                if has_changed_nothing || (leaver.is_some() && self.report.outcome == Outcome::Failed) =>
             {
-                retirement.reload_units();
+                self.keep(&failure.map(|failure| failure.message.clone()).unwrap_or_default());
+                self.report.action = if self.run.mode == RunMode::Apply { Action::Delete } else { Action::Skip };
+                self.has_obstacle &= leaver.is_none();
             }
-            (Outcome::Failed, Some(_)) => {
-                let why = self.report.failure.as_ref().map(|failure| failure.message.clone()).unwrap_or_default();
-                self.keep(&why);
-                self.has_obstacle = false;
+            (Outcome::WouldChange, _) if let Some(reason) = self.run.failed_deletions.get(self.ready.id()) => {
+                (self.report.outcome, self.report.reason) = (Outcome::Kept, Some(reason.clone()));
+                self.report.log.push("the last apply has found that; the next one tries again".to_owned());
+            }
+            (Outcome::CannotPlan, None) if self.run.mode == RunMode::Apply => {
+                self.keep(&self.report.reason.clone().unwrap_or_default())
             }
             _ => {}
         }
@@ -204,15 +275,24 @@ impl Turn<'_> {
     /// Returns the reason to keep the object of a resource that is no longer declared, if the object
     /// differs from what the last run recorded.
     async fn reason_to_keep(&self) -> Option<String> {
-        // Sensitive values are not recorded, so an object with such values cannot be compared.
-        let recorded =
-            self.recorded().filter(|recorded| recorded.secrets.is_none() && !self.ready.claims().any(Claim::gives_access))?;
+        // Access always ends, and a command has no state to compare.
+        let recorded = self.recorded().filter(|_| !self.is_command() && !self.ready.claims().any(Claim::gives_access))?;
+        // Sensitive values are not recorded, so an object with such values cannot be compared. Credentials are not part of it.
+        let has_only_credentials = !self.ready.secrets.is_empty() && self.ready.secrets.iter().all(is_of_configuration);
+        let is_comparable = recorded.secrets.is_none() || has_only_credentials;
+        if !is_comparable && self.selectors().stable_id.is_none() {
+            return None;
+        }
+        let last =
+            if is_comparable { self.with_current_credentials(self.desired_of(recorded)) } else { self.ready.desired.clone() };
         let mut attempt = self.attempt().await.ok()?;
-        let reason = Reason { prior: self.prior(), ..Reason::default() };
         let object = self.recorded_object(&mut attempt).await;
-        let found = attempt.check(&self.desired_of(recorded), &reason).await;
-        match (object.map(|object| self.identified(object, &found)), found) {
-            (Ok(RecordedObject::Other(verdict)) | Err(verdict), _) => Some(verdict.failure.message),
+        let found = attempt.check(&last, &Reason { prior: self.prior(), ..Reason::default() }).await;
+        match (object.map(|object| self.finds_other(&object, &found)), found) {
+            (Err(verdict), _) => Some(verdict.failure.message),
+            (Ok(true), _) => Some(other_object(self.selectors())),
+            (_, Err(_)) if recorded.secrets.is_some() => None,
+            _ if !is_comparable => None,
             (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {
                 let attributes: Vec<&str> = needed.changes.iter().map(|change| change.attribute.as_str()).collect();
                 Some(format!("somebody has changed it since the last run ({})", attributes.join(", ")))

@@ -3,179 +3,223 @@
 //! Both halves are changes of their own, each with its intent. A run that is killed between them
 //! leaves a record without an object, so the next one creates it.
 
-use serde_json::Value as Json;
-
+use super::identity::{ADOPT, RecordedObject, other_object};
 use super::{Next, Turn};
-use crate::engine::{
-    Attempt, AttemptError, CallError, CheckResult, DefinitionError, Fault, GuestChange, Module, Prior, on_large_stack,
-};
+use crate::declaration::comparison::{Comparison, selected};
+use crate::engine::{Attempt, AttemptError, CheckResult, DefinitionError};
 use crate::model::catalog::Claim;
-use crate::model::description::{CONFIGURATION, Selectors};
-use crate::model::report::{Action, Change, Outcome, Phase, RunMode};
+use crate::model::description::ABSENT;
+use crate::model::report::{Action, Change, EffectClass, Outcome, Phase, RunMode};
 use crate::node::apply::verdict::{self, Seen, Verdict};
-use crate::node::journal::{JournalError, Recorded};
-
-/// The object that has the name of the recorded one.
-pub(super) enum RecordedObject {
-    /// There is no record, or the type has no stable ids.
-    Unknown,
-    /// The recorded object no longer exists.
-    Gone,
-    /// The recorded object, with its current outputs.
-    Same(Json),
-    /// Another object. It may stay as it is, but no run can change it.
-    Other(Verdict),
-}
-
-/// Reason of a change that replaces the object.
-const REPLACES: &str = "cannot be changed in place";
-
-/// Reason for keeping an object that must be replaced.
-const NOT_CREATED: &str = "no run of this node created it";
+use crate::node::journal::JournalError;
+use crate::node::resolve::ResolvedResource;
 
 impl Turn<'_> {
-    /// Finds out if the recorded object still exists.
+    /// Returns the changes for which the host must replace the object, after a check with this result.
     ///
     /// # Errors
-    /// If the module cannot read it.
-    pub(super) async fn recorded_object(&self, attempt: &mut Attempt) -> Result<RecordedObject, Verdict> {
-        let Some(id) = &self.selectors().stable_id else { return Ok(RecordedObject::Unknown) };
-        let Some(prior) = self.prior().filter(|prior| prior.outputs.is_some()) else { return Ok(RecordedObject::Unknown) };
-        let read = if prior.inputs == self.ready.desired || self.ready.is_removal() {
-            attempt.read(&prior).await
-        } else {
-            self.read_recorded(&prior).await
-        };
-        let observed = read.map_err(|error| verdict::of_error(self.module(), Phase::Check, error, &Seen::default()))?;
-        let is_same = |observed: &Json| observed.get(id) == prior.outputs.as_ref().and_then(|outputs| outputs.get(id));
-        match observed {
-            Some(observed) if !self.may_have_created() && !is_same(&observed) => Ok(self.other_object()),
-            observed => Ok(observed.map_or(RecordedObject::Gone, RecordedObject::Same)),
-        }
-    }
-
-    /// Takes the result of the check into account. A type that looks objects up by their id finds another one only by its name.
-    pub(super) fn identified(&self, object: RecordedObject, result: &Result<CheckResult, AttemptError>) -> RecordedObject {
-        let finds_object = match result {
-            Ok(CheckResult::InSync(reading)) => reading.outputs.is_some(),
-            Ok(CheckResult::NeedsApply(needed)) => needed.action != Action::Create,
-            _ => false,
-        };
-        let has_same_name = self.ready.is_removal() || self.own_record().is_some();
-        let is_other = matches!(object, RecordedObject::Gone) && finds_object && has_same_name && !self.may_have_created();
-        if is_other { self.other_object() } else { object }
-    }
-
-    fn other_object(&self) -> RecordedObject {
-        let id = self.selectors().stable_id.as_deref().unwrap_or_default();
-        let message = format!("another object has the same name: its `{id}` is not the recorded one");
-        let release = self.ready.claims().next().map(|claim| {
-            let Claim { domain, key, .. } = claim;
-            format!("; to manage it instead, run `runtime release {} {domain}:{key}`", self.run.owner)
-        });
-        let hint = Some(format!("rename or delete that object{}", release.unwrap_or_default()));
-        RecordedObject::Other(verdict::refused(self.module(), Phase::Check, message, hint, &Seen::default()))
-    }
-
-    /// Returns true if an interrupted or failed run may have created an object that is not on record.
-    fn may_have_created(&self) -> bool {
-        let is_recorded = self.recorded().is_some_and(|recorded| recorded.converged);
-        !is_recorded && self.run.interrupted_creations.contains(self.ready.id())
-    }
-
-    /// Reads the recorded object with the effects that it had. Its resource may name another one now.
-    async fn read_recorded(&self, prior: &Prior) -> Result<Option<Json>, AttemptError> {
-        let removal = self.recorded().and_then(|recorded| self.ready.removal(recorded).ok());
-        let ready = removal.as_ref().unwrap_or(self.ready);
-        Turn::new(self.run, ready, self.started).attempt().await?.read(prior).await
-    }
-
-    /// Returns the changes for which the host must replace the object, after a check with this result.
+    /// If the check has found an object that the resource may not change in this way.
     pub(super) fn replacing_changes(
-        &self,
-        object: &RecordedObject,
+        &mut self,
+        object: RecordedObject,
         result: &Result<CheckResult, AttemptError>,
-    ) -> Result<Vec<Change>, DefinitionError> {
-        let observed = match object {
-            RecordedObject::Unknown | RecordedObject::Gone => None,
-            RecordedObject::Same(outputs) => Some(outputs),
-            RecordedObject::Other(_) => return Ok(Vec::new()),
+    ) -> Result<Vec<Change>, Verdict> {
+        let needed = match result {
+            Ok(CheckResult::InSync(_)) => None,
+            Ok(CheckResult::NeedsApply(needed)) => Some(needed),
+            _ => return Ok(Vec::new()),
         };
-        let selectors = self.selectors();
-        if !selectors.can_replace() || self.replaced.is_some() || self.ready.is_removal() {
+        self.found_id = self.id_found_by(result);
+        let (action, adopts) = (needed.map_or(Action::Unchanged, |needed| needed.action), self.ready.resource().adopts);
+        let (relocating, is_same_claim) = self.relocating_changes(&object)?;
+        if self.is_absent() && is_same_claim && !relocating.is_empty() {
+            let message =
+                format!("the recorded object has another `{}`, so this declaration does not find it", relocating[0].attribute);
+            return Err(self.refusal(message, "delete it with its recorded values first"));
+        }
+        self.is_relocation = !relocating.is_empty() && !self.is_absent();
+        if self.is_relocation {
+            let is_same_object = if self.found_id.is_some() { self.has_recorded_id() } else { is_same_claim };
+            let is_taken = action != Action::Create && !is_same_object && !adopts;
+            return if is_taken {
+                Err(self.cannot_replace(&relocating, "another object is in the new place", ADOPT))
+            } else {
+                Ok(relocating)
+            };
+        }
+        let is_other =
+            self.finds_other(&object, result) || (self.replaced.is_some() && needed.is_some() && action != Action::Create);
+        if is_other
+            && (self.run.approval.is_some() && needed.is_none()
+                || !adopts && (needed.is_some() || self.changes_replacing_input()?))
+        {
+            return Err(self.refusal(other_object(self.selectors()), ADOPT));
+        }
+        self.is_adopted = is_other;
+        if let Some(needed) = needed.filter(|_| action == Action::Replace) {
+            let is_foreign = self.selectors().stable_id.is_some() && !self.owns_object();
+            self.check_replacement(needed.changes.iter().map(|change| &change.attribute), is_foreign)?;
+        }
+        if !self.follows_rules() || !matches!(action, Action::Unchanged | Action::Update) {
             return Ok(Vec::new());
         }
         // The record of another object says nothing about this one.
-        let prior = self.prior().filter(|_| self.own_record().is_some() && !self.may_have_created());
-        let recorded = prior.as_ref().map(|prior| prior.inputs.json()).unwrap_or_default();
-        let outputs = prior.and_then(|prior| prior.outputs).unwrap_or_default();
-        let (comparison, desired) = (Comparison { module: self.ready.module(), selectors }, self.ready.desired.json());
-        on_large_stack(|| match result {
-            Ok(CheckResult::InSync(_)) => comparison.replacing(&recorded, &desired, (&outputs, observed), &[]),
-            Ok(CheckResult::NeedsApply(needed)) => match needed.action {
-                Action::Update => comparison.replacing(&recorded, &desired, (&outputs, observed), &needed.changes),
-                // The recorded object is somewhere else, such as on another server.
-                Action::Create if observed.is_some() => Ok(comparison.configured(&recorded, &desired)),
-                _ => Ok(Vec::new()),
-            },
-            _ => Ok(Vec::new()),
-        })
+        let prior = self.prior().filter(|_| self.own_record().is_some());
+        let recorded = prior.as_ref().map(|prior| prior.inputs.json());
+        let found = |name: &str| needed?.changes.iter().find(|change| change.attribute == name)?.before.as_ref();
+        let comparison = Comparison(self.ready.module());
+        let mut changes = comparison
+            .replacing(recorded.as_ref(), &self.ready.desired.json(), found)
+            .map_err(|error| self.broken_rule(&error))?;
+        if let (true, Some(recorded)) = (changes.is_empty(), &recorded) {
+            // The rule accepts the change of the input, but somebody has changed the object too.
+            let desired = self.ready.desired.json();
+            let of_changed_input = |name: &str| found(name).filter(|_| selected(recorded, name) != selected(&desired, name));
+            let mut impossible =
+                comparison.replacing(None, &desired, of_changed_input).map_err(|error| self.broken_rule(&error))?;
+            impossible.retain(|change| !self.is_pending(change));
+            if !impossible.is_empty() {
+                let hint = "declare the value that it has now, or delete it by hand";
+                return Err(self.cannot_replace(&impossible, "only since somebody has changed it", hint));
+            }
+        }
+        if let (false, None, Some(recorded)) = (changes.is_empty(), &self.selectors().stable_id, &recorded) {
+            let differences = comparison.replacing(None, recorded, found).map_err(|error| self.broken_rule(&error))?;
+            if !differences.is_empty() && !adopts {
+                return Err(self.cannot_replace(
+                    &changes,
+                    &format!("its `{}` is not the recorded one", differences[0].attribute),
+                    ADOPT,
+                ));
+            }
+        }
+        if let (Some(recorded), RecordedObject::Same(observed)) = (prior.and_then(|prior| prior.outputs), &object) {
+            changes.extend(comparison.drifted(&recorded, observed).map_err(|error| self.broken_rule(&error))?);
+        }
+        changes.retain(|change| !self.is_pending(change));
+        Ok(changes)
     }
 
-    /// Returns the record, if it describes the object that the resource names now.
-    fn own_record(&self) -> Option<&Recorded> {
-        self.recorded().filter(|recorded| self.names_object_of(recorded))
+    /// Returns true if a rule of the type may replace the object in this turn.
+    fn follows_rules(&self) -> bool {
+        self.selectors().can_replace() && self.replaced.is_none() && !self.is_absent()
     }
 
-    /// Returns the verdict on a module that wants to replace an object which no run has created. Only
-    /// types with stable ids know that.
-    pub(super) fn replaces_foreign_object(&self, result: &Result<CheckResult, AttemptError>) -> Option<Verdict> {
-        let Ok(CheckResult::NeedsApply(needed)) = result else { return None };
-        // Other attributes, such as the path of a key, may change without another object.
-        let name = self.ready.module().description().naming_attributes().next().map(|attribute| &*attribute.name);
-        let is_named = |recorded: &&Recorded| {
-            let recorded = self.desired_of(recorded).json();
-            name.is_none_or(|name| recorded.get(name) == self.ready.desired.json().get(name))
+    /// Returns true if the manifest has changed an input that replaces the recorded object.
+    fn changes_replacing_input(&self) -> Result<bool, Verdict> {
+        let Some(prior) = self.prior().filter(|_| self.follows_rules()) else { return Ok(false) };
+        let changes = Comparison(self.ready.module()).replacing(Some(&prior.inputs.json()), &self.ready.desired.json(), |_| None);
+        Ok(changes.map_err(|error| self.broken_rule(&error))?.iter().any(|change| !self.is_pending(change)))
+    }
+
+    /// Returns the changes that replace the recorded object by one with another name, or in another place. There are none if
+    /// it is gone, or if somebody else declares it now. Also returns true if both objects have the same claims.
+    fn relocating_changes(&mut self, object: &RecordedObject) -> Result<(Vec<Change>, bool), Verdict> {
+        let may_exist = self.selectors().can_replace() && matches!(object, RecordedObject::Unknown | RecordedObject::Same(_));
+        let last =
+            may_exist.then(|| self.prior()).flatten().map(|prior| prior.inputs.json()).filter(|last| last["ensure"] != ABSENT);
+        let Some(last) = last else { return Ok((Vec::new(), false)) };
+        let mut changes = Comparison(self.ready.module())
+            .relocating(&last, &self.ready.desired.json())
+            .map_err(|error| self.broken_rule(&error))?;
+        changes.retain(|change| !self.is_pending(change));
+        let removal = self.recorded().filter(|_| !changes.is_empty()).and_then(|recorded| self.ready.removal(recorded).ok());
+        let left: Vec<&Claim> = removal
+            .iter()
+            .flat_map(ResolvedResource::claims)
+            .filter(|claim| !self.ready.claims().any(|own| own.overlaps(claim)))
+            .collect();
+        let is_used = |claim: &&Claim| {
+            self.ready
+                .declared_by_others()
+                .chain(&self.run.claims_of_others)
+                .any(|it| it.overlaps(claim) && !it.leaves_room(claim))
         };
-        let is_ours = self.recorded().filter(is_named).is_some_and(|recorded| recorded.removal.is_created);
-        let is_foreign = !is_ours && !self.may_have_created();
-        let replaces = needed.action == Action::Replace && self.selectors().stable_id.is_some() && is_foreign;
-        replaces.then(|| self.cannot_replace(needed.changes.iter().map(|change| &change.attribute), NOT_CREATED))
+        if left.iter().any(is_used) {
+            self.report.log.push("warning: the old object stays, because another resource declares it".to_owned());
+            changes.clear();
+        }
+        Ok((changes, left.is_empty()))
     }
 
-    fn cannot_replace<'c>(&self, attributes: impl Iterator<Item = &'c String>, why: &str) -> Verdict {
-        let attributes: Vec<&str> = attributes.map(String::as_str).collect();
-        let message = format!("the object must be replaced because of `{}`, but {why}", attributes.join("`, `"));
-        let hint = Some("delete or rename the object by hand, and apply again".to_owned());
-        verdict::refused(self.module(), Phase::Check, message, hint, &Seen::default())
+    fn broken_rule(&self, error: &DefinitionError) -> Verdict {
+        verdict::refused(self.module(), Phase::Check, error.to_string(), None, &Seen::default())
     }
 
-    fn selectors(&self) -> &Selectors {
-        &self.ready.module().description().selectors
+    /// Fails if the manifest forbids a replacement because of these attributes, or if the object `is_foreign`.
+    fn check_replacement<'a>(&self, attributes: impl Iterator<Item = &'a String>, is_foreign: bool) -> Result<(), Verdict> {
+        let (why, hint) = match self.ready.resource().forbids_replacement {
+            true => ("its `meta` block has `replace = false`", "take the change back, or remove `replace = false` for one run"),
+            false if is_foreign => ("no run of this node created it", ADOPT),
+            false => return Ok(()),
+        };
+        Err(self.refusal(must_be_replaced(attributes, why), hint))
+    }
+
+    fn cannot_replace(&self, changes: &[Change], why: &str, hint: &str) -> Verdict {
+        self.refusal(must_be_replaced(changes.iter().map(|change| &change.attribute), why), hint)
+    }
+
+    /// Reports a replacement because of `changes`, and returns the resource that deletes the old object.
+    pub(super) fn plan_replacement(&mut self, changes: Vec<Change>) -> Result<ResolvedResource, Verdict> {
+        (self.report.action, self.report.changes) = (Action::Replace, changes);
+        let recorded = if self.is_relocation { self.recorded() } else { self.own_record() };
+        let is_foreign = !self.ready.resource().adopts && !recorded.is_some_and(|recorded| recorded.removal.is_created);
+        self.check_replacement(self.report.changes.iter().map(|change| &change.attribute), is_foreign)?;
+        if self.is_relocation && self.would_misdirect_credentials() {
+            let hint = "first declare it with `ensure = \"absent\"` on the old server, or keep it there with `runtime release`";
+            return Err(self.cannot_replace(
+                &self.report.changes,
+                "the old server would get the credentials of the new one",
+                hint,
+            ));
+        }
+        let removal = match recorded.cloned() {
+            Some(recorded) => self.ready.removal(&recorded),
+            None => {
+                self.adopted_id.clone_from(&self.found_id);
+                self.ready.removal(&self.record(None, None))
+            }
+        };
+        let hint = "delete or rename the object by hand, and apply again";
+        let removal = removal.map_err(|why| self.cannot_replace(&self.report.changes, &why, hint))?;
+        if removal
+            .claims()
+            .any(|claim| self.run.claims_of_others.iter().any(|other| other.overlaps(claim) && other.covers(claim)))
+        {
+            return Err(self.cannot_replace(&self.report.changes, "another manifest declares it too", "`runtime why` names it"));
+        }
+        self.not_approved().map_or(Ok(removal), Err)
     }
 
     /// Deletes the object. The next check finds that it must be created.
-    pub(super) async fn replace(&mut self, changes: Vec<Change>) -> Result<Next, JournalError> {
-        (self.report.action, self.report.changes) = (Action::Replace, changes);
-        if let Some(verdict) = self.not_approved() {
-            self.fail(verdict);
-            return Ok(Next::Over);
-        }
-        let recorded = self.own_record().filter(|recorded| recorded.removal.is_created);
-        let removal = match recorded.map(|recorded| self.ready.removal(recorded)) {
-            Some(Ok(removal)) => removal,
-            other => {
-                let why = other.and_then(Result::err).unwrap_or_else(|| NOT_CREATED.to_owned());
-                self.fail(self.cannot_replace(self.report.changes.iter().map(|change| &change.attribute), &why));
-                return Ok(Next::Over);
-            }
+    pub(super) async fn replace(
+        &mut self,
+        attempt: &mut Attempt,
+        changes: Vec<Change>,
+        result: &Result<CheckResult, AttemptError>,
+    ) -> Result<Next, JournalError> {
+        let (validation, planned) = match result {
+            Ok(CheckResult::NeedsApply(needed)) => (needed.validation.as_ref(), needed.planned.as_slice()),
+            Ok(CheckResult::InSync(reading)) => (reading.validation.as_ref(), &[][..]),
+            _ => (None, &[][..]),
         };
+        // The old object must still be there if the new one is not valid.
+        let removal = self.plan_replacement(changes).and_then(|removal| {
+            validation.map_or(Ok(()), |validation| self.validate(attempt, validation, planned)).map(|()| removal)
+        });
+        let Ok(removal) = removal.map_err(|verdict| self.fail(verdict)) else { return Ok(Next::Over) };
         if self.run.mode == RunMode::Noop {
             self.report.outcome = Outcome::WouldChange;
             self.would_refresh(false);
             return Ok(Next::Over);
         }
-        let mut deletion = Turn { is_replacement: true, ..Turn::new(self.run, &removal, self.started) };
+        let mut deletion = Turn {
+            is_replacement: true,
+            recorded: self.recorded.clone(),
+            adopted_id: self.adopted_id.take(),
+            ..Turn::new(self.run, &removal, self.started)
+        };
         Box::pin(deletion.go()).await?;
         let report = deletion.report;
         self.report.log.extend(report.log);
@@ -183,7 +227,8 @@ impl Turn<'_> {
             self.replaced = Some(std::mem::take(&mut self.report.changes));
             return Ok(Next::CheckAgain);
         }
-        (self.report.outcome, self.report.reason, self.report.failure) = (report.outcome, report.reason, report.failure);
+        let reason = report.reason.filter(|_| report.failure.is_none());
+        (self.report.outcome, self.report.reason, self.report.failure) = (report.outcome, reason, report.failure);
         Ok(Next::Over)
     }
 
@@ -192,99 +237,21 @@ impl Turn<'_> {
         let Some(changes) = self.replaced.take() else { return };
         (self.report.action, self.report.changes) = (Action::Replace, changes);
         match &mut self.report.failure {
-            Some(failure) => failure.message += "; the old object is deleted, and the next run creates the new one",
+            Some(failure) => {
+                failure.message += "; the old object is deleted, and the next run creates the new one";
+                if failure.effect == EffectClass::BeforeChange {
+                    failure.effect = EffectClass::PartialChange;
+                }
+            }
             None if self.report.outcome == Outcome::Unchanged => self.report.outcome = Outcome::Changed,
             None => {}
         }
     }
-
-    /// Fails if an update has changed the stable id of the object.
-    pub(super) fn check_id(&self, outputs: Option<&Json>) -> Result<(), CallError> {
-        let Some(id) = self.selectors().stable_id.as_ref().filter(|_| self.report.action == Action::Update) else {
-            return Ok(());
-        };
-        let recorded = self.recorded().filter(|_| !self.may_have_created()).and_then(|recorded| recorded.outputs.as_ref());
-        let before = recorded.and_then(|outputs| outputs.get(id));
-        if before.is_none() || before == outputs.and_then(|outputs| outputs.get(id)) {
-            return Ok(());
-        }
-        let message = format!("an update must not change the stable id `{id}`");
-        Err(CallError { module: self.module().to_owned(), function: "work.apply", fault: Fault::Answer { message } })
-    }
-
-    /// Returns the outputs that stay the same although the resource would change.
-    pub(super) fn lasting_outputs(&self) -> Option<Json> {
-        let id = self.selectors().stable_id.as_ref()?;
-        let recorded = self.recorded().filter(|_| matches!(self.report.action, Action::Update | Action::Unchanged))?;
-        Some(serde_json::json!({ id: recorded.outputs.as_ref()?.get(id)? }))
-    }
 }
 
-/// Compares values by the rules of a resource type.
-struct Comparison<'m> {
-    module: &'m Module,
-    selectors: &'m Selectors,
-}
-
-impl Comparison<'_> {
-    /// Returns the changes that replace the object, each attribute once.
-    fn replacing(
-        &self,
-        recorded: &Json,
-        desired: &Json,
-        (outputs, observed): (&Json, Option<&Json>),
-        needed: &[GuestChange],
-    ) -> Result<Vec<Change>, DefinitionError> {
-        let mut changes: Vec<Change> = Vec::new();
-        for name in self.selectors.replace.iter().chain(&self.selectors.replace_when) {
-            // Only a rule for drift replaces an object whose input is the same.
-            if !recorded.is_null() && recorded.get(name) == desired.get(name) {
-                continue;
-            }
-            let found = needed.iter().filter(|change| change.attribute == *name);
-            let found = found.map(|change| (change.before.as_ref(), change.after.as_ref()));
-            for (before, after) in found.chain([(recorded.get(name), desired.get(name))]) {
-                // An attribute that is not set stays as it is.
-                let (Some(before), Some(after)) = (before, after) else { continue };
-                if changes.iter().all(|change| change.attribute != *name) && self.replaces(name, before, after)? {
-                    changes.push(change(name.clone(), before, after));
-                }
-            }
-        }
-        changes.extend(self.configured(recorded, desired));
-        for name in &self.selectors.drift {
-            if let (Some(before), Some(after)) = (outputs.get(name), observed.and_then(|observed| observed.get(name)))
-                && before != after
-                && self.module.session("must-replace-on-drift")?.must_replace_on_drift(name, before, after)?
-            {
-                changes.push(change(name.clone(), before, after));
-            }
-        }
-        Ok(changes)
-    }
-
-    /// Returns the changes in the block `configuration` that replace the object.
-    fn configured(&self, recorded: &Json, desired: &Json) -> Vec<Change> {
-        let [recorded, desired] = [recorded, desired].map(|state| state.get(CONFIGURATION).unwrap_or(&Json::Null));
-        let values = |name: &String| Some((format!("{CONFIGURATION}.{name}"), recorded.get(name)?, desired.get(name)?));
-        let changed = self.selectors.configuration.iter().filter_map(values).filter(|(_, before, after)| before != after);
-        changed.map(|(name, before, after)| change(name, before, after)).collect()
-    }
-
-    fn replaces(&self, name: &String, before: &Json, after: &Json) -> Result<bool, DefinitionError> {
-        if before == after {
-            return Ok(false);
-        }
-        if self.selectors.equality.contains(name) && self.module.session("equal")?.equal(name, before, after)? {
-            return Ok(false);
-        }
-        if self.selectors.replace_when.contains(name) {
-            return self.module.session("must-replace")?.must_replace(name, before, after);
-        }
-        Ok(true)
-    }
-}
-
-fn change(attribute: String, before: &Json, after: &Json) -> Change {
-    Change { attribute, before: Some(before.clone()), after: Some(after.clone()), reason: REPLACES.to_owned(), diff: None }
+fn must_be_replaced<'a>(attributes: impl Iterator<Item = &'a String>, why: &str) -> String {
+    format!(
+        "the object must be replaced because of `{}`, but {why}",
+        attributes.map(String::as_str).collect::<Vec<_>>().join("`, `")
+    )
 }

@@ -54,7 +54,7 @@ impl Turn<'_> {
         }
         (self.report.outcome, self.report.action) = (Outcome::Unchanged, Action::Unchanged);
         let observed = self.recorded().and_then(|recorded| recorded.observed.clone());
-        self.keep_unchanged(Reading { observed, outputs: None, refreshable: trace.refreshable })?;
+        self.keep_unchanged(Reading { observed, outputs: None, refreshable: trace.refreshable, validation: None })?;
         if self.run.mode == RunMode::Apply {
             self.run.traces.add(self.ready, trace);
         }

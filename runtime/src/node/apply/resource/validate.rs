@@ -3,11 +3,12 @@
 
 use host_functions::access::NodePath;
 use host_functions::error::CallError;
-use host_functions::processes::native::Ended;
+use host_functions::files::Content;
+use host_functions::processes::native::{Ended, PlannedObject};
 use host_functions::processes::{Command, Text, Validated};
 
 use super::Turn;
-use crate::engine::{Attempt, Needed, Validation};
+use crate::engine::{Attempt, Validation};
 use crate::model::ids::ResourceId;
 use crate::model::report::{EffectClass, Failure, Outcome, Phase, RunMode};
 use crate::node::apply::verdict::Verdict;
@@ -22,10 +23,15 @@ const MAX_LINES: usize = 40;
 
 impl Turn<'_> {
     /// Runs the program on a private copy of the node that has all planned files.
-    pub(super) fn validate(&mut self, attempt: &mut Attempt, validation: &Validation, needed: &Needed) -> Result<(), Verdict> {
+    pub(super) fn validate(
+        &mut self,
+        attempt: &mut Attempt,
+        validation: &Validation,
+        planned: &[PlannedObject<Content>],
+    ) -> Result<(), Verdict> {
         let (mut objects, unknown) = self.run.preview.others(self.ready.id());
         let host = attempt.host();
-        let own = preview::load(host, needed.planned.clone(), &mut { preview::MAX_CONTENT });
+        let own = preview::load(host, planned.to_vec(), &mut { preview::MAX_CONTENT });
         let Some(own) = own else {
             return Err(self.invalid(
                 validation,

@@ -102,7 +102,7 @@ fn empty_release_writes_nothing() {
 fn release_rejects_unsettled_changes() {
     let (_base, mut store) = held();
     let (_, intent) = intend(&mut store, "file.a", None);
-    let refused = |path| store.view().releasable(&name("site"), release("site", path).object.as_ref()).unwrap_err();
+    let refused = |path| store.view().releasable(&release("site", path)).unwrap_err();
     for path in [None, Some("/a")] {
         assert!(matches!(refused(path), StoreError::Blocked { resource, .. } if resource == id("file.a")), "{path:?}");
     }
