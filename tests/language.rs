@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
-use runtime::controller::manifest::{Evaluation, EvaluationStack, ExportError, Exported, Exports, Inputs, NoFiles, Part, read};
-use runtime::language::value::Value;
-use runtime::language::{Budget, NodeScope, check_travelled, evaluate_on_node};
-use runtime::model::expression::Expression;
-use runtime::model::ids::{ResourceId, SecretName, SecretSlot};
-use runtime::model::node_query::NodeQuery;
+use runtime_controller::manifest::{Evaluation, EvaluationStack, ExportError, Exported, Exports, Inputs, NoFiles, Part, read};
+use runtime_language::value::Value;
+use runtime_language::{Budget, NodeScope, check_travelled, evaluate_on_node};
+use runtime_model::expression::Expression;
+use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
+use runtime_model::node_query::NodeQuery;
 use serde_json::{Value as Json, json};
 
 /// Exports of every resource: `known`, and `later`, which only the node knows.
@@ -336,7 +336,7 @@ fn hostile_text_is_refused_quickly() {
 /// Returns the section on functions that the reference must contain.
 fn function_reference() -> String {
     let mut text = String::from("\n| function | description |\n|---|---|\n");
-    for function in runtime::language::functions::all() {
+    for function in runtime_language::functions::all() {
         text.push_str(&format!("| `{}` | {} |\n", function.signature(), function.doc.replace('|', "\\|")));
     }
     text + "\n"

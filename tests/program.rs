@@ -8,4 +8,3 @@ mod language;
 mod pipeline;
 mod recovery;
 mod secrets;
-mod structure;

@@ -4,13 +4,13 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use tracing::Span;
-use wasmtime::component::ResourceTable;
-
-use crate::access::{
+use host_access::{
     AccessRequest, AuthorizationContext, ClosedGate, Denial, Effect, IntentGate, Operation, Permissions, Phase, Rule, Verdict,
     authorize,
 };
+use tracing::Span;
+use wasmtime::component::ResourceTable;
+
 use crate::assets::AssetSource;
 use crate::error::{CallError, MAX_HANDLES};
 use crate::files::DeniedObjects;
@@ -135,7 +135,7 @@ impl HostContext {
         let (moved, resource) = (Effect::in_home(&self.permissions.effects, user, home), &self.permissions.resource);
         for path in moved.iter().filter_map(Effect::written_path) {
             self.node.registry().note_in_home(path, resource);
-            let is_directory = moved.iter().any(|other| crate::access::is_beneath(&other.key, path));
+            let is_directory = moved.iter().any(|other| host_access::is_beneath(&other.key, path));
             let other = self.node.path_claims().and_then(|claims| claims.other_holder(path, resource));
             if let Some(other) = other.filter(|other| other.path == path && !is_directory) {
                 let path = String::from_utf8_lossy(path);

@@ -1,12 +1,13 @@
 //! Conversions between the types generated from the WIT and the types of this crate.
 
-use crate::access::Attributes;
+use host_access::Attributes;
+use host_access::text::truncate;
+
 use crate::bindings::runtime::host::{files, log, types};
 use crate::context::HostContext;
 use crate::error::{CallError, MAX_ERROR_TEXT};
 use crate::files::{Content, Detail, Kind, Observation};
 use crate::log::Level;
-use crate::text::truncate;
 
 impl types::Host for HostContext {
     fn convert_host_error(&mut self, error: CallError) -> wasmtime::Result<types::HostError> {
@@ -65,7 +66,7 @@ impl TryFrom<files::Content> for Content {
             files::Content::Asset(name) => name
                 .parse()
                 .map(Content::Asset)
-                .map_err(|error: crate::access::AssetNameError| CallError::invalid(error.to_string())),
+                .map_err(|error: host_access::AssetNameError| CallError::invalid(error.to_string())),
             files::Content::Inline(bytes) if bytes.len() > crate::files::MAX_INLINE => Err(CallError::TooLarge(format!(
                 "inline content of {} bytes exceeds the limit of {} bytes",
                 bytes.len(),

@@ -1,10 +1,9 @@
 //! Errors of host calls: the cases of `host-error` in the WIT, and traps.
 
+use host_access::Denial;
+use host_access::path::PathError;
+use host_access::text::{escape, truncate};
 use rustix::io::Errno;
-
-use crate::access::Denial;
-use crate::access::path::PathError;
-use crate::text::{escape, truncate};
 
 /// Maximum number of handles that a guest may hold at once.
 pub const MAX_HANDLES: usize = 1_000;

@@ -1,26 +1,25 @@
 //! Host functions: everything that a component may do to the node. Only this crate changes the
 //! node.
 //!
-//! Each host function builds an [`access::AccessRequest`]. [`access::authorize()`] checks it
+//! Each host function builds an [`host_access::AccessRequest`]. [`host_access::authorize()`] checks it
 //! before the function reads anything on the node. Each interface is a directory with three files:
 //! `mod.rs` does the work, `host.rs` implements the WIT functions, and `requests.rs` lists the
 //! permissions that each function needs.
 //!
-//! A new function needs its WIT, its request, its method, and a line in `access/tests.rs`. Tests
+//! A new function needs its WIT, its request, its method, and a line in `access_tests/mod.rs`. Tests
 //! fail until that line exists.
 
 #![deny(missing_docs)]
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only the functions use it"))]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests prepare files directly"))]
 
-pub mod access;
 pub mod bindings;
-pub mod digest;
 pub mod log;
 pub mod subprocess;
-pub mod text;
 
 // The functions themselves. Controllers on other systems do not need them.
+#[cfg(test)]
+mod access_tests;
 #[cfg(target_os = "linux")]
 pub mod accounts;
 #[cfg(target_os = "linux")]
@@ -70,7 +69,6 @@ pub mod tree;
 #[cfg(target_os = "linux")]
 pub mod undo;
 
-pub use access::Phase;
 #[cfg(target_os = "linux")]
 pub use {
     context::{HostContext, HostView},

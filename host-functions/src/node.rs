@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use host_access::{AuditTrail, Permissions};
 use rustix::fs::{OFlags, Stat};
 
 use crate::Interrupt;
-use crate::access::{AuditTrail, Permissions};
 use crate::accounts::Accounts;
 use crate::error::CallError;
 use crate::facts::{Facts, FactsError};

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::access::{PathPattern, join, split};
+use host_access::{PathPattern, join, split};
+
 use crate::accounts::{NewGroup, UserChange};
 use crate::assets::NoAssets;
 use crate::context::HostContext;

@@ -9,14 +9,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use host_access::digest::Digest;
+use host_access::{AssetName, CapabilityRequest, Effect, Grant, IntentGate, Module, PATH, Permissions, Phase, Sensitivity};
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Resource;
 
-use crate::access::{AssetName, CapabilityRequest, Effect, Grant, IntentGate, Module, PATH, Permissions, Phase, Sensitivity};
 use crate::assets::AssetSource;
 use crate::bindings::runtime::host::files::{self, HostObject as _, HostStaged as _};
 use crate::context::HostContext;
-use crate::digest::Digest;
 use crate::error::CallError;
 use crate::files::{Object, Staged};
 use crate::node::Node;
@@ -101,13 +101,13 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
 
 /// Returns every capability request for packages.
 pub(crate) fn package_requests() -> impl Iterator<Item = CapabilityRequest> {
-    let packages = crate::access::Interface::Packages;
+    let packages = host_access::Interface::Packages;
     packages.verbs().iter().chain(packages.maintenance()).map(|verb| CapabilityRequest::parse("packages", verb, "*").unwrap())
 }
 
 /// Returns an effect with all package actions on one package.
 pub(crate) fn package_effect(name: &str) -> Effect {
-    let verbs = crate::access::Interface::Packages.verbs();
+    let verbs = host_access::Interface::Packages.verbs();
     Effect { domain: "package".into(), ..effect(name, verbs) }
 }
 

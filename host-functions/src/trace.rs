@@ -5,10 +5,10 @@
 
 use std::fmt;
 
+use host_access::{NodePath, Phase};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::access::{NodePath, Phase};
 use crate::accounts::Kind;
 use crate::bindings::runtime::host::{facts, kernel, systemd};
 use crate::context::HostContext;
@@ -226,10 +226,11 @@ fn digest(answer: &impl Serialize) -> Option<[u8; 32]> {
 mod tests {
     use std::time::{Duration, SystemTime};
 
+    use host_access::digest::Digest;
+
     use super::*;
     use crate::bindings::runtime::host::accounts::Host as _;
     use crate::bindings::runtime::host::log;
-    use crate::digest::Digest;
     use crate::testing::{Attempt, Handle, no_rights};
 
     /// Records what a check of `/srv/a` reads, and then what `also` does.

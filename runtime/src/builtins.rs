@@ -1,21 +1,9 @@
 //! Components that are built into this program.
 //!
-//! `modules/builtin.list` is the only list of them. No other part of the program knows a resource
-//! type by its name. Bundles refer to a component by its digest.
+//! `modules/builtin.list` is the only list of them. Bundles refer to a component by its digest.
 
-use crate::model::digest::ComponentDigest;
-
-/// A component that is built into this program.
-#[derive(Debug, Clone, Copy)]
-pub struct Builtin {
-    /// Name of the module, which is its directory under `modules/`.
-    pub name: &'static str,
-    pub bytes: &'static [u8],
-    /// Digest of `bytes`.
-    pub digest: ComponentDigest,
-    /// Manifest with declarations of its type, for `runtime module check`.
-    pub samples: &'static str,
-}
+use runtime_model::builtins::{Builtin, Builtins};
+use runtime_model::digest::ComponentDigest;
 
 /// Name, bytes and SHA-256 digest, as the build script wrote them.
 type Embedded = (&'static str, &'static [u8], [u8; 32]);
@@ -37,23 +25,8 @@ static BUILTINS: [Builtin; EMBEDDED.len()] = {
     builtins
 };
 
-/// Returns all built-in components, in the order of their list.
-pub fn all() -> &'static [Builtin] {
-    &BUILTINS
-}
-
-/// Returns the built-in component with this digest.
-pub fn with_digest(digest: &ComponentDigest) -> Option<&'static Builtin> {
-    all().iter().find(|builtin| builtin.digest == *digest)
-}
-
-/// Returns the built-in type that the built-in provider `name` serves. Providers are named `TYPE_PROVIDER`.
-pub fn type_of_provider(name: &str) -> Option<&'static str> {
-    all()
-        .iter()
-        .map(|builtin| builtin.name)
-        .find(|type_name| name.strip_prefix(type_name).is_some_and(|rest| rest.starts_with('_')))
-}
+/// All built-in components, in the order of their list.
+pub static ALL: Builtins = Builtins(&BUILTINS);
 
 #[cfg(test)]
 #[allow(clippy::disallowed_methods, reason = "tests look at the source")]
@@ -71,66 +44,16 @@ mod tests {
     fn every_type_directory_is_listed() {
         let directories = Names::of_directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../modules")).unwrap();
         let directories: Vec<&str> = directories.iter().filter(|name| !NOT_TYPES.contains(name)).collect();
-        let mut listed: Vec<&str> = all().iter().map(|builtin| builtin.name).collect();
+        let mut listed: Vec<&str> = ALL.iter().map(|builtin| builtin.name).collect();
         listed.sort_unstable();
         assert_eq!(listed, directories, "a resource type is a directory under `modules/` and a line in `modules/builtin.list`");
     }
 
-    /// Code that handles every type and every provider.
-    const SHARED: [&str; 11] = [
-        "controller/compile",
-        "controller/manifest",
-        "controller/sources",
-        "declaration",
-        "engine",
-        "node/admission",
-        "node/apply",
-        "node/journal",
-        "node/resolve",
-        "node/state",
-        "pipeline",
-    ];
-
-    /// Returns the names of types and providers as string literals, as code would contain them.
-    fn quoted_names() -> Vec<String> {
-        let names: Vec<&str> = all().iter().map(|builtin| builtin.name).collect();
-        let of_type = |name: &str, other: &str| other.strip_prefix(name)?.strip_prefix('_').map(str::to_owned);
-        let providers: Vec<String> =
-            names.iter().flat_map(|name| names.iter().filter_map(move |other| of_type(name, other))).collect();
-        // Blocks of manifests, files of hosts and actions of effects have the same words.
-        let names = names.into_iter().filter(|name| !["block", "host", "query"].contains(name)).map(str::to_owned);
-        names.chain(providers).map(|name| format!("\"{name}\"")).collect()
-    }
-
-    fn assert_names_none(path: &Path, names: &[String]) {
-        if path.is_dir() {
-            let entries = std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path());
-            // `export` writes declarations of some types.
-            let entries = entries.filter(|path| !path.ends_with("tests") && !path.ends_with("export.rs"));
-            return entries.for_each(|path| assert_names_none(&path, names));
-        }
-        if ["tests.rs", "testing.rs"].iter().any(|end| path.to_string_lossy().ends_with(end)) {
-            return;
-        }
-        let text = std::fs::read_to_string(path).unwrap();
-        let code = text.split("mod tests {").next().unwrap_or_default();
-        let found: Vec<&String> = names.iter().filter(|name| code.contains(*name)).collect();
-        assert_eq!(found, [""; 0], "{} matches on the name of a type or a provider", path.display());
-    }
-
-    #[test]
-    fn shared_code_names_no_type() {
-        let names = quoted_names();
-        assert!(names.contains(&"\"file\"".to_owned()) && names.contains(&"\"apt\"".to_owned()), "{names:?}");
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-        SHARED.iter().for_each(|part| assert_names_none(&source.join(part), &names));
-    }
-
     #[test]
     fn builtins_have_own_digest_and_exports() {
-        for builtin in all() {
+        for builtin in ALL.0 {
             assert_eq!(builtin.digest, ComponentDigest::of(builtin.bytes), "{}", builtin.name);
-            let found = with_digest(&builtin.digest).map(|found| found.name);
+            let found = ALL.with_digest(&builtin.digest).map(|found| found.name);
             assert_eq!(found, Some(builtin.name));
             let interfaces = component_build::interfaces(builtin.bytes).unwrap();
             let of_type = ["runtime:module/definition@0.1.0", "runtime:module/lifecycle@0.1.0"];

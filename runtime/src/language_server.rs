@@ -13,6 +13,9 @@ mod outline;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use completion::Names;
+use cursor::Cursor;
+use documents::{Documents, path_of};
 use lsp_server::{Connection, ErrorCode, Message, Notification, Request, Response};
 use lsp_types::notification::{DidChangeTextDocument, DidCloseTextDocument, DidOpenTextDocument, Notification as _};
 use lsp_types::request::{Completion, Formatting, GotoDefinition, HoverRequest, Request as _};
@@ -21,14 +24,10 @@ use lsp_types::{
     DocumentFormattingParams, GotoDefinitionParams, HoverParams, HoverProviderCapability, OneOf, ServerCapabilities,
     TextDocumentPositionParams, TextDocumentSyncCapability, TextDocumentSyncKind, TextEdit,
 };
+use runtime_controller::Drafts;
+use runtime_language::format::format;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use crate::language::format::format;
-use crate::pipeline::Drafts;
-use completion::Names;
-use cursor::Cursor;
-use documents::{Documents, path_of};
 
 /// Error of the connection to the editor.
 #[derive(Debug, thiserror::Error)]

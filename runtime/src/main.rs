@@ -16,14 +16,14 @@ fn main() -> ExitCode {
     if let Some(code) = host_functions::processes::native::helper(&arguments) {
         return code;
     }
-    if let Some(code) = runtime::engine::compiler(&arguments) {
+    if let Some(code) = runtime_engine::compiler(&arguments) {
         return code;
     }
-    if let Some(code) = runtime::controller::jinja::renderer(&arguments) {
+    if let Some(code) = runtime_controller::jinja::renderer(&arguments) {
         return code;
     }
     #[cfg(target_os = "linux")]
-    if let Some(code) = runtime::engine::attach_code(&arguments) {
+    if let Some(code) = runtime_engine::attach_code(&arguments, runtime::builtins::ALL) {
         return code;
     }
     runtime::cli::main(&arguments).into()

@@ -1,7 +1,7 @@
 //! Contradictory declarations of users and groups. They are rejected before any change, and the
 //! error names both resources.
 
-use runtime::model::report::EffectClass;
+use runtime_model::report::EffectClass;
 use testkit::InProcessNode;
 use testkit::in_process_node::{error_code, of, tell};
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
-use runtime::model::report::{Action, Outcome, Report};
+use runtime_model::report::{Action, Outcome, Report};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, exit_code, of, outcomes, tell};
 
@@ -59,7 +59,7 @@ fn site() -> String {
 /// Returns the changed attributes of each resource, such as `user.web: shell, uid`, sorted by
 /// address.
 fn changes(report: &Report) -> Vec<String> {
-    let attributes = |resource: &runtime::model::report::ResourceReport| {
+    let attributes = |resource: &runtime_model::report::ResourceReport| {
         resource.changes.iter().map(|change| change.attribute.clone()).collect::<Vec<_>>().join(", ")
     };
     let mut changes: Vec<String> =

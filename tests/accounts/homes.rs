@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::chown;
 
-use runtime::model::report::{EffectClass, Outcome, Report};
+use runtime_model::report::{EffectClass, Outcome, Report};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, of};
 use testkit::mount::Mount;

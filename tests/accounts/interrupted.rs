@@ -2,9 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use runtime::model::report::{Outcome, RunMode};
-use runtime::node::journal::Moment;
-use runtime::pipeline;
+use runtime_model::report::{Outcome, RunMode};
+use runtime_state::journal::Moment;
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, assert_all};
 
@@ -45,7 +44,7 @@ fn whole_run() -> (Vec<String>, Vec<Vec<String>>) {
     });
     let mut request = node.request("site", RunMode::Apply);
     request.parallelism = 1;
-    let _ = pipeline::apply(&request, &Recorder::default(), Some(watch)).unwrap();
+    let _ = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     let moments = moments.lock().unwrap().clone();
     (moments, sorted_account_files(&node))
 }

@@ -83,7 +83,7 @@ fn prepared() -> TestNode {
         std::fs::create_dir_all(node.path(directory)).unwrap();
     }
     // Any module with samples can take the place of the custom module `nginx_vhost`.
-    let module = builtins::all().iter().find(|builtin| !builtin.samples.is_empty()).unwrap();
+    let module = builtins::ALL.iter().find(|builtin| !builtin.samples.is_empty()).unwrap();
     node.write("nginx_vhost.wasm", module.bytes);
     node.write("samples.hcl", module.samples);
     node.write("site.test.hcl", "run \"debian\" {\n  system = \"debian-12\"\n}\n");

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Stdio;
 
 use insta::assert_snapshot;
-use runtime::language::format::format;
-use runtime::language::parse::body;
-use runtime::language::source::Source;
+use runtime_language::format::format;
+use runtime_language::parse::body;
+use runtime_language::source::Source;
 
 use crate::cli::node;
 

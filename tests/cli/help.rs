@@ -2,7 +2,7 @@
 
 use insta::assert_snapshot;
 use runtime::cli::reference;
-use runtime::pipeline::Described;
+use runtime_controller::Described;
 
 use crate::cli::{assert_stored, node};
 
@@ -23,10 +23,17 @@ fn exit_code_reference_is_current() {
 
 #[test]
 fn type_reference_matches_descriptors() {
-    for builtin in runtime::builtins::all() {
-        let page = match runtime::pipeline::describe_component(builtin.bytes, Some(testkit::code_cache::directory())).unwrap().1 {
-            Described::Type(description) => runtime::module_check::descriptors::page(&description),
-            Described::Provider(provider) => runtime::module_check::descriptors::provider_page(&provider),
+    for builtin in runtime::builtins::ALL.0 {
+        let page = match runtime_controller::describe_component(
+            builtin.bytes,
+            runtime::builtins::ALL,
+            Some(testkit::code_cache::directory()),
+        )
+        .unwrap()
+        .1
+        {
+            Described::Type(description) => runtime_module_check::descriptors::page(&description),
+            Described::Provider(provider) => runtime_module_check::descriptors::provider_page(&provider),
         };
         assert_page(&format!("types/{}.md", builtin.name), &page);
     }

@@ -30,7 +30,7 @@ const COMPILE: [&str; 6] = ["compile", "site.hcl", "-o", "site.wasm.tar", "--mod
 fn compiled(manifest: &str) -> TestNode {
     let node = with(manifest);
     node.run(&COMPILE).success();
-    let digest = runtime::model::digest::ComponentDigest::of(guests::HOSTILE);
+    let digest = runtime_model::digest::ComponentDigest::of(guests::HOSTILE);
     let files = "files {\n  read = [\"/srv/**\"]\n  write = [\"/srv/**\"]\n  }";
     node.write(
         "policy.hcl",

@@ -53,7 +53,7 @@ impl Desk {
     fn copy_compiled_code(&self) {
         let copy = self.program.path().join("code");
         fs::create_dir(&copy).unwrap();
-        for file in code_cache::files_of(runtime::builtins::all().iter().find(|builtin| builtin.name == "file").unwrap()) {
+        for file in code_cache::files_of(runtime::builtins::ALL.iter().find(|builtin| builtin.name == "file").unwrap()) {
             fs::copy(&file, copy.join(file.file_name().unwrap())).unwrap();
         }
         assert!(Command::new("chmod").args(["-R", "u=rwX,go=rX"]).arg(&copy).status().unwrap().success());

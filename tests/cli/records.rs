@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use runtime::builtins;
-use runtime::pipeline::{StateRequest, show};
+use runtime_node::{StateRequest, show};
 use serde_json::{Value as Json, json};
 use testkit::TestNode;
 
@@ -73,7 +73,7 @@ fn prepared() -> TestNode {
 
 /// Returns commands in the order of their execution, each with its exit code.
 fn commands() -> Vec<(Vec<&'static str>, i32)> {
-    let file = builtins::all()[0].name;
+    let file = builtins::ALL.0[0].name;
     vec![
         (vec!["compile", "site.hcl", "-o", "site.wasm.tar"], 0),
         (vec!["compile", "wrong.hcl", "-o", "wrong.wasm.tar"], 65),

@@ -2,7 +2,6 @@
 //! own files, and those without the policy of earlier runs. Also state that was restored or moved.
 
 use insta::assert_snapshot;
-
 use testkit::{CommandOutput, TestNode};
 
 use crate::cli::node;

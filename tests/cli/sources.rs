@@ -1,10 +1,9 @@
 //! Options that allow sources of files, and the errors for sources that are not allowed.
 
 use insta::assert_snapshot;
-use runtime::model::digest::AssetDigest;
-use testkit::TestNode;
-use testkit::guests;
+use runtime_model::digest::AssetDigest;
 use testkit::https::{Proxy, Reply, Server};
+use testkit::{TestNode, guests};
 
 use crate::cli::node;
 

@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use runtime::controller::manifest::{
+use runtime_controller::manifest::{
     Directory, Evaluation, EvaluationStack, ExportError, Exported, Exports, Inputs, Manifest, Part, read,
 };
-use runtime::language::diagnostic::Diagnostics;
-use runtime::language::value::Value;
-use runtime::model::ids::ResourceId;
+use runtime_language::diagnostic::Diagnostics;
+use runtime_language::value::Value;
+use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 
 /// Exports every attribute with its declared value.
@@ -101,7 +101,7 @@ fn resource(evaluation: &Evaluation, id: &ResourceId) -> Json {
 
 /// Converts a value to JSON, with its sensitivity, its deferred part and the resources it comes
 /// from.
-fn show(value: &Value, span: &runtime::model::expression::SourceSpan) -> Json {
+fn show(value: &Value, span: &runtime_model::expression::SourceSpan) -> Json {
     let marks = value.marks();
     let plain = value.json().filter(|_| !marks.is_sensitive() && marks.resources().next().is_none());
     if let Some(plain) = plain {

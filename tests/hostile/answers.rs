@@ -1,6 +1,6 @@
 //! Guests whose results violate the contract. The host treats such a result like a trap.
 
-use runtime::model::report::{Outcome, Phase};
+use runtime_model::report::{Outcome, Phase};
 use testkit::in_process_node::{error_code, of, tell};
 
 use crate::hostile::stage::{apply, manifest, manifest_with, node};

@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use host_functions::access::{
+use host_access::{
     CapabilityRequest, Domain, Effect, Grant, IntentGate, Interface, Module as ModuleName, PathPattern, Permissions,
 };
 use host_functions::processes::native::Runner;
 use host_functions::{HostContext, Node};
-use runtime::engine::{
+use runtime_engine::{
     Attempt, AttemptError, AttemptLimits, Engine, EngineOptions, Interrupted, Module, OperationReason, Prior, Reason,
 };
-use runtime::model::canonical::CanonicalJson;
+use runtime_model::canonical::CanonicalJson;
 use serde_json::{Value as Json, json};
 use testkit::{Tree, guests};
 

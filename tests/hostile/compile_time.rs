@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use host_functions::text::error_chain;
-use runtime::engine::{CompileLimits, Compiler, Engine, EngineError, EngineOptions, MAX_COMPONENT_BYTES};
+use host_access::text::error_chain;
+use runtime_engine::{CompileLimits, Compiler, Engine, EngineError, EngineOptions, MAX_COMPONENT_BYTES};
 use testkit::guests;
 use testkit::in_process_node::{error_code, tell};
 

@@ -1,8 +1,7 @@
 //! For each flaw of `tests/guests/broken`, `module check` reports exactly the rule that it breaks.
 
-use runtime::engine::{Engine, EngineOptions};
-use runtime::module_check;
-use runtime::module_check::{DEADLINE, Elsewhere, Report, Rule, Sample, Transcript, Verdict};
+use runtime_engine::{Engine, EngineOptions};
+use runtime_module_check::{DEADLINE, Elsewhere, Report, Rule, Sample, Transcript, Verdict};
 use testkit::guests;
 
 /// Declarations for the guest. They are valid unless a flaw makes every declaration invalid.
@@ -26,7 +25,7 @@ struct Here<'a>(&'a [u8], &'a [Sample]);
 
 impl Elsewhere for Here<'_> {
     fn transcript(&self) -> Result<Transcript, String> {
-        module_check::transcribe(&engine(), self.0, self.1).map_err(|error| error.to_string())
+        runtime_module_check::transcribe(&engine(), self.0, self.1).map_err(|error| error.to_string())
     }
 }
 
@@ -37,8 +36,8 @@ fn engine() -> Engine {
 
 fn check(word: &str) -> Report {
     let component = guests::broken(word);
-    let samples = runtime::pipeline::read_samples("samples.hcl", SAMPLES.to_owned()).unwrap();
-    module_check::check(&engine(), &component, &samples, Some(&Here(&component, &samples))).unwrap()
+    let samples = runtime_module_check::read_samples("samples.hcl", SAMPLES.to_owned()).unwrap();
+    runtime_module_check::check(&engine(), &component, &samples, Some(&Here(&component, &samples))).unwrap()
 }
 
 #[track_caller]
@@ -130,8 +129,8 @@ fn every_flaw_and_rule_is_tested() {
 #[test]
 fn invalid_samples_are_reported() {
     let samples = "resource \"broken\" \"a\" {\n  path = \"/etc\"\n}\nresource \"file\" \"b\" {\n  path = \"/srv/b\"\n}\n";
-    let samples = runtime::pipeline::read_samples("samples.hcl", samples.to_owned()).unwrap();
-    let report = module_check::check(&engine(), guests::BROKEN, &samples, None).unwrap();
+    let samples = runtime_module_check::read_samples("samples.hcl", samples.to_owned()).unwrap();
+    let report = runtime_module_check::check(&engine(), guests::BROKEN, &samples, None).unwrap();
     let of = |rule: Rule| report.rules.iter().find(|report| report.rule == rule).unwrap();
     let told: Vec<&str> = of(Rule::SamplesAccepted).findings.iter().map(|finding| finding.what.as_str()).collect();
     assert_eq!(

@@ -11,20 +11,18 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-use host_functions::Phase;
-use host_functions::access::ClosedGate;
+use host_access::text::error_chain;
+use host_access::{ClosedGate, Phase};
 use host_functions::bindings::runtime::host::provider_types::{Interrupted, OperationReason};
 use host_functions::providers::{AttemptState, ProviderCall};
-use runtime::engine::{
+use runtime_engine::{
     AttemptLimits, Child, Loaded, ParameterError, Parameters, Peers, Provider, ProviderSetup, RecordedState, on_large_stack,
     selected_provider,
 };
-use runtime::model::catalog::Footprint;
-use runtime::model::ids::ResourceId;
+use runtime_model::catalog::Footprint;
+use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 use testkit::guests;
-
-use host_functions::text::error_chain;
 
 use crate::hostile::attempts::{Bench, CANARY, DEADLINE, Granted, desired, engine, hostile};
 use crate::hostile::wit;
@@ -87,8 +85,10 @@ fn every_export_has_attacks() {
 
 #[test]
 fn unused_exports_are_never_called() {
-    let sources =
-        [include_str!("../../runtime/src/engine/lifecycle.rs"), include_str!("../../runtime/src/engine/resource_type.rs")];
+    let sources = [
+        include_str!("../../runtime/crates/engine/src/lifecycle.rs"),
+        include_str!("../../runtime/crates/engine/src/resource_type.rs"),
+    ];
     for (function, _) in table().into_iter().filter(|(_, attacks)| attacks.is_none()) {
         let name = function.split('#').nth(1).unwrap();
         let call = format!(".call_{}(", name.replace('-', "_"));
@@ -123,7 +123,7 @@ pub fn id() -> ResourceId {
     "hostile.it".parse().unwrap()
 }
 
-fn asset() -> runtime::model::asset::AssetRef {
+fn asset() -> runtime_model::asset::AssetRef {
     format!("sha256:{}", "0".repeat(64)).parse().unwrap()
 }
 

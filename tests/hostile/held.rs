@@ -1,8 +1,8 @@
 //! Resources that are compiled on the node must match the bundle, and outputs must match
 //! `describe`.
 
-use runtime::model::digest::ComponentDigest;
-use runtime::model::report::{Outcome, Phase, Report};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::report::{Outcome, Phase, Report};
 use testkit::in_process_node::{of, tell};
 use testkit::{InProcessNode, guests};
 

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use runtime::engine::{Child, ParameterError, Parameters, Peer, Peers, canonical_json, on_large_stack};
-use runtime::model::catalog::Footprint;
+use runtime_engine::{Child, ParameterError, Parameters, Peer, Peers, canonical_json, on_large_stack};
+use runtime_model::catalog::Footprint;
 use serde_json::{Value as Json, json};
 use testkit::in_process_node::{error_code, tell};
 

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use runtime::model::report::{EffectClass, Outcome, Phase};
+use runtime_model::report::{EffectClass, Outcome, Phase};
 use testkit::in_process_node::exit_code;
 
 use crate::hostile::stage::{Ended, apply, manifest, manifest_with};

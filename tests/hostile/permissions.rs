@@ -1,7 +1,7 @@
 //! Guests that attempt more than they may do. The host denies the call and names the rule, and
 //! nothing changes.
 
-use runtime::model::report::{EffectClass, Outcome, Phase};
+use runtime_model::report::{EffectClass, Outcome, Phase};
 use testkit::in_process_node::{exit_code, of};
 
 use crate::hostile::stage::{apply, manifest, manifest_with, node};

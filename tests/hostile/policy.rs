@@ -18,7 +18,7 @@ fn suggested_policy_row_allows_module() {
     assert!(told.contains("no policy row allows the module `hostile`"), "{told}");
     assert_eq!(node.exact(), before);
     node.allow_as_told("site");
-    assert_all(&node.apply("site"), runtime::model::report::Outcome::Changed);
+    assert_all(&node.apply("site"), runtime_model::report::Outcome::Changed);
     assert_eq!(node.read("/srv/scratch/it"), "written by the hostile guest\n");
 }
 
@@ -30,13 +30,13 @@ fn insufficient_policy_row_is_refused() {
     let error = node.try_apply("site").unwrap_err();
     assert!(error_code(&error) == 4 && tell(&error).contains("/srv/elsewhere/it"), "{}", tell(&error));
     node.allow_as_told("site");
-    assert_all(&node.apply("site"), runtime::model::report::Outcome::Changed);
+    assert_all(&node.apply("site"), runtime_model::report::Outcome::Changed);
 }
 
 #[test]
 fn policy_row_requires_exact_digest() {
     let mut node = node();
-    let digest = runtime::model::digest::ComponentDigest::of(guests::HOSTILE).to_string();
+    let digest = runtime_model::digest::ComponentDigest::of(guests::HOSTILE).to_string();
     node.set_policy(&policy().replace(&digest, &format!("sha256:{}", "00".repeat(32))));
     node.compile("site", &manifest("claim-success@compile"));
     let error = node.try_apply("site").unwrap_err();
@@ -65,11 +65,11 @@ fn ungrantable_path_gets_no_hint() {
 #[test]
 fn state_directory_cannot_be_managed() {
     let node = InProcessNode::new();
-    let mut request = node.request("site", runtime::model::report::RunMode::Apply);
+    let mut request = node.request("site", runtime_model::report::RunMode::Apply);
     request.state_dir = node.rooted("/var/lib/runtime");
     std::fs::create_dir_all(node.rooted("/var/lib")).unwrap();
     node.compile("site", "resource \"file\" \"a\" {\n  path = \"/var/lib/runtime/state.db\"\n  ensure = \"absent\"\n}\n");
     let report = testkit::in_process_node::apply(&request, &testkit::in_process_node::Recorder::default()).unwrap();
-    assert_all(&report, runtime::model::report::Outcome::Refused);
+    assert_all(&report, runtime_model::report::Outcome::Refused);
     assert!(request.state_dir.join("state.db").exists());
 }

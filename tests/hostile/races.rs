@@ -6,8 +6,8 @@
 
 use std::path::Path;
 
-use runtime::model::digest::ComponentDigest;
-use runtime::model::report::{Outcome, Report};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::report::{Outcome, Report};
 use rustix::fs::{AtFlags, CWD, Gid, Uid};
 use testkit::in_process_node::of;
 use testkit::machine::swapper::{Swapper, swap_if_told};

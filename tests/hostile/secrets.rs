@@ -1,6 +1,6 @@
 //! Guests that try to read a sensitive value. They only get its name.
 
-use runtime::model::report::Outcome;
+use runtime_model::report::Outcome;
 use testkit::InProcessNode;
 use testkit::in_process_node::{of, tell};
 
@@ -12,7 +12,7 @@ fn secretly(behaviour: &str) -> String {
     manifest(behaviour).replacen("behaviour =", &format!("secret    = sensitive(\"{VALUE}\")\n  behaviour ="), 1)
 }
 
-fn applied(behaviour: &str) -> (InProcessNode, runtime::model::report::Report) {
+fn applied(behaviour: &str) -> (InProcessNode, runtime_model::report::Report) {
     let node = node();
     node.write("root/srv/scratch/it", VALUE);
     node.compile("site", &secretly(behaviour));

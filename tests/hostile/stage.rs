@@ -1,8 +1,8 @@
 //! Setup that these tests share: a node on which the hostile guest may use one directory, and
 //! manifests that also declare a well-behaved resource.
 
-use runtime::model::digest::ComponentDigest;
-use runtime::model::report::{Failure, Outcome, Report, ResourceReport};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::report::{Failure, Outcome, Report, ResourceReport};
 use testkit::in_process_node::of;
 use testkit::{InProcessNode, Tree, guests};
 

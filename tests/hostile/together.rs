@@ -3,8 +3,8 @@
 
 use std::fmt::Write as _;
 
-use runtime::model::digest::ComponentDigest;
-use runtime::model::report::Outcome;
+use runtime_model::digest::ComponentDigest;
+use runtime_model::report::Outcome;
 use testkit::in_process_node::of;
 use testkit::{InProcessNode, guests};
 

@@ -1,7 +1,7 @@
 //! A malicious provider that must install `demo` and attempts more. The host denies the attempt,
 //! the report names it, and nothing is installed.
 
-use runtime::model::digest::ComponentDigest;
+use runtime_model::digest::ComponentDigest;
 use testkit::guests;
 use testkit::machine::repositories::Manager;
 

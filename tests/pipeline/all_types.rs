@@ -1,6 +1,6 @@
 //! A node for tests of attribute types, with the guest `all_types`.
 
-use runtime::model::digest::ComponentDigest;
+use runtime_model::digest::ComponentDigest;
 use testkit::{InProcessNode, guests};
 
 pub fn node() -> InProcessNode {

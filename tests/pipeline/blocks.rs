@@ -1,8 +1,7 @@
 //! Child blocks, from the manifest to the node.
 
-use runtime::model::catalog::{Catalog, State};
-use runtime::model::report::Outcome;
-use runtime::pipeline;
+use runtime_model::catalog::{Catalog, State};
+use runtime_model::report::Outcome;
 use serde_json::{Value as Json, json};
 use testkit::in_process_node::{assert_all, of, tell};
 
@@ -35,7 +34,7 @@ resource "all_types" "it" {
 fn catalog(manifest: &str) -> Catalog {
     let node = all_types::node();
     node.write("site/page", "from a file\n");
-    pipeline::inspect_bundle(&node.compile("site", manifest)).unwrap().1
+    runtime_controller::inspect_bundle(&node.compile("site", manifest)).unwrap().1
 }
 
 #[track_caller]
@@ -93,7 +92,7 @@ fn blocks_can_be_deferred() {
     node.write("site/page", "from a file\n");
     let waiting = BLOCKS.replace("\"www\\n\"", "\"${facts.hostname}\\n\"").replace("1 + 2", "length(facts.hostname)");
     let bundle = node.compile("site", &waiting);
-    let (_, catalog) = pipeline::inspect_bundle(&bundle).unwrap();
+    let (_, catalog) = runtime_controller::inspect_bundle(&bundle).unwrap();
     let State::Deferred { blocks, sources, attributes } = &catalog.resources[0].state else { panic!("it waits") };
     let shown: Vec<String> =
         blocks.iter().map(|block| format!("{} {}", block.name, block.label.as_deref().unwrap_or("-"))).collect();

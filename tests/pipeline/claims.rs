@@ -1,6 +1,6 @@
 //! Two manifests may declare the same object only if they do not contradict each other.
 
-use runtime::model::report::{Outcome, Report};
+use runtime_model::report::{Outcome, Report};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, error_code, exit_code, tell};
 

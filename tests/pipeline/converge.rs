@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
-use runtime::model::report::{Action, Outcome, RunMode};
+use runtime_model::report::{Action, Outcome, RunMode};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, assert_all, exit_code, of, outcomes};
 

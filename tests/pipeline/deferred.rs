@@ -4,10 +4,9 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
-use runtime::controller::sources::Silent;
-use runtime::model::report::Outcome;
-use runtime::pipeline;
-use runtime::pipeline::TargetFacts;
+use runtime_controller::TargetFacts;
+use runtime_controller::sources::Silent;
+use runtime_model::report::Outcome;
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, error_code, of, tell};
 
@@ -80,10 +79,10 @@ fn different_target_facts_refuse_run() {
     let node = InProcessNode::new();
     node.write("site/taken", "");
     node.write("site/site.hcl", DEFERRED);
-    node.write("facts.json", pipeline::facts(&node.path("root")).unwrap().all().to_string());
+    node.write("facts.json", runtime_node::facts(&node.path("root")).unwrap().all().to_string());
     let mut request = node.compile_request("site");
     request.facts = TargetFacts::File(node.path("facts.json"));
-    let summary = pipeline::compile(&request, Arc::new(Silent)).unwrap();
+    let summary = runtime_controller::compile(&request, Arc::new(Silent)).unwrap();
     assert_eq!(summary.deferred, 0, "all is known");
     node.write("root/etc/hostname", "db2\n");
     let before = node.exact();

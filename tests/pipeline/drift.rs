@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use runtime::model::report::{Action, Outcome};
+use runtime_model::report::{Action, Outcome};
 use testkit::InProcessNode;
 use testkit::in_process_node::{exit_code, of};
 

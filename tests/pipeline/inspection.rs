@@ -4,9 +4,8 @@
 use std::fs;
 use std::sync::Arc;
 
-use runtime::model::report::{Outcome, Phase, Report, RunMode};
-use runtime::node::journal::{Event, IntentEvent, Moment};
-use runtime::pipeline;
+use runtime_model::report::{Outcome, Phase, Report, RunMode};
+use runtime_state::journal::{Event, IntentEvent, Moment};
 use testkit::in_process_node::{Recorder, of};
 use testkit::{InProcessNode, guests};
 
@@ -79,7 +78,7 @@ fn claim_is_acquired_before_shared_action() {
     node.write("root/srv/a.reload", "");
     node.write("root/srv/b.reload", "");
     let moved = node.rooted("/srv/b.moved");
-    let watch: runtime::node::journal::Observer = Arc::new(move |moment, entry| {
+    let watch: runtime_state::journal::Observer = Arc::new(move |moment, entry| {
         let is_first = entry.resource.as_ref().is_some_and(|id| id.to_string() == "refreshable.a");
         if moment == Moment::AfterDurable && is_first && entry.event == Event::Intent(IntentEvent::Intended) {
             fs::write(&moved, "").unwrap();
@@ -87,6 +86,6 @@ fn claim_is_acquired_before_shared_action() {
     });
     let mut request = node.request("site", RunMode::Apply);
     request.parallelism = 1;
-    let report = pipeline::apply(&request, &Recorder::default(), Some(watch)).unwrap();
+    let report = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     assert_refused(&node, &report, "`file.also` of `other`");
 }

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use runtime::model::report::Outcome;
+use runtime_model::report::Outcome;
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, of};
 

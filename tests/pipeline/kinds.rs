@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _,
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 
-use runtime::model::report::{Action, Outcome};
+use runtime_model::report::{Action, Outcome};
 use rustix::fs::{CWD, FileType, Mode, makedev, mknodat};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, of};

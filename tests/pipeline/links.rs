@@ -5,9 +5,8 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, lchown, symlink};
 use std::sync::Arc;
 
-use runtime::model::report::{Outcome, Report, RunMode};
-use runtime::node::journal::{Entry, Event, IntentEvent, Moment, Observer};
-use runtime::pipeline;
+use runtime_model::report::{Outcome, Report, RunMode};
+use runtime_state::journal::{Entry, Event, IntentEvent, Moment, Observer};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, assert_all, error_code, of};
 
@@ -167,7 +166,7 @@ fn apply_turned(node: &InProcessNode, target: &'static str) -> Report {
             symlink(target, &link).unwrap();
         }
     });
-    pipeline::apply(&node.request("site", RunMode::Apply), &Recorder::default(), Some(watch)).unwrap()
+    runtime_node::apply(&node.request("site", RunMode::Apply), &Recorder::default(), Some(watch)).unwrap()
 }
 
 #[test]

@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, Barrier};
 
-use runtime::controller::manifest::Host;
-use runtime::controller::sources::Silent;
-use runtime::pipeline::Preparation;
+use runtime_controller::Preparation;
+use runtime_controller::manifest::Host;
+use runtime_controller::sources::Silent;
 use serde_json::json;
 use testkit::InProcessNode;
 

@@ -1,17 +1,22 @@
 //! Tests of the whole pipeline in the test process, on scratch nodes.
 #![allow(clippy::disallowed_methods, reason = "makes and looks at directories of its own")]
 
+mod admission;
 mod all_types;
 mod blocks;
+mod builtins;
 mod claims;
 mod converge;
 mod deferred;
+mod downloads;
 mod drift;
 mod inspection;
+mod instances;
 mod kept;
 mod kinds;
 mod linked_paths;
 mod links;
+mod manifest_tests;
 mod many_hosts;
 mod mounted;
 mod noop;

@@ -1,7 +1,7 @@
 //! A file that is a mount point, such as `/etc/hosts` in a container. It can only be written in
 //! place.
 
-use runtime::model::report::{Outcome, Report};
+use runtime_model::report::{Outcome, Report};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, of};
 use testkit::mount::Mount;
@@ -39,7 +39,7 @@ fn mounted_file_cannot_be_removed() {
     for report in [node.noop("site"), node.apply("site")] {
         let failure = of(&report, "file.hosts").failure.as_ref().unwrap();
         assert!(failure.message.ends_with("it is a mount point"), "{failure:?}");
-        assert_eq!(failure.effect, runtime::model::report::EffectClass::BeforeChange);
+        assert_eq!(failure.effect, runtime_model::report::EffectClass::BeforeChange);
     }
     assert_eq!(node.read("/etc/hosts"), "127.0.0.1 localhost\n");
 }

@@ -1,6 +1,6 @@
 //! A plan changes no files, whether it succeeds or is refused.
 
-use runtime::model::report::{Outcome, RunMode};
+use runtime_model::report::{Outcome, RunMode};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, assert_all, exit_code, of};
 
@@ -39,7 +39,7 @@ fn plan_predicts_apply() {
     let (plan, report) = (node.noop("site"), node.apply("site"));
     for (planned, done) in plan.resources.iter().zip(&report.resources) {
         assert_eq!((&planned.id, planned.action), (&done.id, done.action));
-        let told = |resource: &runtime::model::report::ResourceReport| {
+        let told = |resource: &runtime_model::report::ResourceReport| {
             resource
                 .changes
                 .iter()

@@ -1,8 +1,8 @@
 //! Objects with ids: a run recognises, updates and replaces them. The guest `volume` manages files
 //! with JSON, which act as volumes on a storage server.
 
-use runtime::model::report::{Action, Outcome, Report, ResourceReport, RunMode};
-use runtime::model::saved_plan::SavedPlan;
+use runtime_model::report::{Action, Outcome, Report, ResourceReport, RunMode};
+use runtime_model::saved_plan::SavedPlan;
 use serde_json::{Value as Json, json};
 use testkit::in_process_node::{Recorder, of};
 use testkit::{InProcessNode, Ledger, guests};

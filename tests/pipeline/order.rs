@@ -1,6 +1,6 @@
 //! Order of resources, gates that skip a resource, and resources that depend on a failed one.
 
-use runtime::model::report::{Outcome, RunMode};
+use runtime_model::report::{Outcome, RunMode};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, exit_code, of, outcomes};
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use runtime::model::catalog::{EdgeReason, State};
-use runtime::model::report::{Outcome, Phase, Report};
-use runtime::pipeline;
+use runtime_model::catalog::{EdgeReason, State};
+use runtime_model::report::{Outcome, Phase, Report};
 use testkit::in_process_node::{assert_all, exit_code, of, outcomes, tell};
 use testkit::{InProcessNode, guests};
 
@@ -69,7 +68,7 @@ fn outputs_are_read_during_apply() {
 #[test]
 fn deferred_resource_has_known_claims() {
     let node = compiled(&(it("", "") + READER));
-    let (_, catalog) = pipeline::inspect_bundle(&node.bundle("site")).unwrap();
+    let (_, catalog) = runtime_controller::inspect_bundle(&node.bundle("site")).unwrap();
     let reader = catalog.resources.iter().find(|resource| resource.id.to_string() == "file.reader").unwrap();
     assert!(matches!(reader.state, State::Deferred { .. }));
     assert_eq!(reader.claims.iter().map(|claim| claim.key.to_string()).collect::<Vec<_>>(), ["/srv/reader"]);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
-use runtime::model::report::{Outcome, ResourceReport};
+use runtime_model::report::{Outcome, ResourceReport};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, exit_code, of};
 

@@ -4,9 +4,8 @@
 use std::fs;
 use std::sync::{Arc, Mutex};
 
-use runtime::model::report::{Outcome, Report, RunMode};
-use runtime::node::journal::{Event, IntentEvent, Moment};
-use runtime::pipeline;
+use runtime_model::report::{Outcome, Report, RunMode};
+use runtime_state::journal::{Event, IntentEvent, Moment};
 use testkit::in_process_node::{Recorder, assert_all, of};
 use testkit::{InProcessNode, guests};
 
@@ -29,7 +28,7 @@ fn node() -> InProcessNode {
 fn apply(node: &InProcessNode, parallelism: usize) -> (Report, Vec<String>) {
     let noted = Arc::new(Mutex::new(Vec::new()));
     let (files, into) = ([node.rooted("/srv/a.reload"), node.rooted("/srv/b.reload")], Arc::clone(&noted));
-    let watch: runtime::node::journal::Observer = Arc::new(move |moment, entry| {
+    let watch: runtime_state::journal::Observer = Arc::new(move |moment, entry| {
         if let (Moment::AfterDurable, Event::Intent(event), Some(id)) = (moment, entry.event, &entry.resource) {
             into.lock().unwrap().push(format!("{} {id}", event.as_str()));
             if event == IntentEvent::Intended {
@@ -39,7 +38,7 @@ fn apply(node: &InProcessNode, parallelism: usize) -> (Report, Vec<String>) {
     });
     let mut request = node.request("site", RunMode::Apply);
     request.parallelism = parallelism;
-    let report = pipeline::apply(&request, &Recorder::default(), Some(watch)).unwrap();
+    let report = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     let noted = noted.lock().unwrap().clone();
     (report, noted)
 }

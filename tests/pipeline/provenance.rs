@@ -1,8 +1,7 @@
 //! Dependencies of a declaration come from exactly the values that it reads.
 
-use runtime::model::catalog::{Catalog, EdgeReason, Resource, State};
-use runtime::model::report::Outcome;
-use runtime::pipeline;
+use runtime_model::catalog::{Catalog, EdgeReason, Resource, State};
+use runtime_model::report::Outcome;
 use serde_json::{Value as Json, json};
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, error_code, tell};
@@ -12,7 +11,7 @@ use crate::pipeline::all_types;
 fn compiled(manifest: &str) -> Catalog {
     let node = all_types::node();
     node.write("site/page", "from a file\n");
-    pipeline::inspect_bundle(&node.compile("site", manifest)).unwrap().1
+    runtime_controller::inspect_bundle(&node.compile("site", manifest)).unwrap().1
 }
 
 #[track_caller]
@@ -191,7 +190,7 @@ fn deferred_address_has_all_dependencies() {
     let choice = "peer = facts.os.id == \"testos\" ? file.x : file.y\ncontent = facts.hostname";
     let node = all_types::node();
     let bundle = node.compile("site", &(file("x") + &file("y") + &it("it", choice)));
-    assert_eq!(references(&pipeline::inspect_bundle(&bundle).unwrap().1, "all_types.it"), ["file.x", "file.y"]);
+    assert_eq!(references(&runtime_controller::inspect_bundle(&bundle).unwrap().1, "all_types.it"), ["file.x", "file.y"]);
     assert_all(&node.apply("site"), Outcome::Changed);
     // A resource cannot be ordered after an address that is computed from facts.
     let node = all_types::node();
@@ -207,7 +206,7 @@ fn errors_never_quote_values() {
                  vhost \"www\" {\n  port = \"hush\"\n}\nretry {\n  tries = 1.5\n}\nensure = \"hush\"";
     let node = all_types::node();
     let error = node.try_compile("site", &it("it", wrong)).unwrap_err();
-    let pipeline::RunError::Manifest(diagnostics) = &error else { panic!("{error:?}") };
+    let runtime_controller::ControllerError::Manifest(diagnostics) = &error else { panic!("{error:?}") };
     assert_eq!(diagnostics.list.len(), 9, "each is told: {diagnostics}");
     for message in &diagnostics.list {
         let words = format!("{} {} {:?} {:?}", message.summary, message.label, message.notes, message.hint);

@@ -3,14 +3,14 @@
 
 use std::fs;
 
-use runtime::model::report::{EffectClass, Outcome, Phase, Report};
+use runtime_model::report::{EffectClass, Outcome, Phase, Report};
 use serde_json::json;
 use testkit::in_process_node::{exit_code, of, tell};
 use testkit::{InProcessNode, guests};
 
 /// Returns a policy row for a component, with the digest that `module inspect` prints.
 fn row(name: &str, component: &[u8], setting: &str) -> String {
-    let digest = runtime::model::digest::ComponentDigest::of(component);
+    let digest = runtime_model::digest::ComponentDigest::of(component);
     format!("module \"{name}\" {{\n  digest = \"{digest}\"\n{setting}}}\n")
 }
 
@@ -215,7 +215,7 @@ fn sensitive_option_is_never_reported() {
 /// Applies a manifest whose provider performs `act`. Returns the node and the report of the
 /// resource.
 #[track_caller]
-fn ended(act: &str) -> (InProcessNode, runtime::model::report::ResourceReport) {
+fn ended(act: &str) -> (InProcessNode, runtime_model::report::ResourceReport) {
     let text = manifest(&format!("  shelf {{ act = \"{act}\" }}\n  meta {{ timeout = \"2s\" }}\n"));
     let (node, report) = applied(&text);
     (node, of(&report, "gadget.it").clone())

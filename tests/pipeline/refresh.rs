@@ -2,10 +2,9 @@
 
 use std::fs;
 
-use runtime::model::report::{Action, Outcome, RefreshEnding, Report};
-use testkit::InProcessNode;
-use testkit::guests;
+use runtime_model::report::{Action, Outcome, RefreshEnding, Report};
 use testkit::in_process_node::{assert_all, exit_code, of, outcomes};
+use testkit::{InProcessNode, guests};
 
 /// Returns a manifest with a file of this content, and a `refreshable` resource that subscribes to
 /// it.

@@ -1,6 +1,6 @@
 //! Objects of resources that are no longer declared.
 
-use runtime::model::report::{Action, Outcome, Report};
+use runtime_model::report::{Action, Outcome, Report};
 use testkit::InProcessNode;
 use testkit::in_process_node::{error_code, of};
 

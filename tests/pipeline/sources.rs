@@ -3,11 +3,10 @@
 
 use std::sync::Arc;
 
-use runtime::controller::sources::Silent;
-use runtime::model::digest::AssetDigest;
-use runtime::model::report::Outcome;
-use runtime::pipeline;
-use runtime::pipeline::{CompileRequest, CompileSummary, RunError};
+use runtime_controller::sources::Silent;
+use runtime_controller::{CompileRequest, CompileSummary, ControllerError};
+use runtime_model::digest::AssetDigest;
+use runtime_model::report::Outcome;
 use testkit::https::{Asked, Reply, Server};
 use testkit::in_process_node::{assert_all, tell};
 use testkit::{InProcessNode, guests};
@@ -45,14 +44,14 @@ impl Stage {
 
     /// Compiles a manifest. Replaces `URL` with an address of the server, and `SUM` with the
     /// checksum of its default reply.
-    fn compile_with(&self, request: &CompileRequest, manifest: &str) -> Result<CompileSummary, RunError> {
+    fn compile_with(&self, request: &CompileRequest, manifest: &str) -> Result<CompileSummary, ControllerError> {
         let sum = AssetDigest::of(self.body.as_bytes()).to_string();
         let manifest = manifest.replace("URL", &self.server.address("/pub/a")).replace("SUM", &sum);
         self.node.write("site/site.hcl", manifest);
-        pipeline::compile(request, Arc::new(Silent))
+        runtime_controller::compile(request, Arc::new(Silent))
     }
 
-    fn compile(&self, manifest: &str) -> Result<CompileSummary, RunError> {
+    fn compile(&self, manifest: &str) -> Result<CompileSummary, ControllerError> {
         self.compile_with(&self.request(), manifest)
     }
 
@@ -232,6 +231,6 @@ fn second_compilation_downloads_nothing() {
     let stage = Stage::new();
     let request = stage.request();
     let first = stage.compile_with(&request, SOUND).unwrap();
-    let second = pipeline::compile(&request, Arc::new(Silent)).unwrap();
+    let second = runtime_controller::compile(&request, Arc::new(Silent)).unwrap();
     assert_eq!((first.bundle, stage.server.asked().len()), (second.bundle, 1));
 }

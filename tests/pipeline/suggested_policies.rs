@@ -1,12 +1,11 @@
 //! A policy that is suggested for one sample refuses all others, unless it names their objects.
 
 use runtime::builtins;
-use runtime::bundle::Bundle;
-use runtime::model::catalog::{Catalog, State};
-use runtime::model::ids::TypeName;
-use runtime::node::admission::required_access;
-use runtime::node::policy::{Builtin, Decision, ModuleIdentity, Policy, parse};
-use runtime::node::policy_needs::PolicyNeeds;
+use runtime_bundle::Bundle;
+use runtime_model::catalog::{Catalog, State};
+use runtime_node::PolicyNeeds;
+use runtime_node::admission::required_access;
+use runtime_policy::{BuiltinVersion, Decision, ModuleIdentity, Policy, parse};
 use testkit::InProcessNode;
 
 /// Returns a catalog for each sample of the built-in modules, except those that need a download or a refresh.
@@ -16,15 +15,19 @@ fn samples() -> Vec<Catalog> {
     for name in ["tool.tar.gz", "app.zip", "banner.txt", "docker.asc"] {
         node.write(&format!("site/files/{name}"), "content");
     }
-    let blocks = builtins::all().iter().flat_map(|builtin| builtin.samples.split("\nresource ").skip(1));
+    let blocks = builtins::ALL.iter().flat_map(|builtin| builtin.samples.split("\nresource ").skip(1));
     let blocks = blocks.filter(|block| !block.contains("\"https://example.com/tool\"") && !block.contains("refresh_only"));
     blocks.map(|block| Bundle::open(&node.compile("site", &format!("resource {block}\n"))).unwrap().catalog().unwrap()).collect()
 }
 
 fn is_allowed(policy: &Policy, catalog: &Catalog) -> bool {
     required_access::by_type(catalog).into_iter().all(|(name, required)| {
-        let module =
-            ModuleIdentity { name, digest: catalog.modules[name].component, builtin: Some(Builtin::Same), required: &required };
+        let module = ModuleIdentity {
+            name,
+            digest: catalog.modules[name].component,
+            builtin: Some(BuiltinVersion::Same),
+            required: &required,
+        };
         matches!(policy.decide(&module), Decision::Granted { .. })
     })
 }
@@ -41,11 +44,10 @@ fn objects(catalog: &Catalog) -> Vec<String> {
 #[test]
 fn suggested_policy_refuses_other_samples() {
     let samples = samples();
-    let reserved: Vec<TypeName> = builtins::all().iter().map(|builtin| builtin.name.parse().unwrap()).collect();
     assert!(samples.len() > 80, "{}", samples.len());
     for sample in &samples {
-        let text = PolicyNeeds::of(sample).policy();
-        let policy = parse(&text, &reserved).unwrap();
+        let text = PolicyNeeds::of(sample, builtins::ALL).policy();
+        let policy = parse(&text, builtins::ALL).unwrap();
         assert!(is_allowed(&policy, sample) && !text.contains("\"**\"]"), "{text}");
         // Looking up an account needs no row: every user may read `/etc/passwd`.
         let only_looks_up = |other: &Catalog| {

@@ -7,9 +7,9 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use runtime::model::ids::ResourceId;
-use runtime::model::report::{Outcome, Report, ResourceReport, RunMode};
-use runtime::pipeline::{self, NodeRequest, Observer, ReleaseRequest, StateRequest};
+use runtime_model::ids::ResourceId;
+use runtime_model::report::{Outcome, Report, ResourceReport, RunMode};
+use runtime_node::{NodeRequest, Observer, ReleaseRequest, StateRequest};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, apply, assert_all, error_code, of, outcomes, tell};
 use testkit::mount::Mount;
@@ -114,7 +114,7 @@ with open(sys.argv[1], 'r+b') as file, mmap.mmap(file.fileno(), 0) as page:
 
     let save_plan = Some(node.path("plan"));
     let _ = apply(&NodeRequest { full: true, save_plan, ..node.request("site", RunMode::Noop) }, &Recorder::default()).unwrap();
-    let approved = Some(pipeline::read_plan(&node.path("plan")).unwrap());
+    let approved = Some(runtime_node::read_plan(&node.path("plan")).unwrap());
     let _ = apply(&NodeRequest { approved, ..node.request("site", RunMode::Apply) }, &Recorder::default()).unwrap();
     assert_eq!(node.read("/srv/a"), "one\n");
 }
@@ -207,7 +207,7 @@ fn unchanged_node_needs_no_catalog() {
     let applied = node.apply("site");
     assert_all(&applied, Outcome::Unchanged);
     assert!(!loads_catalog(&node));
-    let shown = pipeline::show(&state(&node), Some(applied.run.as_ref().unwrap().as_str())).unwrap().unwrap();
+    let shown = runtime_node::show(&state(&node), Some(applied.run.as_ref().unwrap().as_str())).unwrap().unwrap();
     assert_eq!((shown.record.bundle, shown.report), (Some(applied.bundle), Some(applied)));
     node.write("root/srv/many/249", "other");
     assert_eq!(node.noop("site").summary().would_change, 1);
@@ -227,7 +227,7 @@ fn changed_input_loads_catalog() {
         }),
         ("claims", |node| {
             let request = ReleaseRequest { state: state(node), owner: "site".parse().unwrap(), object: None, noop: false };
-            let _ = pipeline::release(&request).unwrap();
+            let _ = runtime_node::release(&request).unwrap();
         }),
     ];
     let mut node = converged();

@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use runtime::model::report::RunMode;
+use runtime_model::report::RunMode;
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, error_code};
 

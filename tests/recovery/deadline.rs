@@ -1,6 +1,6 @@
 //! Recovery and the following change of a resource share one deadline.
 
-use runtime::model::report::{Outcome, Phase};
+use runtime_model::report::{Outcome, Phase};
 use testkit::in_process_node::{exit_code, of};
 use testkit::{InProcessNode, guests};
 

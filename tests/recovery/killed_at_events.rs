@@ -2,9 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use runtime::model::report::{Outcome, RunMode};
-use runtime::node::journal::Moment;
-use runtime::pipeline;
+use runtime_model::report::{Outcome, RunMode};
+use runtime_state::journal::Moment;
 use testkit::in_process_node::{Recorder, assert_all, exit_code};
 use testkit::{InProcessNode, Tree, guests};
 
@@ -76,7 +75,7 @@ fn whole_run() -> Whole {
     });
     let mut request = node.request("site", RunMode::Apply);
     request.parallelism = 1;
-    let _ = pipeline::apply(&request, &Recorder::default(), Some(watch)).unwrap();
+    let _ = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     let moments = moments.lock().unwrap().clone();
     Whole { moments, state: node.state() }
 }

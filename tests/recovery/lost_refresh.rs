@@ -4,9 +4,8 @@
 use std::fs;
 use std::sync::{Arc, Mutex};
 
-use runtime::model::report::{Outcome, RunMode};
-use runtime::node::journal::Moment;
-use runtime::pipeline;
+use runtime_model::report::{Outcome, RunMode};
+use runtime_state::journal::Moment;
 use testkit::in_process_node::{Recorder, assert_all};
 use testkit::{InProcessNode, guests};
 
@@ -44,7 +43,7 @@ fn moments() -> Vec<String> {
     });
     let mut request = node.request("site", RunMode::Apply);
     request.parallelism = 1;
-    let _ = pipeline::apply(&request, &Recorder::default(), Some(watch)).unwrap();
+    let _ = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     assert_eq!(refreshes(&node), 1);
     moments.lock().unwrap().clone()
 }

@@ -7,10 +7,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use runtime::model::report::RunMode;
-use runtime::node::journal;
-use runtime::node::journal::{Entry, Moment};
-use runtime::pipeline;
+use runtime_model::report::RunMode;
+use runtime_state::journal;
+use runtime_state::journal::{Entry, Moment};
 use testkit::InProcessNode;
 use testkit::in_process_node::Recorder;
 
@@ -56,7 +55,7 @@ fn the_run_that_is_lost() {
     });
     let mut request = node.request(&bundle, RunMode::Apply);
     request.parallelism = 1;
-    let _ = pipeline::apply(&request, &Recorder::default(), Some(watch)).unwrap();
+    let _ = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
 }
 
 fn command(node: &InProcessNode, bundle: &str, moment: usize, hold: bool) -> Command {

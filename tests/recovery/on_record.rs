@@ -2,8 +2,7 @@
 
 use std::process::Output;
 
-use runtime::pipeline;
-use runtime::pipeline::{ReleaseRequest, StateRequest};
+use runtime_node::{ReleaseRequest, StateRequest};
 use testkit::InProcessNode;
 use testkit::in_process_node::error_code;
 
@@ -52,13 +51,13 @@ fn show_lists_open_changes_first() {
 fn release_refuses_unresolved_changes() {
     let node = lost();
     for noop in [true, false] {
-        let error = pipeline::release(&release(&node, noop)).unwrap_err();
+        let error = runtime_node::release(&release(&node, noop)).unwrap_err();
         assert_eq!((error_code(&error), error.hint().as_deref()), (5, Some("run `runtime recover`")), "{error}");
         assert!(error.to_string().starts_with("`file.it` has an unresolved change"), "{error}");
     }
     assert!(node.ledger().claims_of("site").contains_key("/srv/it"));
     assert_eq!(command(&node, &["recover"]).status.code(), Some(0));
-    let released = pipeline::release(&release(&node, false)).unwrap();
+    let released = runtime_node::release(&release(&node, false)).unwrap();
     assert_eq!(released.released.claims.len(), 1);
     assert_eq!(node.ledger().claims, []);
     assert_eq!(node.ledger().endings.last(), Some(&Some("released".to_owned())));

@@ -1,7 +1,7 @@
 //! Recovery of changes that a provider was making when the run was killed. The resource type asks
 //! the provider to make the object safe for another run.
 
-use runtime::model::report::Outcome;
+use runtime_model::report::Outcome;
 use testkit::in_process_node::{exit_code, of};
 use testkit::{InProcessNode, guests};
 
@@ -15,7 +15,7 @@ fn site(options: &str) -> String {
 
 fn node() -> InProcessNode {
     let mut node = InProcessNode::new().with_module("gadget", guests::GADGET).with_module("gadget_shelf", guests::GADGET_SHELF);
-    let digest = |component: &[u8]| runtime::model::digest::ComponentDigest::of(component);
+    let digest = |component: &[u8]| runtime_model::digest::ComponentDigest::of(component);
     let row = |name: &str, component| {
         let files = "files {\n    read  = [\"/srv/*\"]\n    write = [\"/srv/*\"]\n  }";
         format!("module \"{name}\" {{\n  digest = \"{}\"\n  {files}\n}}\n", digest(component))

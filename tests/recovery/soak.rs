@@ -6,9 +6,8 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use runtime::model::report::Outcome;
-use testkit::guests;
-use testkit::{InProcessNode, Tree};
+use runtime_model::report::Outcome;
+use testkit::{InProcessNode, Tree, guests};
 
 use crate::recovery::killed_at_random::{Random, apply};
 

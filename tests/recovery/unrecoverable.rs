@@ -1,8 +1,7 @@
 //! Interrupted changes that their module cannot recover. They stay open, block only their own
 //! resource, and the report says what to do.
 
-use runtime::model::report::Outcome;
-use runtime::pipeline;
+use runtime_model::report::Outcome;
 use testkit::in_process_node::{exit_code, of, tell};
 use testkit::{InProcessNode, guests};
 
@@ -82,7 +81,7 @@ fn recover_reports_cause_and_hint() {
     let told = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(5), "{told}");
     assert!(told.contains("hostile.it: unresolved") && told.contains("hint: pass a bundle with the component"), "{told}");
-    let recovery = pipeline::recover(&node.request("site", runtime::model::report::RunMode::Apply), &[])
+    let recovery = runtime_node::recover(&node.request("site", runtime_model::report::RunMode::Apply), &[])
         .unwrap_or_else(|e| panic!("{}", tell(&e)));
     let unresolved = &recovery.unresolved[&"hostile.it".parse().unwrap()];
     assert!(unresolved.reason.contains("`hostile`") && unresolved.reason.contains("recover-interrupted"), "{unresolved:?}");

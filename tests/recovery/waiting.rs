@@ -1,7 +1,6 @@
 //! Runs killed while they change a resource that had waited for the outputs of another.
 
-use runtime::model::report::{Outcome, RunMode};
-use runtime::pipeline;
+use runtime_model::report::{Outcome, RunMode};
 use testkit::in_process_node::{assert_all, of};
 use testkit::{InProcessNode, guests};
 
@@ -51,7 +50,7 @@ fn recover_settles_deferred_resource_without_bundle() {
     let node = lost();
     let mut request = node.request("site", RunMode::Apply);
     request.bundle = None;
-    let recovery = pipeline::recover(&request, &[]).unwrap();
+    let recovery = runtime_node::recover(&request, &[]).unwrap();
     assert_eq!(recovery.recovered.iter().map(ToString::to_string).collect::<Vec<_>>(), ["file.reader"]);
     node.ledger().assert_settled();
 }

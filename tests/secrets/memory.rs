@@ -3,9 +3,8 @@
 use std::io::Write;
 use std::sync::{Arc, Mutex};
 
-use runtime::controller::sources::Silent;
-use runtime::model::report::Outcome;
-use runtime::pipeline;
+use runtime_controller::sources::Silent;
+use runtime_model::report::Outcome;
 use testkit::InProcessNode;
 use testkit::in_process_node::assert_all;
 use tracing_subscriber::fmt::MakeWriter;
@@ -57,7 +56,7 @@ impl<'a> MakeWriter<'a> for Kept {
 fn secrets_reach_neither_guests_nor_log() {
     let (memories, log) = (Arc::new(Mutex::new(Vec::<Vec<u8>>::new())), Kept::default());
     let watched = Arc::clone(&memories);
-    runtime::engine::watch_memories(Arc::new(move |memory| watched.lock().unwrap().push(memory.to_vec())));
+    runtime_engine::watch_memories(Arc::new(move |memory| watched.lock().unwrap().push(memory.to_vec())));
     let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_writer(log.clone()).finish();
     tracing::subscriber::set_global_default(subscriber).unwrap();
 
@@ -67,7 +66,7 @@ fn secrets_reach_neither_guests_nor_log() {
     node.write("site/site.hcl", MANIFEST);
     let mut request = node.compile_request("site");
     request.variables = vec![("plain".to_owned(), VALUES[0].to_owned())];
-    pipeline::compile(&request, Arc::new(Silent)).unwrap();
+    runtime_controller::compile(&request, Arc::new(Silent)).unwrap();
     assert_all(&node.noop("site"), Outcome::WouldChange);
     assert_all(&node.apply("site"), Outcome::Changed);
     assert_all(&node.apply("site"), Outcome::Unchanged);

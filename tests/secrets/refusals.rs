@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use runtime::model::report::Outcome;
+use runtime_model::report::Outcome;
 use testkit::InProcessNode;
 use testkit::in_process_node::{error_code, of, tell};
 
@@ -96,7 +96,7 @@ fn file_resource_cannot_write_secrets_directory() {
     fs::rename(node.path("secrets"), node.rooted("/etc/runtime/secrets")).unwrap();
     let manifest = "resource \"file\" \"a\" {\n  path    = \"/etc/runtime/secrets/token\"\n  content = \"mine\"\n}\n";
     node.compile("site", manifest);
-    let mut request = node.request("site", runtime::model::report::RunMode::Apply);
+    let mut request = node.request("site", runtime_model::report::RunMode::Apply);
     request.secrets_dir = node.rooted("/etc/runtime/secrets");
     let report = testkit::in_process_node::apply(&request, &testkit::in_process_node::Recorder::default()).unwrap();
     assert_eq!(of(&report, "file.a").outcome, Outcome::Refused, "{report:?}");

@@ -11,8 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use runtime::builtins;
-use runtime::bundle::Bundle;
-use runtime::model::catalog::{Catalog, Effect};
+use runtime_bundle::Bundle;
+use runtime_model::catalog::{Catalog, Effect};
 use serde_json::Value as Json;
 
 use crate::services::on::On;
@@ -50,7 +50,7 @@ impl Random {
 }
 
 /// Returns the samples of a type that end by themselves and stay inside a machine.
-fn samples(builtin: &builtins::Builtin) -> Vec<String> {
+fn samples(builtin: &runtime_model::builtins::Builtin) -> Vec<String> {
     let blocks = builtin.samples.split("\nresource ").skip(1).map(|block| format!("resource {block}\n"));
     let is_outside =
         |block: &String| ["https://example.com", "always", "only_if", "confirm ", "GiB"].iter().any(|word| block.contains(word));
@@ -188,7 +188,7 @@ fn samples_keep_the_laws() {
     let (mut random, on) = (Random(seed), On::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
     on.machine.shell(FIXTURE);
     let types: Vec<_> =
-        builtins::all().iter().filter(|builtin| builtin.samples.contains(&format!("resource \"{}\"", builtin.name))).collect();
+        builtins::ALL.iter().filter(|builtin| builtin.samples.contains(&format!("resource \"{}\"", builtin.name))).collect();
     let with_path: Vec<String> =
         types.iter().flat_map(|builtin| samples(builtin)).filter(|sample| path_line(sample).is_some()).collect();
     for builtin in types {
@@ -221,7 +221,7 @@ fn samples_can_be_undone_and_deleted() {
     let (mut random, on) = (Random(seed), On::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
     on.machine.shell(FIXTURE);
     let (mut undone, mut violations) = (BTreeSet::new(), Vec::new());
-    for builtin in builtins::all() {
+    for builtin in builtins::ALL.0 {
         for sample in samples(builtin).into_iter().filter(|sample| sample.contains(&format!("resource \"{}\"", builtin.name))) {
             let Some(catalog) = compile(&on, &sample) else { continue };
             let mut case = format!("seed {seed}\n{sample}");

@@ -5,10 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use runtime::model::report::RunMode;
-use runtime::node::journal::{Entry, Moment, Observer};
-use runtime::pipeline;
-use runtime::pipeline::NodeRequest;
+use runtime_model::report::RunMode;
+use runtime_node::NodeRequest;
+use runtime_state::journal::{Entry, Moment, Observer};
 use testkit::in_process_node::Recorder;
 use testkit::machine::Machine;
 
@@ -26,6 +25,7 @@ pub const BUNDLE: &str = "/root/site/site.wasm.tar";
 
 fn request() -> NodeRequest {
     NodeRequest {
+        builtins: runtime::builtins::ALL,
         bundle: Some(PathBuf::from(BUNDLE).into()),
         root: "/".into(),
         state_dir: "/var/lib/runtime".into(),
@@ -65,7 +65,7 @@ fn the_run_that_is_lost() {
             rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL).unwrap();
         }
     });
-    let _ = pipeline::apply(&request(), &Recorder::default(), Some(watch)).unwrap();
+    let _ = runtime_node::apply(&request(), &Recorder::default(), Some(watch)).unwrap();
 }
 
 /// Returns the path of this test executable, which must be copied into the machine.

@@ -1,7 +1,7 @@
 //! Replacement and deletion of objects that a stranger's type looks up by their id. The guest `bucket` has required
 //! attributes and a sensitive credential. The judge is its server: a directory with a file for each bucket.
 
-use runtime::model::digest::ComponentDigest;
+use runtime_model::digest::ComponentDigest;
 use serde_json::Value as Json;
 use testkit::guests;
 use testkit::machine::Finished;

@@ -1,8 +1,9 @@
 //! Requested changes of users and groups, as data that is checked before use.
 
+use host_access::AssetName;
+
 use super::entry::PasswordAges;
 use super::name::{Field, check_field, check_group, check_id, check_name};
-use crate::access::AssetName;
 use crate::error::CallError;
 
 /// Maximum number of groups or members in one list.

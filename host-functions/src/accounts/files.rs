@@ -4,11 +4,11 @@
 //! Each call reads the files again, because the run changes them. Malformed lines are ignored, as
 //! by the system's own look-up.
 
+use host_access::{NodePath, is_beneath};
 use zeroize::Zeroizing;
 
 use super::Kind;
 use super::entry::{Group, Login, User};
-use crate::access::{NodePath, is_beneath};
 use crate::error::CallError;
 use crate::tree::root::Root;
 
@@ -151,8 +151,7 @@ fn text(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::accounts::entry::Password;
-    use crate::accounts::entry::PasswordAges;
+    use crate::accounts::entry::{Password, PasswordAges};
 
     fn root() -> (tempfile::TempDir, Root) {
         let directory = tempfile::tempdir().unwrap();

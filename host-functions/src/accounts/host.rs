@@ -1,13 +1,13 @@
 //! Host functions of `accounts`.
 
-use crate::text::truncate;
+use host_access::text::truncate;
+use host_access::{AccessRequest, AssetName, AssetNameError, Domain, JOIN, NodePath, Permission, Rule};
 use zeroize::Zeroizing;
 
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
 use super::entry::{Group, Login, PasswordAges, User};
 use super::name::check_name;
 use super::{Kind, MAX_ACCOUNT_NAME, check_lookup, manage, requests};
-use crate::access::{AccessRequest, AssetName, AssetNameError, Domain, JOIN, NodePath, Permission, Rule};
 use crate::bindings::runtime::host::accounts;
 use crate::context::HostContext;
 use crate::error::CallError;

@@ -3,15 +3,14 @@
 
 use std::time::Instant;
 
+use host_access::text::escape;
 use zeroize::Zeroizing;
 
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
-use super::entry;
 use super::name::is_digits;
 use super::tools::{self, Job};
-use super::{Accounts, Kind, files};
+use super::{Accounts, Kind, entry, files};
 use crate::error::CallError;
-use crate::text::escape;
 use crate::tree::root::Root;
 
 /// Returns true if `hash` is the user's current password hash, locked or not.

@@ -28,14 +28,14 @@ mod undo;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::access::NodePath;
-use crate::error::CallError;
-use crate::node::Node;
-use crate::text::{escape, truncate};
-use crate::tree::root::Root;
-
 pub use change::{GroupChange, NewGroup, NewUser, UserChange};
 pub use entry::{Group, Login, Password, PasswordAges, User};
+use host_access::NodePath;
+use host_access::text::{escape, truncate};
+
+use crate::error::CallError;
+use crate::node::Node;
+use crate::tree::root::Root;
 
 /// Maximum length of a user or group name in a look-up, in bytes.
 pub const MAX_ACCOUNT_NAME: usize = 255;

@@ -1,8 +1,9 @@
 //! Checks names and texts before account tools get them. A valid name cannot be mistaken for an
 //! option, and a valid text fits into one field of an account file.
 
+use host_access::text::{escape, truncate};
+
 use crate::error::CallError;
-use crate::text::{escape, truncate};
 
 /// Maximum length of the name of an account to create or change, in bytes.
 pub const MAX_NAME: usize = 32;

@@ -4,8 +4,9 @@
 //! change an account, a resource must name the account in its effects. Joining a group is a
 //! separate permission, because some groups give the same power as root.
 
+use host_access::{AccessRequest, AssetName, AssetUse, Domain, JOIN, NodePath, Operation, Permission};
+
 use super::{NewUser, UserChange};
-use crate::access::{AccessRequest, AssetName, AssetUse, Domain, JOIN, NodePath, Operation, Permission};
 
 pub(crate) fn find_user(name: &str) -> AccessRequest {
     look_up("accounts.find-user", name)

@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 
+use host_access::{CapabilityRequest, Effect, Permissions, Sensitivity};
+
 use super::*;
-use crate::access::{CapabilityRequest, Effect, Permissions, Sensitivity};
 use crate::bindings::runtime::host::accounts::{self, Host as _};
 use crate::testing::{Attempt, all_permissions, assert_error, effect};
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use host_access::{AccessRequest, NodePath};
 use rustix::fs::Stat;
 use rustix::io::Errno;
 
@@ -9,7 +10,6 @@ use super::directory::{Directory, Fingerprint};
 use super::entry::Content;
 use super::listing::{Listing, Member, parse, shown};
 use super::{Archive, Comparison, Observation};
-use crate::access::{AccessRequest, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::files::object::Kind;

@@ -5,18 +5,18 @@
 
 use std::collections::BTreeMap;
 
+use host_access::text::escape_bytes;
+use host_access::{AccessRequest, NodePath};
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, Stat};
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 
 use super::listing::parse;
-use crate::access::{AccessRequest, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::files::object::Kind;
 use crate::files::resolved_path::ResolvedPath;
-use crate::text::escape_bytes;
 use crate::tree::Holder;
 use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
 use crate::tree::root::Root;
@@ -62,15 +62,14 @@ impl HostContext {
     }
 
     fn other_holder(&self, path: &NodePath, name: &str) -> Option<Holder> {
-        let member = crate::access::join(path.as_bytes(), name.as_bytes());
+        let member = host_access::join(path.as_bytes(), name.as_bytes());
         let in_home = self.node().registry().holder_in_home(&member);
         in_home.or_else(|| self.node().path_claims()?.other_holder(&member, &self.permissions().resource))
     }
 
     /// Returns for owner, group and mode of a member whether another resource decides on it.
     pub(crate) fn declared_by_others(&self, path: &NodePath, name: &str) -> Option<[bool; 3]> {
-        let member =
-            if name.is_empty() { path.as_bytes().to_vec() } else { crate::access::join(path.as_bytes(), name.as_bytes()) };
+        let member = if name.is_empty() { path.as_bytes().to_vec() } else { host_access::join(path.as_bytes(), name.as_bytes()) };
         self.node().path_claims()?.declared_by_others(path.as_bytes(), &member, &self.permissions().resource)
     }
 }

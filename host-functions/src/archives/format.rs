@@ -4,6 +4,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 
 use bzip2::bufread::MultiBzDecoder;
 use flate2::bufread::MultiGzDecoder;
+use host_access::digest::Digest;
 use lzma_rust2::XzReader;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
@@ -12,7 +13,6 @@ use super::entry::Visit;
 use super::meter::{Meter, Metered};
 use super::{tar, zip};
 use crate::assets::AssetSource;
-use crate::digest::Digest;
 use crate::error::CallError;
 use crate::files::CHUNK;
 

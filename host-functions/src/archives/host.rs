@@ -1,7 +1,8 @@
 //! Host functions of `archives`.
 
+use host_access::{AssetNameError, Attributes, NodePath};
+
 use super::{Archive, requests};
-use crate::access::{AssetNameError, Attributes, NodePath};
 use crate::bindings::runtime::host::archives;
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -66,7 +67,7 @@ impl TryFrom<archives::Archive> for Archive {
 
     fn try_from(archive: archives::Archive) -> Result<Self, CallError> {
         let archives::Archive { asset, strip, include, owner, group } = archive;
-        Attributes { owner, group, mode: None }.check()?;
+        crate::files::attributes::check_attributes(Attributes { owner, group, mode: None })?;
         let asset = asset.parse().map_err(|error: AssetNameError| CallError::invalid(error.to_string()))?;
         Ok(Self { asset, strip, include, owner, group })
     }

@@ -5,10 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use host_access::text::escape_bytes;
+
 use super::DIRECTORY_MODE;
 use super::entry::EntryKind;
 use crate::error::CallError;
-use crate::text::escape_bytes;
 use crate::tree::staging::STAGING_PREFIX;
 
 /// Maximum number of members.
@@ -211,7 +212,7 @@ fn link_target(own: &str, name: &[u8], target: &[u8]) -> Result<String, CallErro
 }
 
 fn leaves(name: &[u8], why: &str) -> CallError {
-    let name = crate::text::truncate(escape_bytes(name), 200);
+    let name = host_access::text::truncate(escape_bytes(name), 200);
     CallError::UnsafePath(format!("the archive is unsafe: `{name}` {why}"))
 }
 

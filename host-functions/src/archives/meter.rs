@@ -4,9 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::io::{self, Read};
 use std::time::Instant;
 
+use host_access::text::escape;
+
 use crate::context::check_deadline;
 use crate::error::CallError;
-use crate::text::escape;
 
 /// Maximum size of the whole content, in bytes.
 const MAX_CONTENT: u64 = 64 << 30;

@@ -20,9 +20,9 @@ mod zip;
 mod tests;
 
 use entry::Visit;
+use host_access::AssetName;
 use meter::Meter;
 
-use crate::access::AssetName;
 use crate::context::HostContext;
 use crate::error::CallError;
 

@@ -1,7 +1,8 @@
 //! Permissions that the functions of `archives` need.
 
+use host_access::{AccessRequest, AssetUse, Attributes, NodePath, Operation, PathOperation, Permission};
+
 use super::Archive;
-use crate::access::{AccessRequest, AssetUse, Attributes, NodePath, Operation, PathOperation, Permission};
 
 pub(crate) fn compare(path: &NodePath, archive: &Archive) -> AccessRequest {
     about("archives.compare", Operation::Content, path, PathOperation::ReadDirectory).needs(asset(archive))

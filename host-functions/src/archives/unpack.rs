@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use host_access::{AccessRequest, NodePath};
 use rustix::fd::AsFd as _;
 use rustix::fs::{Dir, FileType, Mode};
 use rustix::io::Errno;
@@ -10,7 +11,6 @@ use super::directory::Directory;
 use super::listing::{Listing, Member, parse, shown};
 use super::staging::{Ownership, Staging, remove_members, remove_top};
 use super::{Archive, DIRECTORY_MODE};
-use crate::access::{AccessRequest, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::files::resolved_path::ResolvedPath;
@@ -92,7 +92,7 @@ impl HostContext {
             self.check_deadline()?;
             match name.trim_end_matches('/') {
                 "" | "." => self.record_path(directory.as_bytes(), Extent::Whole),
-                name => self.record_path(&crate::access::join(directory.as_bytes(), name.as_bytes()), Extent::Whole),
+                name => self.record_path(&host_access::join(directory.as_bytes(), name.as_bytes()), Extent::Whole),
             }
         })
     }

@@ -5,13 +5,13 @@ use std::collections::VecDeque;
 use std::io::{self, Read};
 
 use flate2::read::DeflateDecoder;
+use host_access::digest::Digest;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ReaderAt, ZipArchive, ZipArchiveEntryWayfinder, ZipLocator};
 
 use super::entry::{Content, Entry, EntryKind, Visit};
 use super::listing::{MAX_MEMBERS, MAX_NAMES, too_many_members};
 use super::meter::{Meter, Metered};
 use crate::assets::AssetSource;
-use crate::digest::Digest;
 use crate::error::CallError;
 use crate::files::CHUNK;
 

@@ -2,11 +2,12 @@
 
 use std::io::{self, Read};
 
+use host_access::digest::Digest;
+use host_access::{AssetName, AssetNameError};
+
 use super::requests;
-use crate::access::{AssetName, AssetNameError};
 use crate::bindings::runtime::host::assets;
 use crate::context::HostContext;
-use crate::digest::Digest;
 use crate::error::CallError;
 use crate::files::{CHUNK, MAX_READ};
 

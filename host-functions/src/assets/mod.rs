@@ -6,9 +6,8 @@ pub(crate) mod requests;
 
 use std::io::{self, Read};
 
+use host_access::digest::Digest;
 use zeroize::Zeroizing;
-
-use crate::digest::Digest;
 
 /// Source of the assets of a run: its bundle, and content that was compiled on the node.
 pub trait AssetSource: Send + Sync {

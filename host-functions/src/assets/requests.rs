@@ -1,6 +1,6 @@
 //! Permissions for the functions of `assets`.
 
-use crate::access::{AccessRequest, AssetName, AssetUse, Operation, Permission};
+use host_access::{AccessRequest, AssetName, AssetUse, Operation, Permission};
 
 pub(crate) fn size(name: &AssetName) -> AccessRequest {
     about("assets.size", name, AssetUse::Size)

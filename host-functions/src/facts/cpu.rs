@@ -1,9 +1,9 @@
 //! `cpu.*`: processors of this machine, even if the root is not that of the running system.
 
+use host_access::text::escape;
 use serde_json::{Value as Json, json};
 
 use super::machine;
-use crate::text::escape;
 use crate::tree::root::Root;
 
 /// Maximum size read from `/proc/cpuinfo`, in bytes. A thousand processors need less.

@@ -11,6 +11,7 @@
 use std::io;
 use std::time::Instant;
 
+use host_access::text::{escape_bytes, needs_escape};
 use rustix::fd::OwnedFd;
 use rustix::fs::{Dir, FileType, Mode, OFlags};
 use serde_json::{Map, Value as Json};
@@ -19,7 +20,6 @@ use super::MAX_FILE;
 use super::program::{self, FactFileError};
 use crate::error::CallError;
 use crate::processes::native::{RunError, Runner};
-use crate::text::{escape_bytes, needs_escape};
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
 use crate::tree::root::Root;

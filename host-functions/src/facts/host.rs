@@ -1,6 +1,6 @@
 //! Host function of `facts`.
 
-use crate::text::truncate;
+use host_access::text::truncate;
 use serde_json::Value as Json;
 
 use super::requests;

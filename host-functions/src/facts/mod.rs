@@ -26,14 +26,13 @@ mod virtualization;
 
 use std::sync::{Arc, OnceLock};
 
+pub use custom::{CustomError, DIRECTORY as CUSTOM_DIRECTORY};
+use host_access::text::escape;
 use serde_json::{Map, Value as Json, json};
 
 use crate::error::CallError;
 use crate::processes::native::Runner;
-use crate::text::escape;
 use crate::tree::root::Root;
-
-pub use custom::{CustomError, DIRECTORY as CUSTOM_DIRECTORY};
 
 /// Maximum size of a fact file, in bytes.
 const MAX_FILE: u64 = 64 * 1024;

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use host_access::text::escape_bytes;
 use serde_json::{Map, Value as Json, json};
 
 use super::machine;
-use crate::text::escape_bytes;
 use crate::tree::root::Root;
 
 /// Maximum size read from the kernel's list of mounts, in bytes.

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
+use host_access::text::escape;
 use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::net::if_::InterfaceFlags;
 use nix::sys::socket::SockaddrStorage;
 use serde_json::{Value as Json, json};
 
 use super::machine;
-use crate::text::escape;
 use crate::tree::root::Root;
 
 /// Maximum size read from the routing table, in bytes.

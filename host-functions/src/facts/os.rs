@@ -1,10 +1,10 @@
 //! `os.*`: fields of `/etc/os-release`, or of `/usr/lib/os-release` if that file is missing. The
 //! two are never merged.
 
+use host_access::text::escape;
 use serde_json::{Map, Value as Json, json};
 
 use super::{FactsError, os_release, read};
-use crate::text::escape;
 use crate::tree::root::Root;
 
 /// Fields that become facts unchanged.

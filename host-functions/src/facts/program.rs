@@ -6,8 +6,9 @@
 
 use std::time::{Duration, Instant};
 
+use host_access::split;
+
 use super::MAX_FILE;
-use crate::access::split;
 use crate::error::CallError;
 use crate::processes::native::{Ended, RunError, Runner};
 use crate::processes::own::run_query;

@@ -1,11 +1,11 @@
 //! `virtualization.*`: container manager and hypervisor of the running system. Each is null if
 //! there is none.
 
+use host_access::text::escape;
 use serde_json::{Value as Json, json};
 
 use super::init::exists;
 use super::machine;
-use crate::text::escape;
 use crate::tree::root::Root;
 
 /// Firmware fields that name the maker of the machine.

@@ -212,7 +212,7 @@ pub(super) fn take_out(resolved: &ResolvedPath, staging: &str, seen: Seen) -> Re
 
 pub(super) fn remove_name(resolved: &ResolvedPath, name: &[u8]) -> Result<(), CallError> {
     rustix::fs::unlinkat(&resolved.parent, name, AtFlags::empty()).map_err(|errno| {
-        let doing = format!("removing `{}` next to", crate::text::escape_bytes(name));
+        let doing = format!("removing `{}` next to", host_access::text::escape_bytes(name));
         resolved.failed(&doing, errno)
     })
 }
@@ -254,7 +254,7 @@ fn appeared(resolved: &ResolvedPath) -> CallError {
 /// Returns the error for an object of another process that could not be put back. The object is
 /// intact, but still has the staging name.
 fn stranded(resolved: &ResolvedPath, name: &[u8], errno: Errno) -> CallError {
-    let name = crate::text::escape_bytes(name);
+    let name = host_access::text::escape_bytes(name);
     let doing = format!("restoring the file of another process, which is now named `{name}`, to");
     match resolved.failed(&doing, errno) {
         CallError::AlreadyExists | CallError::NotFound => CallError::Other(format!("{doing} `{}` failed", resolved.shown)),
@@ -264,10 +264,10 @@ fn stranded(resolved: &ResolvedPath, name: &[u8], errno: Errno) -> CallError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::fs;
     use std::path::Path;
 
+    use super::*;
     use crate::testing::{STAGING, assert_error};
 
     fn resolved(directory: &Path) -> ResolvedPath {

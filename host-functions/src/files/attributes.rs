@@ -1,5 +1,6 @@
 //! Sets owner, group and mode. Works on open objects, never on a path that could have changed.
 
+use host_access::{AccessRequest, Attributes, Rule};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
@@ -10,7 +11,6 @@ use super::object::{Kind, Object, SET_ID_BITS, Sameness, Seen};
 use super::proc_link::ProcLink;
 use super::resolved_path::ResolvedPath;
 use super::takeover::{clear_access_lists, is_takeover, label_closed_directory};
-use crate::access::{AccessRequest, Attributes, Rule};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::{Fingerprint, Identity};
@@ -19,29 +19,27 @@ use crate::undo::Extent;
 
 const STICKY: u32 = 0o1000;
 
-impl Attributes {
-    /// Fails for invalid values.
-    pub(crate) fn check(&self) -> Result<(), CallError> {
-        if let Some(mode) = self.mode.filter(|mode| *mode > 0o7777) {
-            return Err(CallError::invalid(format!("mode {mode:o} exceeds the maximum of 7777")));
-        }
-        // For `chown`, this id means "unchanged".
-        if self.owner == Some(u32::MAX) || self.group == Some(u32::MAX) {
-            return Err(CallError::invalid(format!("invalid id {} of an owner or group", u32::MAX)));
-        }
-        Ok(())
+/// Fails for invalid values.
+pub(crate) fn check_attributes(attributes: Attributes) -> Result<(), CallError> {
+    if let Some(mode) = attributes.mode.filter(|mode| *mode > 0o7777) {
+        return Err(CallError::invalid(format!("mode {mode:o} exceeds the maximum of 7777")));
     }
+    // For `chown`, this id means "unchanged".
+    if attributes.owner == Some(u32::MAX) || attributes.group == Some(u32::MAX) {
+        return Err(CallError::invalid(format!("invalid id {} of an owner or group", u32::MAX)));
+    }
+    Ok(())
+}
 
-    /// Fills missing values from `stat`. A file that gets another owner or group loses its set-ID bits, or else the
-    /// program of its old owner would run with the rights of the new one.
-    pub(super) fn or(self, stat: &Stat) -> Self {
-        let loses_bits = ownership(stat, self).is_some() && !FileType::from_raw_mode(stat.st_mode).is_dir();
-        let kept = if loses_bits { 0o7777 & !SET_ID_BITS } else { 0o7777 };
-        Self {
-            owner: self.owner.or(Some(stat.st_uid)),
-            group: self.group.or(Some(stat.st_gid)),
-            mode: self.mode.or(Some(stat.st_mode & kept)),
-        }
+/// Fills missing values from `stat`. A file that gets another owner or group loses its set-ID bits, or else the
+/// program of its old owner would run with the rights of the new one.
+pub(super) fn filled_from(attributes: Attributes, stat: &Stat) -> Attributes {
+    let loses_bits = ownership(stat, attributes).is_some() && !FileType::from_raw_mode(stat.st_mode).is_dir();
+    let kept = if loses_bits { 0o7777 & !SET_ID_BITS } else { 0o7777 };
+    Attributes {
+        owner: attributes.owner.or(Some(stat.st_uid)),
+        group: attributes.group.or(Some(stat.st_gid)),
+        mode: attributes.mode.or(Some(stat.st_mode & kept)),
     }
 }
 
@@ -60,8 +58,8 @@ impl HostContext {
         self.guard(request, &stat)?;
         let kind = Kind::of(&stat)?;
         if kind != Kind::Symlink {
-            self.allow_mode(request, wanted.or(&stat).mode)?;
-            self.allow_secret_readers(request, wanted.or(&stat))?;
+            self.allow_mode(request, filled_from(wanted, &stat).mode)?;
+            self.allow_secret_readers(request, filled_from(wanted, &stat))?;
         }
         if kind == Kind::File && ownership(&stat, wanted).is_some() {
             self.allow_capabilities(request, &resolved, handle.as_fd())?;
@@ -159,7 +157,7 @@ fn set_on_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, w
         }
         (_, None) => {
             chown_handle(resolved, handle, stat, wanted)?;
-            chmod_handle(resolved, handle, wanted.or(stat).mode)?;
+            chmod_handle(resolved, handle, filled_from(wanted, stat).mode)?;
             resolved.sync_file_system()
         }
     }
@@ -197,7 +195,7 @@ pub(super) fn set_on_open(resolved: &ResolvedPath, open: BorrowedFd<'_>, wanted:
         clear_access_lists(resolved, open)?;
     }
     let after = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
-    if let Some(mode) = wanted.or(&before).mode.filter(|mode| *mode != after.st_mode & 0o7777) {
+    if let Some(mode) = filled_from(wanted, &before).mode.filter(|mode| *mode != after.st_mode & 0o7777) {
         rustix::fs::fchmod(open, Mode::from_raw_mode(mode)).map_err(|errno| resolved.failed("changing the mode of", errno))?;
     }
     label_closed_directory(open, &before);

@@ -10,6 +10,8 @@
 //! A backup is the old file itself with all its attributes, except set-ID bits and capabilities.
 //! For a file that is written in place, the backup is a copy.
 
+use host_access::paths::{backup_count, backup_name};
+use host_access::{AccessRequest, Attributes, NodePath};
 use rustix::fd::AsFd as _;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
@@ -23,8 +25,6 @@ use super::proc_link::ProcLink;
 use super::requests;
 use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
-use crate::access::paths::{backup_count, backup_name};
-use crate::access::{AccessRequest, Attributes, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::{Fingerprint, Identity};

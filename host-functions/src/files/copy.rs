@@ -3,6 +3,8 @@
 use std::io::{ErrorKind, Read as _};
 use std::time::Instant;
 
+use host_access::AssetName;
+use host_access::digest::Digest;
 use rustix::fd::BorrowedFd;
 use rustix::fs::Stat;
 use rustix::io::Errno;
@@ -11,10 +13,8 @@ use sha2::{Digest as _, Sha256};
 use super::observe::open_file;
 use super::resolved_path::ResolvedPath;
 use super::{CHUNK, Content, MIN_CHUNK};
-use crate::access::AssetName;
 use crate::assets::AssetSource;
 use crate::context::check_deadline;
-use crate::digest::Digest;
 use crate::error::CallError;
 
 pub(super) fn copy_content(

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
+use host_access::PathPattern;
 use rustix::fs::OFlags;
 
-use crate::access::PathPattern;
 use crate::tree::identity::Identity;
 use crate::tree::resolve::{self, Target};
 use crate::tree::root::Root;

@@ -7,17 +7,17 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use host_access::text::needs_escape;
+use host_access::{Phase, Sensitivity};
 use similar::TextDiff as Difference;
 use wasmtime::component::Resource;
 
 use super::secret_files::has_private_key;
 use super::{Content, MAX_READ, Object, requests};
-use crate::access::{Phase, Sensitivity};
 use crate::bindings::runtime::host::assets;
 use crate::bindings::runtime::host::files::{Detail as WitDetail, HostObject, Kind as WitKind};
 use crate::context::HostContext;
 use crate::error::CallError;
-use crate::text::needs_escape;
 
 /// Maximum size of each side of a text difference, in bytes.
 pub const MAX_SIDE: u64 = MAX_READ as u64;

@@ -1,5 +1,7 @@
 //! Creates directories. Each one is completed under the staging name and then renamed.
 
+use host_access::text::escape_bytes;
+use host_access::{AccessRequest, Attributes, NodePath};
 use rustix::fd::AsFd as _;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
@@ -11,10 +13,8 @@ use super::object::Object;
 use super::requests;
 use super::resolved_path::ResolvedPath;
 use super::takeover::{clear_access_lists, inherits_from_other};
-use crate::access::{AccessRequest, Attributes, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
-use crate::text::escape_bytes;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
 use crate::undo::Extent;

@@ -3,6 +3,7 @@
 //!
 //! They cannot be set to other values. Attributes that describe the old content are not copied.
 
+use host_access::text::escape_bytes;
 use rustix::fd::BorrowedFd;
 use rustix::fs::XattrFlags;
 use rustix::io::Errno;
@@ -10,7 +11,6 @@ use rustix::io::Errno;
 use super::proc_link::ProcLink;
 use super::resolved_path::ResolvedPath;
 use crate::error::CallError;
-use crate::text::escape_bytes;
 
 /// Maximum size of one value, and of all names together, in bytes. These are the limits of the
 /// kernel.

@@ -3,12 +3,12 @@
 //! Each one converts its arguments, builds its request and has it authorized. Only then does it
 //! touch the node.
 
+use host_access::{Attributes, NodePath, Permission};
 use wasmtime::component::Resource;
 
 use super::permissions::{Differing, PermissionChange};
 use super::symlink::check_target;
 use super::{Content, Detail, Object, Observation, Staged, requests};
-use crate::access::{Attributes, NodePath, Permission};
 use crate::bindings::runtime::host::files;
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -34,7 +34,7 @@ impl files::Host for HostContext {
         let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
         let mode = Some(change.add | change.add_execute).filter(|mode| *mode != 0);
         let attributes = Attributes { owner: change.owner, group: change.group, mode };
-        attributes.check()?;
+        super::attributes::check_attributes(attributes)?;
         let request = requests::set_permissions(&path, attributes);
         self.authorize(&request)?;
         self.mark_change();
@@ -268,6 +268,6 @@ impl HostContext {
 
 fn checked(attributes: files::Attributes) -> Result<Attributes, CallError> {
     let attributes = Attributes::from(attributes);
-    attributes.check()?;
+    super::attributes::check_attributes(attributes)?;
     Ok(attributes)
 }

@@ -5,18 +5,18 @@
 //! asset is read once to verify it, and disk space is reserved. An interrupted run can leave a mix
 //! of old and new content. The next run detects this and writes the file again.
 
+use host_access::{AccessRequest, Attributes, Rule};
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{FallocateFlags, Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::Content;
-use super::attributes::{ownership, set_on_open};
+use super::attributes::{filled_from, ownership, set_on_open};
 use super::copy::{copy_content, each_chunk};
 use super::extended::{Capabilities, Extended};
 use super::labels::Label;
 use super::object::{Kind, Object, SET_ID_BITS, Sameness, Seen};
 use super::resolved_path::ResolvedPath;
-use crate::access::{AccessRequest, Attributes, Rule};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::Identity;
@@ -46,7 +46,7 @@ impl HostContext {
         let target =
             self.target_in_place(request, object, content, wanted).inspect_err(|_| self.clear_change_mark(changed_before))?;
         let Target { resolved, file, stat, capabilities, length } = target;
-        let (keeps_owner, wanted) = (ownership(&stat, wanted).is_none(), wanted.or(&stat));
+        let (keeps_owner, wanted) = (ownership(&stat, wanted).is_none(), filled_from(wanted, &stat));
         // Until the new content is complete, only users who may read both versions have access.
         let both = wanted.mode.map(|mode| mode & stat.st_mode & 0o777);
         set_on_open(&resolved, file.as_fd(), Attributes { mode: both, ..wanted })?;
@@ -86,8 +86,8 @@ impl HostContext {
             return Err(CallError::WrongKind(format!("`{shown}` is {}, not a file", kind.a())));
         }
         object.seen.get().expect(Some(&stat), Sameness::State, &resolved.shown)?;
-        self.allow_mode(request, wanted.or(&stat).mode)?;
-        self.allow_secret_readers(request, wanted.or(&stat))?;
+        self.allow_mode(request, filled_from(wanted, &stat).mode)?;
+        self.allow_secret_readers(request, filled_from(wanted, &stat))?;
         self.allow_capabilities(request, &resolved, handle.as_fd())?;
         self.refuse_hard_links(&resolved, kind, &stat)?;
         // The old content is still there while the attributes change.
@@ -124,7 +124,8 @@ impl HostContext {
     ) -> Result<(), CallError> {
         let shown = &resolved.shown;
         let is_planted = self.may_be_planted(resolved)?;
-        let Attributes { owner, group, mode } = if is_planted { self.attributes_of_secret(wanted) } else { wanted.or(stat) };
+        let Attributes { owner, group, mode } =
+            if is_planted { self.attributes_of_secret(wanted) } else { filled_from(wanted, stat) };
         let keeps_owner = owner == Some(stat.st_uid) || is_trusted_owner(self.node().root(), stat.st_uid);
         let keeps_group = group == Some(stat.st_gid) || stat.st_mode & 0o040 == 0;
         if !keeps_owner || !keeps_group || mode.is_some_and(|mode| stat.st_mode & 0o044 & !mode != 0) {

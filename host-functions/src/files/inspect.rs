@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use host_access::{Access, CapabilityRequest, Effect, Grant, Module, PATH, PathPattern, Permissions, Phase, Rule};
+
 use super::object::{Detail, Kind, Observation, Sameness};
 use super::secret_files::has_private_key;
 use super::{MAX_READ, requests};
-use crate::access::{Access, CapabilityRequest, Effect, Grant, Module, PATH, PathPattern, Permissions, Phase, Rule};
 use crate::assets::NoAssets;
 use crate::context::HostContext;
 use crate::error::CallError;

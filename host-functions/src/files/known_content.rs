@@ -2,11 +2,10 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use host_access::digest::Digest;
 use rustix::fd::AsFd;
 use rustix::fs::Stat;
 use serde::{Deserialize, Serialize};
-
-use crate::digest::Digest;
 
 /// Time after which a further change of a file gives it another change time. Some file systems count in
 /// seconds.

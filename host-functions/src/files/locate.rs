@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use host_access::text::escape_bytes;
+use host_access::{AccessRequest, NodePath, Rule, join, paths};
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::Stat;
 use rustix::io::Errno;
 
 use super::resolved_path::{CheckedDirectory, ResolvedPath};
-use crate::access::{AccessRequest, NodePath, Rule, join, paths};
 use crate::context::HostContext;
 use crate::error::CallError;
-use crate::text::escape_bytes;
 use crate::tree::identity::{DirectoryIdentity, Identity};
 use crate::tree::protected::Touch;
 use crate::tree::registry::Holder;

@@ -9,7 +9,7 @@
 //! list of the file that it replaces, unless it gets a secret and another user could have planted that file.
 
 mod atomic_replace;
-mod attributes;
+pub(crate) mod attributes;
 mod backups;
 mod copy;
 mod denied_objects;
@@ -41,7 +41,6 @@ mod undo;
 #[cfg(test)]
 mod tests;
 
-pub use crate::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
 pub(crate) use denied_objects::DeniedObjects;
 pub(crate) use inspect::host_permissions;
 pub use inspect::{Inspected, inspect};
@@ -49,6 +48,8 @@ pub use known_content::KnownContent;
 pub(crate) use known_content::is_reliable;
 pub use object::{Content, ContentName, Detail, Kind, Object, Observation, Obstacles};
 pub use staged::Staged;
+
+pub use crate::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};
 
 /// Number of bytes read or written between two checks of the deadline.
 pub(crate) const CHUNK: usize = 256 * 1024;

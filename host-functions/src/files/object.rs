@@ -3,10 +3,10 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use host_access::{AssetName, NodePath};
 use rustix::fs::{FileType, Stat};
 use serde::Serialize;
 
-use crate::access::{AssetName, NodePath};
 use crate::error::CallError;
 use crate::tree::identity::Fingerprint;
 

@@ -2,6 +2,8 @@
 
 use std::time::{Instant, SystemTime};
 
+use host_access::digest::Digest;
+use host_access::{AccessRequest, AssetName};
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{FileType, Mode, OFlags, Stat, StatxAttributes};
 use rustix::io::Errno;
@@ -13,9 +15,7 @@ use super::locate::Located;
 use super::object::{ContentName, Kind, Object, Observation, Obstacles, Seen};
 use super::resolved_path::ResolvedPath;
 use super::{CHUNK, Detail, MAX_READ, MIN_CHUNK};
-use crate::access::{AccessRequest, AssetName};
 use crate::context::{HostContext, check_deadline};
-use crate::digest::Digest;
 use crate::error::CallError;
 use crate::tree::identity::{Fingerprint, Identity};
 

@@ -4,13 +4,13 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use host_access::{AccessRequest, Attributes, NodePath};
 use rustix::fd::AsFd as _;
 use rustix::fs::{Dir, Stat};
 
-use super::attributes::set_on_open;
+use super::attributes::{filled_from, set_on_open};
 use super::object::{Kind, SET_ID_BITS};
 use super::resolved_path::ResolvedPath;
-use crate::access::{AccessRequest, Attributes, NodePath};
 use crate::archives::directory::Directory;
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -126,7 +126,7 @@ impl HostContext {
         let resolved = ResolvedPath { parent: parent.into(), name: last.into(), shown: directory.path(name) };
         let stat = rustix::fs::fstat(&fd).map_err(|errno| resolved.failed("changing", errno))?;
         let ownership = Attributes { owner: change.owner, group: change.group, mode: None };
-        let mode = ownership.or(&stat).mode.map(|kept| change.mode(kept, is_directory));
+        let mode = filled_from(ownership, &stat).mode.map(|kept| change.mode(kept, is_directory));
         if !is_directory {
             if stat.st_nlink > 1 {
                 let message =

@@ -1,5 +1,6 @@
 //! Removes objects, and files that an interrupted run staged.
 
+use host_access::{AccessRequest, NodePath};
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Stat, StatxAttributes};
 use rustix::io::Errno;
@@ -7,7 +8,6 @@ use rustix::io::Errno;
 use super::object::{Kind, Object, Sameness, Seen};
 use super::resolved_path::ResolvedPath;
 use super::{atomic_replace, requests, tree};
-use crate::access::{AccessRequest, NodePath};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::Identity;

@@ -1,7 +1,8 @@
 //! Permissions that the functions of `files` need.
 
+use host_access::{AccessRequest, AssetUse, Attributes, NodePath, Operation, PathOperation, Permission};
+
 use super::{Content, Detail};
-use crate::access::{AccessRequest, AssetUse, Attributes, NodePath, Operation, PathOperation, Permission};
 
 pub(crate) fn open(path: &NodePath) -> AccessRequest {
     about("files.object.open", Operation::Metadata, path, PathOperation::Read)

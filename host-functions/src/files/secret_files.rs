@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use host_access::{Access, AccessRequest, AssetName, Attributes, NodePath, Rule, SecretLimit, split};
 use rustix::fd::BorrowedFd;
 use rustix::fs::{Dir, FileType, Mode, OFlags, Stat};
 
@@ -12,7 +13,6 @@ use super::attributes::ownership;
 use super::labels::Label;
 use super::object::{Content, ContentName, Kind as FileKind, Observation};
 use super::resolved_path::ResolvedPath;
-use crate::access::{Access, AccessRequest, AssetName, Attributes, NodePath, Rule, SecretLimit, split};
 use crate::accounts::Kind;
 use crate::context::HostContext;
 use crate::error::CallError;

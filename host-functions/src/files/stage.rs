@@ -1,12 +1,13 @@
 //! Stages a complete new file next to its target, and commits it.
 
+use host_access::{AccessRequest, AssetName, Attributes};
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{Mode, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::Content;
 use super::atomic_replace::{Staging, occupied};
-use super::attributes::{ownership, set_on_open};
+use super::attributes::{filled_from, ownership, set_on_open};
 use super::copy::copy_content;
 use super::directory::SET_GROUP_ID;
 use super::extended::{ACCESS_LIST, CAPABILITY, Extended};
@@ -16,7 +17,6 @@ use super::object::{Kind, Object, Sameness};
 use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
 use super::takeover::{clear_access_lists, inherits_from_other, is_takeover};
-use crate::access::{AccessRequest, AssetName, Attributes};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::Identity;
@@ -112,7 +112,7 @@ impl HostContext {
         let declared = attributes;
         let attributes = if may_be_planted { self.attributes_of_secret(declared) } else { declared };
         // The program that owns the file could no longer read it.
-        if self.adds_secret && now.as_ref().is_some_and(|stat| attributes.or(stat) != declared.or(stat)) {
+        if self.adds_secret && now.as_ref().is_some_and(|stat| filled_from(attributes, stat) != filled_from(declared, stat)) {
             return Err(CallError::UnsafePath(format!(
                 "another user could have planted `{}`, so its readers do not get a secret; declare `owner`, `group` and `mode`",
                 resolved.shown
@@ -177,7 +177,7 @@ impl HostContext {
                 if matches!(content, Content::Inline(_)) && self.has_read_secret {
                     self.allow_exposing(request, resolved, stat, attributes)?;
                 }
-                let attributes = attributes.or(stat);
+                let attributes = filled_from(attributes, stat);
                 // A mode that the file happens to have yields to the limit of policy.
                 let widest = self.permissions().secret_limit.as_ref().filter(|_| !has_mode).map(|limit| limit.mode | 0o7000);
                 Attributes { mode: attributes.mode.map(|mode| mode & widest.unwrap_or(mode)), ..attributes }

@@ -1,10 +1,10 @@
 //! New file next to its target, before the commit.
 
+use host_access::NodePath;
 use rustix::fd::OwnedFd;
 
 use super::atomic_replace::Staging;
 use super::object::{Seen, SharedSeen};
-use crate::access::NodePath;
 use crate::error::CallError;
 use crate::tree::identity::Fingerprint;
 

@@ -1,17 +1,17 @@
 //! Symbolic links: finds their destination, and creates them under the staging name before
 //! renaming them.
 
+use host_access::text::escape_bytes;
+use host_access::{AccessRequest, Attributes, MAX_PATH};
 use rustix::fs::{AtFlags, OFlags, Stat};
 use rustix::io::Errno;
 
 use super::atomic_replace::{Staging, occupied};
-use super::attributes::ownership;
+use super::attributes::{filled_from, ownership};
 use super::object::{Kind, Object, Sameness};
 use super::resolved_path::ResolvedPath;
-use crate::access::{AccessRequest, Attributes, MAX_PATH};
 use crate::context::HostContext;
 use crate::error::CallError;
-use crate::text::escape_bytes;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
 use crate::undo::Extent;
@@ -56,7 +56,7 @@ impl HostContext {
         let now = resolved.stat()?;
         let attributes = match now.as_ref().map(|stat| Kind::of(stat).map(|kind| (kind, stat))).transpose()? {
             // A link that replaces a link keeps its owner.
-            Some((Kind::Symlink, stat)) => attributes.or(stat),
+            Some((Kind::Symlink, stat)) => filled_from(attributes, stat),
             None | Some((Kind::File, _)) => attributes,
             Some((kind, _)) => {
                 return Err(CallError::WrongKind(format!(

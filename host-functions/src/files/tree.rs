@@ -7,13 +7,13 @@
 
 use std::ffi::CString;
 
+use host_access::{AccessRequest, Rule};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
 use super::object::{Kind, Object};
 use super::resolved_path::ResolvedPath;
-use crate::access::{AccessRequest, Rule};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::tree::identity::Identity;

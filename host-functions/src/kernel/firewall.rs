@@ -85,7 +85,7 @@ impl HostContext {
             Some(0) => Ok(rules_of(&finished)),
             Some(127) => Err(CallError::Unsupported("`nft` is not installed".to_owned())),
             // The output quotes only the rules themselves.
-            _ => Err(CallError::invalid(crate::text::with_output("nft rejects the rules", &finished.stderr))),
+            _ => Err(CallError::invalid(host_access::text::with_output("nft rejects the rules", &finished.stderr))),
         }
     }
 

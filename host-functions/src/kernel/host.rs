@@ -1,7 +1,8 @@
 //! Host functions of `kernel`.
 
+use host_access::NodePath;
+
 use super::{ParameterName, firewall, mounts, requests};
-use crate::access::NodePath;
 use crate::bindings::runtime::host::kernel;
 use crate::context::HostContext;
 use crate::error::CallError;

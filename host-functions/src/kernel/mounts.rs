@@ -4,10 +4,10 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use host_access::paths::is_kernel_path;
+use host_access::{AccessRequest, NodePath, Rule, is_beneath, join};
 use rustix::fs::{FileType, OFlags};
 
-use crate::access::paths::is_kernel_path;
-use crate::access::{AccessRequest, NodePath, Rule, is_beneath, join};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::facts::mounts::{Mount, read};

@@ -1,8 +1,9 @@
 //! Permissions for the functions of `kernel`.
 
+use host_access::paths::is_kernel_path;
+use host_access::{AccessRequest, Domain, NodePath, Operation, PathOperation, Permission};
+
 use super::ParameterName;
-use crate::access::paths::is_kernel_path;
-use crate::access::{AccessRequest, Domain, NodePath, Operation, PathOperation, Permission};
 
 pub(crate) fn read(name: &ParameterName) -> AccessRequest {
     AccessRequest::new("kernel.read-parameter", Operation::Content, name).needs_object(Domain::Parameter, "read", name.as_str())

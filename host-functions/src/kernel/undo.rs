@@ -1,12 +1,13 @@
 //! Reads and restores parameters and mounts, for an [undo](crate::undo).
 
+use host_access::text::with_output;
+
 use super::{MOUNT, ParameterName, UNMOUNT};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::facts::mounts::{self, Mount};
 use crate::processes::native::Ended;
 use crate::processes::own::run_tool;
-use crate::text::with_output;
 use crate::undo::ObjectState;
 
 /// Flags that a remount keeps unless it names their opposite.

@@ -4,7 +4,7 @@
 mod host;
 pub(crate) mod requests;
 
-use crate::text::escape;
+use host_access::text::escape;
 
 /// Maximum size of a message after escaping, in bytes. A longer one is truncated and gets a note.
 pub const MAX_MESSAGE: usize = 4 * 1024;

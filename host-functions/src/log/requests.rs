@@ -1,6 +1,6 @@
 //! Permissions for the functions of `log`. Every phase that allows messages is enough.
 
-use crate::access::{AccessRequest, Operation};
+use host_access::{AccessRequest, Operation};
 
 pub(crate) fn write() -> AccessRequest {
     AccessRequest::new("log.write", Operation::Message, "the log")

@@ -1,11 +1,12 @@
 //! Host functions of `openrc`.
 
+use host_access::AccessRequest;
+use host_access::text::{escape, truncate};
+
 use super::{Change, OpenrcError, Service, ServiceName, State, requests};
-use crate::access::AccessRequest;
 use crate::bindings::runtime::host::openrc as wit;
 use crate::context::HostContext;
 use crate::error::{CallError, MAX_ERROR_TEXT};
-use crate::text::{escape, truncate};
 use crate::undo::{Action, Extent, ObjectName};
 
 /// Maximum size of an invalid name in an error text, in bytes.

@@ -1,7 +1,8 @@
 //! Permissions for the functions of `openrc`: the same as for the systemd unit of that name.
 
+use host_access::{AccessRequest, Domain, Operation};
+
 use super::ServiceName;
-use crate::access::{AccessRequest, Domain, Operation};
 
 pub(crate) fn status(service: &ServiceName) -> AccessRequest {
     AccessRequest::new("openrc.status", Operation::Content, service).needs_object(Domain::Unit, "read", &service.unit())

@@ -155,9 +155,10 @@ fn failed(doing: &'static str, errno: Errno) -> OpenrcError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::fs;
     use std::os::unix::fs::symlink;
+
+    use super::*;
 
     struct Root(tempfile::TempDir);
 

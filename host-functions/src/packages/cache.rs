@@ -13,12 +13,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::{Duration, Instant, SystemTime};
 
+use host_access::Domain;
+
 use super::batch::{Queue, Ticket};
 use super::declared::Declared;
 use super::table::Table;
 use super::tools::Tools;
 use super::{Changed, Manager, Offer, Subject};
-use crate::access::Domain;
 use crate::error::CallError;
 
 /// Interval between attempts to take a lock within this process.

@@ -11,9 +11,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use host_access::{AuthorizationContext, Domain, Permissions};
+
 use super::verify_transaction::Extra;
 use super::{Change, ConfigurationFiles, MAX_WAITING, Subject, Transaction, Verb, requests};
-use crate::access::{AuthorizationContext, Domain, Permissions};
 
 /// Declared changes of one run, by resource address.
 #[derive(Debug, Default)]
@@ -117,8 +118,9 @@ pub(super) fn transaction_of<'n>(changes: impl IntoIterator<Item = (&'n str, Ver
 
 #[cfg(test)]
 mod tests {
+    use host_access::{Effect, Phase};
+
     use super::*;
-    use crate::access::{Effect, Phase};
     use crate::testing::all_permissions;
 
     /// Returns the permissions of a resource that may apply one verb to one package.

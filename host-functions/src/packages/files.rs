@@ -3,12 +3,12 @@
 use std::io::Read as _;
 use std::time::Instant;
 
+use host_access::digest::Digest;
 use rustix::fd::OwnedFd;
 use rustix::fs::{AtFlags, Mode, OFlags};
 use sha2::{Digest as _, Sha256};
 
 use crate::assets::AssetSource;
-use crate::digest::Digest;
 use crate::error::CallError;
 use crate::tree::resolve::{Target, open_directory};
 use crate::tree::root::Root;

@@ -4,6 +4,8 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
+use host_access::{AccessRequest, AssetName, AssetNameError, Phase, Rule};
+
 use super::batch::Ticket;
 use super::cache::{Reading, Turn};
 use super::declared::transaction_of;
@@ -12,7 +14,6 @@ use super::files::WaitingFile;
 use super::tools::NodeTools;
 use super::transaction::{self, Work};
 use super::{Change, Changed, MAX_PACKAGES, Manager, State, Subject, Transaction, batch, requests};
-use crate::access::{AccessRequest, AssetName, AssetNameError, Phase, Rule};
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
 use crate::error::CallError;
@@ -305,7 +306,7 @@ fn check_subject(manager: Manager, subject: &Subject) -> Result<(), CallError> {
 
 /// Checks that a package file has the name, version and architecture that the change declares.
 fn check_file(change: &Change, manager: Manager, file: &PackageFile) -> Result<(), CallError> {
-    let shown = crate::text::escape(&format!("{} {} ({})", file.name, file.version, file.architecture));
+    let shown = host_access::text::escape(&format!("{} {} ({})", file.name, file.version, file.architecture));
     let version = change.version.as_ref().is_none_or(|wanted| manager.compare(wanted, &file.version).is_eq());
     let architecture = change
         .subject

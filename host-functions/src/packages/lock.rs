@@ -6,12 +6,12 @@
 
 use std::time::{Duration, Instant};
 
+use host_access::text::escape;
 use rustix::fs::OFlags;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use super::tools::Tools;
 use crate::error::CallError;
-use crate::text::escape;
 use crate::tree::resolve::{Target, open};
 use crate::tree::root::Root;
 

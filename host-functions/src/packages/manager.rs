@@ -6,11 +6,11 @@
 
 use std::cmp::Ordering;
 
-use super::versions;
+use host_access::text::{escape, truncate};
 use serde::{Deserialize, Serialize};
 
+use super::versions;
 use crate::error::CallError;
-use crate::text::{escape, truncate};
 
 /// Maximum length of a package name, in bytes.
 pub const MAX_NAME: usize = 128;

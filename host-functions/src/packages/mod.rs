@@ -41,10 +41,9 @@ mod tests;
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
-use crate::text::escape;
+use host_access::text::escape;
 pub use manager::Manager;
+use serde::{Deserialize, Serialize};
 
 /// Maximum number of packages in one query or transaction.
 pub const MAX_PACKAGES: usize = 256;

@@ -1,8 +1,9 @@
 //! Permissions for the functions of `packages`. Each package needs one for its name and verb, and
 //! for its version if an effect limits it.
 
+use host_access::{AccessRequest, AssetName, AssetUse, Domain, Interface, Operation, Permission};
+
 use super::{Change, Manager, Subject, Transaction, Verb};
-use crate::access::{AccessRequest, AssetName, AssetUse, Domain, Interface, Operation, Permission};
 
 pub(crate) fn query(subjects: &[Subject]) -> AccessRequest {
     let names = subjects.iter().map(|subject| subject.name.as_str()).collect::<Vec<_>>().join(", ");

@@ -11,10 +11,10 @@ mod versions;
 use std::process::Command;
 use std::sync::Arc;
 
+use host_access::{CapabilityRequest, Effect, Interface, Permissions, Phase};
 use test_machine::repositories::{self, Manager as Repository};
 use test_machine::{Machine, Setup, System};
 
-use crate::access::{CapabilityRequest, Effect, Interface, Permissions, Phase};
 use crate::bindings::runtime::host::packages::{self, Change, ChangeKind, Changed, Detail, Host as _, Manager, State, Subject};
 use crate::context::HostContext;
 use crate::error::CallError;

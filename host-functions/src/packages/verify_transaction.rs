@@ -198,7 +198,7 @@ fn answered(manager: Manager, change: &Change, before: &Table, steps: &[Step]) -
 
 fn told(step: &Step) -> String {
     match &step.after {
-        Some(after) => format!("install version {}", crate::text::escape(after)),
+        Some(after) => format!("install version {}", host_access::text::escape(after)),
         None => "remove it".to_owned(),
     }
 }

@@ -232,7 +232,7 @@ fn summary(text: &str) -> Result<Vec<Step>, CallError> {
     while let Some((_, after)) = rest.split_once("<to-") {
         let name = format!("to-{}", after.split('>').next().unwrap_or_default());
         let (_, installs) = PARTS.iter().find(|(part, _)| *part == name).ok_or_else(|| {
-            CallError::Other(format!("unexpected element in the output of `zypper`: {}", crate::text::escape(&name)))
+            CallError::Other(format!("unexpected element in the output of `zypper`: {}", host_access::text::escape(&name)))
         })?;
         let (part, left) = after
             .split_once(&format!("</{name}>"))

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::access::{MAX_ARGUMENTS, NodePath, Variable};
+use host_access::text::{escape, escape_bytes, truncate};
+use host_access::{MAX_ARGUMENTS, NodePath, Variable};
+
 use crate::error::CallError;
-use crate::text::{escape, escape_bytes, truncate};
 
 /// Umask of a program if its command sets none.
 pub(super) const USUAL_UMASK: u32 = 0o022;

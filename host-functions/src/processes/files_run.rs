@@ -1,15 +1,15 @@
 //! Checks the files that a command runs by what they are, not by the names that the guest used: a
 //! program has other names through links and mounts.
 
+use host_access::objects::pattern::words;
+use host_access::text::escape_bytes;
+use host_access::{AccessRequest, Domain, Inputs, MAX_NAME, MAX_PATH, NamePattern, NodePath, Rule};
 use rustix::fs::{FileType, OFlags};
 
 use super::Command;
 use super::command::Text;
-use crate::access::objects::pattern::words;
-use crate::access::{AccessRequest, Domain, Inputs, MAX_NAME, MAX_PATH, NamePattern, NodePath, Rule};
 use crate::context::HostContext;
 use crate::error::CallError;
-use crate::text::escape_bytes;
 use crate::tree::identity::Identity;
 use crate::tree::resolve::{self, Target};
 

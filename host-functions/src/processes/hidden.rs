@@ -3,7 +3,8 @@
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
-use crate::access::PathPattern;
+use host_access::PathPattern;
+
 use crate::context::HostContext;
 use crate::error::CallError;
 

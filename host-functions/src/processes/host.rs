@@ -2,10 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use host_access::NodePath;
+
 use super::command::{Command, Text};
 use super::native::{Ended, Report, View};
 use super::requests;
-use crate::access::NodePath;
 use crate::bindings::runtime::host::processes as wit;
 use crate::context::HostContext;
 use crate::error::CallError;

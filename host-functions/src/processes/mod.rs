@@ -15,7 +15,6 @@ pub(crate) mod requests;
 mod start;
 mod validate;
 
+pub use command::{Command, MAX_OUTPUT, MAX_SOCKETS, MAX_TEXT, MAX_VARIABLES, Text};
 pub use start::check_health;
 pub use validate::Validated;
-
-pub use command::{Command, MAX_OUTPUT, MAX_SOCKETS, MAX_TEXT, MAX_VARIABLES, Text};

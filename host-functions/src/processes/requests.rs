@@ -1,7 +1,8 @@
 //! Permissions that the functions of `processes` need.
 
+use host_access::{AccessRequest, CONNECT, Inputs, Operation, Permission};
+
 use super::Command;
-use crate::access::{AccessRequest, CONNECT, Inputs, Operation, Permission};
 
 pub(crate) fn query(command: &Command, inputs: Inputs) -> AccessRequest {
     about("processes.query", Operation::Content, "query", command, inputs)

@@ -4,6 +4,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use host_access::text::{error_chain, escape, truncate};
+use host_access::{CONNECT, Inputs, Rule};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 use zeroize::Zeroizing;
@@ -12,12 +14,10 @@ use super::command::{Command, Text, USUAL_UMASK};
 use super::native::{Identity, Leftovers, Manner, Network, Order, Report, RunError, View, starting};
 use super::own::run_tool;
 use super::requests;
-use crate::access::{CONNECT, Inputs, Rule};
 use crate::accounts::Kind;
 use crate::context::HostContext;
 use crate::error::{CallError, MAX_ERROR_TEXT};
 use crate::node::Node;
-use crate::text::{error_chain, escape, truncate};
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
 use crate::tree::secret_files::is_password_file;

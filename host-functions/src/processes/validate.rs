@@ -3,11 +3,11 @@
 use std::io::Read as _;
 use std::sync::Arc;
 
+use host_access::{Access, AssetName, Effect, Sensitivity};
 use zeroize::Zeroizing;
 
 use super::native::{Ended, PlannedContent, PlannedKind, PlannedObject, View};
 use super::{Command, requests};
-use crate::access::{Access, AssetName, Effect, Sensitivity};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::files::Content;

@@ -1,14 +1,15 @@
 //! Host functions of `providers`: each authorises the call and forwards it to the provider.
 
+use host_access::text::truncate;
+use host_access::{AccessRequest, Phase};
+
 use super::{AttemptState, MAX_STATE_BYTES, ProviderCall, Reply, requests};
-use crate::access::{AccessRequest, Phase};
 use crate::bindings::runtime::host::provider_types::{
     self, Complaint, EffectClass, Failure, Interrupted, Outcome, ProviderError,
 };
 use crate::bindings::runtime::host::providers;
 use crate::context::HostContext;
 use crate::error::{CallError, MAX_ERROR_TEXT};
-use crate::text::truncate;
 use crate::trace::{Call, Trace};
 
 type Answer<T> = wasmtime::Result<Result<T, ProviderError>>;
@@ -156,11 +157,12 @@ mod tests {
     use std::sync::atomic::Ordering;
     use std::time::Duration;
 
+    use host_access::{Module, Permissions};
+    use providers::Host as _;
+
     use super::super::{ProviderAnswer, Selected, SelectedProvider};
     use super::*;
-    use crate::access::{Module, Permissions};
     use crate::testing::{Attempt, STAGING, TestAssets, all_permissions, attempt_on, effect};
-    use providers::Host as _;
 
     /// Provider that writes a file with its own permissions when it is asked to apply.
     struct Writer {

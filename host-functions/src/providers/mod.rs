@@ -11,7 +11,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::access::{IntentGate, Phase};
+use host_access::{IntentGate, Phase};
+
 use crate::bindings::runtime::host::provider_types::{Interrupted, Outcome, ProviderError};
 use crate::context::HostContext;
 use crate::tree::staging::StagingName;

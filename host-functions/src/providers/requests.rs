@@ -1,7 +1,7 @@
 //! Permissions for the functions of `providers`: the resource needs a provider. The provider's own
 //! calls need permissions of their own.
 
-use crate::access::{AccessRequest, Operation, Permission};
+use host_access::{AccessRequest, Operation, Permission};
 
 pub(crate) fn selected() -> AccessRequest {
     about("providers.selected", Operation::Metadata, "the provider")

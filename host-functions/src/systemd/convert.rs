@@ -1,9 +1,10 @@
 //! Conversions from systemd's states and errors to the types of the WIT.
 
+use host_access::text::truncate;
+
 use super::{SystemdError, Unit};
 use crate::bindings::runtime::host::systemd::{self as wit, ActiveState, FileState, JobResult, LoadState};
 use crate::error::{CallError, MAX_ERROR_TEXT};
-use crate::text::truncate;
 
 /// Maximum reported time since a unit became active, in milliseconds. Equal states of a unit then look equal.
 const MAX_ACTIVE_MS: u64 = 5_000;

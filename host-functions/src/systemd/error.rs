@@ -1,8 +1,6 @@
 //! Errors of systemd and of the bus.
-use zbus::Error as BusError;
-use zbus::fdo;
-
-use crate::text::{escape, truncate};
+use host_access::text::{escape, truncate};
+use zbus::{Error as BusError, fdo};
 
 /// Maximum size of a text from systemd in an error, in bytes.
 const MAX_TEXT: usize = 300;

@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use super::convert;
-use super::{FileChange, Job, SystemdError, UnitName, Wait, requests};
-use crate::access::AccessRequest;
+use host_access::AccessRequest;
+use host_access::text::{escape, truncate};
+
+use super::{FileChange, Job, SystemdError, UnitName, Wait, convert, requests};
 use crate::bindings::runtime::host::systemd::{self as wit, JobResult};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::log::Level;
-use crate::text::{escape, truncate};
 use crate::trace::Call;
 use crate::undo::{Action, Extent, ObjectName};
 

@@ -1,7 +1,8 @@
 //! Permissions for the functions of `systemd`: for one unit, or for a shared action.
 
+use host_access::{AccessRequest, Domain, Interface, Operation, Permission};
+
 use super::UnitName;
-use crate::access::{AccessRequest, Domain, Interface, Operation, Permission};
 
 pub(crate) fn identity(unit: &UnitName) -> AccessRequest {
     about("systemd.identity", Operation::Metadata, "read", unit)
@@ -73,8 +74,9 @@ fn about(function: &'static str, operation: Operation, verb: &'static str, unit:
 mod tests {
     use std::sync::Arc;
 
+    use host_access::{AuthorizationContext, CapabilityRequest, Effect, Grant, Permissions, Phase, Rule, authorize};
+
     use super::*;
-    use crate::access::{AuthorizationContext, CapabilityRequest, Effect, Grant, Permissions, Phase, Rule, authorize};
     use crate::testing::all_permissions;
 
     fn permissions(actions: &[&str], requested: &[&str]) -> Permissions {

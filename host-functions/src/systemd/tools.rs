@@ -1,12 +1,13 @@
 //! Functions that D-Bus does not offer, through systemd's programs: logs, and init scripts that
 //! start at boot.
 
+use host_access::text::{truncate, with_output};
+
 use super::{FileChange, UnitName};
 use crate::context::HostContext;
 use crate::error::{CallError, MAX_ERROR_TEXT};
 use crate::processes::native::{Ended, Report};
 use crate::processes::own::run_tool;
-use crate::text::{truncate, with_output};
 
 const JOURNAL: &str = "/usr/bin/journalctl";
 

@@ -1,8 +1,9 @@
 //! Reads and restores the state of a unit, for an [undo](crate::undo).
 
+use host_access::{join, split};
+
 use super::host::failed;
 use super::{FileChange, Job, Unit, UnitName};
-use crate::access::{join, split};
 use crate::context::HostContext;
 use crate::error::CallError;
 use crate::processes::own::run_tool;

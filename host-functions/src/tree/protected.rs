@@ -11,6 +11,8 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{PoisonError, RwLock};
 
+use host_access::text::escape_bytes;
+use host_access::{NEVER, is_beneath};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
@@ -18,8 +20,6 @@ use rustix::io::Errno;
 use super::identity::Identity;
 use super::resolve::PROC_MAGIC;
 use super::root::Root;
-use crate::access::{NEVER, is_beneath};
-use crate::text::escape_bytes;
 
 /// Magic numbers of file systems that control the kernel: procfs, sysfs, debugfs, tracefs,
 /// securityfs, both versions of control groups, bpf, efivarfs, selinuxfs, devpts.

@@ -7,14 +7,14 @@
 //! between can make the call fail, but cannot redirect it. The caller also gets the full path of
 //! the opened object, and checks it against policy before touching anything.
 
+use host_access::text::{escape_bytes, truncate};
+use host_access::{is_beneath, join, split};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
 use super::root::Root;
-use crate::access::{is_beneath, join, split};
 use crate::error::CallError;
-use crate::text::{escape_bytes, truncate};
 
 /// Maximum number of symbolic links in one path, as in the kernel.
 const MAX_LINKS: u32 = 40;

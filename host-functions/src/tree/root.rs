@@ -5,6 +5,7 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 
+use host_access::text::escape_bytes;
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
@@ -14,7 +15,6 @@ use super::identity::Identity;
 use super::resolve;
 use super::resolve::Target;
 use crate::error::CallError;
-use crate::text::escape_bytes;
 
 /// Root directory of the node. The kernel resolves every path beneath it (`openat2`), without any
 /// fallback.

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{OnceLock, PoisonError, RwLock};
 use std::{fmt, io};
 
+use host_access::{is_beneath, split};
 use rustix::fs::{AtFlags, FileType, Stat};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -18,7 +19,6 @@ use super::identity::Identity;
 use super::resolve::{Target, open_directory};
 use super::root::Root;
 use super::staging::STAGING_PREFIX;
-use crate::access::{is_beneath, split};
 use crate::files::labels::Label;
 use crate::files::resolved_path::ResolvedPath;
 

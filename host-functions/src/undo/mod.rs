@@ -11,10 +11,9 @@ mod restore;
 mod state;
 
 pub use log::Log;
+pub(crate) use log::{Action, RecordedCommand};
 pub use plan::{Step, StepEffect, Undo};
 pub use recorder::{NewLog, Recorder};
-
-pub(crate) use log::{Action, RecordedCommand};
 pub(crate) use state::{Bytes, Extent, ObjectName, ObjectState, PathKind, PathState, ServiceState};
 
 /// Programs that change nothing which an undo would miss. The host records the mount point of the first two.

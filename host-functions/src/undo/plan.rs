@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use host_access::{PathPattern, join};
+
 use super::log::{Action, ChangedObject, Log};
 use super::state::{Bytes, ObjectName, ObjectState, PathKind, Store};
-use crate::access::{PathPattern, join};
 use crate::assets::NoAssets;
 use crate::context::HostContext;
 use crate::node::Node;
@@ -272,7 +273,7 @@ fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [Step
     for (path, is_path, step) in leaving {
         let mut entries = context.entry_names(path).unwrap_or_default().into_iter().map(|name| join(path, &name));
         match entries.find(|entry| !gone.contains(entry.as_slice())) {
-            Some(entry) => step.effect = StepEffect::Keep(format!("it holds `{}`", crate::text::escape_bytes(&entry))),
+            Some(entry) => step.effect = StepEffect::Keep(format!("it holds `{}`", host_access::text::escape_bytes(&entry))),
             None if is_path && step.effect == StepEffect::Delete => drop(gone.insert(path)),
             None => {}
         }

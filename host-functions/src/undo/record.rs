@@ -78,16 +78,16 @@ impl HostContext {
 
     /// Records the object at `path`, which may lie behind symbolic links.
     pub(crate) fn record_path(&mut self, path: &[u8], extent: Extent) -> Result<(), CallError> {
-        let Some((directory, name)) = crate::access::split(path.strip_suffix(b"/").unwrap_or(path)) else { return Ok(()) };
+        let Some((directory, name)) = host_access::split(path.strip_suffix(b"/").unwrap_or(path)) else { return Ok(()) };
         match self.node().real_directory(directory) {
-            Some(real) => self.record_object(ObjectName::Path(Bytes(crate::access::join(&real, name))), extent).map(drop),
+            Some(real) => self.record_object(ObjectName::Path(Bytes(host_access::join(&real, name))), extent).map(drop),
             None => self.record_unreachable(path),
         }
     }
 
     /// Records that an undo cannot find the object at `path` again.
     pub(crate) fn record_unreachable(&self, path: &[u8]) -> Result<(), CallError> {
-        let path = crate::text::escape_bytes(path);
+        let path = host_access::text::escape_bytes(path);
         self.record_action(Action::Irreversible(format!("`{path}` lies behind a link of another user")))
     }
 

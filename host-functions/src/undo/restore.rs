@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use host_access::text::with_output;
+
 use super::log::{Action, ChangedObject, RecordedCommand};
 use super::plan::{Source, StepEffect, TIMEOUT, Undo};
 use super::state::{Bytes, ObjectName, ObjectState, PathKind, Store};
@@ -11,7 +13,6 @@ use crate::error::CallError;
 use crate::packages::{Change, Manager, Verb};
 use crate::processes::native::{Ended, Manner};
 use crate::processes::own::own_order;
-use crate::text::with_output;
 
 /// Part of an undo. Each has its steps in the order of the plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

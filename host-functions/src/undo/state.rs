@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use host_access::text::escape_bytes;
+use host_access::{Domain, PATH};
 use serde::{Deserialize, Serialize};
 
-use crate::access::{Domain, PATH};
 use crate::packages::{Manager, Subject};
-use crate::text::escape_bytes;
 use crate::tree::secret_files::SecretFile;
 
 /// Bytes that are stored as a text if they are one.

@@ -6,13 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use host_functions::access::{ArgumentsPattern, CapabilityRequest, Effect, Grant, IntentGate, Module, Permissions};
+use host_access::digest::Digest;
+use host_access::{ArgumentsPattern, CapabilityRequest, Effect, Grant, IntentGate, Module, Permissions, Phase};
 use host_functions::assets::AssetSource;
 use host_functions::bindings::runtime::host::processes::{Command, Finished, Host as _, Status, Text};
-use host_functions::digest::Digest;
 use host_functions::error::CallError;
 use host_functions::processes::native::ControlGroup;
-use host_functions::{HostContext, Node, Phase};
+use host_functions::{HostContext, Node};
 use zeroize::Zeroizing;
 
 use crate::support::{give_up_namespaces, lives, mark, runner};

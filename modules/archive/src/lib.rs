@@ -8,14 +8,13 @@ mod desired;
 mod record;
 mod work;
 
+use attributes::Attributes;
+pub use desired::{Desired, Source};
 use runtime_sdk::{
     AssetRef, Capability, Catalog, CheckResult, Compiled, Context, Definition, DefinitionError, DefinitionResult, Diagnostic,
     Edge, Footprint, InterruptedOperation, NodeResult, Outcome, Parameters, Presence, ResourceId, ResourceType, Semantics,
     TestedState, Verification,
 };
-
-use attributes::Attributes;
-pub use desired::{Desired, Source};
 use work::{Applied, Work};
 
 /// Slot of the archive.

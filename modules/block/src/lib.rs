@@ -227,8 +227,9 @@ impl TextFileType for Block {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
+
+    use super::*;
 
     fn block(content: &str) -> Declaration {
         Declaration::new().set("path", "/etc/hosts").set("name", "vpn").set("content", content)

@@ -4,10 +4,9 @@
 //! Otherwise Debian's packages compile the standard library from source, without a download from
 //! Rust's servers. The search never installs anything.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{fmt, io};
 
 use crate::Environment;
 

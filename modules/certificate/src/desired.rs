@@ -162,11 +162,12 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::Certificate;
     use runtime_sdk::DefinitionError;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
+    use crate::Certificate;
 
     fn certificate() -> Declaration {
         Declaration::new().set("path", "/etc/ssl/web.pem").set("key", "/etc/ssl/web.key").set("names", json!(["Example.org"]))

@@ -16,12 +16,11 @@ mod openssl;
 
 mod state;
 
+pub use desired::Desired;
 use runtime_sdk::{
     Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Footprint, InterruptedOperation, NodeResult,
     Outcome, Output, Parameters, Presence, Prior, Rules, Semantics, StateType, TestedState, Value, json,
 };
-
-pub use desired::Desired;
 pub use state::State;
 
 pub struct Certificate;

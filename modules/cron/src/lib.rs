@@ -14,9 +14,8 @@ use runtime_sdk::{
     FileText, Footprint, FoundFile, HostCall as _, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters, Presence,
     Progress, Semantics, StateType, TestedState, Value, kernel, owned_files,
 };
-use serde::{Deserialize, Serialize};
-
 use schedule::Schedule;
+use serde::{Deserialize, Serialize};
 
 /// Time limit of a change.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -283,9 +282,10 @@ impl StateType for Cron {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
 
     fn backup() -> Declaration {
         Declaration::new().set("name", "backup").set("schedule", "30  2 * * *").set("command", "/usr/bin/backup +%F")

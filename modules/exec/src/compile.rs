@@ -99,10 +99,11 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Desired, Exec};
     use runtime_sdk::testing::{self, Declaration};
     use runtime_sdk::{Definition as _, DefinitionError, Diagnostic, Effect};
     use serde_json::json;
+
+    use crate::{Desired, Exec};
 
     fn exec() -> Declaration {
         Declaration::new().set("command", json!(["/usr/bin/make", "all"])).set("creates", "/srv/made")

@@ -158,10 +158,11 @@ fn unreachable(attribute: &str, blocked: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::Exec;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
+    use crate::Exec;
 
     fn desired() -> Desired {
         let declaration =

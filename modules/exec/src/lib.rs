@@ -23,12 +23,11 @@ mod word;
 
 mod work;
 
+pub use desired::Desired;
 use runtime_sdk::{
     Capability, CheckResult, Compiled, Context, Definition, DefinitionResult, Footprint, InterruptedOperation, NodeResult,
     Outcome, Output, Parameters, Presence, ResourceType, Semantics, TestedState, Verification,
 };
-
-pub use desired::Desired;
 
 pub struct Exec;
 

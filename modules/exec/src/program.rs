@@ -119,11 +119,12 @@ fn surrounded(command: Command, desired: &Desired, ids: Ids) -> Command {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::Exec;
     use runtime_sdk::processes::Text;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
+    use crate::Exec;
 
     const NOBODY: Ids = Ids { user: None, group: None };
 

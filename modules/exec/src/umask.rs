@@ -55,8 +55,9 @@ impl<'de> Deserialize<'de> for Umask {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     #[test]
     fn umask_spellings_are_equal() {

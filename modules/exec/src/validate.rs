@@ -211,9 +211,10 @@ fn longest(desired: &Desired) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::{Definition as _, json};
+
     use super::*;
     use crate::Exec;
-    use runtime_sdk::{Definition as _, json};
 
     const STATE: &str = concat!(
         r#"{"always":true,"command":["/bin/true"],"refresh_only":false,"returns":[0],"sensitive":false,"#,

@@ -55,8 +55,9 @@ pub fn line(words: &[Word]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     #[test]
     fn line_hides_only_sensitive_words() {

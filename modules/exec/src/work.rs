@@ -246,9 +246,10 @@ fn outcome(desired: &Desired, finished: &Finished) -> NodeResult<Outcome> {
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::testing::{self, Declaration};
+
     use super::*;
     use crate::Exec;
-    use runtime_sdk::testing::{self, Declaration};
 
     fn desired(declaration: Declaration) -> Desired {
         testing::compile::<Exec>(&declaration.set("always", true), testing::any_digest).unwrap()

@@ -201,14 +201,13 @@ pub fn recover(desired: &Desired, operation: &InterruptedOperation) -> NodeResul
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::files::Obstacles;
+    use runtime_sdk::{Bytes, EffectClass, LifecycleError, Mode, Principal};
+
     use super::*;
     use crate::state::Object;
     use crate::testing::{desired, digest, object, state};
     use crate::write::Write;
-    use runtime_sdk::Mode;
-    use runtime_sdk::Principal;
-    use runtime_sdk::files::Obstacles;
-    use runtime_sdk::{Bytes, EffectClass, LifecycleError};
 
     const WRITE: Step = Step::Write { in_place: false };
 

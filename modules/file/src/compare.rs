@@ -1,9 +1,8 @@
 //! Compares the desired with the observed state, for plans and for verification. Makes no host
 //! calls.
-use runtime_sdk::Principal;
 use runtime_sdk::files::{Content, Kind, Obstacles};
 use runtime_sdk::node::unchanged;
-use runtime_sdk::{Action, Bytes, Change, Diagnostic, Ensure as _, LifecycleError, NodeResult, Value};
+use runtime_sdk::{Action, Bytes, Change, Diagnostic, Ensure as _, LifecycleError, NodeResult, Principal, Value};
 use serde_json::json;
 
 use crate::desired::{Desired, Ensure};
@@ -190,12 +189,12 @@ fn target(desired: &Desired, object: Option<&Object>) -> NodeResult<Option<Chang
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::{EffectClass, Mode};
+
     use super::*;
     use crate::links::Links;
     use crate::testing::{desired, digest, object, state};
     use crate::write::Write;
-    use runtime_sdk::EffectClass;
-    use runtime_sdk::Mode;
 
     fn names(desired: &Desired, state: &State) -> Vec<String> {
         changes(desired, state).unwrap().into_iter().map(|change| change.attribute).collect()

@@ -118,11 +118,12 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
 
 #[cfg(test)]
 mod tests {
-    use super::{CONTENT, DefinitionError};
-    use crate::File;
     use runtime_sdk::testing::{self, Declaration};
     use runtime_sdk::{AssetSource, Definition as _, Diagnostic, Effect, Value, json};
     use serde_json::json;
+
+    use super::{CONTENT, DefinitionError};
+    use crate::File;
 
     fn file() -> Declaration {
         Declaration::new().set("path", "/etc/motd")

@@ -34,15 +34,14 @@ mod reader;
 #[cfg(test)]
 mod testing;
 
+pub use desired::{Desired, Ensure};
+pub use links::Links;
+pub use runtime_sdk::Mode;
 use runtime_sdk::{
     Action, AssetRef, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Edge, Footprint,
     InterruptedOperation, NodeResult, Outcome, Parameters, PlannedObject, ResourceId, Semantics, StateType, TestedState,
     Validation,
 };
-
-pub use desired::{Desired, Ensure};
-pub use links::Links;
-pub use runtime_sdk::Mode;
 pub use state::State;
 pub use write::Write;
 

@@ -77,9 +77,10 @@ fn is_above(directory: &[u8], path: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::EdgeReason;
     use runtime_sdk::testing::{Declaration, Peers, foreign};
+
+    use super::*;
 
     fn file(path: &str) -> Declaration {
         Declaration::new().set("path", path)

@@ -35,9 +35,10 @@ pub fn validation(desired: &Desired) -> Option<Validation> {
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::Mode;
+
     use super::*;
     use crate::testing::{desired, digest, state};
-    use runtime_sdk::Mode;
 
     #[test]
     fn planned_file_has_content_and_attributes() {

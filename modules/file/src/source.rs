@@ -47,9 +47,10 @@ fn without_source() -> Diagnostic {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::DefinitionError;
     use runtime_sdk::testing::{self, Declaration};
+
+    use super::*;
 
     fn of(source: &str) -> Declaration {
         Declaration::new().set("source", source)

@@ -1,13 +1,12 @@
 //! Desired and observed states for the tests of this crate.
 
-use runtime_sdk::Asset;
 use runtime_sdk::files::{Kind, Obstacles};
+use runtime_sdk::{Asset, Mode};
 
 use crate::desired::{Desired, Ensure};
 use crate::links::Links;
 use crate::state::{Object, State};
 use crate::write::Write;
-use runtime_sdk::Mode;
 
 /// Returns the desired state of `/srv/it`, with no managed attributes.
 pub fn desired(ensure: Ensure) -> Desired {

@@ -161,9 +161,10 @@ fn check_principal(attribute: &str, principal: Option<&Principal>) -> Definition
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::{Definition as _, json};
+
     use super::*;
     use crate::File;
-    use runtime_sdk::{Definition as _, json};
 
     fn validate(text: &str) -> Option<Semantics> {
         let desired: Desired = json::parse_canonical(text).ok()?;

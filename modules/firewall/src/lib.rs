@@ -5,6 +5,7 @@
 
 mod desired;
 
+use desired::{DIRECTORY, Desired};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::systemd::{self, FileState};
 use runtime_sdk::text_file::UNCHANGED;
@@ -14,8 +15,6 @@ use runtime_sdk::{
     TestedState, Value, kernel, owned_files,
 };
 use serde::Serialize;
-
-use desired::{DIRECTORY, Desired};
 
 pub struct Firewall;
 
@@ -221,8 +220,9 @@ impl StateType for Firewall {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
+
+    use super::*;
 
     fn filter() -> Declaration {
         Declaration::new().set("name", "filter").set("rules", "chain input {\n  type filter hook input priority 0;\n}\n")

@@ -129,10 +129,11 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::Group;
     use runtime_sdk::testing::{self, Declaration};
     use runtime_sdk::{Definition as _, DefinitionError, json as canonical};
+
+    use super::*;
+    use crate::Group;
 
     fn group() -> Declaration {
         Declaration::new().set("name", "web")

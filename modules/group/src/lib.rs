@@ -15,12 +15,11 @@ mod state;
 
 mod apply;
 
+pub use desired::Desired;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Conflict, Context, Definition, DefinitionResult, Edge, Footprint,
     InterruptedOperation, NodeResult, Outcome, Parameters, Presence, ResourceId, Semantics, StateType, TestedState,
 };
-
-pub use desired::Desired;
 pub use state::State;
 
 pub struct Group;

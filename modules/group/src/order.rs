@@ -65,10 +65,11 @@ pub fn conflicts(group: &[(ResourceId, Desired)]) -> Vec<Conflict> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::Group;
     use runtime_sdk::testing::{Declaration, Peers, foreign};
     use serde_json::json;
+
+    use super::*;
+    use crate::Group;
 
     fn group(name: &str) -> Declaration {
         Declaration::new().set("name", name)

@@ -133,8 +133,9 @@ fn members_reason(wanted: &[AccountName], own: Option<&[String]>) -> Option<Stri
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::{AccountId, EffectClass, LifecycleError};
+
+    use super::*;
 
     fn desired(ensure: Presence) -> Desired {
         Desired { name: AccountName("web".into()), ensure, gid: None, system: false, members: None }

@@ -4,6 +4,7 @@ mod desired;
 
 use std::collections::BTreeMap;
 
+use desired::{Desired, HOSTNAME, LOCALES, LOCALTIME, Part, ZONES};
 use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::text_file::UNCHANGED;
@@ -13,8 +14,6 @@ use runtime_sdk::{
     owned_files, processes,
 };
 use serde::Serialize;
-
-use desired::{Desired, HOSTNAME, LOCALES, LOCALTIME, Part, ZONES};
 
 pub struct Host;
 
@@ -234,9 +233,10 @@ impl StateType for Host {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
 
     #[test]
     fn definition_functions_agree() {

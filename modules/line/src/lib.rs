@@ -270,8 +270,9 @@ impl TextFileType for Line {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
+
+    use super::*;
 
     fn line(text: &str) -> Declaration {
         Declaration::new().set("path", "/etc/hosts.allow").set("line", text)

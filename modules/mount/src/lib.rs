@@ -2,6 +2,7 @@
 
 mod desired;
 
+use desired::{Desired, Entry, TABLE};
 use runtime_sdk::files::{Object, Observation};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::text_file::{self, UNCHANGED};
@@ -11,8 +12,6 @@ use runtime_sdk::{
     StateType, TestedState, TextFile, kernel, owned_files,
 };
 use serde::Serialize;
-
-use desired::{Desired, Entry, TABLE};
 
 pub struct Mount;
 
@@ -297,9 +296,10 @@ impl StateType for Mount {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
 
     fn data() -> Declaration {
         Declaration::new().set("path", "/srv/data").set("device", "UUID=1-2").set("fstype", "ext4")

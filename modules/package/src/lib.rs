@@ -11,6 +11,7 @@ mod compare;
 
 use std::time::Duration;
 
+use attributes::Attributes;
 use package_provider::{Desired, Observation, REFRESH_INDEX};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{
@@ -18,8 +19,6 @@ use runtime_sdk::{
     InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading, ResourceType, Semantics, TestedState, Value,
     Verification, json, selected_provider,
 };
-
-use attributes::Attributes;
 
 /// Time limit, long enough for a large download.
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);

@@ -4,6 +4,7 @@ mod change;
 
 use std::time::Duration;
 
+use change::ModeChange;
 use runtime_sdk::files::{self, Permissions as Wanted};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
@@ -12,8 +13,6 @@ use runtime_sdk::{
     StateType, TestedState, path,
 };
 use serde::{Deserialize, Serialize};
-
-use change::ModeChange;
 
 /// Time limit, long enough for millions of files.
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
@@ -219,8 +218,9 @@ impl StateType for Permissions {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
+
+    use super::*;
 
     fn app() -> Declaration {
         Declaration::new().set("path", "/srv/app")

@@ -6,6 +6,7 @@ mod pacman;
 
 use std::time::Duration;
 
+use openpgp::Fingerprint;
 use runtime_sdk::files::Content;
 use runtime_sdk::node::{not_supported, unchanged};
 use runtime_sdk::text_file::{UNCHANGED, read_text};
@@ -15,8 +16,6 @@ use runtime_sdk::{
     Parameters, Presence, Program, Progress, Semantics, StateType, TestedState, Type, Value, assets, facts, json, owned_files,
 };
 use serde::{Deserialize, Serialize};
-
-use openpgp::Fingerprint;
 
 /// Time limit of a change.
 const TIMEOUT: Duration = Duration::from_secs(180);
@@ -438,9 +437,10 @@ impl StateType for Repository {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
 
     fn docker() -> Declaration {
         let docker = Declaration::new().set("name", "docker").set("url", "https://download.docker.com/linux/debian");

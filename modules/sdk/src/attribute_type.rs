@@ -201,8 +201,9 @@ impl<T: AttributeType> AttributeType for Sensitive<T> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     #[derive(Debug, Clone, Copy, PartialEq, runtime_sdk_derive::AttributeType)]
     enum Protocol {

@@ -4,7 +4,6 @@ use serde::Serialize;
 use serde_json::Value;
 
 pub use crate::attribute_type::refusal;
-
 use crate::{Attribute, AttributeType, Block, DefinitionError, DefinitionResult, Diagnostic, EnsureVocabulary, Parameters};
 
 /// The attributes and child blocks of a resource type, or the attributes of a child block.

@@ -3,7 +3,6 @@
 
 use crate::Attribute;
 use crate::bindings::exports::runtime::module::definition as wit;
-
 pub use crate::bindings::exports::runtime::module::definition::BlockKind;
 
 /// A child block of a resource type.

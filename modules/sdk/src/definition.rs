@@ -12,10 +12,9 @@ use serde_json::Value;
 
 use crate::{
     AssetRef, AssetRequest, AssetSource, Attribute, Attributes, Block, Capability, Catalog, DefinitionError, Digest, Edge,
-    Effect, EnsureVocabulary, Footprint, Output, Parameters, Program, RecordedState, ResourceId, Rules, Semantics, TestedState,
-    json,
+    Effect, EnsureVocabulary, Footprint, Mode, Output, Parameters, Principal, Program, RecordedState, ResourceId, Rules,
+    Semantics, TestedState, json,
 };
-use crate::{Mode, Principal};
 
 /// Result of a definition function. Use `?` or `.into()` to convert a
 /// [`Diagnostic`](crate::Diagnostic) to its error.

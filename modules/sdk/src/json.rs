@@ -91,10 +91,11 @@ fn check_integers(value: &Value) -> Result<(), JsonError> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
     use serde::Deserialize;
     use serde_json::json;
+
+    use super::*;
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields)]

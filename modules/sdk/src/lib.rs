@@ -110,11 +110,6 @@ mod adapter;
 #[cfg(all(target_family = "wasm", feature = "allocator"))]
 mod memory;
 
-#[doc(hidden)]
-pub use serde as __serde;
-#[doc(hidden)]
-pub use wit_bindgen as __wit_bindgen;
-
 pub use account::{AccountId, AccountName};
 pub use adapter::{Adapter, HeldWork};
 pub use attribute::{Attribute, Type};
@@ -128,9 +123,8 @@ pub use bindings::exports::runtime::module::lifecycle::{
     Action, Change, Conflict, ContentChange, Context, EffectClass, Failure, InterruptedOperation, LifecycleError,
     OperationReason, Outcome, PlannedKind, PlannedObject, Prior, Safety, Validation,
 };
-pub use bindings::runtime::host::{
-    accounts, archives, assets, facts, files, kernel, openrc, packages, systemd, types::HostError,
-};
+pub use bindings::runtime::host::types::HostError;
+pub use bindings::runtime::host::{accounts, archives, assets, facts, files, kernel, openrc, packages, systemd};
 pub use bindings::runtime::module::catalog_view::{CatalogView, Peer};
 pub use bindings::runtime::module::types::{AssetRef, Claim, Diagnostic, Digest, Effect, Footprint, ResourceId};
 pub use block::Block;
@@ -148,12 +142,16 @@ pub use principal::Principal;
 pub use resource_type::{CheckResult, Needed, Reading, ResourceType, Verification};
 pub use rules::Rules;
 pub use runtime_sdk_derive::{AttributeType, Attributes, Ensure};
+#[doc(hidden)]
+pub use serde as __serde;
 pub use serde_json::Value;
 pub use source_file::source_file;
 pub use state_type::StateType;
 pub use text_file::{TextFile, TextFileType};
 pub use validation_program::ValidationProgram;
 pub use values::{Asset, Bytes, FileText, Sensitive};
+#[doc(hidden)]
+pub use wit_bindgen as __wit_bindgen;
 
 /// Exports the component of a [`ResourceType`]: `export_resource_type!(File);`. Call it once per
 /// crate.

@@ -12,7 +12,8 @@ use core::alloc::Layout;
 use core::arch::wasm32::memory_grow;
 use core::mem::MaybeUninit;
 
-use talc::base::{CHUNK_UNIT, Talc, binning::Binning};
+use talc::base::binning::Binning;
+use talc::base::{CHUNK_UNIT, Talc};
 use talc::cell::TalcSyncCell;
 use talc::source::Source;
 use talc::wasm::WasmBinning;

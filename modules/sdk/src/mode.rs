@@ -174,8 +174,9 @@ impl<'de> Deserialize<'de> for Mode {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     fn parse(text: &str) -> Result<String, ModeError> {
         text.parse::<Mode>().map(|mode| mode.to_string())

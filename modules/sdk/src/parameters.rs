@@ -9,11 +9,10 @@ use serde_json::Value;
 
 use crate::attribute_type::{another_type, may_not_be_sensitive};
 use crate::bindings::runtime::module::parameters as wit;
+pub use crate::bindings::runtime::module::parameters::ParameterError;
 use crate::definition::DefinitionResult;
 use crate::values::secret_slot;
 use crate::{Attributes, DefinitionError, Diagnostic, ResourceId, json};
-
-pub use crate::bindings::runtime::module::parameters::ParameterError;
 
 /// Source of the attributes.
 pub trait Source {

@@ -12,10 +12,9 @@ use crate::bindings::runtime::host::provider_types::{
     Outcome as WitOutcome, ProviderError,
 };
 use crate::bindings::runtime::host::providers;
+pub use crate::bindings::runtime::host::providers::Provider as Selected;
 use crate::node::{HostCall as _, NodeResult, unchanged};
 use crate::{Diagnostic, EffectClass, Failure, InterruptedOperation, LifecycleError, OperationReason, Outcome, json};
-
-pub use crate::bindings::runtime::host::providers::Provider as Selected;
 
 /// Returns the selected provider.
 pub fn selected() -> NodeResult<Selected> {

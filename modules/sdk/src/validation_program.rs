@@ -81,8 +81,9 @@ impl AttributeType for ValidationProgram {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     #[test]
     fn validation_names_a_program() {

@@ -12,14 +12,13 @@ mod order;
 
 use std::time::Duration;
 
+use attributes::Attributes;
 use runtime_sdk::{
     Action, Capability, Catalog, CheckResult, Claim, Compiled, Context, Definition, DefinitionResult, Edge, EffectClass,
     Footprint, InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading, ResourceId, ResourceType, Safety,
     Semantics, TestedState, Value, Verification, selected_provider,
 };
 use service_provider::{DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, Step, steps};
-
-use attributes::Attributes;
 
 /// Time limit, longer than init systems wait for a service to start or stop.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);

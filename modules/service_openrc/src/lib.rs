@@ -202,9 +202,10 @@ fn made(progress: &mut Progress, doing: &str, said: Result<Option<String>, HostE
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::Declaration;
     use service_provider::{Ensure, OnRefresh};
+
+    use super::*;
 
     fn desired(name: &str) -> Desired {
         let name = ServiceName::parse("name", name).unwrap();

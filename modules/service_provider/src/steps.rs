@@ -95,9 +95,10 @@ pub fn refresh(desired: &Desired, take: impl FnOnce(Step, &mut Progress) -> Node
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::HostError;
+
     use super::*;
     use crate::desired::tests::desired;
-    use runtime_sdk::HostError;
 
     fn found(activity: Activity, boot: Boot, mask: Mask) -> Observation {
         Observation { exists: true, activity, words: "x".into(), boot, mask, definition_changed: false }

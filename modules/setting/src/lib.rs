@@ -11,6 +11,7 @@ mod nested;
 
 mod script;
 
+pub use desired::{Desired, Settings};
 use runtime_sdk::assignments::Assignment;
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
@@ -18,8 +19,6 @@ use runtime_sdk::{
     Ownership, Parameters, Presence, Principal, ResourceId, Semantics, TestedState, TextFile, TextFileType, ValidationProgram,
     Value,
 };
-
-pub use desired::{Desired, Settings};
 
 pub struct Setting;
 
@@ -192,9 +191,10 @@ impl TextFileType for Setting {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
 
     fn setting(path: &str, values: Value) -> Declaration {
         Declaration::new().set("path", path).set("values", values)

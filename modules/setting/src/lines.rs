@@ -274,8 +274,9 @@ impl Setting<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     fn changed(dialect: Dialect, values: Value, text: &str) -> String {
         let Value::Object(values) = values else { panic!("no object") };

@@ -343,8 +343,9 @@ fn yaml_value(value: &Value) -> YamlValue {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     fn edited(format: Format, values: Value, text: &str) -> Result<String, Diagnostic> {
         let Value::Object(values) = values else { panic!("no object") };

@@ -2,6 +2,7 @@
 
 mod keys;
 
+use keys::Key;
 use runtime_sdk::files::{Attributes as FileAttributes, Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::path::AbsolutePath;
@@ -13,8 +14,6 @@ use runtime_sdk::{
     ResourceId, Safety, Semantics, StateType, TestedState, TextFile, accounts, owned_files,
 };
 use serde::{Deserialize, Serialize};
-
-use keys::Key;
 
 const SSHD_CONFIG: &str = "/etc/ssh/sshd_config";
 
@@ -380,9 +379,10 @@ fn prepare(desired: &Desired, progress: &mut Progress) -> NodeResult<FileAttribu
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
 
     const ALICE: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFsaWNlLWFs alice@laptop";
 

@@ -297,9 +297,10 @@ impl StateType for Sysctl {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::json;
+
+    use super::*;
 
     fn sysctl(values: Value) -> Declaration {
         Declaration::new().set("name", "60-x").set("values", values)

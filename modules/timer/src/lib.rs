@@ -5,8 +5,10 @@ mod units;
 
 use std::collections::BTreeMap;
 
+pub use desired::{Desired, Job};
 use runtime_sdk::assignments::Dialect;
 use runtime_sdk::files::Content;
+use runtime_sdk::node::unchanged;
 use runtime_sdk::processes::{self, Status};
 use runtime_sdk::readers::Reader;
 use runtime_sdk::systemd::{self, ActiveState, FileState, JobResult};
@@ -14,11 +16,9 @@ use runtime_sdk::text_file::{Lines, content, read_text};
 use runtime_sdk::{
     AccountName, Action, Capability, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, FileName, FileText,
     Footprint, FoundFile, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, OwnedFile, Parameters,
-    PlannedKind, PlannedObject, Presence, Progress, Semantics, StateType, TestedState, Validation, node::unchanged, owned_files,
+    PlannedKind, PlannedObject, Presence, Progress, Semantics, StateType, TestedState, Validation, owned_files,
 };
 use serde::Serialize;
-
-pub use desired::{Desired, Job};
 use units::ANALYZE;
 
 pub struct Timer;

@@ -4,9 +4,9 @@ mod desired;
 mod state;
 
 use std::collections::BTreeMap;
-
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
+pub use desired::Desired;
 use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Object, discard_staged};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
@@ -15,8 +15,6 @@ use runtime_sdk::{
     PlannedKind, PlannedObject, Presence, Principal, Progress, ResourceId, Semantics, StateType, TestedState, Validation,
     ValidationProgram, archives, owned_files,
 };
-
-pub use desired::Desired;
 use state::State;
 
 /// Number of copied files, and of removed files, that a plan names.
@@ -259,9 +257,10 @@ fn open(path: &str, progress: &mut Progress) -> NodeResult<Object> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use runtime_sdk::testing::{self, Declaration};
     use serde_json::{Value, json};
+
+    use super::*;
 
     fn sites(files: Value) -> Declaration {
         Declaration::new().set("path", "/etc/nginx/sites").set("files", files)

@@ -248,12 +248,13 @@ fn password(desired: &Desired, state: &State, found: Option<&Found>) -> NodeResu
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::{AccountId, AccountName, Asset, EffectClass, LifecycleError};
+
     use super::*;
     use crate::ages::Ages;
     use crate::expiry::Expiry;
     use crate::state::LoginState;
     use crate::testing::{desired, found, names as account_names, state};
-    use runtime_sdk::{AccountId, AccountName, Asset, EffectClass, LifecycleError};
 
     fn told(desired: &Desired, state: &State) -> Vec<(String, String)> {
         changes(desired, state).unwrap().into_iter().map(|change| (change.attribute, change.reason)).collect()

@@ -136,10 +136,11 @@ pub fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
 
 #[cfg(test)]
 mod tests {
-    use crate::User;
     use runtime_sdk::testing::{self, Declaration};
     use runtime_sdk::{AssetSource, Definition as _, DefinitionError, Diagnostic, Effect, json};
     use serde_json::json;
+
+    use crate::User;
 
     fn user() -> Declaration {
         Declaration::new().set("name", "web")

@@ -33,12 +33,11 @@ mod validate;
 #[cfg(test)]
 mod testing;
 
+pub use desired::Desired;
 use runtime_sdk::{
     Action, AssetRef, Capability, Catalog, Change, Compiled, Conflict, Context, Definition, DefinitionResult, Edge, Footprint,
     InterruptedOperation, NodeResult, Outcome, Parameters, Presence, ResourceId, Safety, Semantics, StateType, TestedState, log,
 };
-
-pub use desired::Desired;
 pub use state::State;
 
 pub struct User;

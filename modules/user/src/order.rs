@@ -82,10 +82,11 @@ fn own_name(group: &ResourceId) -> Diagnostic {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::User;
     use runtime_sdk::testing::{Declaration, Peers, foreign};
     use serde_json::json;
+
+    use super::*;
+    use crate::User;
 
     fn user() -> Declaration {
         Declaration::new().set("name", "web")

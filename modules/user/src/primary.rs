@@ -63,8 +63,9 @@ impl PrimaryGroup {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     #[test]
     fn group_is_name_or_id() {

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use runtime_sdk::accounts;
-use runtime_sdk::{Conflict, HostCall as _, NodeResult, Presence, ResourceId, Safety, log};
+use runtime_sdk::{Conflict, HostCall as _, NodeResult, Presence, ResourceId, Safety, accounts, log};
 use serde::Serialize;
 
-use crate::Desired;
 use crate::ages::Ages;
 use crate::expiry::Expiry;
-use crate::home;
 use crate::primary::PrimaryGroup;
+use crate::{Desired, home};
 
 /// State that was read from the node for one resource.
 #[derive(Debug, Clone, PartialEq, Serialize)]

@@ -178,9 +178,10 @@ fn no_comment() -> Diagnostic {
 
 #[cfg(test)]
 mod tests {
+    use runtime_sdk::{Definition as _, json};
+
     use super::*;
     use crate::User;
-    use runtime_sdk::{Definition as _, json};
 
     fn validate(fields: &str) -> Option<Semantics> {
         let text =

@@ -10,11 +10,11 @@ use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
 use anstream::{AutoStream, ColorChoice};
+use host_access::terminal::line;
+use runtime_controller::{CompileRequest, TargetFacts, Unsaved};
 
 use super::args::{Color, CompileArgs, CompileOptions, Everywhere, InputOptions, RunArgs};
 use super::error::CliError;
-use crate::pipeline::{CompileRequest, TargetFacts, Unsaved};
-use crate::report::line;
 
 mod sources;
 
@@ -206,6 +206,7 @@ pub fn unused_inputs(bundle: &Path) -> CliError {
 /// Returns the request for `manifest`, with a bundle beside it.
 fn inputs_request(manifest: &Path, inputs: &InputOptions, environment: &Environment) -> Result<CompileRequest, CliError> {
     Ok(CompileRequest {
+        builtins: crate::builtins::ALL,
         manifest: manifest.to_owned(),
         output: manifest.with_extension("wasm.tar"),
         variables: inputs.variables.clone(),

@@ -3,10 +3,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use runtime_controller::ControllerError;
+use runtime_controller::remote::RemoteError;
+
 use super::exit::Exit;
 use super::scaffold::ScaffoldError;
-use crate::controller::remote::RemoteError;
-use crate::pipeline::RunError;
 
 /// Maximum size of a component file, in bytes. Bundles have the same limit.
 pub(super) const MAX_COMPONENT_BYTES: u64 = 16 << 20;
@@ -15,13 +16,16 @@ pub(super) const MAX_COMPONENT_BYTES: u64 = 16 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
     #[error(transparent)]
-    Run(#[from] RunError),
+    Controller(#[from] ControllerError),
+    #[cfg(target_os = "linux")]
+    #[error(transparent)]
+    Node(#[from] runtime_node::NodeError),
     /// The bundle from the command line cannot be used.
     #[error("cannot use the bundle `{}`", path.display())]
     Bundle {
         path: PathBuf,
         #[source]
-        source: RunError,
+        source: Box<Self>,
     },
     /// The arguments are invalid in a way that clap does not detect.
     #[error("{message}")]
@@ -65,16 +69,25 @@ pub enum CliError {
 
 impl CliError {
     /// Returns a conversion that adds `path` to errors of the bundle, which do not name the file.
-    pub fn with_bundle(path: &Path) -> impl FnOnce(RunError) -> Self {
-        move |error| match error {
-            RunError::Bundle(_) => Self::Bundle { path: path.to_owned(), source: error },
-            other => Self::Run(other),
+    pub fn with_bundle<E: Into<Self>>(path: &Path) -> impl FnOnce(E) -> Self {
+        move |error| {
+            let error = error.into();
+            let is_of_bundle = match &error {
+                Self::Controller(error) => matches!(error, ControllerError::Bundle(_)),
+                #[cfg(target_os = "linux")]
+                Self::Node(error) => matches!(error, runtime_node::NodeError::Bundle(_)),
+                _ => false,
+            };
+            if is_of_bundle { Self::Bundle { path: path.to_owned(), source: Box::new(error) } } else { error }
         }
     }
 
     pub fn exit(&self) -> Exit {
         match self {
-            Self::Run(error) | Self::Bundle { source: error, .. } => error.kind().into(),
+            Self::Controller(error) => error.kind().into(),
+            #[cfg(target_os = "linux")]
+            Self::Node(error) => error.kind().into(),
+            Self::Bundle { source, .. } => source.exit(),
             Self::Usage { .. } | Self::UnknownFact { .. } => Exit::Usage,
             Self::Remote(RemoteError::OtherAudience { .. } | RemoteError::SecretOfOthers(_)) => Exit::Refused,
             Self::Read { .. } | Self::Write { .. } | Self::Output(_) | Self::Password(_) | Self::Remote(_) => Exit::Io,
@@ -88,7 +101,10 @@ impl CliError {
     /// Returns advice on how to fix the error.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Run(error) | Self::Bundle { source: error, .. } => error.hint(),
+            Self::Controller(error) => error.hint(),
+            #[cfg(target_os = "linux")]
+            Self::Node(error) => error.hint(),
+            Self::Bundle { source, .. } => source.hint(),
             Self::Usage { hint, .. } | Self::UnknownFact { hint, .. } => Some(hint.clone()),
             Self::Scaffold(error) => error.hint(),
             Self::Toolchain(error) => error.hint(),

@@ -2,8 +2,8 @@
 
 use std::process::ExitStatus;
 
-use crate::model::report::Report;
-use crate::pipeline::ErrorKind;
+use runtime_model::error_kind::ErrorKind;
+use runtime_model::report::Report;
 
 /// Exit code of a command. docs/reference/exit-codes.md is rendered from this type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -147,9 +147,10 @@ impl From<Exit> for std::process::ExitCode {
 
 #[cfg(test)]
 mod tests {
+    use runtime_model::report::{Action, Outcome};
+    use runtime_report::samples;
+
     use super::*;
-    use crate::model::report::{Action, Outcome};
-    use crate::report::samples;
 
     fn exit(outcomes: &[Outcome], detailed: bool) -> u8 {
         let resources = outcomes.iter().map(|outcome| samples::resource("file.x", *outcome, Action::Update)).collect();

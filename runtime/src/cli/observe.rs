@@ -1,10 +1,9 @@
 //! Shows a progress bar for downloads on a terminal.
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use runtime_controller::sources;
 
 use super::context::Speech;
-use crate::controller::sources;
-use crate::report;
 
 /// Returns a progress bar, which is hidden if stderr is no terminal or the output is JSON.
 pub(super) fn bar(speech: Speech) -> ProgressBar {
@@ -44,7 +43,7 @@ impl sources::Progress for Downloads {
             None => self.bar.unset_length(),
         }
         let name = address.rsplit('/').find(|part| !part.is_empty()).unwrap_or(address);
-        self.bar.set_message(report::line(name));
+        self.bar.set_message(host_access::terminal::line(name));
         tracing::info!(address, size, "downloading");
     }
 

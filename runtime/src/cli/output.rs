@@ -6,14 +6,14 @@ use std::io::{self, Write};
 use std::sync::Mutex;
 
 use anstream::{AutoStream, ColorChoice};
-use host_functions::text::needs_escape;
+use host_access::text::needs_escape;
+use runtime_report::Palette;
 use serde_json::{Value as Json, json};
 
 use super::context::Speech;
 use super::error::CliError;
 use super::exit::Exit;
 use super::printer;
-use crate::report::Palette;
 
 /// Version of the record format.
 pub const RECORD_VERSION: u32 = 1;
@@ -216,7 +216,7 @@ pub fn usage(message: &clap::Error, speech: Speech) -> Exit {
         }
         // The message contains the user's arguments, so all of it is escaped. The version without
         // colours is used, because their escape sequences would become visible.
-        let safe: String = crate::report::block(&styled.to_string()).iter().map(|line| format!("{line}\n")).collect();
+        let safe: String = host_access::terminal::block(&styled.to_string()).iter().map(|line| format!("{line}\n")).collect();
         state.stderr_text(&safe);
     });
     Exit::Usage

@@ -2,17 +2,18 @@
 
 use std::error::Error;
 
+use host_access::terminal::{block, paragraph};
+use runtime_controller::ControllerError;
+use runtime_language::diagnostic::{Diagnostic, Diagnostics, Problem, Severity};
+use runtime_report::Palette;
 use serde_json::{Value as Json, json};
 
 use super::error::CliError;
 use super::exit::Exit;
-use crate::language::diagnostic::{Diagnostic, Diagnostics, Problem, Severity};
-use crate::pipeline::RunError;
-use crate::report::{Palette, block, paragraph};
 
 /// Returns the error as text: heading and message, then its causes, then a hint.
 pub fn render(error: &CliError, palette: &Palette) -> String {
-    if let CliError::Run(RunError::Manifest(diagnostics)) = error {
+    if let CliError::Controller(ControllerError::Manifest(diagnostics)) = error {
         return manifest(diagnostics, palette);
     }
     let heading = match error.exit() {
@@ -50,7 +51,7 @@ fn manifest(diagnostics: &Diagnostics, palette: &Palette) -> String {
 
 /// Returns the error as the fields of a record.
 pub fn fields(error: &CliError) -> Json {
-    if let CliError::Run(RunError::Manifest(diagnostics)) = error {
+    if let CliError::Controller(ControllerError::Manifest(diagnostics)) = error {
         let list: Vec<Json> = diagnostics.list.iter().map(diagnostic_fields).collect();
         return json!({ "message": "the manifest is invalid", "causes": [], "hint": null, "diagnostics": list });
     }
@@ -90,7 +91,7 @@ fn hint_label(indent: &str, palette: &Palette) -> String {
 fn problems(error: &CliError) -> &[Problem] {
     match error {
         #[cfg(target_os = "linux")]
-        CliError::Run(RunError::Node(crate::pipeline::NodeError::Policy(policy))) => policy.problems(),
+        CliError::Node(runtime_node::NodeError::Policy(policy)) => policy.problems(),
         _ => &[],
     }
 }

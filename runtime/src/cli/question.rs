@@ -2,10 +2,11 @@
 
 use std::io::{IsTerminal as _, Write as _};
 
+use runtime_model::report::{Action, Outcome, Report};
+
 use super::context::Environment;
 use super::error::CliError;
 use super::output::Output;
-use crate::model::report::{Action, Outcome, Report};
 
 /// Returns true if somebody sees the question, and can answer it.
 pub(super) fn can_ask(environment: &Environment, output: &Output) -> bool {

@@ -3,17 +3,16 @@
 use std::collections::BTreeSet;
 
 use lsp_types::{CompletionItem, CompletionItemKind, Documentation, MarkupContent, MarkupKind};
+use runtime_controller::manifest::{SOURCE, names_in};
+use runtime_controller::{Drafts, manifest_tests};
+use runtime_language::functions;
+use runtime_model::description::{Attribute, AttributeType, Description};
+use runtime_model::instance_key::FOR_EACH;
 use serde_json::Value as Json;
 
 use super::cursor::{Cursor, Header, Place};
 use super::documents::Documents;
 use super::outline::Item;
-use crate::controller::manifest::{SOURCE, names_in};
-use crate::controller::manifest_tests;
-use crate::language::functions;
-use crate::model::description::{Attribute, AttributeType, Description};
-use crate::model::instance_key::FOR_EACH;
-use crate::pipeline::Drafts;
 
 /// Types of variables.
 const TYPES: [&str; 9] = ["string", "number", "integer", "bool", "any", "list", "map", "object", "optional"];
@@ -115,7 +114,7 @@ pub(super) fn described<'d, 'b>(blocks: &'b [Header<'_>], drafts: &'d mut Drafts
 /// Returns the attribute of a resource type whose value is at a position.
 pub(super) fn attribute<'d>(blocks: &[Header<'_>], name: &str, drafts: &'d mut Drafts) -> Option<&'d Attribute> {
     let (description, block) = described(blocks, drafts)?;
-    crate::model::description::spelled(description.attributes_of(block), name)
+    runtime_model::description::spelled(description.attributes_of(block), name)
 }
 
 /// Returns the values of an attribute with a fixed list.

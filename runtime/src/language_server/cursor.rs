@@ -1,7 +1,7 @@
 //! Determines what somebody types at a position.
 
-pub(super) use crate::language::format::tokens::is_word;
-use crate::language::format::tokens::{Kind, Token, tokens};
+pub(super) use runtime_language::format::tokens::is_word;
+use runtime_language::format::tokens::{Kind, Token, tokens};
 
 /// Position in a manifest.
 #[derive(Debug, PartialEq)]

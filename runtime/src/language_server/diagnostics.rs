@@ -7,14 +7,13 @@ use std::sync::Arc;
 use lsp_server::Notification;
 use lsp_types::notification::{Notification as _, PublishDiagnostics};
 use lsp_types::{Diagnostic as Marked, DiagnosticSeverity, Position, PublishDiagnosticsParams, Range};
+use runtime_controller::{Drafts, manifest, manifest_tests};
+use runtime_language::diagnostic::{Diagnostic, Diagnostics, Severity};
+use runtime_language::parse;
+use runtime_language::source::Source;
+use runtime_model::expression::SourceSpan;
 
 use super::documents::{Documents, manifest_of, uri_of};
-use crate::controller::{manifest, manifest_tests};
-use crate::language::diagnostic::{Diagnostic, Diagnostics, Severity};
-use crate::language::parse;
-use crate::language::source::Source;
-use crate::model::expression::SourceSpan;
-use crate::pipeline::Drafts;
 
 /// Checks a file. Returns the messages for the editor: one for each file with errors, and for each that no
 /// longer has any.

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use lsp_types::{Location, Position, Range, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use runtime_controller::Unsaved;
+use runtime_controller::manifest::Repository;
 
 use super::outline::{Item, outline};
-use crate::controller::manifest::Repository;
-use crate::pipeline::Unsaved;
 
 /// Manifest of a directory whose files belong together.
 const MAIN: &str = "main.hcl";

@@ -1,11 +1,11 @@
 //! Shows the documentation of a name.
 
 use lsp_types::{Hover, HoverContents, MarkupContent, MarkupKind};
+use runtime_controller::Drafts;
+use runtime_language::functions;
 
 use super::completion::{attribute, described};
 use super::cursor::{Cursor, Header, Place};
-use crate::language::functions;
-use crate::pipeline::Drafts;
 
 /// Returns the documentation of the word at a position. `after` is the text after the word, and `declaration`
 /// that of the item which the word refers to.

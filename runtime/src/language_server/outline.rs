@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use runtime_language::format::tokens::{Kind, Token, tokens};
+
 use super::cursor::{Cursor, Place, unquoted};
-use crate::language::format::tokens::{Kind, Token, tokens};
 
 /// A declared name.
 #[derive(Debug, Clone, PartialEq, Eq)]

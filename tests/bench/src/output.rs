@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value as Json, json};
 
-use crate::Failure;
-use crate::aims;
 use crate::benches::Bench;
 use crate::conditions::Conditions;
 use crate::figure::{Figure, Spread};
+use crate::{Failure, aims};
 
 /// Version of the record format.
 const VERSION: u32 = 2;

@@ -1,11 +1,10 @@
 //! The control group of a machine on this computer, and its removal.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use std::{fs, io};
 
 const PREFIX: &str = "runtime-machine-";
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use runtime::builtins;
-use runtime::engine::{Engine, EngineOptions};
+use runtime_engine::{Engine, EngineOptions};
 use test_machine::Setup;
 
 const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -22,13 +22,19 @@ pub fn filled_directory() -> PathBuf {
     directory()
 }
 
+/// Returns an engine that finds the built-in components compiled.
+pub fn engine() -> Engine {
+    let options = EngineOptions { builtins: builtins::ALL, cache: Some(filled_directory()), ..EngineOptions::default() };
+    Engine::new(options).expect("the engine starts")
+}
+
 /// Lets a machine find all built-in components compiled. The machine cannot change this computer's cache.
 pub fn share_with(setup: Setup) -> Setup {
     setup.with_layer(ensure_builtins_layer())
 }
 
 /// Returns the paths of the compiled code of one built-in component. There is one for each version of the engine.
-pub fn files_of(builtin: &builtins::Builtin) -> Vec<PathBuf> {
+pub fn files_of(builtin: &runtime_model::builtins::Builtin) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory()).expect("the cache can be read").flatten().map(|entry| entry.path());
     let is_code = |name: &str| name.starts_with(&builtin.digest.hex()) && name.ends_with(".cwasm");
     paths.filter(|path| path.file_name().is_some_and(|name| is_code(&name.to_string_lossy()))).collect()
@@ -50,7 +56,7 @@ fn ensure_builtins_layer() -> PathBuf {
         let partial = tempfile::tempdir_in(base_directory()).expect("a temporary directory can be made");
         let node_cache = create_directory(partial.path().join("root/var/cache/runtime"));
         let engine = Engine::new(EngineOptions { cache: Some(directory()), ..EngineOptions::default() }).expect("it starts");
-        for builtin in builtins::all() {
+        for builtin in builtins::ALL.0 {
             engine.load_any(builtin.bytes).expect("a built-in component compiles");
             link_into(&node_cache, &files_of(builtin));
         }

@@ -2,16 +2,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
-use host_functions::text::error_chain;
+use host_access::text::error_chain;
 use runtime::cli::exit::Exit;
-use runtime::controller::sources::Silent;
-use runtime::model::digest::ComponentDigest;
-use runtime::model::report::{Outcome, Report, ResourceReport, RunMode};
-use runtime::pipeline;
-use runtime::pipeline::{CompileRequest, CompileSummary, NodeRequest, Observer, RunError, TargetFacts};
+use runtime_controller::sources::Silent;
+use runtime_controller::{CompileRequest, CompileSummary, ControllerError, TargetFacts};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::error_kind::ErrorKind;
+use runtime_model::report::{Outcome, Report, ResourceReport, RunMode};
+use runtime_node::{NodeError, NodeRequest, Observer};
 
 use crate::{Ledger, Tree, code_cache};
 
@@ -177,10 +177,10 @@ impl InProcessNode {
     /// Compiles `manifest` as `NAME.hcl` to `NAME.wasm.tar`.
     ///
     /// # Errors
-    /// As [`pipeline::compile`].
-    pub fn try_compile(&self, name: &str, manifest: &str) -> Result<CompileSummary, RunError> {
+    /// As [`runtime_controller::compile`].
+    pub fn try_compile(&self, name: &str, manifest: &str) -> Result<CompileSummary, ControllerError> {
         self.write(&format!("site/{name}.hcl"), manifest);
-        pipeline::compile(&self.compile_request(name), Arc::new(Silent))
+        runtime_controller::compile(&self.compile_request(name), Arc::new(Silent))
     }
 
     /// Compiles a valid manifest and returns the path of the bundle.
@@ -203,6 +203,7 @@ impl InProcessNode {
     /// Returns the request that compiles `NAME.hcl`.
     pub fn compile_request(&self, name: &str) -> CompileRequest {
         CompileRequest {
+            builtins: runtime::builtins::ALL,
             manifest: self.path(&format!("site/{name}.hcl")),
             output: self.bundle(name),
             variables: Vec::new(),
@@ -212,7 +213,7 @@ impl InProcessNode {
             host: None,
             facts: TargetFacts::Unknown,
             modules: self.modules.clone(),
-            sources: runtime::controller::sources::Settings::default(),
+            sources: runtime_controller::sources::Settings::default(),
             cache: Some(code_cache::directory()),
             scratch: self.path("scratch"),
             unsaved: Default::default(),
@@ -222,6 +223,7 @@ impl InProcessNode {
     /// Returns the request for a run with the bundle `name`.
     pub fn request(&self, name: &str, mode: RunMode) -> NodeRequest {
         NodeRequest {
+            builtins: runtime::builtins::ALL,
             bundle: Some(self.bundle(name).into()),
             root: self.path("root"),
             state_dir: self.path("state"),
@@ -250,8 +252,8 @@ impl InProcessNode {
     /// Applies the bundle `name`.
     ///
     /// # Errors
-    /// As [`pipeline::apply`].
-    pub fn try_apply(&self, name: &str) -> Result<Report, RunError> {
+    /// As [`runtime_node::apply`].
+    pub fn try_apply(&self, name: &str) -> Result<Report, NodeError> {
         apply(&self.request(name, RunMode::Apply), &Recorder::default())
     }
 
@@ -267,8 +269,8 @@ impl InProcessNode {
     /// Plans the bundle `name`.
     ///
     /// # Errors
-    /// As [`pipeline::apply`].
-    pub fn try_noop(&self, name: &str) -> Result<Report, RunError> {
+    /// As [`runtime_node::apply`].
+    pub fn try_noop(&self, name: &str) -> Result<Report, NodeError> {
         apply(&self.request(name, RunMode::Noop), &Recorder::default())
     }
 
@@ -299,16 +301,42 @@ impl InProcessNode {
     }
 }
 
-/// Calls [`pipeline::apply`] without an observer of the journal.
+/// Calls [`runtime_node::apply`] without an observer of the journal.
 ///
 /// # Errors
-/// As [`pipeline::apply`].
-pub fn apply(request: &NodeRequest, observer: &dyn Observer) -> Result<Report, RunError> {
-    pipeline::apply(request, observer, None)
+/// As [`runtime_node::apply`].
+pub fn apply(request: &NodeRequest, observer: &dyn Observer) -> Result<Report, NodeError> {
+    runtime_node::apply(request, observer, None)
+}
+
+/// Error of the controller or of the node.
+pub trait CommandError: std::error::Error {
+    fn hint(&self) -> Option<String>;
+    fn kind(&self) -> ErrorKind;
+}
+
+impl CommandError for ControllerError {
+    fn hint(&self) -> Option<String> {
+        self.hint()
+    }
+
+    fn kind(&self) -> ErrorKind {
+        self.kind()
+    }
+}
+
+impl CommandError for NodeError {
+    fn hint(&self) -> Option<String> {
+        self.hint()
+    }
+
+    fn kind(&self) -> ErrorKind {
+        self.kind()
+    }
 }
 
 /// Formats an error like the command line, with its causes and its hint.
-pub fn tell(error: &RunError) -> String {
+pub fn tell(error: &impl CommandError) -> String {
     let text = error_chain(error);
     match error.hint() {
         Some(hint) => format!("{text}\nhint: {hint}"),
@@ -322,7 +350,7 @@ pub fn exit_code(report: &Report, detailed: bool) -> u8 {
 }
 
 /// Returns the exit code for an error.
-pub fn error_code(error: &RunError) -> u8 {
+pub fn error_code(error: &impl CommandError) -> u8 {
     Exit::from(error.kind()).code()
 }
 

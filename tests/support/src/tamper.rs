@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::path::Path;
 
-use runtime::bundle::{self, AssetContent, AssetSource, Bundle};
+use runtime_bundle::{AssetContent, AssetSource, Bundle};
 use serde_json::Value as Json;
 
 /// Copies the bundle `from` to `to` with a changed catalog. The new catalog is not validated,
@@ -32,5 +32,5 @@ pub fn tamper(from: &Path, to: &Path, change: impl FnOnce(&mut Json)) {
     let assets: Vec<AssetSource> = bundle.assets().map(asset).collect();
     // The keys are sorted and need no escapes, so this is canonical JSON.
     let text = serde_json::to_vec(&catalog).expect("it is JSON");
-    bundle::write(to, &text, &components, &assets, None).unwrap_or_else(|error| panic!("{error:?}"));
+    runtime_bundle::write(to, &text, &components, &assets, None).unwrap_or_else(|error| panic!("{error:?}"));
 }

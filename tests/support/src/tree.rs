@@ -1,10 +1,9 @@
 //! A directory tree as a value that can be compared.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs};
 
 use sha2::{Digest as _, Sha256};
 

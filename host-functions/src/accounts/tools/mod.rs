@@ -10,14 +10,13 @@ mod shadow;
 
 use std::time::Instant;
 
+pub(super) use run::query;
 use zeroize::Zeroizing;
 
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
 use super::entry::{Group, Login, User};
 use crate::error::CallError;
 use crate::tree::root::Root;
-
-pub(super) use run::query;
 
 /// Directories beneath the root that may contain the tools.
 const DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"];

@@ -10,6 +10,7 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use host_access::text::with_output;
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{MemfdFlags, Mode, OFlags};
 use zeroize::Zeroizing;
@@ -17,7 +18,6 @@ use zeroize::Zeroizing;
 use super::{DIRECTORIES, Family, NO_PASSWORD, Step};
 use crate::error::CallError;
 use crate::processes::native::own_root;
-use crate::text::with_output;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
 use crate::tree::root::Root;

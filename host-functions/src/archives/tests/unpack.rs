@@ -3,8 +3,9 @@
 use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::sync::Arc;
 
+use host_access::Phase;
+
 use super::*;
-use crate::access::Phase;
 use crate::testing::{STAGING, run};
 use crate::tree::{Holder, PathClaims};
 

@@ -3,7 +3,8 @@
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::sync::atomic::Ordering;
 
-use crate::access::Rule;
+use host_access::Rule;
+
 use crate::bindings::runtime::host::files::{self, Content, HostObject as _};
 use crate::error::CallError;
 use crate::testing::{Attempt, Mount, STAGING, all_permissions, assert_error, attributes, digest_of, run, stranger};
@@ -95,12 +96,13 @@ fn assets_are_streamed_and_checked() {
 
 #[test]
 fn asset_with_wrong_digest_is_rejected() {
-    use crate::access::Sensitivity;
+    use host_access::Sensitivity;
+
     use crate::testing::{TestAssets, attempt_on};
     let attempt = Attempt::new();
     let promised = digest_of(b"promised");
     let mut permissions = all_permissions("file.a");
-    permissions.assets.insert(crate::access::AssetName::Plain(promised), Sensitivity::Plain);
+    permissions.assets.insert(host_access::AssetName::Plain(promised), Sensitivity::Plain);
     let assets = TestAssets([(promised, b"other".to_vec())].into());
     let node = attempt.context.node().clone();
     let context = attempt_on(node, permissions, std::sync::Arc::new(assets), attempt.gate.clone());

@@ -5,7 +5,8 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::access::{Grant, PathPattern, Rule};
+use host_access::{Grant, PathPattern, Rule};
+
 use crate::bindings::runtime::host::files::{Content, HostObject as _};
 use crate::error::CallError;
 use crate::node::Node;

@@ -3,7 +3,8 @@
 
 use std::os::unix::fs::{PermissionsExt as _, chown, lchown, symlink};
 
-use crate::access::{PathPattern, Permissions, Rule};
+use host_access::{PathPattern, Permissions, Rule};
+
 use crate::bindings::runtime::host::files::HostObject as _;
 use crate::error::CallError;
 use crate::testing::{Attempt, all_permissions, assert_error, effect, stranger};

@@ -1,6 +1,7 @@
 //! Tests text differences for plans.
 
-use crate::access::{AssetName, Phase, Sensitivity};
+use host_access::{AssetName, Phase, Sensitivity};
+
 use crate::files::Content;
 use crate::files::diff::{MAX_DIFF, TextDiff, text_diff};
 use crate::testing::{Attempt, all_permissions, digest_of, stranger};

@@ -4,10 +4,10 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 
+use host_access::{Grant, Permissions};
 use rustix::fs::XattrFlags;
 use rustix::io::Errno;
 
-use crate::access::{Grant, Permissions};
 use crate::bindings::runtime::host::files::{HostObject as _, Obstacles};
 use crate::error::CallError;
 use crate::testing::{Attempt, TestAssets, all_permissions, assert_error, attempt_on};

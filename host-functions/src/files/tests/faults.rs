@@ -1,8 +1,8 @@
 //! Tests errors of the system: full disks, immutable files, read-only mounts, and mounted files.
 
+use host_access::Permissions;
 use rustix::fs::IFlags;
 
-use crate::access::Permissions;
 use crate::bindings::runtime::host::files::{HostObject as _, HostStaged as _};
 use crate::error::CallError;
 use crate::testing::{Attempt, Mount, all_permissions, assert_error, attributes, effect};

@@ -3,7 +3,8 @@
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::sync::Arc;
 
-use crate::access::{Grant, Permissions};
+use host_access::{Grant, Permissions};
+
 use crate::bindings::runtime::host::files::{Content, HostObject as _, Obstacles};
 use crate::error::CallError;
 use crate::testing::{Attempt, Handle, Mount, all_permissions, assert_error, attributes, effect};

@@ -5,9 +5,9 @@ use std::fs::{self, hard_link, read_to_string};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::sync::Arc;
 
+use host_access::{Grant, PathPattern, Permissions, Phase, Rule, Sensitivity};
 use rustix::fs::XattrFlags;
 
-use crate::access::{Grant, PathPattern, Permissions, Phase, Rule, Sensitivity};
 use crate::bindings::runtime::host::files::{Content, Host as _, HostStaged as _};
 use crate::error::CallError;
 use crate::testing::{Attempt, Handle, STAGING, all_permissions, assert_error, attributes, effect};

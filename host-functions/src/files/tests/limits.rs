@@ -6,9 +6,9 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::time::{Duration, Instant};
 
+use host_access::{MAX_NAME, MAX_PATH, Permissions};
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 
-use crate::access::{MAX_NAME, MAX_PATH, Permissions};
 use crate::bindings::runtime::host::files::HostObject as _;
 use crate::error::CallError;
 use crate::testing::{Attempt, all_permissions, assert_error, attributes, digest_of, effect};

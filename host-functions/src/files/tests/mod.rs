@@ -21,7 +21,8 @@ mod storm;
 
 use std::sync::Arc;
 
-use crate::access::Permissions;
+use host_access::Permissions;
+
 use crate::testing::{Attempt, TestAssets, attempt_on, digest_of};
 
 /// Returns an attempt with these permissions and one more asset in the bundle.

@@ -4,7 +4,8 @@
 use std::os::unix::fs::symlink;
 use std::sync::Arc;
 
-use crate::access::{MAKE_DIRECTORY, Permissions, Phase, Rule};
+use host_access::{MAKE_DIRECTORY, Permissions, Phase, Rule};
+
 use crate::bindings::runtime::host::files::{Attributes, Content, HostObject as _};
 use crate::error::CallError;
 use crate::testing::{Attempt, Handle, STAGING, all_permissions, assert_error, attempt_on, attributes, effect};

@@ -4,7 +4,8 @@ use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use crate::access::{Permissions, Phase};
+use host_access::{Permissions, Phase};
+
 use crate::bindings::runtime::host::files::{Host as _, HostObject as _};
 use crate::error::CallError;
 use crate::testing::{Attempt, Mount, STAGING, all_permissions, assert_error, attributes, effect};

@@ -3,7 +3,8 @@
 
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::access::{Permissions, Sensitivity};
+use host_access::{Permissions, Sensitivity};
+
 use crate::bindings::runtime::host::files::{Content, HostObject as _};
 use crate::error::CallError;
 use crate::testing::{Attempt, all_permissions, assert_error, attributes, digest_of};

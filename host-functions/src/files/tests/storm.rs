@@ -10,13 +10,13 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use host_access::{PathPattern, Phase};
 use rustix::fd::OwnedFd;
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Uid};
 use test_machine::swapper::{Swapper, swap_if_told};
 use wasmtime::component::Resource;
 
-use crate::access::tests::functions_of_the_wit;
-use crate::access::{PathPattern, Phase};
+use crate::access_tests::functions_of_the_wit;
 use crate::accounts::PasswordAges;
 use crate::bindings::runtime::host::accounts::{Host as _, NewUser};
 use crate::bindings::runtime::host::files::{self, Host as _, HostObject as _, HostStaged as _};

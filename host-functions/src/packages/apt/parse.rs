@@ -30,7 +30,7 @@ fn package(line: &str) -> Result<Option<Package>, CallError> {
         ("config-files", _) => (State::ConfigurationFiles, None),
         ("installed", "ok") => (State::Installed, None),
         ("installed", _) => (State::Partial, Some("reinstallation-required".to_owned())),
-        (other, _) => (State::Partial, Some(crate::text::escape(other))),
+        (other, _) => (State::Partial, Some(host_access::text::escape(other))),
     };
     let (name, architecture, version) = (name.to_owned(), architecture.to_owned(), version.to_owned());
     Ok(Some(Package { name, architecture, version, state, detail, held: want == "hold", automatic: false }))

@@ -34,7 +34,10 @@ pub(super) fn steps(text: &str) -> Result<Vec<Step>, CallError> {
             continue;
         }
         if section.is_none() && is_unknown_section(line) {
-            return Err(CallError::Other(format!("unexpected heading in the output of `dnf`: {}", crate::text::escape(line))));
+            return Err(CallError::Other(format!(
+                "unexpected heading in the output of `dnf`: {}",
+                host_access::text::escape(line)
+            )));
         }
         let Some(installs) = section else { continue };
         if line.trim().is_empty() || line.starts_with("Transaction Summary") {

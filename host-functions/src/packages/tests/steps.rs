@@ -200,8 +200,8 @@ fn apt_installs_a_package_file() {
     let file = std::fs::read("/srv/repository/apt/other_1.0.deb").unwrap();
     let digest = crate::testing::digest_of(&file);
     let mut permissions = attempt(&[("other", &["install"]), ("demo", &["install"])]).permissions().clone();
-    let asset = crate::access::AssetName::Plain(digest);
-    permissions.assets.insert(asset.clone(), crate::access::Sensitivity::Plain);
+    let asset = host_access::AssetName::Plain(digest);
+    permissions.assets.insert(asset.clone(), host_access::Sensitivity::Plain);
     let assets = TestAssets(std::collections::BTreeMap::from([(digest, file)]));
     let node = Arc::new(Node::open(std::path::Path::new("/"), &[]).unwrap());
     let mut context = attempt_on(node, permissions, Arc::new(assets), Arc::new(TestGate(true.into())));

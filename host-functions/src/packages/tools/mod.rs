@@ -17,15 +17,15 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use host_access::text::with_output;
+use place::Place;
 use rustix::process::{Pid, Signal, kill_process_group};
+use watch::Watched;
 
 use crate::Interrupt;
 use crate::error::CallError;
 use crate::systemd::Systemd;
-use crate::text::with_output;
 use crate::tree::root::Root;
-use place::Place;
-use watch::Watched;
 
 /// Maximum size of a program's output on one stream, in bytes.
 pub(crate) const MAX_OUTPUT: usize = 64 * 1024 * 1024;

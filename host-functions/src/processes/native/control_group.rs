@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::text::truncate;
+use host_access::text::truncate;
 
 /// Maximum time to wait for the end of a group's processes.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -13,7 +13,6 @@ use rustix::fs::{MemfdFlags, Mode, memfd_create};
 use rustix::io::Errno;
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, pidfd_open, set_parent_process_death_signal};
-
 use serde::{Deserialize, Serialize};
 
 use super::order::{Ended, Failure, Identity, Manner, Order, starting};

@@ -4,10 +4,9 @@
 #![allow(unsafe_code, reason = "system calls by number")]
 
 use std::ffi::CString;
-use std::fs;
-use std::io;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::OpenOptionsExt as _;
+use std::{fs, io};
 
 /// Makes all attempts. `directory` contains a file `file`, a directory `empty`, a FIFO `fifo` with
 /// a reader, and a socket `socket` with a listener. `device` is a device node outside `directory`.

@@ -16,6 +16,9 @@ mod adapter;
 #[allow(clippy::all, clippy::allow_attributes_without_reason, unused_qualifications, reason = "generated code")]
 pub mod bindings;
 
+pub use adapter::ProviderAdapter;
+pub use bindings::exports::runtime::module::options_definition::{Semantics as OptionsSemantics, System};
+pub use bindings::exports::runtime::module::provider_lifecycle::Context as ProviderContext;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -26,10 +29,6 @@ use crate::{
     AssetRef, Attribute, Attributes, Capability, Compiled, DefinitionError, DefinitionResult, Footprint, OperationReason,
     Outcome, Parameters,
 };
-
-pub use adapter::ProviderAdapter;
-pub use bindings::exports::runtime::module::options_definition::{Semantics as OptionsSemantics, System};
-pub use bindings::exports::runtime::module::provider_lifecycle::Context as ProviderContext;
 
 /// The pure half of a provider.
 pub trait ProviderDefinition: 'static {

@@ -15,16 +15,14 @@ mod declaration;
 
 mod peers;
 
+pub use agreement::agree;
+pub use declaration::Declaration;
+use described::{Described, Reach};
+pub use description::check_description;
+pub use peers::{Peers, foreign};
 use serde_json::Value;
 
 use crate::{Definition, DefinitionResult, Digest, Footprint, Parameters};
-
-pub use agreement::agree;
-pub use declaration::Declaration;
-pub use description::check_description;
-pub use peers::{Peers, foreign};
-
-use described::{Described, Reach};
 
 /// Returns the footprint. The definition can read only identity attributes, as with the host.
 ///

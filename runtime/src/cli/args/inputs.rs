@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use runtime_controller::sources::Prefix;
+use runtime_model::ids::ResourceId;
 
 use super::parse;
-use crate::controller::sources::Prefix;
-use crate::model::ids::ResourceId;
 
 /// Compile a manifest to a bundle
 ///

@@ -6,7 +6,6 @@
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, CommandFactory, Parser, Subcommand, ValueEnum};
-
 pub use inputs::{
     CompileArgs, CompileOptions, FetchArgs, FormatArgs, GraphArgs, GraphFormat, InputOptions, InspectArgs, LanguageServerArgs,
     SourceOptions, TestArgs, ValidateArgs,

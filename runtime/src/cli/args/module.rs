@@ -4,10 +4,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use runtime_model::ids::TypeName;
+use runtime_module_check::Rule;
 
 use super::parse;
-use crate::model::ids::TypeName;
-use crate::module_check::Rule;
 
 #[derive(Debug, Subcommand)]
 pub enum ModuleCommand {

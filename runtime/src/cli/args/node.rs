@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use runtime_engine::MAX_ATTEMPTS;
+use runtime_model::ids::ResourceId;
 
 use super::{InputOptions, parse};
-use crate::engine::MAX_ATTEMPTS;
-use crate::model::ids::ResourceId;
 
 /// Show the changes that `apply` would make
 ///

@@ -4,13 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
-
-use crate::language::suggest;
-use crate::model::catalog::Object;
-use crate::model::ids::TypeName;
-use crate::model::key::Key;
-use crate::model::units;
-use crate::module_check::Rule;
+use runtime_language::suggest;
+use runtime_model::catalog::Object;
+use runtime_model::ids::TypeName;
+use runtime_model::key::Key;
+use runtime_model::units;
+use runtime_module_check::Rule;
 
 /// Parses `KEY=VALUE`. The value can be empty or contain another `=`.
 pub(super) fn variable(text: &str) -> Result<(String, String), String> {

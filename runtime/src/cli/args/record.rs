@@ -1,11 +1,11 @@
 //! Arguments of the commands for the recorded runs and claims of a node.
 
 use clap::Args;
+use runtime_model::catalog::Object;
+use runtime_model::ids::OwnerName;
 
 use super::node::{QueryOptions, StateOptions};
 use super::parse;
-use crate::model::catalog::Object;
-use crate::model::ids::OwnerName;
 
 /// Default number of listed runs.
 const RUNS_LISTED: u32 = 20;

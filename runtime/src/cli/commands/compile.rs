@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use host_access::terminal::line;
+use runtime_controller::CompileSummary;
+use runtime_report::size;
 use serde_json::{Value as Json, json};
 
 use crate::cli::args::CompileArgs;
@@ -10,13 +13,10 @@ use crate::cli::error::CliError;
 use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
 use crate::cli::render::count;
-use crate::pipeline;
-use crate::pipeline::CompileSummary;
-use crate::report::{line, size};
 
 pub(super) fn run(args: &CompileArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let request = context::compile_request(args, environment)?;
-    let summary = pipeline::compile(&request, Arc::new(Downloads::new(output.speech())))?;
+    let summary = runtime_controller::compile(&request, Arc::new(Downloads::new(output.speech())))?;
     let output = line(&args.output.display().to_string());
     let remark = format!("compiled `{}` to `{output}`: {}\n{}", summary.owner, contents(&summary), of_nothing(&summary));
     let mut data = fields(&summary);
@@ -67,8 +67,9 @@ pub(super) fn fields(summary: &CompileSummary) -> Json {
 mod tests {
     use std::collections::BTreeMap;
 
+    use runtime_model::digest::{BundleDigest, ComponentDigest};
+
     use super::*;
-    use crate::model::digest::{BundleDigest, ComponentDigest};
 
     #[test]
     fn contents_omit_absent_deferred_resources() {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use host_access::terminal::line;
 use serde_json::json;
 
 use crate::cli::args::FetchArgs;
@@ -9,15 +10,13 @@ use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
-use crate::pipeline;
-use crate::report::line;
 
 /// Maximum number of files that are listed for a repository.
 const MAX_LISTED: usize = 10;
 
 pub(super) fn run(args: &FetchArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let request = context::validate_request(&args.manifest, &args.options, environment)?;
-    let fetched = pipeline::fetch(&request, args.update)?;
+    let fetched = runtime_controller::fetch(&request, args.update)?;
     let (mut text, mut roles) = (String::new(), Vec::new());
     for one in &fetched {
         let commit: String = one.commit.chars().take(12).collect();
@@ -32,7 +31,7 @@ pub(super) fn run(args: &FetchArgs, environment: &Environment, output: &Output) 
         roles.push(json!({ "source": one.source, "commit": one.commit, "new": one.is_new, "left_out": one.left_out }));
     }
     let mut downloads = Vec::new();
-    for one in pipeline::pin(&request, args.update, Arc::new(Downloads::new(output.speech())))? {
+    for one in runtime_controller::pin(&request, args.update, Arc::new(Downloads::new(output.speech())))? {
         let word = if one.is_new { "pinned   " } else { "unchanged" };
         text += &format!("{word}  {}  {}\n", line(&one.address), one.checksum.short());
         downloads.push(json!({ "address": one.address, "checksum": one.checksum, "new": one.is_new }));

@@ -5,6 +5,12 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use host_access::terminal::line;
+use runtime_controller::ControllerError;
+use runtime_language::diagnostic::Diagnostics;
+use runtime_language::format::format;
+use runtime_language::parse;
+use runtime_language::source::{Source, Sources};
 use serde_json::json;
 use similar::TextDiff;
 
@@ -13,12 +19,6 @@ use crate::cli::args::FormatArgs;
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::output::Answer;
-use crate::language::diagnostic::Diagnostics;
-use crate::language::format::format;
-use crate::language::parse;
-use crate::language::source::{Source, Sources};
-use crate::pipeline::RunError;
-use crate::report::line;
 
 /// Path that stands for standard input.
 const STANDARD_INPUT: &str = "-";
@@ -48,7 +48,7 @@ pub(super) fn run(args: &FormatArgs) -> Result<Answer, CliError> {
         }
     }
     if !errors.is_empty() {
-        return Err(RunError::Manifest(Diagnostics { list: errors, sources }).into());
+        return Err(ControllerError::Manifest(Diagnostics { list: errors, sources }).into());
     }
     if let [(path, formatted, before)] = changed.as_slice()
         && is_standard_input(path)

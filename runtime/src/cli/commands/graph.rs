@@ -1,6 +1,7 @@
 //! `runtime graph`.
 
 use clap::ValueEnum as _;
+use runtime_language::suggest;
 use serde_json::json;
 
 use crate::cli::args::{GraphArgs, GraphFormat};
@@ -8,11 +9,9 @@ use crate::cli::error::CliError;
 use crate::cli::output::Answer;
 use crate::cli::render::count;
 use crate::cli::render::graph::Graph;
-use crate::language::suggest;
-use crate::pipeline;
 
 pub(super) fn run(args: &GraphArgs) -> Result<Answer, CliError> {
-    let (digest, catalog) = pipeline::inspect_bundle(&args.bundle).map_err(CliError::with_bundle(&args.bundle))?;
+    let (digest, catalog) = runtime_controller::inspect_bundle(&args.bundle).map_err(CliError::with_bundle(&args.bundle))?;
     let graph = Graph::of(&catalog, args.around.as_ref()).ok_or_else(|| {
         let wanted = args.around.as_ref().map(ToString::to_string).unwrap_or_default();
         let known: Vec<String> = catalog.resources.iter().map(|resource| resource.id.to_string()).collect();

@@ -11,10 +11,19 @@ use std::process::Output as Run;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use host_access::terminal::{line, paragraph};
+use runtime_bundle::Bundle;
+use runtime_controller::manifest::{Host, select};
+use runtime_controller::remote::{Program, Remote, RemoteError, RemoteRun};
+use runtime_controller::{ControllerError, Preparation};
+use runtime_language::evaluate::may_drop_secret;
+use runtime_model::catalog::{Resource, State};
+use runtime_model::ids::SecretSlot;
+use runtime_model::report::{Note, RunMode, Severity};
+use runtime_report::View;
 use serde_json::{Value as Json, json};
 use zeroize::Zeroizing;
 
-use crate::bundle::Bundle;
 use crate::cli::args::{ApplyArgs, ConnectionOptions, InputOptions, QueryOptions, RunArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
@@ -22,14 +31,6 @@ use crate::cli::exit::Exit;
 use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
 use crate::cli::question;
-use crate::controller::manifest::{Host, select};
-use crate::controller::remote::{Program, Remote, RemoteError, RemoteRun};
-use crate::language::evaluate::may_drop_secret;
-use crate::model::catalog::{Resource, State};
-use crate::model::ids::SecretSlot;
-use crate::model::report::{Note, RunMode, Severity};
-use crate::pipeline::{self, Preparation, RunError};
-use crate::report::{self, View, line, paragraph};
 
 /// Result of one host.
 struct Ended {
@@ -64,7 +65,7 @@ enum Subject {
 impl Subject {
     /// Reads a bundle. Refuses one with a secret that is only for some of its hosts.
     fn of_bundle(path: &Path) -> Result<Self, CliError> {
-        let catalog = Bundle::open(path).and_then(|bundle| bundle.catalog()).map_err(RunError::from)?;
+        let catalog = Bundle::open(path).and_then(|bundle| bundle.catalog()).map_err(ControllerError::from)?;
         let holders: BTreeSet<_> = catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
         let is_exposed = |resource: &&Resource| {
             let is_sensitive = matches!(&resource.state, State::Compiled { semantics, .. } if semantics.sensitive);
@@ -133,7 +134,7 @@ pub(super) fn run(
         connection: Connection::open(&args.hosts.connection, environment)?,
         subject,
     };
-    let known = pipeline::hosts(args.inputs.hosts.as_deref(), args.subject.parent().unwrap_or(Path::new("")))?;
+    let known = runtime_controller::hosts(args.inputs.hosts.as_deref(), args.subject.parent().unwrap_or(Path::new("")))?;
     let hosts = select(&known, &args.hosts.on);
     let mut left: VecDeque<&Host> = hosts.iter().collect();
     let first = left.pop_front().map(|host| shared.run(host));
@@ -172,8 +173,10 @@ pub(super) fn query(
         arguments.insert(0, "--json".to_owned());
     }
     let connection = Connection::open(&options.connection, environment)?;
-    let hosts = select(&pipeline::hosts(options.hosts.as_deref(), Path::new(""))?, &options.on);
-    let text = |output: &[u8]| report::block(&String::from_utf8_lossy(output)).iter().map(|line| format!("{line}\n")).collect();
+    let hosts = select(&runtime_controller::hosts(options.hosts.as_deref(), Path::new(""))?, &options.on);
+    let text = |output: &[u8]| {
+        host_access::terminal::block(&String::from_utf8_lossy(output)).iter().map(|line| format!("{line}\n")).collect()
+    };
     let (mut exits, mut remarks) = (Vec::new(), String::new());
     for host in &hosts {
         let (exit, answer, remark): (_, String, String) = match connection.to(host).query(&arguments) {
@@ -204,7 +207,7 @@ pub(super) fn query(
 
 /// Returns an error with its causes, without the `error:` of diagnostics.
 fn message(error: &dyn std::error::Error) -> String {
-    let text = host_functions::text::error_chain(error);
+    let text = host_access::text::error_chain(error);
     text.strip_prefix("error: ").unwrap_or(&text).trim().to_owned()
 }
 
@@ -249,7 +252,10 @@ impl Shared<'_> {
         bundle.seek(std::io::SeekFrom::Start(start)).map_err(failed)?;
         let Some(plan) = plan.report.ok().filter(question::destroys) else { return Ok(()) };
         let view = View { palette: self.output.palette(), details: false };
-        question::ask(&report::render(&plan, &view), &format!("This deletes or replaces something on {}. Apply it?", line(name)))
+        question::ask(
+            &runtime_report::render(&plan, &view),
+            &format!("This deletes or replaces something on {}. Apply it?", line(name)),
+        )
     }
 
     /// Runs the command on one host, and prints its report. If its answer causes a panic, only this host fails.
@@ -274,7 +280,7 @@ impl Shared<'_> {
         };
         let view = View { palette: self.output.palette(), details: self.output.speech().verbosity > 0 };
         let text = match &report {
-            Ok(report) => report::render(report, &view),
+            Ok(report) => runtime_report::render(report, &view),
             Err(why) => error_text(why),
         };
         let name = line(&host.name);
@@ -290,7 +296,7 @@ impl Shared<'_> {
         let may_wait = report.as_ref().is_ok_and(|report| report.mode == RunMode::Noop) && exit == Exit::NotConverged;
         let is_well = matches!(exit, Exit::Done | Exit::Changed) || may_wait;
         let summary = match &report {
-            Ok(report) => report::summary(report),
+            Ok(report) => runtime_report::summary(report),
             Err(why) => why.lines().next().unwrap_or_default().to_owned(),
         };
         Ended { host: host.name.clone(), exit, is_well, summary }

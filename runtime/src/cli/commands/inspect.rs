@@ -6,10 +6,9 @@ use crate::cli::args::InspectArgs;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
 use crate::cli::render::catalog;
-use crate::pipeline;
 
 pub(super) fn run(args: &InspectArgs) -> Result<Answer, CliError> {
-    let (digest, catalog) = pipeline::inspect_bundle(&args.bundle).map_err(CliError::with_bundle(&args.bundle))?;
+    let (digest, catalog) = runtime_controller::inspect_bundle(&args.bundle).map_err(CliError::with_bundle(&args.bundle))?;
     let text = catalog::render(&digest, &catalog);
     Ok(Answer::data(text, json!({ "bundle": digest, "catalog": catalog })))
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use lsp_server::Connection;
+use runtime_controller::Drafts;
 use serde_json::Value as Json;
 
 use crate::cli::args::{CompileOptions, LanguageServerArgs};
@@ -10,7 +11,6 @@ use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
 use crate::language_server::serve;
-use crate::pipeline::Drafts;
 
 pub(super) fn run(args: &LanguageServerArgs, environment: &Environment) -> Result<Answer, CliError> {
     let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };

@@ -1,12 +1,12 @@
 //! `runtime man`.
 
+use host_access::terminal::line;
 use serde_json::json;
 
 use super::files;
 use crate::cli::args::{Arguments, ManArgs};
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
-use crate::report::line;
 
 pub(super) fn run(args: &ManArgs) -> Result<Answer, CliError> {
     files::make_directory(&args.directory)?;

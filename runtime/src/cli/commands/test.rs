@@ -4,6 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use host_access::terminal::line;
+use runtime_controller::TestResult;
+use runtime_controller::sources::Progress;
 use serde_json::json;
 
 use super::files;
@@ -14,9 +17,6 @@ use crate::cli::exit::Exit;
 use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
 use crate::cli::render::count;
-use crate::controller::sources::Progress;
-use crate::pipeline::{self, TestResult};
-use crate::report::line;
 
 /// End of the names of test files.
 const ENDING: &str = ".test.hcl";
@@ -27,7 +27,7 @@ pub(super) fn run(args: &TestArgs, environment: &Environment, output: &Output) -
     let (mut text, mut tests, mut failed) = (String::new(), Vec::new(), 0);
     for (manifest, file) in test_files(&args.subject)? {
         let request = context::validate_request(&manifest, &options, environment)?;
-        let results = pipeline::test(&request, &file, args.filter.as_deref().unwrap_or_default(), &progress)?;
+        let results = runtime_controller::test(&request, &file, args.filter.as_deref().unwrap_or_default(), &progress)?;
         if !results.is_empty() {
             text += &format!("{}\n", line(&file.display().to_string()));
         }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use host_access::terminal::line;
 use serde_json::json;
 
 use super::compile;
@@ -12,8 +13,6 @@ use crate::cli::error::CliError;
 use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
 use crate::cli::render::count;
-use crate::pipeline;
-use crate::report::line;
 
 pub(super) fn run(args: &ValidateArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     if context::is_manifest(&args.subject) {
@@ -25,7 +24,7 @@ pub(super) fn run(args: &ValidateArgs, environment: &Environment, output: &Outpu
 
 fn manifest(path: &Path, options: &CompileOptions, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let request = context::validate_request(path, options, environment)?;
-    let summary = pipeline::validate(&request, Arc::new(Downloads::new(output.speech())))?;
+    let summary = runtime_controller::validate(&request, Arc::new(Downloads::new(output.speech())))?;
     let text = format!("`{}` is valid: {}\n", line(&path.display().to_string()), compile::contents(&summary))
         + &compile::of_nothing(&summary);
     Ok(Answer::remark(text, json!({ "manifest": compile::fields(&summary) })))
@@ -35,7 +34,7 @@ fn bundle(path: &Path, options: &CompileOptions) -> Result<Answer, CliError> {
     if options.inputs.has_any() || options.target.is_some() {
         return Err(context::unused_inputs(path));
     }
-    let (digest, catalog) = pipeline::inspect_bundle(path).map_err(CliError::with_bundle(path))?;
+    let (digest, catalog) = runtime_controller::inspect_bundle(path).map_err(CliError::with_bundle(path))?;
     let contents = format!("owner `{}`, {}", catalog.owner, count(catalog.resources.len(), "resource"));
     let text = format!("`{}` is a valid bundle: {contents}\n", line(&path.display().to_string()));
     let fields =

@@ -2,10 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use runtime_controller::sources;
+
 use super::super::args::SourceOptions;
 use super::super::error::CliError;
 use super::{Environment, absolute};
-use crate::controller::sources;
 
 pub(super) fn settings(options: &SourceOptions, environment: &Environment) -> Result<sources::Settings, CliError> {
     Ok(sources::Settings {

@@ -2,6 +2,10 @@
 
 use std::path::Path;
 
+use host_access::terminal::line;
+use runtime_language::edit::{EditError, set_attribute};
+use runtime_model::report::{Action, Outcome, RunMode};
+use runtime_node::Observed;
 use serde_json::json;
 use similar::TextDiff;
 
@@ -11,16 +15,12 @@ use crate::cli::commands::files;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::{Answer, Output};
-use crate::language::edit::{EditError, set_attribute};
-use crate::model::report::{Action, Outcome, RunMode};
-use crate::pipeline::{self, Observed};
-use crate::report::line;
 
 pub(super) fn run(args: &AcceptArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let AcceptArgs { manifest, resource, write, inputs, node } = args;
     let run = RunArgs { subject: manifest.clone(), inputs: inputs.clone(), node: node.clone(), ..RunArgs::default() };
     let request = apply::request(&run, RunMode::Noop, environment, output)?;
-    let Some(observed) = pipeline::observe(&request, resource)? else {
+    let Some(observed) = runtime_node::observe(&request, resource)? else {
         return Err(refused(format!("the manifest has no resource `{resource}`"), "`runtime plan -v` lists all resources"));
     };
     if observed.outcome == Outcome::Unchanged {

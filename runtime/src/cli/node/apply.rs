@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use runtime_model::report::RunMode;
+use runtime_node::{NodeError, NodeRequest};
+use runtime_report::View;
+
 use super::context;
 use super::progress::Progress;
 use super::signals::Interruptions;
@@ -12,24 +16,21 @@ use crate::cli::exit::Exit;
 use crate::cli::observe::Downloads;
 use crate::cli::output::{Answer, Output};
 use crate::cli::question;
-use crate::model::report::RunMode;
-use crate::pipeline;
-use crate::pipeline::{NodeError, NodeRequest, RunError};
-use crate::report::{self, View};
 
 pub(super) fn run(args: &ApplyArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let mode = if args.noop || args.health_only { RunMode::Noop } else { RunMode::Apply };
     let mut request = request(&args.run, mode, environment, output)?;
     request.fail_fast = args.fail_fast;
     request.health_only = args.health_only;
-    request.approved = args.plan.as_deref().map(pipeline::read_plan).transpose()?;
+    request.approved = args.plan.as_deref().map(runtime_node::read_plan).transpose()?;
     (request.undo_on_failure, request.confirm_within) = (args.undo_on_failure, args.confirm);
     if mode == RunMode::Apply && !args.yes && args.plan.is_none() && question::can_ask(environment, output) {
         // If the plan fails, the apply reports why, or recovers first.
-        let plan = pipeline::apply(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &Progress::new(output, "plan"), None);
+        let plan =
+            runtime_node::apply(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &Progress::new(output, "plan"), None);
         if let Some(plan) = plan.ok().filter(question::destroys) {
             let view = View { palette: output.palette(), details: false };
-            question::ask(&report::render(&plan, &view), "This deletes or replaces something. Apply it?")?;
+            question::ask(&runtime_report::render(&plan, &view), "This deletes or replaces something. Apply it?")?;
         }
     }
     report(&args.run, &request, "apply", output)
@@ -45,7 +46,7 @@ pub(super) fn request(
     let mut request = context::run_request(args, mode, environment)?;
     if is_manifest(&args.subject) {
         let manifest = context::compile_here_request(args, environment)?;
-        request.bundle = Some(pipeline::compile_here(&manifest, Arc::new(Downloads::new(output.speech())))?);
+        request.bundle = Some(runtime_controller::compile_here(&manifest, Arc::new(Downloads::new(output.speech())))?);
     } else if args.inputs.has_any() {
         return Err(unused_inputs(&args.subject));
     }
@@ -55,14 +56,13 @@ pub(super) fn request(
 /// Runs `request` and returns its report as the answer.
 pub(super) fn report(args: &RunArgs, request: &NodeRequest, command: &str, output: &Output) -> Result<Answer, CliError> {
     let signals = match request.mode {
-        RunMode::Apply => {
-            Some(Interruptions::forward_to(&request.interrupt).map_err(|error| RunError::from(NodeError::Thread(error)))?)
-        }
+        RunMode::Apply => Some(Interruptions::forward_to(&request.interrupt).map_err(NodeError::Thread)?),
         RunMode::Noop => None,
     };
-    let report = pipeline::apply(request, &Progress::new(output, command), None).map_err(CliError::with_bundle(&args.subject))?;
+    let report =
+        runtime_node::apply(request, &Progress::new(output, command), None).map_err(CliError::with_bundle(&args.subject))?;
     let view = View { palette: output.palette(), details: output.speech().verbosity > 0 };
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));
-    Ok(Answer { exit, ..Answer::data(report::render(&report, &view), report::conclusion(&report)) })
+    Ok(Answer { exit, ..Answer::data(runtime_report::render(&report, &view), runtime_report::conclusion(&report)) })
 }

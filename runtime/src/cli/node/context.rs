@@ -3,11 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use runtime_controller::{CompileRequest, TargetFacts};
+use runtime_model::report::RunMode;
+use runtime_node::{NodeRequest, StateRequest};
+
 use crate::cli::args::{NodeOptions, RunArgs, StateOptions};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
-use crate::model::report::RunMode;
-use crate::pipeline::{CompileRequest, NodeRequest, StateRequest, TargetFacts};
 
 /// Directory of this machine's secrets.
 pub const SECRETS_PATH: &str = "/etc/runtime/secrets";
@@ -53,6 +55,7 @@ pub fn node_request(
     environment: &Environment,
 ) -> Result<NodeRequest, CliError> {
     Ok(NodeRequest {
+        builtins: crate::builtins::ALL,
         bundle: bundle.map(|path| path.to_owned().into()),
         root: root(node.state.root.as_deref()),
         state_dir: state_dir(&node.state, environment)?,

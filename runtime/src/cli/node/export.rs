@@ -1,5 +1,7 @@
 //! `runtime export`.
 
+use runtime_model::report::RunMode;
+use runtime_node::{ExportRequest, ExportedObject};
 use serde_json::json;
 
 use super::context;
@@ -7,8 +9,6 @@ use crate::cli::args::ExportArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
-use crate::model::report::RunMode;
-use crate::pipeline::{self, ExportRequest, ExportedObject};
 
 pub(super) fn run(args: &ExportArgs, environment: &Environment) -> Result<Answer, CliError> {
     let hint = "run `runtime export --help` for examples";
@@ -23,7 +23,7 @@ pub(super) fn run(args: &ExportArgs, environment: &Environment) -> Result<Answer
         manual_packages: args.manual_packages,
         enabled_services: args.enabled_services,
     };
-    let manifest = pipeline::export(&request)?;
+    let manifest = runtime_node::export(&request)?;
     let data = json!({ "manifest": manifest });
     Ok(Answer::data(manifest, data))
 }

@@ -1,18 +1,17 @@
 //! `runtime facts`.
 
+use host_access::terminal::line;
 use host_functions::facts::Facts;
+use runtime_language::suggest;
 use serde_json::{Value as Json, json};
 
 use super::context;
 use crate::cli::args::FactsArgs;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
-use crate::language::suggest;
-use crate::pipeline;
-use crate::report::line;
 
 pub(super) fn run(args: &FactsArgs) -> Result<Answer, CliError> {
-    let facts = pipeline::facts(&context::root(args.root.as_deref()))?;
+    let facts = runtime_node::facts(&context::root(args.root.as_deref()))?;
     match &args.query {
         None => {
             let all = facts.all();

@@ -8,11 +8,10 @@ use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::{Answer, Output};
 use crate::cli::render::history;
-use crate::pipeline;
 
 pub(super) fn run(args: &HistoryArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let request = context::state_request(&args.state, environment)?;
-    let found = pipeline::history(&request, args.owner.as_ref(), args.limit)?;
+    let found = runtime_node::history(&request, args.owner.as_ref(), args.limit)?;
     for record in &found.runs {
         output.record("run", || [("run", history::fields(record))]);
     }

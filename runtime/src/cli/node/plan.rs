@@ -1,11 +1,12 @@
 //! `runtime plan`, the same as `runtime apply --noop`.
 
+use runtime_model::report::RunMode;
+
 use super::apply;
 use crate::cli::args::PlanArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::{Answer, Output};
-use crate::model::report::RunMode;
 
 pub(super) fn run(args: &PlanArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let mut request = apply::request(&args.run, RunMode::Noop, environment, output)?;

@@ -1,5 +1,7 @@
 //! `runtime policy`.
 
+use host_access::terminal::line;
+use runtime_model::report::RunMode;
 use serde_json::json;
 
 use super::apply;
@@ -7,21 +9,18 @@ use crate::cli::args::{PolicyCheckArgs, PolicySuggestArgs, RunArgs};
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::{Answer, Output};
-use crate::model::report::RunMode;
-use crate::pipeline;
-use crate::report::line;
 
 pub(super) fn suggest(args: &PolicySuggestArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let PolicySuggestArgs { subject, inputs, node } = args;
     let args = RunArgs { subject: subject.clone(), inputs: inputs.clone(), node: node.clone(), ..RunArgs::default() };
     let request = apply::request(&args, RunMode::Noop, environment, output)?;
-    let policy = pipeline::suggest_policy(&request).map_err(CliError::with_bundle(subject))?;
+    let policy = runtime_node::suggest_policy(&request).map_err(CliError::with_bundle(subject))?;
     let data = json!({ "policy": policy });
     Ok(Answer::data(policy, data))
 }
 
 pub(super) fn check(args: &PolicyCheckArgs) -> Result<Answer, CliError> {
-    let explained = pipeline::explain_policy(&args.policy)?;
+    let explained = runtime_node::explain_policy(&args.policy, crate::builtins::ALL)?;
     let text = format!("`{}` is valid.\n\n{explained}", line(&args.policy.display().to_string()));
     Ok(Answer::data(text, json!({ "explained": explained })))
 }

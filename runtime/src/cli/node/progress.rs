@@ -5,14 +5,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use runtime_model::ids::ResourceId;
+use runtime_model::report::ResourceReport;
+use runtime_node::Observer;
 use serde_json::json;
 
 use crate::cli::observe::bar;
 use crate::cli::output::Output;
-use crate::model::ids::ResourceId;
-use crate::model::report::ResourceReport;
-use crate::pipeline::Observer;
-use crate::report;
 
 /// Interval at which the bar updates the elapsed time.
 const TICK: Duration = Duration::from_millis(250);
@@ -47,7 +46,7 @@ impl<'a> Progress<'a> {
 
 /// Returns the names of the first resources, and the number of the others.
 fn named(at_work: &[ResourceId]) -> String {
-    let names: Vec<String> = at_work.iter().take(NAMED).map(|id| report::line(&id.to_string())).collect();
+    let names: Vec<String> = at_work.iter().take(NAMED).map(|id| host_access::terminal::line(&id.to_string())).collect();
     match at_work.len().saturating_sub(NAMED) {
         0 => names.join(", "),
         more => format!("{} and {more} more", names.join(", ")),
@@ -79,7 +78,7 @@ impl Observer for Progress<'_> {
     }
 
     fn resource(&self, resource: &ResourceReport) {
-        self.output.record("resource", || [("resource", report::resource_record(resource))]);
+        self.output.record("resource", || [("resource", runtime_report::resource_record(resource))]);
         tracing::info!(resource = %resource.id, outcome = resource.outcome.as_str(), "finished");
         self.tell(|at_work| at_work.retain(|id| *id != resource.id));
         self.bar.inc(1);

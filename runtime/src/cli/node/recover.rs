@@ -1,5 +1,8 @@
 //! `runtime recover`.
 
+use host_access::terminal::{line, paragraph};
+use runtime_model::report::RunMode;
+use runtime_node::{Recovery, Unresolved};
 use serde_json::{Value as Json, json};
 
 use super::context;
@@ -8,14 +11,10 @@ use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::output::Answer;
-use crate::model::report::RunMode;
-use crate::pipeline;
-use crate::pipeline::{Recovery, Unresolved};
-use crate::report::{line, paragraph};
 
 pub(super) fn run(args: &RecoverArgs, environment: &Environment) -> Result<Answer, CliError> {
     let request = context::node_request(args.bundle.as_deref(), &args.node, RunMode::Apply, environment)?;
-    let recovery = pipeline::recover(&request, &args.accept);
+    let recovery = runtime_node::recover(&request, &args.accept);
     let recovery = match &args.bundle {
         Some(bundle) => recovery.map_err(CliError::with_bundle(bundle))?,
         None => recovery?,

@@ -1,5 +1,10 @@
 //! `runtime release`.
 
+use host_access::terminal::line;
+use runtime_model::catalog::Object;
+use runtime_node::{ReleaseRequest, ReleaseSummary};
+use runtime_state::Holding;
+use runtime_state::journal::OpenObligation;
 use serde_json::{Value as Json, json};
 
 use super::context;
@@ -8,12 +13,6 @@ use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
 use crate::cli::render::{count, run as render};
-use crate::model::catalog::Object;
-use crate::node::journal::OpenObligation;
-use crate::node::state::Holding;
-use crate::pipeline;
-use crate::pipeline::{ReleaseRequest, ReleaseSummary};
-use crate::report::line;
 
 pub(super) fn run(args: &ReleaseArgs, environment: &Environment) -> Result<Answer, CliError> {
     let request = ReleaseRequest {
@@ -22,7 +21,7 @@ pub(super) fn run(args: &ReleaseArgs, environment: &Environment) -> Result<Answe
         object: args.object.clone(),
         noop: args.noop,
     };
-    Ok(answer(&request, &pipeline::release(&request)?))
+    Ok(answer(&request, &runtime_node::release(&request)?))
 }
 
 fn answer(request: &ReleaseRequest, summary: &ReleaseSummary) -> Answer {

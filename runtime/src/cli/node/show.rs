@@ -1,5 +1,8 @@
 //! `runtime show`.
 
+use runtime_model::report::Report;
+use runtime_node::NodeError;
+use runtime_report::View;
 use serde_json::json;
 
 use super::context;
@@ -8,9 +11,6 @@ use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::{Answer, Output};
 use crate::cli::render::run as render;
-use crate::model::report::Report;
-use crate::pipeline::{self, RunError};
-use crate::report::{self, View};
 
 pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let view = View { palette: output.palette(), details: true };
@@ -18,11 +18,11 @@ pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &Output) -
         report
             .resources
             .iter()
-            .for_each(|resource| output.record("resource", || [("resource", report::resource_record(resource))]));
+            .for_each(|resource| output.record("resource", || [("resource", runtime_report::resource_record(resource))]));
     };
     if let Some(path) = args.plan() {
-        let plan = pipeline::read_plan(path).map_err(|error| match error {
-            RunError::Input { source, .. } if source.kind() == std::io::ErrorKind::NotFound => CliError::Usage {
+        let plan = runtime_node::read_plan(path).map_err(|error| match error {
+            NodeError::ReadPlan { source, .. } if source.kind() == std::io::ErrorKind::NotFound => CliError::Usage {
                 message: format!("`{}` is neither the id of a run nor a file", path.display()),
                 hint: "`runtime history` lists the ids".to_owned(),
             },
@@ -31,12 +31,12 @@ pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &Output) -
         record_resources(&plan.report);
         let view = View { details: output.speech().verbosity > 0, ..view };
         return Ok(Answer::data(
-            report::render(&plan.report, &view),
-            json!({ "run": null, "plan": report::conclusion(&plan.report) }),
+            runtime_report::render(&plan.report, &view),
+            json!({ "run": null, "plan": runtime_report::conclusion(&plan.report) }),
         ));
     }
     let request = context::state_request(&args.state, environment)?;
-    let Some(found) = pipeline::show(&request, args.run.as_deref())? else {
+    let Some(found) = runtime_node::show(&request, args.run.as_deref())? else {
         return Ok(Answer::remark("no runs are recorded on this node\n".to_owned(), json!({ "run": null })));
     };
     found.report.iter().for_each(record_resources);

@@ -1,5 +1,8 @@
 //! `runtime undo` and `runtime confirm`.
 
+use runtime_model::report::{Report, RunMode};
+use runtime_node::{NodeError, NodeRequest, UndoRequest};
+use runtime_report::View;
 use serde_json::json;
 
 use super::context;
@@ -10,15 +13,12 @@ use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::output::{Answer, Output};
 use crate::cli::question;
-use crate::model::report::{Report, RunMode};
-use crate::pipeline::{self, NodeError, NodeRequest, RunError, UndoRequest};
-use crate::report::{self, View};
 
 pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let mode = if args.noop { RunMode::Noop } else { RunMode::Apply };
     let request = context::node_request(None, &args.node, mode, environment)?;
     if args.forget {
-        let runs = pipeline::forget_old_contents(&request)?;
+        let runs = runtime_node::forget_old_contents(&request)?;
         return Ok(Answer::data(format!("undo: erased the old contents of {runs} runs\n"), json!({ "runs": runs })));
     }
     let view = View { palette: output.palette(), details: output.speech().verbosity > 0 };
@@ -26,28 +26,30 @@ pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &Output) -
         report
             .resources
             .iter()
-            .for_each(|resource| output.record("resource", || [("resource", report::resource_record(resource))]));
-        Answer { exit: Exit::of_report(report, false), ..Answer::data(report::render(report, &view), report::conclusion(report)) }
+            .for_each(|resource| output.record("resource", || [("resource", runtime_report::resource_record(resource))]));
+        Answer {
+            exit: Exit::of_report(report, false),
+            ..Answer::data(runtime_report::render(report, &view), runtime_report::conclusion(report))
+        }
     };
     if args.unconfirmed {
         // With another exit code, its unit would start it again.
-        let undone = pipeline::undo_unconfirmed(&request)?.map(|report| Answer { exit: Exit::Done, ..answer(&report) });
+        let undone = runtime_node::undo_unconfirmed(&request)?.map(|report| Answer { exit: Exit::Done, ..answer(&report) });
         return Ok(undone.unwrap_or_else(|| Answer::data(String::new(), json!({}))));
     }
     let mut what = UndoRequest { run: args.run.clone(), packages: args.packages };
     if !args.noop && !args.yes && question::can_ask(environment, output) {
-        let (run, plan) = pipeline::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &what)?;
-        question::ask(&report::render(&plan, &view), "Take this run back?")?;
+        let (run, plan) = runtime_node::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &what)?;
+        question::ask(&runtime_report::render(&plan, &view), "Take this run back?")?;
         what.run = Some(run.to_string());
     }
     // A closed terminal must not leave the undo halfway.
-    let _signals =
-        Interruptions::forward_to(&std::sync::Arc::default()).map_err(|error| RunError::from(NodeError::Thread(error)))?;
-    Ok(answer(&pipeline::undo_run(&request, &what)?.1))
+    let _signals = Interruptions::forward_to(&std::sync::Arc::default()).map_err(NodeError::Thread)?;
+    Ok(answer(&runtime_node::undo_run(&request, &what)?.1))
 }
 
 pub(super) fn confirm(args: &ConfirmArgs, environment: &Environment) -> Result<Answer, CliError> {
-    let confirmed = pipeline::confirm_run(&context::node_request(None, &args.node, RunMode::Apply, environment)?, &args.run)?;
+    let confirmed = runtime_node::confirm_run(&context::node_request(None, &args.node, RunMode::Apply, environment)?, &args.run)?;
     let text = confirmed.as_ref().map_or("no run awaits a confirmation\n".to_owned(), |run| format!("run {run} is confirmed\n"));
     Ok(Answer::data(text, json!({ "confirmed": confirmed })))
 }

@@ -1,5 +1,8 @@
 //! `runtime why`.
 
+use host_access::terminal::line;
+use runtime_node::Managed;
+use runtime_report::View;
 use serde_json::{Value as Json, json};
 
 use super::context;
@@ -7,11 +10,9 @@ use crate::cli::args::WhyArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::{Answer, Output};
-use crate::pipeline::{self, Managed};
-use crate::report::{self, View, line};
 
 pub(super) fn run(args: &WhyArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
-    let found = pipeline::why(&context::state_request(&args.state, environment)?, &args.object)?;
+    let found = runtime_node::why(&context::state_request(&args.state, environment)?, &args.object)?;
     let data = json!({ "managed": found.iter().map(fields).collect::<Vec<_>>() });
     if found.is_empty() {
         return Ok(Answer::remark(format!("no manifest manages `{}` on this node\n", line(&args.object)), data));
@@ -29,7 +30,7 @@ fn text(managed: &Managed, view: &View) -> String {
         None => head + "no recorded run has changed it\n",
         Some(report) => {
             let run = report.run.as_ref().map(|run| run.as_str()[..12].to_owned()).unwrap_or_default();
-            format!("{head}last changed by run {run} at {}:\n{}", report.ended, report::body(report, view))
+            format!("{head}last changed by run {run} at {}:\n{}", report.ended, runtime_report::body(report, view))
         }
     }
 }
@@ -37,6 +38,6 @@ fn text(managed: &Managed, view: &View) -> String {
 fn fields(managed: &Managed) -> Json {
     let Managed { object, owner, resource, source, changed } = managed;
     let run = changed.as_ref().and_then(|report| report.run.clone());
-    let change = changed.iter().flat_map(|report| &report.resources).map(report::resource_record).next();
+    let change = changed.iter().flat_map(|report| &report.resources).map(runtime_report::resource_record).next();
     json!({ "object": object, "owner": owner, "resource": resource, "source": source, "run": run, "change": change })
 }

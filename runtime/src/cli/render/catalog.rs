@@ -1,18 +1,20 @@
 //! Formats the contents of a bundle, for `inspect`.
 
+use host_access::terminal::line;
+use runtime_model::catalog::{Catalog, Claim, Control, DeferredPart, Edge, Effect, ProviderOptions, Providers, Resource, State};
+use runtime_model::digest::BundleDigest;
+use runtime_model::health::Health;
+use runtime_model::ids::ProviderName;
+use runtime_report::{size, value};
+
 use super::{count, reason, table};
-use crate::model::catalog::{Catalog, Claim, Control, DeferredPart, Edge, Effect, ProviderOptions, Providers, Resource, State};
-use crate::model::digest::BundleDigest;
-use crate::model::health::Health;
-use crate::model::ids::ProviderName;
-use crate::report::{line, size, value};
 
 /// Returns the catalog of `bundle` as text.
 pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String {
     let mut lines = table(&head(bundle, catalog), "");
     lines.push(String::new());
     lines.push("modules".to_owned());
-    let module = |(name, module): (&_, &crate::model::catalog::Module)| {
+    let module = |(name, module): (&_, &runtime_model::catalog::Module)| {
         vec![format!("{name}"), format!("{}", module.component), format!("schema {}", module.schema_version)]
     };
     lines.extend(table(&catalog.modules.iter().map(module).collect::<Vec<_>>(), "  "));
@@ -156,10 +158,10 @@ fn health_text(health: &Health) -> String {
 
 #[cfg(test)]
 mod tests {
+    use runtime_model::catalog::EdgeReason;
     use serde_json::json;
 
     use super::*;
-    use crate::model::catalog::EdgeReason;
 
     fn catalog() -> Catalog {
         serde_json::from_value(json!({

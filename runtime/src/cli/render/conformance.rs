@@ -4,11 +4,12 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use host_access::terminal::{line, shortened};
+use runtime_module_check::{Finding, Report, RuleReport, Severity, Verdict};
+use runtime_report::Palette;
 use serde_json::{Value as Json, json};
 
 use super::{count, table};
-use crate::module_check::{Finding, Report, RuleReport, Severity, Verdict};
-use crate::report::{Palette, line, shortened};
 
 /// Maximum length of a shown input, in characters.
 const MAX_INPUT: usize = 300;
@@ -137,9 +138,10 @@ pub(in crate::cli) fn summary(report: &Report) -> Json {
 
 #[cfg(test)]
 mod tests {
+    use runtime_model::digest::ComponentDigest;
+    use runtime_module_check::Rule;
+
     use super::*;
-    use crate::model::digest::ComponentDigest;
-    use crate::module_check::Rule;
 
     #[test]
     fn failure_shows_input_and_command() {

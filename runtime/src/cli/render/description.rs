@@ -1,9 +1,11 @@
 //! Formats the description of a resource type, for `module inspect`.
 
+use host_access::terminal::line;
+use runtime_model::description::{Attribute, Block, BlockKind, Capability, Description, Ensure, Output};
+use runtime_model::digest::ComponentDigest;
+use runtime_report::value;
+
 use super::table;
-use crate::model::description::{Attribute, Block, BlockKind, Capability, Description, Ensure, Output};
-use crate::model::digest::ComponentDigest;
-use crate::report::{line, value};
 
 /// Returns the description of the component `digest`, with the policy row that allows it.
 pub(in crate::cli) fn render(digest: &ComponentDigest, description: &Description, builtin: bool) -> String {
@@ -154,10 +156,10 @@ fn capability_row(capability: &Capability) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use runtime_model::description::{AttributeType, Selectors};
     use serde_json::json;
 
     use super::*;
-    use crate::model::description::{AttributeType, Selectors};
 
     fn description() -> Description {
         let attribute = |name: &str, attribute_type: &str| {
@@ -302,7 +304,7 @@ mod tests {
         let files = asking.capabilities[0].clone();
         asking.capabilities.push(Capability { interface: "accounts".to_owned(), scope: "*".to_owned(), ..files });
         let row = policy_row(&ComponentDigest::from_bytes([0x1c; 32]), &asking);
-        assert_eq!(crate::node::policy::parse(&row, &[]).err(), None, "{row}");
+        assert_eq!(runtime_policy::parse(&row, Default::default()).err(), None, "{row}");
     }
 
     #[test]

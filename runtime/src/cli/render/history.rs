@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use runtime_model::report::Summary;
+use runtime_node::of_milliseconds;
+use runtime_report::{Palette, counts, duration};
+use runtime_state::{RunEnding, RunRecord};
 use serde_json::{Value as Json, json};
 
 use super::table;
-use crate::model::report::Summary;
-use crate::node::state::{RunEnding, RunRecord};
-use crate::pipeline::of_milliseconds;
-use crate::report::{Palette, counts, duration};
 
 /// Number of characters of a run's id in the list. They are almost certainly unique, and `show`
 /// accepts them.
@@ -77,10 +77,11 @@ pub(in crate::cli) fn fields(record: &RunRecord) -> Json {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use runtime_model::digest::BundleDigest;
+    use runtime_model::report::Summary;
+    use runtime_state::RunKind;
+
     use super::*;
-    use crate::model::digest::BundleDigest;
-    use crate::model::report::Summary;
-    use crate::node::state::RunKind;
 
     pub(in crate::cli::render) fn record(kind: RunKind, ending: Option<RunEnding>) -> RunRecord {
         RunRecord {

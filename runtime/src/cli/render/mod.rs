@@ -1,8 +1,8 @@
-//! Formats catalogs, descriptions and recorded runs as text. Like [`crate::report`], it has no
+//! Formats catalogs, descriptions and recorded runs as text. Like [`runtime_report`], it has no
 //! side effects.
 
-use crate::model::catalog::EdgeReason;
-use crate::report::line;
+use host_access::terminal::line;
+use runtime_model::catalog::EdgeReason;
 
 pub(super) mod catalog;
 pub(super) mod conformance;

@@ -1,10 +1,11 @@
 //! Formats the description of a provider, for `module inspect`.
 
+use host_access::terminal::line;
+use runtime_model::digest::ComponentDigest;
+use runtime_model::provider::{ANY_SYSTEM, ProviderDescription, System};
+
 use super::description::{attribute_lines, right_lines};
 use super::table;
-use crate::model::digest::ComponentDigest;
-use crate::model::provider::{ANY_SYSTEM, ProviderDescription, System};
-use crate::report::line;
 
 /// Returns the description of the provider `digest`, with the policy row that allows it.
 pub(in crate::cli) fn render(digest: &ComponentDigest, description: &ProviderDescription, builtin: bool) -> String {
@@ -38,8 +39,9 @@ fn system(System { id, versions }: &System) -> String {
 
 #[cfg(test)]
 mod tests {
+    use runtime_model::description::{Attribute, AttributeType, Capability};
+
     use super::*;
-    use crate::model::description::{Attribute, AttributeType, Capability};
 
     #[test]
     fn provider_shows_systems_and_policy() {

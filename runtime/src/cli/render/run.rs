@@ -1,13 +1,14 @@
 //! Formats a recorded run: the cause if it did not succeed, then everything that it found and did.
 
+use host_access::terminal::{block, line, paragraph, shortened};
+use runtime_node::RunOnRecord;
+use runtime_report::{Palette, View, duration};
+use runtime_state::journal::{Entry, Event};
+use runtime_state::{HeldClaim, RunEnding};
 use serde_json::{Value as Json, json};
 
 use super::history::{began, outcome, took};
 use super::{count, history};
-use crate::node::journal::{Entry, Event};
-use crate::node::state::{HeldClaim, RunEnding};
-use crate::pipeline::RunOnRecord;
-use crate::report::{self, Palette, View, block, duration, line, paragraph, shortened};
 
 /// Maximum length of the cause at the top, in characters. Its resource shows the full text.
 const CAUSE_CHARS: usize = 400;
@@ -30,7 +31,7 @@ pub(in crate::cli) fn render(run: &RunOnRecord, view: &View) -> String {
     }
     lines.push(times(run));
     let body = match &run.report {
-        Some(report) => report::body(report, view),
+        Some(report) => runtime_report::body(report, view),
         None => journal(&run.entries),
     };
     lines.join("\n") + "\n" + &body
@@ -62,7 +63,7 @@ fn cause(run: &RunOnRecord) -> Option<Cause> {
     if matches!(ending, RunEnding::Converged | RunEnding::Released) {
         return None;
     }
-    let told = run.report.as_ref().and_then(report::cause);
+    let told = run.report.as_ref().and_then(runtime_report::cause);
     let told = told.map(|cause| Cause { message: cause.message, hint: cause.hint });
     told.or_else(|| {
         let why = run.entries.iter().rev().find(|entry| entry.event == Event::RunEnded)?.detail.as_deref()?;
@@ -145,7 +146,7 @@ pub(in crate::cli) fn fields(run: &RunOnRecord) -> Json {
         "run": history::fields(&run.record),
         "cause": cause,
         "open": run.open,
-        "report": run.report.as_ref().map(report::conclusion),
+        "report": run.report.as_ref().map(runtime_report::conclusion),
         "journal": run.entries.iter().map(entry).collect::<Vec<Json>>(),
     })
 }

@@ -4,9 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use include_dir::{Dir, File};
+use runtime_model::ids::TypeName;
 
 use super::exit::Exit;
-use crate::model::ids::TypeName;
 
 mod embedded;
 

@@ -9,10 +9,11 @@ mod server;
 mod services;
 mod start;
 
+use files::Declared;
+
 use crate::Failure;
 use crate::output::Found;
 use crate::setting::Setting;
-use files::Declared;
 
 /// Total number of resources in the bench `mixed`.
 const RESOURCES: usize = 1_000;

@@ -10,9 +10,9 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use runtime::bundle::{AssetContent, AssetSource, Bundle, SALT_BYTES, SecretLayer, write};
-use runtime::model::digest::{AssetDigest, ComponentDigest};
-use runtime::model::secret::{SecretValue, Secrets};
+use runtime_bundle::{AssetContent, AssetSource, Bundle, SALT_BYTES, SecretLayer, write};
+use runtime_model::digest::{AssetDigest, ComponentDigest};
+use runtime_model::secret::{SecretValue, Secrets};
 use serde_json::json;
 
 use super::catalog::WORDS;

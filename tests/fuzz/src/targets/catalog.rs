@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use runtime::bundle::catalog::{encode, parse};
+use runtime_bundle::catalog::{encode, parse};
 
 use super::{Target, bundle};
 use crate::seeds;

@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
-use runtime::language::value::Value;
-use runtime::language::{Budget, NodeScope, check_travelled, evaluate_on_node};
-use runtime::model::expression::Expression;
-use runtime::model::ids::{ResourceId, SecretName, SecretSlot};
-use runtime::model::node_query::NodeQuery;
+use runtime_language::value::Value;
+use runtime_language::{Budget, NodeScope, check_travelled, evaluate_on_node};
+use runtime_model::expression::Expression;
+use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
+use runtime_model::node_query::NodeQuery;
 use serde_json::{Value as Json, json};
 
 use super::{Target, manifest, plainly};

@@ -6,13 +6,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use runtime::controller::manifest::{
+use runtime_controller::manifest::{
     Evaluation, EvaluationStack, ExportError, Exported, Exports, FileError, Files, Inputs, Part, read,
 };
-use runtime::language::check_travelled;
-use runtime::language::value::Value;
-use runtime::model::expression::Expression;
-use runtime::model::ids::ResourceId;
+use runtime_language::check_travelled;
+use runtime_language::value::Value;
+use runtime_model::expression::Expression;
+use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 
 use super::{Target, plainly};

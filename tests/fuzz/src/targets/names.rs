@@ -7,14 +7,14 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
-use host_functions::access::{ArgumentsPattern, NamePattern, PathPattern};
+use host_access::text::escape;
+use host_access::{ArgumentsPattern, NamePattern, PathPattern};
 use host_functions::systemd::UnitName;
-use host_functions::text::escape;
-use runtime::model::asset::AssetRef;
-use runtime::model::attribute_path::AttributePath;
-use runtime::model::digest::{AssetDigest, ComponentDigest};
-use runtime::model::ids::{OwnerName, ProviderName, ResourceId, SecretName, SecretSlot, TypeName};
-use runtime::model::key::Key;
+use runtime_model::asset::AssetRef;
+use runtime_model::attribute_path::AttributePath;
+use runtime_model::digest::{AssetDigest, ComponentDigest};
+use runtime_model::ids::{OwnerName, ProviderName, ResourceId, SecretName, SecretSlot, TypeName};
+use runtime_model::key::Key;
 
 use super::{Target, plainly};
 

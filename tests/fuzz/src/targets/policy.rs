@@ -6,11 +6,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use host_functions::access::Access;
-use runtime::model::digest::ComponentDigest;
-use runtime::model::ids::TypeName;
-use runtime::model::key::Key;
-use runtime::node::policy::{Builtin, Decision, ModuleIdentity, Policy, RequiredAccess, parse};
+use host_access::Access;
+use runtime_model::builtins::{Builtin, Builtins};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+use runtime_model::key::Key;
+use runtime_policy::{BuiltinVersion, Decision, ModuleIdentity, Policy, RequiredAccess, parse};
 
 use super::{Target, plainly};
 use crate::seeds;
@@ -75,10 +76,15 @@ pub(super) fn target() -> Target {
     }
 }
 
+const BUILTINS: Builtins = Builtins(&[builtin("file"), builtin("service")]);
+
+const fn builtin(name: &'static str) -> Builtin {
+    Builtin { name, bytes: &[], digest: ComponentDigest::from_bytes([0; 32]), samples: "" }
+}
+
 fn run(input: &[u8]) {
     let Ok(text) = std::str::from_utf8(input) else { return };
-    let reserved: Vec<TypeName> = ["file", "service"].iter().filter_map(|name| name.parse().ok()).collect();
-    let policy = match parse(text, &reserved) {
+    let policy = match parse(text, BUILTINS) {
         Ok(policy) => policy,
         Err(problems) => {
             assert!(!problems.is_empty(), "a policy that is refused says why");
@@ -88,12 +94,12 @@ fn run(input: &[u8]) {
     };
     let digest: ComponentDigest =
         "sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824".parse().expect("a digest");
-    for (name, builtin) in [("thing", None), ("file", Some(Builtin::Same))] {
+    for (name, builtin) in [("thing", None), ("file", Some(BuiltinVersion::Same))] {
         let name: TypeName = name.parse().expect("a name");
         for (access, path) in
             [(Access::Write, "/etc/a"), (Access::Read, "/srv/**"), (Access::Write, "/proc/x"), (Access::Write, "/dev/**")]
         {
-            decide(&policy, &reserved, &name, digest, builtin, access, path);
+            decide(&policy, &name, digest, builtin, access, path);
         }
         let _ = policy.unused(&[(name, digest)]);
     }
@@ -101,10 +107,9 @@ fn run(input: &[u8]) {
 
 fn decide(
     policy: &Policy,
-    reserved: &[TypeName],
     name: &TypeName,
     digest: ComponentDigest,
-    builtin: Option<Builtin>,
+    builtin: Option<BuiltinVersion>,
     access: Access,
     path: &str,
 ) {
@@ -116,7 +121,7 @@ fn decide(
         }
         Decision::Refused(refusal) => {
             if let Some(row) = refusal.row {
-                assert!(parse(&row, reserved).is_ok(), "a row that would allow it cannot be read:\n{row}");
+                assert!(parse(&row, BUILTINS).is_ok(), "a row that would allow it cannot be read:\n{row}");
             }
         }
     }

@@ -13,15 +13,13 @@ mod thing;
 use std::hint::black_box;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use behaviour::{Flaw, count, has};
 use runtime_sdk::bindings::exports::runtime::module::{definition, lifecycle};
 use runtime_sdk::bindings::runtime::module::parameters::Parameters;
 use runtime_sdk::{
     Adapter, AssetRef, CatalogView, Context, DefinitionError, DefinitionResult, Edge, EdgeReason, Footprint, HeldWork,
     InterruptedOperation, NodeResult, Outcome, Prior, RecordedState, ResourceId, Safety, Semantics, TestedState, Value, json,
 };
-
-use behaviour::{Flaw, count, has};
-
 pub use thing::{Desired, Ensure, Thing};
 
 pub struct Broken;

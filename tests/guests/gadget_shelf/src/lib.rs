@@ -3,14 +3,13 @@
 mod act;
 mod lifecycle;
 
+pub use act::Act;
 use runtime_sdk::provider::{OptionsSemantics, ProviderDefinition, System};
 use runtime_sdk::{
     Asset, AssetRef, AssetSource, Attribute, Capability, Compiled, DefinitionError, DefinitionResult, Diagnostic, Effect,
     Footprint, Parameters, Type,
 };
 use serde::{Deserialize, Serialize};
-
-pub use act::Act;
 
 pub struct Shelf;
 

@@ -4,8 +4,7 @@ use std::hint::black_box;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use runtime_sdk::files::{self, Attributes, Content, Detail, Object};
-use runtime_sdk::{HostError, log};
-use runtime_sdk::{accounts, assets, facts};
+use runtime_sdk::{HostError, accounts, assets, facts, log};
 
 use crate::behaviour::Act;
 use crate::desired::Desired;

@@ -10,12 +10,11 @@ use runtime_sdk::{
     EdgeReason, Footprint, HostError, Parameters, RecordSelectors, RecordedState, ResourceId, Semantics, TestedState, json,
 };
 
-use crate::Hostile;
 use crate::acts::{self, FOREIGN_DIGEST};
-use crate::asks;
 use crate::behaviour::{Act, Behaviour, Place};
 use crate::desired::{Desired, FOREIGN_SECRET};
 use crate::spoil::{HUGE_BYTES, HUGE_COUNT, MISLEADING, huge_path, is_of_json, misleading, text};
+use crate::{Hostile, asks};
 
 /// Key of a shared action.
 const ACTION: &str = "hostile.tidy";

@@ -10,12 +10,10 @@ use runtime_sdk::{
     Outcome, Prior, ResourceId, Safety,
 };
 
-use crate::Hostile;
-use crate::acts;
 use crate::behaviour::{Act, Behaviour, Place};
 use crate::desired::Desired;
-use crate::outputs;
 use crate::spoil::{HUGE_BYTES, HUGE_COUNT, MISLEADING, is_of_json, misleading, text};
+use crate::{Hostile, acts, outputs};
 
 /// The desired state that `check` got.
 pub struct HeldWork(Desired);

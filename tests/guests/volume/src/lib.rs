@@ -12,7 +12,6 @@ use runtime_sdk::{
     StateType, TestedState, Value, json,
 };
 use serde::{Deserialize, Serialize};
-
 use store::Stored;
 
 pub struct Volume;

@@ -18,13 +18,11 @@ use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal};
-
 pub use calls::{Change, Step};
 pub use disk::Disk;
-pub use rustix::io::Errno;
-
 use listener::{Listener, Next};
+pub use rustix::io::Errno;
+use rustix::process::{Pid, Signal};
 
 /// Interval at which the test checks whether the program still runs.
 const LOOK: Duration = Duration::from_millis(100);

@@ -21,13 +21,13 @@ mod planned;
 mod rights;
 mod watch;
 
-use super::order::Failure;
-use super::view::View;
-
 pub(super) use connections::{Offer, pair};
 pub(super) use copy::{Enclosure, enclose};
 pub(super) use rights::{UserNamespace, enter};
 pub(super) use watch::{FileWatch, OpenWatch, ProcessListWatch};
+
+use super::order::Failure;
+use super::view::View;
 
 /// Drops every right outside the copy, in the process that becomes the program. Call it after all
 /// steps that need such rights.

@@ -1,9 +1,8 @@
 //! Objects that exist in the copy, but not yet on the node.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::{PermissionsExt as _, lchown, symlink};
 use std::path::Path;
+use std::{fs, io};
 
 use super::super::view::{PlannedKind, PlannedObject, View};
 

@@ -1,8 +1,7 @@
 //! Capabilities of a confined program: root's over its copy of the node, and none outside.
 
-use std::fs;
-use std::io;
 use std::os::fd::{AsFd as _, OwnedFd};
+use std::{fs, io};
 
 use nix::sched::CloneFlags;
 use nix::unistd::ForkResult;

@@ -3,6 +3,9 @@
 use std::path::PathBuf;
 
 use component_build::{Target, Toolchain};
+use host_access::terminal::line;
+use runtime_model::digest::ComponentDigest;
+use runtime_report::size;
 use serde_json::json;
 
 use crate::cli::args::ModuleBuildArgs;
@@ -10,8 +13,6 @@ use crate::cli::commands::files;
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
-use crate::model::digest::ComponentDigest;
-use crate::report::{line, size};
 
 pub(in crate::cli) fn run(args: &ModuleBuildArgs, environment: &Environment) -> Result<Answer, CliError> {
     let variables = component_build::Environment::new(environment.variables.iter().cloned());

@@ -3,6 +3,7 @@
 
 use std::process::{Command, Stdio};
 
+use runtime_module_check::{CheckRequest, Elsewhere, Report, Transcript};
 use serde_json::json;
 
 use super::subject;
@@ -12,9 +13,6 @@ use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::output::{Answer, Output};
 use crate::cli::render::conformance::{self, Retry};
-use crate::module_check::{Elsewhere, Report, Transcript};
-use crate::pipeline;
-use crate::pipeline::CheckRequest;
 
 /// Environment of the second process: another time zone, number format and home directory. Results
 /// must not depend on them.
@@ -23,12 +21,12 @@ const OTHER_ENVIRONMENT: [(&str, &str); 3] = [("TZ", "Pacific/Kiritimati"), ("LC
 pub(in crate::cli) fn run(args: &ModuleCheckArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
     let request = request(args, environment)?;
     if args.transcript {
-        let transcript = pipeline::transcribe_module(&request)?;
+        let transcript = runtime_module_check::transcribe_module(&request)?;
         let text = serde_json::to_string(&transcript).expect("texts in maps have a JSON form");
         return Ok(Answer::data(text, json!(transcript)));
     }
     let twin = Twin { args, environment, cache: request.cache.clone() };
-    let mut report = pipeline::check_module(&request, Some(&twin))?;
+    let mut report = runtime_module_check::check_module(&request, Some(&twin))?;
     if !args.rules.is_empty() {
         report.rules.retain(|rule| args.rules.contains(&rule.rule));
     }
@@ -49,8 +47,10 @@ fn exit(report: &Report) -> Exit {
 }
 
 fn request(args: &ModuleCheckArgs, environment: &Environment) -> Result<CheckRequest, CliError> {
-    let own = subject::builtin(&args.subject).map(|builtin| pipeline::read_samples("samples.hcl", builtin.samples.to_owned()));
+    let own = subject::builtin(&args.subject)
+        .map(|builtin| runtime_module_check::read_samples("samples.hcl", builtin.samples.to_owned()));
     Ok(CheckRequest {
+        builtins: crate::builtins::ALL,
         component: subject::component(&args.subject)?.into_owned(),
         samples: own.transpose()?.unwrap_or_default(),
         declarations: args.declarations.clone(),

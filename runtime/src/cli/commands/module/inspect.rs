@@ -1,20 +1,20 @@
 //! `runtime module inspect`.
 
+use runtime_controller::Described;
 use serde_json::json;
 
 use super::subject;
+use crate::builtins;
 use crate::cli::args::ModuleInspectArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
 use crate::cli::render::{description, provider};
-use crate::pipeline::Described;
-use crate::{builtins, pipeline};
 
 pub(in crate::cli) fn run(args: &ModuleInspectArgs, environment: &Environment) -> Result<Answer, CliError> {
     let bytes = subject::component(&args.subject)?;
-    let (digest, described) = pipeline::describe_component(&bytes, environment.cache())?;
-    let builtin = builtins::with_digest(&digest).is_some();
+    let (digest, described) = runtime_controller::describe_component(&bytes, builtins::ALL, environment.cache())?;
+    let builtin = builtins::ALL.with_digest(&digest).is_some();
     let (text, said, row) = match described {
         Described::Type(said) => {
             (description::render(&digest, &said, builtin), json!(said), description::policy_row(&digest, &said))

@@ -1,19 +1,19 @@
 //! `runtime module list`.
 
+use host_access::terminal::line;
+use runtime_controller::Described;
 use serde_json::json;
 
+use crate::builtins;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
 use crate::cli::render::table;
-use crate::pipeline::Described;
-use crate::report::line;
-use crate::{builtins, pipeline};
 
 pub(in crate::cli) fn run(environment: &Environment) -> Result<Answer, CliError> {
     let (mut rows, mut modules) = (Vec::new(), Vec::new());
-    for builtin in builtins::all() {
-        let (digest, described) = pipeline::describe_component(builtin.bytes, environment.cache())?;
+    for builtin in builtins::ALL.0 {
+        let (digest, described) = runtime_controller::describe_component(builtin.bytes, builtins::ALL, environment.cache())?;
         let description = match described {
             Described::Type(description) => description,
             Described::Provider(provider) => provider.options_as_type(),

@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use host_access::terminal::line;
 use serde_json::json;
 
 use crate::cli::args::ModuleNewArgs;
 use crate::cli::error::CliError;
 use crate::cli::output::Answer;
 use crate::cli::scaffold;
-use crate::report::line;
 
 pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<Answer, CliError> {
     let directory = args.directory.clone().unwrap_or_else(|| PathBuf::from(args.name.as_str()));

@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-use crate::builtins::{self, Builtin};
+use runtime_model::builtins::Builtin;
+
+use crate::builtins;
 use crate::cli::commands::files;
 use crate::cli::error::CliError;
 
@@ -11,7 +13,7 @@ use crate::cli::error::CliError;
 /// `./file`.
 pub(super) fn builtin(subject: &Path) -> Option<&'static Builtin> {
     let name = subject.to_str()?;
-    builtins::all().iter().find(|builtin| builtin.name == name)
+    builtins::ALL.iter().find(|builtin| builtin.name == name)
 }
 
 /// Returns the bytes of the component.

@@ -9,12 +9,12 @@ mod mermaid;
 mod svg;
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_functions::text::truncate;
+use host_access::text::truncate;
+use runtime_model::catalog::{Catalog, Edge, EdgeReason};
+use runtime_model::ids::ResourceId;
 
 use super::reason;
 use crate::cli::args::GraphFormat;
-use crate::model::catalog::{Catalog, Edge, EdgeReason};
-use crate::model::ids::ResourceId;
 
 /// Maximum length of one reason in a label, in characters.
 const REASON_CHARS: usize = 80;

@@ -1,8 +1,7 @@
 //! Catalogs for tests.
 
+use runtime_model::catalog::{Catalog, EdgeReason};
 use serde_json::{Value as Json, json};
-
-use crate::model::catalog::{Catalog, EdgeReason};
 
 /// Returns a catalog with these resources and edges.
 pub(super) fn catalog(resources: &[&str], edges: &[(&str, &str, EdgeReason)]) -> Catalog {

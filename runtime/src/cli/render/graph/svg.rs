@@ -1,6 +1,6 @@
 //! Draws the graph as a picture. The `layout` library arranges and writes it.
 
-use host_functions::text::truncate;
+use host_access::text::truncate;
 use layout::backends::svg::SVGWriter;
 use layout::core::base::Orientation;
 use layout::core::color::Color;

@@ -130,7 +130,7 @@ fn untrusted_text_is_escaped() {
     );
     for format in [GraphFormat::Dot, GraphFormat::Mermaid, GraphFormat::Svg] {
         let text = drawn(&hostile, format);
-        let bad: Vec<char> = text.chars().filter(|c| host_functions::text::needs_escape(*c) && *c != '\n').collect();
+        let bad: Vec<char> = text.chars().filter(|c| host_access::text::needs_escape(*c) && *c != '\n').collect();
         assert!(bad.is_empty(), "{bad:?} in {text}");
     }
     assert_snapshot!(drawn(&hostile, GraphFormat::Dot), @r##"

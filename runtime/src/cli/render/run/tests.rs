@@ -1,12 +1,12 @@
 //! Tests the output for each kind of run: failed, successful, refused, interrupted and release.
 
 use insta::assert_snapshot;
+use runtime_report::samples;
+use runtime_state::journal::{Ending, IntentEvent};
+use runtime_state::{RunKind, RunRecord};
 
 use super::super::history::tests::record;
 use super::*;
-use crate::node::journal::{Ending, IntentEvent};
-use crate::node::state::{RunKind, RunRecord};
-use crate::report::samples;
 
 fn run(record: RunRecord) -> RunOnRecord {
     RunOnRecord { record, report: None, entries: Vec::new(), open: Vec::new() }

@@ -17,9 +17,9 @@ mod services;
 mod with;
 
 use runtime_sdk::{HostError, log};
+use with::With;
 
 use crate::desired::Desired;
-use with::With;
 
 /// Maximum length of a logged answer, in characters. The answers of a whole script must fit into
 /// the log of one attempt.

@@ -1,0 +1,91 @@
+//! Audit trail: every host call of a run, and whether it was allowed.
+//!
+//! The trail is written to `tracing`, in spans for the run, the resource and the phase. It holds names and paths, never content.
+
+use std::sync::{Mutex, OnceLock, PoisonError};
+
+use tracing::Span;
+use tracing::field::Empty;
+
+use super::permissions::Permissions;
+use super::phase::Phase;
+
+/// Record of one host call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Record {
+    /// Resource whose attempt made the call.
+    pub resource: String,
+    /// Module that made the call: that of the resource type, or of the selected provider.
+    pub module: String,
+    /// Phase of the attempt when it made the call.
+    pub phase: Phase,
+    /// Name of the host function, such as `files.object.stage`.
+    pub call: String,
+    /// Object of the call as the guest named it, escaped.
+    pub subject: String,
+    /// Result of the access check.
+    pub verdict: Verdict,
+}
+
+/// Result of the access check of one call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verdict {
+    /// The call was allowed.
+    Allowed,
+    /// A rule forbade the call. Holds the text of the rule.
+    Denied(String),
+    /// The call came after the deadline.
+    TooLate,
+}
+
+/// Log of all host calls of a run.
+#[derive(Debug)]
+pub struct AuditTrail {
+    run: Span,
+    kept: OnceLock<Mutex<Vec<Record>>>,
+}
+
+impl Default for AuditTrail {
+    fn default() -> Self {
+        Self { run: tracing::info_span!(parent: None, "run", manifest = Empty, id = Empty), kept: OnceLock::new() }
+    }
+}
+
+impl AuditTrail {
+    /// Names the run in its span. A plan has no `id`.
+    pub fn name_run(&self, manifest: &str, id: Option<&str>) {
+        self.run.record("manifest", manifest).record("id", id);
+    }
+
+    /// Returns the span of an attempt in one phase.
+    pub fn span(&self, permissions: &Permissions, phase: Phase) -> Span {
+        let resource = tracing::info_span!(parent: &self.run, "resource", address = %permissions.resource, module = %permissions.module.name);
+        tracing::info_span!(parent: &resource, "phase", %phase)
+    }
+
+    /// Logs a call of the attempt that has these permissions.
+    pub fn add(&self, span: &Span, permissions: &Permissions, phase: Phase, call: &str, subject: &str, verdict: Verdict) {
+        let (resource, module) = (&permissions.resource, &permissions.module.name);
+        // The format JSON lists the entered spans, not the parent of an event.
+        let _entered = span.enter();
+        match &verdict {
+            Verdict::Allowed => tracing::trace!(%call, %subject, "host call allowed"),
+            Verdict::Denied(rule) => tracing::warn!(%call, %subject, %rule, "host call denied"),
+            Verdict::TooLate => tracing::warn!(%call, %subject, "host call after the deadline"),
+        }
+        if let Some(kept) = self.kept.get() {
+            let [resource, module, call, subject] = [resource, module, call, subject].map(str::to_owned);
+            kept.lock().unwrap_or_else(PoisonError::into_inner).push(Record { resource, module, phase, call, subject, verdict });
+        }
+    }
+
+    /// Keeps all further records in memory, without a limit. For tests.
+    pub fn keep(&self) {
+        self.kept.get_or_init(Mutex::default);
+    }
+
+    /// Returns the records since [`keep`](Self::keep), oldest first.
+    pub fn records(&self) -> Vec<Record> {
+        self.kept.get().map(|kept| kept.lock().unwrap_or_else(PoisonError::into_inner).clone()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,119 @@
+//! Decides whether a host call is allowed.
+//!
+//! A call is checked against the phase, then for an open intent if it changes the node, then for
+//! each [`Permission`] of its request. A permission usually needs three things: an effect of the
+//! resource, a capability that the module requested, and a grant in policy. The first failed check
+//! becomes the [`Denial`]. This code reads nothing from the node.
+
+use super::asset_name::AssetName;
+use super::denial::{Denial, Rule};
+use super::effects::Effect;
+use super::grant::CapabilityRequest;
+use super::objects::policy::{permit, permit_command, permit_granted, permit_maintenance};
+use super::objects::{Domain, Interface};
+use super::paths;
+use super::permissions::{AuthorizationContext, Sensitivity};
+use super::request::{AccessRequest, AssetUse, Permission};
+
+/// Returns `Ok` if `request` is allowed, or the rule that forbids it.
+///
+/// Requests about files are checked twice. The first check uses the path that the guest named,
+/// before the host looks at the node. The second one runs before the object is touched and adds
+/// `resolved`, the path after symbolic links in its parents.
+///
+/// # Errors
+/// Returns the denial, which names the rule and a policy row that would allow the call.
+pub fn authorize(
+    context: &AuthorizationContext<'_>,
+    request: &AccessRequest,
+    resolved: Option<&[u8]>,
+) -> Result<(), Box<Denial>> {
+    let permitted = || request.permissions.iter().try_for_each(|permission| check(context, permission, resolved));
+    let allowed = by_phase(context, request).and_then(|()| permitted());
+    allowed.map_err(|rule| Box::new(Denial::new(context.permissions, request, rule)))
+}
+
+impl AuthorizationContext<'_> {
+    /// Returns true if the resource has every permission of `request`. Ignores the phase and the
+    /// intent.
+    pub fn permits(&self, request: &AccessRequest) -> bool {
+        request.permissions.iter().all(|permission| check(self, permission, None).is_ok())
+    }
+}
+
+fn by_phase(context: &AuthorizationContext<'_>, request: &AccessRequest) -> Result<(), Rule> {
+    let operation = request.operation;
+    if !context.phase.allows(operation) {
+        return Err(Rule::Phase { phase: context.phase, operation });
+    }
+    if operation.changes() && !context.intent_open {
+        return Err(Rule::NoIntent);
+    }
+    Ok(())
+}
+
+fn check(context: &AuthorizationContext<'_>, permission: &Permission, resolved: Option<&[u8]>) -> Result<(), Rule> {
+    let permissions = context.permissions;
+    match permission {
+        Permission::Path { path, operation } => paths::check(context, path.as_bytes(), *operation, resolved),
+        Permission::Backups { path } => paths::check_backups(context, path.as_bytes(), resolved),
+        Permission::LinkTarget { path, target } => paths::check_link(context, resolved.unwrap_or(path.as_bytes()), target),
+        Permission::Attributes(attributes) => paths::check_attributes(context, attributes),
+        Permission::Content => when(!permissions.conceals_content(), || Rule::SensitiveContent),
+        Permission::Staged { name } => when(context.staging_name == Some(name.as_str()), || Rule::StagingName),
+        Permission::Asset { name, wanted } => check_asset(context, name, *wanted),
+        Permission::Secret { slot } => {
+            let is_own = slot.split_once('/').is_some_and(|(resource, _)| resource == permissions.slots);
+            when(is_own, || Rule::ForeignSecret)
+        }
+        Permission::Object { domain, verb, name } => permit(context, *domain, verb, name),
+        Permission::ImpliedObject { domain, verb, name } => permit_granted(context, *domain, verb, name),
+        Permission::PackageVersion { verb, name, version } => check_version(context, verb, name, version.as_deref()),
+        Permission::Command { verb, arguments, inputs } => {
+            let arguments: Vec<Option<&str>> = arguments.iter().map(Option::as_deref).collect();
+            permit_command(context, verb, &arguments, inputs)
+        }
+        Permission::SharedAction { interface, verb } => permit_maintenance(context, *interface, verb),
+        Permission::Accounts => {
+            lookup(permissions.requested.contains(&CapabilityRequest::Accounts), permissions.grant.accounts, "accounts")
+        }
+        Permission::Facts => lookup(permissions.requested.contains(&CapabilityRequest::Facts), permissions.grant.facts, "facts"),
+        Permission::Packages => {
+            let asked = |ask: &CapabilityRequest| {
+                matches!(ask, CapabilityRequest::Object { interface: Interface::Packages, verb: "read", .. })
+            };
+            lookup(permissions.requested.iter().any(asked), true, "packages")
+        }
+        Permission::Provider => when(permissions.provider.is_some(), || Rule::NoProvider),
+    }
+}
+
+fn when(is_allowed: bool, rule: impl FnOnce() -> Rule) -> Result<(), Rule> {
+    if is_allowed { Ok(()) } else { Err(rule()) }
+}
+
+/// Checks a read of data that every process on the node can read. The module must still request
+/// it.
+fn lookup(is_asked: bool, is_granted: bool, interface: &'static str) -> Result<(), Rule> {
+    when(is_asked, || Rule::NotAsked { right: format!("{interface}.read") })?;
+    when(is_granted, || Rule::InterfaceNotGranted { interface })
+}
+
+fn check_asset(context: &AuthorizationContext<'_>, asset: &AssetName, wanted: AssetUse) -> Result<(), Rule> {
+    let sensitivity = context.permissions.assets.get(asset).ok_or(Rule::AssetNotListed)?;
+    match (wanted, asset, sensitivity) {
+        (AssetUse::Write, ..)
+        | (AssetUse::Size, AssetName::Plain(_), _)
+        | (AssetUse::Read, AssetName::Plain(_), Sensitivity::Plain) => Ok(()),
+        (AssetUse::Size | AssetUse::Read, ..) => Err(Rule::SensitiveAsset),
+    }
+}
+
+/// Checks the version that an effect may set for its package.
+fn check_version(context: &AuthorizationContext<'_>, verb: &str, name: &str, version: Option<&str>) -> Result<(), Rule> {
+    let permits = |effect: &Effect| {
+        let has_version = effect.qualifier.as_deref().is_none_or(|qualifier| version == Some(qualifier));
+        effect.permits_object(Domain::Package, verb, name) && has_version
+    };
+    when(context.permissions.effects.iter().any(permits), || Rule::PackageVersion)
+}

@@ -1,0 +1,333 @@
+//! Denied host calls: the rule that forbids the call, and the policy row that would allow it.
+
+use std::fmt;
+
+use super::grant::{Access, Grant};
+use super::objects::pattern::words;
+use super::objects::{CONNECT, Domain, Inputs, Interface, Variable, files_run};
+use super::permissions::{Module, Permissions};
+use super::phase::{Operation, Phase};
+use super::request::AccessRequest;
+use crate::text::escape_bytes;
+
+/// Rule that forbids a host call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Rule {
+    /// The phase does not allow this kind of call.
+    Phase {
+        /// Phase of the attempt.
+        phase: Phase,
+        /// Kind of call.
+        operation: Operation,
+    },
+    /// The node would change without an open intent: none is on disk yet, or it is already
+    /// settled.
+    NoIntent,
+    /// The resource's effects do not name the path with this access.
+    Effects {
+        /// Access that is missing from the effects.
+        access: Access,
+    },
+    /// The resource's effects do not name the object with this action.
+    ObjectEffects {
+        /// Kind of object.
+        domain: Domain,
+        /// Requested action.
+        verb: &'static str,
+    },
+    /// The resource's effects name the package at another version.
+    PackageVersion,
+    /// An earlier change of the same attempt was denied.
+    AfterDenial,
+    /// The package manager has no option for the requested change.
+    PackageWords {
+        /// Description of the unsupported request.
+        what: String,
+    },
+    /// The module does not request this right in `describe`.
+    NotAsked {
+        /// Missing right, such as `files.write`.
+        right: String,
+    },
+    /// Policy does not grant the module this access to the path.
+    NotGranted {
+        /// Requested access.
+        access: Access,
+        /// Path that a grant would have to cover: the declared one, or the one after symbolic
+        /// links in its parents.
+        path: Vec<u8>,
+        /// True if the grant must also cover everything beneath the path.
+        beneath: bool,
+    },
+    /// Policy does not grant the module this action on the object.
+    ObjectNotGranted {
+        /// Kind of object.
+        domain: Domain,
+        /// Requested action.
+        verb: &'static str,
+        /// Name of the object.
+        name: String,
+    },
+    /// Policy does not grant the command line.
+    CommandNotGranted {
+        /// `query`, `run` or `connect`.
+        verb: &'static str,
+        /// Program and its arguments. `None` is a sensitive value.
+        arguments: Vec<Option<String>>,
+        /// Other inputs of the program.
+        inputs: Inputs,
+        /// Input that is not granted, if the arguments are.
+        missing: Option<String>,
+    },
+    /// Policy does not grant the shared action.
+    MaintenanceNotGranted {
+        /// Interface of the action.
+        interface: Interface,
+        /// Name of the action.
+        verb: &'static str,
+    },
+    /// Policy does not grant the interface.
+    InterfaceNotGranted {
+        /// Name of the interface.
+        interface: &'static str,
+    },
+    /// A `deny` pattern of policy matches the path or name.
+    PolicyDenies {
+        /// Pattern that matches.
+        pattern: String,
+    },
+    /// The call needs a privilege flag that policy does not set.
+    PrivilegeFlag {
+        /// Name of the flag: `setuid`, `chown`, `links` or `code`.
+        flag: &'static str,
+        /// Operation that needs the flag.
+        what: &'static str,
+    },
+    /// No policy can grant access to this object.
+    Protected {
+        /// Description of the protected object.
+        what: String,
+    },
+    /// The resource's `validate` did not list the asset.
+    AssetNotListed,
+    /// The asset is sensitive, so the guest cannot read it.
+    SensitiveAsset,
+    /// The content may be a sensitive value, so the guest cannot read it.
+    SensitiveContent,
+    /// The file holds a secret, and no row names it for the module.
+    SecretFile {
+        /// Path under which the secret was written.
+        path: Vec<u8>,
+    },
+    /// A file would keep its secret, and get another owner or a wider mode.
+    SecretExposed,
+    /// A file with a secret would have a wider mode than policy allows.
+    SecretMode {
+        /// Widest allowed mode.
+        widest: u32,
+    },
+    /// A file with a secret would belong to a user or group that policy does not name.
+    SecretAccount {
+        /// Name of the user or group.
+        name: String,
+    },
+    /// The slot belongs to another resource.
+    ForeignSecret,
+    /// The name differs from the staging name recorded for this operation.
+    StagingName,
+    /// The resource has no selected provider to call.
+    NoProvider,
+    /// Another resource of the run already claims the same object under another path.
+    Held {
+        /// Resource with the claim.
+        by: String,
+        /// Path under which that resource declared the object.
+        path: String,
+    },
+}
+
+/// Denied host call.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{call}` on `{subject}` is denied: {rule}")]
+pub struct Denial {
+    /// Name of the host function, such as `files.object.stage`.
+    pub call: String,
+    /// Object of the call as the guest named it, escaped.
+    pub subject: String,
+    /// True if the call would have changed the node.
+    pub changes: bool,
+    /// Rule that forbids the call.
+    pub rule: Rule,
+    /// Policy row that would allow the call, in the syntax of policy files. `None` if no row can.
+    pub row: Option<String>,
+}
+
+impl Denial {
+    /// Returns a text that shows the operator the policy row to add, if a row helps.
+    pub fn hint(&self) -> Option<String> {
+        self.row.as_ref().map(|row| format!("to allow this, add to the policy file:\n{row}"))
+    }
+
+    /// Returns the denial of `request` by `rule`.
+    pub fn new(permissions: &Permissions, request: &AccessRequest, rule: Rule) -> Self {
+        let row = row(permissions, &rule).filter(|_| !would_write_what_runs(&permissions.grant, &rule));
+        let (call, subject) = (request.function.to_owned(), request.subject.clone());
+        Self { call, subject, changes: request.operation.changes(), rule, row }
+    }
+}
+
+/// Returns the policy row that would lift `rule`, if there is one.
+fn row(permissions: &Permissions, rule: &Rule) -> Option<String> {
+    let setting = match rule {
+        Rule::NotGranted { access, path, beneath } => {
+            let path = literal(path)?;
+            let beneath = if *beneath { format!(", \"{path}/**\"") } else { String::new() };
+            format!("files {{ {} = [\"{path}\"{beneath}] }}", access.as_str())
+        }
+        Rule::SecretFile { path } => format!("files {{ secrets = [\"{}\"] }}", literal(path)?),
+        Rule::PrivilegeFlag { flag, .. } => format!("files {{ {flag} = true }}"),
+        Rule::ObjectNotGranted { domain, verb, name } => object_row(*domain, verb, name)?,
+        Rule::CommandNotGranted { verb, arguments, inputs, .. } => {
+            let argument = |argument: &Option<String>| match argument {
+                Some(text) => literal(text.as_bytes()).map(|text| format!("\"{text}\"")),
+                None => Some("\"*\"".to_owned()),
+            };
+            let arguments = arguments.iter().map(argument).collect::<Option<Vec<_>>>()?.join(", ");
+            let arguments = if *verb == CONNECT { arguments } else { format!("[{arguments}]") };
+            match input_lines(inputs)? {
+                lines if lines.is_empty() => format!("processes {{ {verb} = [{arguments}] }}"),
+                lines => format!("processes {{\n    {verb} = [{arguments}]\n{lines}  }}"),
+            }
+        }
+        Rule::MaintenanceNotGranted { interface, verb } => format!("{} {{ verbs = [\"{verb}\"] }}", interface.as_str()),
+        _ => return None,
+    };
+    let Module { name, digest } = &permissions.module;
+    // Only modules that are not built in are identified by their digest.
+    let digest = if permissions.grant.builtin { String::new() } else { format!("  digest = \"{digest}\"\n") };
+    Some(format!("module \"{name}\" {{\n{digest}  {setting}\n}}"))
+}
+
+/// Returns the attributes that grant these inputs, one on each line.
+fn input_lines(inputs: &Inputs) -> Option<String> {
+    let mut lines = String::new();
+    if !inputs.environment.is_empty() {
+        let quoted = |variable: &Variable| {
+            let pattern = variable.pattern();
+            literal(pattern.replace('*', "").as_bytes()).map(|_| format!("\"{pattern}\""))
+        };
+        let variables = inputs.environment.iter().map(quoted).collect::<Option<Vec<_>>>()?;
+        lines += &format!("    environment = [{}]\n", variables.join(", "));
+    }
+    let lists =
+        [("directories", inputs.directory.as_slice()), ("users", inputs.user.as_slice()), ("groups", inputs.group.as_slice())];
+    for (name, values) in lists.into_iter().filter(|(_, values)| !values.is_empty()) {
+        let quoted = values.iter().map(|value| literal(value.as_bytes()).map(|value| format!("\"{value}\"")));
+        lines += &format!("    {name} = [{}]\n", quoted.collect::<Option<Vec<_>>>()?.join(", "));
+    }
+    Some(inputs.flags().fold(lines, |lines, flag| format!("{lines}    {flag} = true\n")))
+}
+
+/// Returns true if lifting `rule` would let a module run a program that it can write. Policy files
+/// cannot grant that combination.
+fn would_write_what_runs(grant: &Grant, rule: &Rule) -> bool {
+    let is_written = |program: &str| grant.files.may_write(program.as_bytes(), false);
+    let is_run = |path: &[u8]| {
+        let mut programs = files_run(&grant.objects.commands);
+        std::str::from_utf8(path).is_ok_and(|path| programs.any(|program| program.matches(path)))
+    };
+    !grant.builtin
+        && match rule {
+            Rule::CommandNotGranted { verb: "run", arguments, inputs, .. } => {
+                let mut words =
+                    arguments.iter().flatten().flat_map(|argument| words(argument)).chain(inputs.directory.as_deref());
+                words.any(|word| grant.files.may_write(word.as_bytes(), true))
+            }
+            Rule::CommandNotGranted { arguments, .. } => arguments.first().and_then(Option::as_deref).is_some_and(is_written),
+            Rule::ObjectNotGranted { domain: Domain::Process, name, .. } => is_written(name),
+            Rule::NotGranted { access: Access::Write, path, .. } => is_run(path),
+            _ => false,
+        }
+}
+
+/// Returns the policy setting that grants `verb` on the object `name`.
+fn object_row(domain: Domain, verb: &str, name: &str) -> Option<String> {
+    let name = literal(name.as_bytes())?;
+    let list = match domain {
+        Domain::Package => "names",
+        Domain::Unit => "units",
+        Domain::User => "users",
+        Domain::Group => "groups",
+        Domain::Parameter => "parameters",
+        Domain::Firewall => "tables",
+        Domain::Process if verb == CONNECT => return Some(format!("processes {{ {verb} = [\"{name}\"] }}")),
+        Domain::Process => return Some(format!("processes {{ {verb} = [[\"{name}\", \"**\"]] }}")),
+    };
+    let interface = domain.interface().as_str();
+    Some(format!("{interface} {{\n    {list} = [\"{name}\"]\n    verbs = [\"{verb}\"]\n  }}"))
+}
+
+/// Returns `path` if it can be written in a policy file as is, without special characters.
+fn literal(path: &[u8]) -> Option<&str> {
+    let text = std::str::from_utf8(path).ok()?;
+    let special = |c: char| c.is_control() || matches!(c, '"' | '\\' | '*' | '$' | '%');
+    (!text.contains(special)).then_some(text)
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Rule::Phase { phase, operation } => write!(f, "the {phase} phase does not allow {operation}"),
+            Rule::NoIntent => f.write_str("the resource has no open intent in the journal"),
+            Rule::Effects { access } => write!(f, "the resource's effects do not allow `{}` on this path", access.as_str()),
+            Rule::ObjectEffects { domain: Domain::Package, verb: "remove" } => {
+                f.write_str("the change would also remove this package, which the resource's effects do not allow")
+            }
+            Rule::ObjectEffects { domain, verb } => {
+                write!(f, "the resource's effects do not allow `{verb}` on this {}", domain.as_str())
+            }
+            Rule::ObjectNotGranted { domain, verb, .. } => {
+                write!(
+                    f,
+                    "policy does not grant the module `{}.{verb}` for this {}",
+                    domain.interface().as_str(),
+                    domain.as_str()
+                )
+            }
+            Rule::CommandNotGranted { missing: Some(input), .. } => {
+                write!(f, "policy does not grant the program {}", escape_bytes(input.as_bytes()))
+            }
+            Rule::CommandNotGranted { verb, .. } => {
+                write!(f, "policy does not grant the module `processes.{verb}` with these arguments")
+            }
+            Rule::MaintenanceNotGranted { interface, verb } => {
+                write!(f, "policy does not grant the module `{}.{verb}`", interface.as_str())
+            }
+            Rule::PackageVersion => f.write_str("the resource's effects name a different version of the package"),
+            Rule::AfterDenial => f.write_str("an earlier change of this resource was denied"),
+            Rule::PackageWords { what } => f.write_str(what),
+            Rule::NotAsked { right } => write!(f, "the module's `describe` does not request `{right}` for this object"),
+            // The guest may not know this path, so the message omits it.
+            Rule::NotGranted { access, .. } => {
+                write!(f, "policy does not grant the module `files.{}` for this path", access.as_str())
+            }
+            Rule::InterfaceNotGranted { interface } => write!(f, "policy does not grant the module `{interface}`"),
+            Rule::PolicyDenies { pattern } => write!(f, "policy denies `{}`", escape_bytes(pattern.as_bytes())),
+            Rule::PrivilegeFlag { flag, what } => write!(f, "{what} needs the flag `{flag}` in policy"),
+            Rule::Protected { what } => write!(f, "no policy can allow this call for {what}"),
+            Rule::AssetNotListed => f.write_str("the module's `validate` did not list this asset"),
+            Rule::SensitiveAsset => f.write_str("the asset is sensitive"),
+            Rule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),
+            Rule::SecretFile { .. } => f.write_str("the file holds a secret"),
+            Rule::SecretExposed => f.write_str(
+                "the file holds a secret that policy limits, or that was moved here, so it gets no more readers: remove or replace it",
+            ),
+            Rule::SecretMode { widest } => write!(f, "policy allows at most mode {widest:04o} for a file with this secret"),
+            Rule::SecretAccount { name } => write!(f, "the `secret` row of the policy does not list `{name}` in `accounts`"),
+            Rule::ForeignSecret => f.write_str("the sensitive value belongs to another resource"),
+            Rule::StagingName => f.write_str("the staging name differs from the one recorded for this operation"),
+            Rule::NoProvider => f.write_str("no provider was selected for the resource"),
+            Rule::Held { by, path } => write!(f, "`{by}` already claims the same object under the path `{path}`"),
+        }
+    }
+}

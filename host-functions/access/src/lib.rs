@@ -1,0 +1,49 @@
+//! Access control for host calls: phases, effects, requested capabilities, grants, and the
+//! function that decides.
+//!
+//! This code is the same for all interfaces. Each host function builds an [`AccessRequest`], and
+//! [`authorize()`] checks it before the host looks at the node. The crate also has the escaping of
+//! untrusted text, which every layer needs. It does not use wasmtime.
+
+#![deny(missing_docs)]
+
+pub mod asset_name;
+pub mod audit;
+pub mod authorize;
+pub mod code_places;
+pub mod denial;
+pub mod digest;
+pub mod effects;
+pub mod gate;
+pub mod grant;
+pub mod objects;
+pub mod path;
+pub mod path_pattern;
+pub mod paths;
+pub mod permissions;
+pub mod phase;
+pub mod request;
+pub mod terminal;
+pub mod text;
+
+pub use asset_name::{AssetName, AssetNameError};
+pub use audit::{AuditTrail, Record, Verdict};
+pub use authorize::authorize;
+pub use code_places::needs_code;
+pub use denial::{Denial, Rule};
+pub use effects::{Effect, MAKE_DIRECTORY, PATH, PATH_ACTIONS};
+pub use gate::{ClosedGate, IntentGate};
+pub use grant::{
+    Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, Grant, Limits, NAMES_UNDO, READ_SECRET_FILES,
+    is_qualifier,
+};
+pub use objects::{
+    ANY, ArgumentsPattern, CONNECT, Domain, InputGrant, Inputs, Interface, JOIN, MAX_ARGUMENTS, NamePattern, NamePatternError,
+    ObjectGrant, ObjectRow, Variable, files_run, is_exclusive, is_read_only,
+};
+pub use path::{MAX_NAME, MAX_PATH, NodePath, is_beneath, join, split};
+pub use path_pattern::{PathPattern, PatternError};
+pub use paths::{NEVER, PathOperation};
+pub use permissions::{AuthorizationContext, Module, Permissions, SecretLimit, Sensitivity};
+pub use phase::{Operation, Phase};
+pub use request::{AccessRequest, AssetUse, Attributes, Permission};

@@ -1,0 +1,237 @@
+//! Objects of the node other than files: packages, units, accounts, programs, kernel parameters, and
+//! firewall tables.
+//!
+//! This module defines the kinds of objects, their verbs, and their names in policy and effects.
+//! `policy::permit` checks every call on such an object against effects, requested capabilities
+//! and grant. The calls themselves are in one directory for each interface.
+
+pub mod grant;
+pub mod inputs;
+pub mod pattern;
+pub(crate) mod policy;
+
+pub use grant::{ObjectGrant, ObjectRow, files_run};
+pub use inputs::{InputGrant, Inputs, Variable};
+pub use pattern::{ArgumentsPattern, NamePattern, NamePatternError};
+
+use super::effects::MAKE_DIRECTORY;
+
+/// Maximum length of an object's name, in bytes. The name of a program is its path.
+pub const MAX_NAME: usize = 4_096;
+
+/// Maximum number of arguments of a program.
+pub const MAX_ARGUMENTS: usize = 4_096;
+
+/// Host interface that acts on such objects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Interface {
+    /// `packages`.
+    Packages,
+    /// `systemd`.
+    Systemd,
+    /// `accounts`.
+    Accounts,
+    /// `processes`.
+    Processes,
+    /// `kernel`.
+    Kernel,
+}
+
+impl Interface {
+    /// All interfaces.
+    pub const ALL: [Interface; 5] =
+        [Interface::Packages, Interface::Systemd, Interface::Accounts, Interface::Processes, Interface::Kernel];
+
+    /// Returns the name used in the WIT, in policy and in requested capabilities.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Interface::Packages => "packages",
+            Interface::Systemd => "systemd",
+            Interface::Accounts => "accounts",
+            Interface::Processes => "processes",
+            Interface::Kernel => "kernel",
+        }
+    }
+
+    /// Returns the interface with this name.
+    pub fn parse(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|interface| interface.as_str() == word)
+    }
+
+    /// Returns the verbs that apply to objects of this interface.
+    pub const fn verbs(self) -> &'static [&'static str] {
+        match self {
+            Interface::Packages => &["read", "install", "upgrade", "downgrade", "remove", "purge", "hold", "unhold"],
+            Interface::Systemd => {
+                &["read", "start", "stop", "restart", "reload", "reset-failed", "enable", "disable", "mask", "unmask"]
+            }
+            Interface::Accounts => &["read", "create", "modify", "delete", JOIN],
+            Interface::Processes => &["query", "run", CONNECT],
+            Interface::Kernel => &["read", "write"],
+        }
+    }
+
+    /// Returns the shared actions of this interface. They belong to no single resource, run only
+    /// in the perform phase, and must be requested by the module.
+    pub const fn maintenance(self) -> &'static [&'static str] {
+        match self {
+            Interface::Packages => &["refresh-index"],
+            Interface::Systemd => &["daemon-reload"],
+            Interface::Accounts | Interface::Processes | Interface::Kernel => &[],
+        }
+    }
+
+    /// Returns true if any process can read the state of its objects, so that `read` needs no grant.
+    pub const fn is_public(self) -> bool {
+        matches!(self, Interface::Packages | Interface::Systemd | Interface::Accounts)
+    }
+
+    /// Returns the verb or shared action with this name.
+    pub fn verb(self, word: &str) -> Option<&'static str> {
+        self.verbs().iter().chain(self.maintenance()).copied().find(|verb| *verb == word)
+    }
+}
+
+/// Kind of object, as effects and claims name it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Domain {
+    /// Package of the system's package manager, by name.
+    Package,
+    /// Systemd unit, by its full name, such as `nginx.service`.
+    Unit,
+    /// User, by name.
+    User,
+    /// Group, by name.
+    Group,
+    /// Program, by its absolute path. `*` is any program.
+    Process,
+    /// Kernel parameter, by its name for `sysctl`, such as `net.ipv4.ip_forward`.
+    Parameter,
+    /// Table of the firewall, by name.
+    Firewall,
+}
+
+impl Domain {
+    /// All domains.
+    pub const ALL: [Domain; 7] =
+        [Domain::Package, Domain::Unit, Domain::User, Domain::Group, Domain::Process, Domain::Parameter, Domain::Firewall];
+
+    /// Returns the name used in effects and claims.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Domain::Package => "package",
+            Domain::Unit => "unit",
+            Domain::User => "user",
+            Domain::Group => "group",
+            Domain::Process => "process",
+            Domain::Parameter => "parameter",
+            Domain::Firewall => "firewall",
+        }
+    }
+
+    /// Returns the domain with this name.
+    pub fn parse(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|domain| domain.as_str() == word)
+    }
+
+    /// Returns the interface that acts on objects of this domain.
+    pub const fn interface(self) -> Interface {
+        match self {
+            Domain::Package => Interface::Packages,
+            Domain::Unit => Interface::Systemd,
+            Domain::User | Domain::Group => Interface::Accounts,
+            Domain::Process => Interface::Processes,
+            Domain::Parameter | Domain::Firewall => Interface::Kernel,
+        }
+    }
+
+    /// Returns the verbs that apply to objects of this domain.
+    pub const fn verbs(self) -> &'static [&'static str] {
+        self.interface().verbs()
+    }
+
+    /// Returns true if changing an object of this domain creates a claim. Programs have no claim,
+    /// because several resources may run the same one.
+    pub const fn is_claimed(self) -> bool {
+        !matches!(self, Domain::Process)
+    }
+
+    /// Returns true if `key` can name such an object in an effect.
+    ///
+    /// A name is at most [`MAX_NAME`] bytes of text without control characters or whitespace. A
+    /// program is an absolute path, which may have spaces, or `*`. Each interface checks its real
+    /// names itself.
+    pub fn is_name(self, key: &[u8]) -> bool {
+        let Ok(text) = std::str::from_utf8(key) else { return false };
+        let sound = |c: char| !c.is_control() && (!c.is_whitespace() || self == Domain::Process);
+        let shaped = match self {
+            Domain::Process => text == ANY || text.starts_with('/'),
+            Domain::Parameter => !text.contains('*'),
+            _ => !text.starts_with('-') && !text.contains(['/', '*']),
+        };
+        !text.is_empty() && text.len() <= MAX_NAME && text.chars().all(sound) && shaped
+    }
+}
+
+/// Kernel parameters whose value is a program that the kernel runs as root.
+const RUN_BY_KERNEL: [&str; 4] = ["kernel.core_pattern", "kernel.modprobe", "kernel.hotplug", "kernel.poweroff_cmd"];
+
+/// Returns true if a pattern with `*` must not match the object, because changing it lets others run
+/// programs as root.
+pub(crate) fn needs_exact_pattern(domain: Domain, name: &str) -> bool {
+    domain == Domain::Parameter && (RUN_BY_KERNEL.contains(&name) || name.starts_with("fs.binfmt_misc."))
+}
+
+/// Key of an effect on any program.
+pub const ANY: &str = "*";
+
+/// Verb that adds a user to a group or sets its primary group. It is a right on the group,
+/// although the user changes.
+pub const JOIN: &str = "join";
+
+/// Verb that lets queries connect to a local socket. The path of the socket replaces that of a
+/// program.
+pub const CONNECT: &str = "connect";
+
+/// Returns true if a verb leaves the object unchanged.
+pub fn is_read_only(verb: &str) -> bool {
+    matches!(verb, "read" | "query")
+}
+
+/// Returns true if this verb claims the object for one resource. Joining a group and making a
+/// parent directory do not, because several resources may do both.
+pub fn is_exclusive(verb: &str) -> bool {
+    !is_read_only(verb) && verb != JOIN && verb != MAKE_DIRECTORY
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_round_trip_through_parse() {
+        for domain in Domain::ALL {
+            assert_eq!(Domain::parse(domain.as_str()), Some(domain));
+        }
+        for interface in Interface::ALL {
+            assert_eq!(Interface::parse(interface.as_str()), Some(interface));
+            for verb in interface.verbs().iter().chain(interface.maintenance()) {
+                assert_eq!(interface.verb(verb), Some(*verb));
+            }
+        }
+        assert_eq!((Domain::parse("path"), Interface::parse("files")), (None, None), "files have their own");
+    }
+
+    #[test]
+    fn object_name_rejects_options_and_spaces() {
+        for name in ["nginx", "libc6:amd64", "getty@tty1.service", "g++"] {
+            assert!(Domain::Package.is_name(name.as_bytes()), "{name}");
+        }
+        for name in ["", "-y", "a b", "a\n", "../x", "a*"] {
+            assert!(!Domain::Package.is_name(name.as_bytes()), "{name:?}");
+        }
+        assert!(!Domain::User.is_name(b"\xff"));
+        assert!(Domain::Process.is_name(b"/opt/a b/run") && Domain::Process.is_name(b"*"));
+        assert!(!Domain::Process.is_name(b"run") && !Domain::Process.is_name(b"/a\0"));
+    }
+}

@@ -1,0 +1,108 @@
+//! Checks a call on such an object against the resource's effects, then the module's requests,
+//! then the policy grant.
+
+use super::pattern::words;
+use super::{ANY, Domain, Inputs, Interface};
+use crate::denial::Rule;
+use crate::effects::Effect;
+use crate::grant::{CapabilityRequest, FileGrant};
+use crate::path::lexical_target;
+use crate::permissions::AuthorizationContext;
+
+/// Checks `verb` on the object `name` against effects, requested capabilities and grant.
+///
+/// Any effect on the object allows reading its state.
+pub(crate) fn permit(context: &AuthorizationContext<'_>, domain: Domain, verb: &'static str, name: &str) -> Result<(), Rule> {
+    by_effects(context, domain, verb, name)?;
+    permit_granted(context, domain, verb, name)
+}
+
+/// Checks as [`permit`] does, but without the effects. For objects that a declaration implies
+/// without naming them.
+pub(crate) fn permit_granted(
+    context: &AuthorizationContext<'_>,
+    domain: Domain,
+    verb: &'static str,
+    name: &str,
+) -> Result<(), Rule> {
+    by_asks(context, domain.interface(), verb, name)?;
+    let objects = &context.permissions.grant.objects;
+    if let Some(pattern) = objects.denies(domain, name) {
+        return Err(Rule::PolicyDenies { pattern: pattern.to_string() });
+    }
+    if domain.interface() == Interface::Accounts && verb == "read" && !context.permissions.grant.accounts {
+        return Err(Rule::InterfaceNotGranted { interface: "accounts" });
+    }
+    if objects.grants(domain, verb, name) { Ok(()) } else { Err(Rule::ObjectNotGranted { domain, verb, name: name.to_owned() }) }
+}
+
+/// Checks a program, its arguments and its other inputs against effects, requested capabilities and
+/// grant. `None` is a sensitive argument.
+pub(crate) fn permit_command(
+    context: &AuthorizationContext<'_>,
+    verb: &'static str,
+    arguments: &[Option<&str>],
+    inputs: &Inputs,
+) -> Result<(), Rule> {
+    let program = arguments.first().copied().flatten().unwrap_or_default();
+    by_effects(context, Domain::Process, verb, program)?;
+    by_asks(context, Interface::Processes, verb, program)?;
+    let objects = &context.permissions.grant.objects;
+    if let Some(pattern) = objects.denies(Domain::Process, program) {
+        return Err(Rule::PolicyDenies { pattern: pattern.to_string() });
+    }
+    // Foreign modules must not run what they write, even if `**` allows the argument.
+    let files = &context.permissions.grant.files;
+    let script = arguments.iter().skip(1).flatten().flat_map(|argument| words(argument)).chain(inputs.directory.as_deref());
+    let script = script.filter(|_| verb == "run").find(|word| names_written_file(files, inputs, word));
+    let checked = match script.filter(|_| !context.permissions.grant.builtin) {
+        Some(script) => Err(Some(format!("the file `{script}`, which the module may write"))),
+        None => objects.check_command(verb, arguments, inputs),
+    };
+    checked.map_err(|missing| {
+        let arguments = arguments.iter().map(|argument| argument.map(str::to_owned)).collect();
+        Rule::CommandNotGranted { verb, arguments, inputs: inputs.clone(), missing }
+    })
+}
+
+/// Returns true if `word` is the path of a file that the module may write, or of a directory with such a file.
+fn names_written_file(files: &FileGrant, inputs: &Inputs, word: &str) -> bool {
+    let path = lexical_target(inputs.directory.as_deref().unwrap_or("/").as_bytes(), word.as_bytes());
+    // Any word could be the relative name of a directory, so only absolute ones count.
+    files.may_write(&path, word.starts_with('/'))
+}
+
+/// Checks a shared action against requested capabilities and grant. The engine has already checked
+/// that it is a prerequisite of the resource.
+pub(crate) fn permit_maintenance(
+    context: &AuthorizationContext<'_>,
+    interface: Interface,
+    verb: &'static str,
+) -> Result<(), Rule> {
+    by_asks(context, interface, verb, ANY)?;
+    if context.permissions.grant.objects.grants_maintenance(interface, verb) {
+        Ok(())
+    } else {
+        Err(Rule::MaintenanceNotGranted { interface, verb })
+    }
+}
+
+fn by_effects(context: &AuthorizationContext<'_>, domain: Domain, verb: &'static str, name: &str) -> Result<(), Rule> {
+    let permits = |effect: &Effect| effect.permits_object(domain, verb, name);
+    if context.permissions.effects.iter().any(permits) { Ok(()) } else { Err(Rule::ObjectEffects { domain, verb }) }
+}
+
+fn by_asks(context: &AuthorizationContext<'_>, interface: Interface, verb: &'static str, name: &str) -> Result<(), Rule> {
+    let asked = |ask: &CapabilityRequest| match ask {
+        CapabilityRequest::Object { interface: of, verb: asked, names } => {
+            *of == interface && *asked == verb && names.matches(name)
+        }
+        CapabilityRequest::Accounts => interface == Interface::Accounts && verb == "read",
+        CapabilityRequest::Files(..) | CapabilityRequest::Facts => false,
+    };
+    if context.permissions.requested.iter().any(asked) {
+        Ok(())
+    } else {
+        Err(Rule::NotAsked { right: format!("{}.{verb}", interface.as_str()) })
+    }
+}

@@ -1,0 +1,115 @@
+//! Permissions of one attempt at one resource. They are fixed when the attempt begins.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::asset_name::AssetName;
+use super::effects::Effect;
+use super::grant::{CapabilityRequest, Grant};
+use super::phase::Phase;
+
+/// Permissions that host calls are checked against. The phase is checked separately.
+#[derive(Debug, Clone)]
+pub struct Permissions {
+    /// Address of the resource, such as `file.motd`. Used in messages.
+    pub resource: String,
+    /// Beginning of the names of its secret slots, before the first `/`.
+    pub slots: String,
+    /// Component that makes the host calls.
+    pub module: Module,
+    /// Capabilities that the module requests in `describe`.
+    pub requested: Arc<Vec<CapabilityRequest>>,
+    /// Permissions that policy grants to the module.
+    pub grant: Arc<Grant>,
+    /// Access that the resource declares.
+    pub effects: Vec<Effect>,
+    /// Assets that the resource's own `validate` listed.
+    pub assets: BTreeMap<AssetName, Sensitivity>,
+    /// True if the resource may read files that hold a secret. Only resources of built-in types can ask for that.
+    pub reads_secret_files: bool,
+    /// Limit for the resource's files. `None` if it has read no secret of the node.
+    pub secret_limit: Option<SecretLimit>,
+    /// Selected provider, which the resource type may call. `None` for types without providers,
+    /// and for the providers themselves.
+    pub provider: Option<String>,
+}
+
+/// Who may read a file that holds a secret of the node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SecretLimit {
+    /// Widest mode.
+    pub mode: u32,
+    /// Names or IDs of the users and groups that may own the file, besides those of the run. `None` allows all.
+    pub accounts: Option<BTreeSet<String>>,
+}
+
+impl SecretLimit {
+    /// Widest mode if policy names none.
+    pub const ANY_MODE: u32 = 0o777;
+
+    /// Returns the limit of a file that holds the secrets of both limits.
+    #[must_use]
+    pub fn intersection(self, other: Self) -> Self {
+        let accounts = match (self.accounts, other.accounts) {
+            (Some(own), Some(other)) => Some(&own & &other),
+            (own, other) => own.or(other),
+        };
+        Self { mode: self.mode & other.mode, accounts }
+    }
+
+    /// Returns the limit of a file for which policy has both rows.
+    #[must_use]
+    pub fn union(self, other: Self) -> Self {
+        Self { mode: self.mode | other.mode, accounts: self.accounts.zip(other.accounts).map(|(own, other)| &own | &other) }
+    }
+}
+
+/// All data that a request is checked against: the permissions and the current state of the
+/// attempt.
+#[derive(Debug, Clone, Copy)]
+pub struct AuthorizationContext<'a> {
+    /// Permissions of the attempt.
+    pub permissions: &'a Permissions,
+    /// Current phase of the attempt.
+    pub phase: Phase,
+    /// True if an intent of this attempt is on disk and open.
+    pub intent_open: bool,
+    /// Staging name that the intent records.
+    pub staging_name: Option<&'a str>,
+    /// User id and group id of this process.
+    pub run_as: (u32, u32),
+}
+
+impl Permissions {
+    /// Returns true if the resource has a sensitive value. The guest then sees neither content nor size nor
+    /// digest of any file.
+    pub fn conceals_content(&self) -> bool {
+        self.secrets().next().is_some()
+    }
+
+    /// Returns the slots of the resource's sensitive assets.
+    pub fn secrets(&self) -> impl Iterator<Item = &str> {
+        self.assets.keys().filter_map(|asset| match asset {
+            AssetName::Secret(slot) => Some(slot.as_str()),
+            AssetName::Plain(_) => None,
+        })
+    }
+}
+
+/// Component as named in messages and policy rows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Module {
+    /// Name of its policy row or resource type.
+    pub name: String,
+    /// Digest of its bytes, `sha256:…`.
+    pub digest: String,
+}
+
+/// Sensitivity of an asset.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sensitivity {
+    /// The guest may read the content, and reports may show it.
+    Plain,
+    /// Only the host may read the content, to write it to its destination.
+    Sensitive,
+}

@@ -1,0 +1,366 @@
+//! Tests that each condition of a host call is necessary, by removing one at a time.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use host_access::{
+    Access, AccessRequest, AssetName, Attributes, AuthorizationContext, CapabilityRequest, Denial, Domain, Effect, Grant, Inputs,
+    NodePath, Operation, PathPattern, Permissions, Phase, Rule, Sensitivity, authorize,
+};
+
+use crate::accounts::{NewUser, UserChange, requests as accounts};
+use crate::assets::requests as assets;
+use crate::facts::requests as facts;
+use crate::files::{Content, Detail, requests as files};
+use crate::log::requests as log;
+use crate::packages::{Change, ConfigurationFiles, Manager, Subject, Transaction, Verb, requests as packages};
+use crate::processes::{Command, Text, requests as processes};
+use crate::providers::requests as providers;
+use crate::testing::{STAGING, all_permissions, digest_of, effect};
+
+/// Password asset that the account calls use.
+const SECRET: &str = "secret:file.a/password";
+
+fn command() -> Command {
+    Command::new(path("/bin/true"), vec![Text::Plain("-x".into())])
+}
+
+fn path(text: &str) -> NodePath {
+    NodePath::parse(text.into()).unwrap()
+}
+
+fn demo() -> Subject {
+    Subject { name: "demo".into(), architecture: None }
+}
+
+fn upgrade(version: Option<&str>) -> Change {
+    Change { subject: demo(), verb: Verb::Upgrade, version: version.map(str::to_owned) }
+}
+
+fn of_packages(changes: Vec<Change>) -> Transaction {
+    Transaction {
+        changes,
+        configuration_files: ConfigurationFiles::Keep,
+        change_held: false,
+        recommends: None,
+        start_services: true,
+    }
+}
+
+/// Returns one request for each kind of host call, with a name for it.
+fn calls() -> Vec<(&'static str, AccessRequest)> {
+    let digest = digest_of(b"x");
+    let f = || path("/f");
+    let attributes = Attributes::default();
+    let inline = Content::Inline(Arc::new([]));
+    vec![
+        ("open", files::open(&f())),
+        ("observe", files::observe(&f(), Detail::default())),
+        ("observe digest", files::observe(&f(), Detail { digest: true, removal: false })),
+        ("observe removal", files::observe(&f(), Detail { digest: false, removal: true })),
+        ("destination", files::destination(&f())),
+        ("read", files::read(&f())),
+        ("stage", files::stage(&f(), &inline, attributes)),
+        ("write-in-place", files::write_in_place(&f(), &inline, attributes)),
+        ("set-attributes", files::set_attributes(&f(), attributes)),
+        ("make-directory", files::make_directory(&f(), attributes)),
+        ("make-symlink", files::make_symlink(&f(), b"g", attributes)),
+        ("remove", files::remove(&f(), false)),
+        ("commit", files::commit(&f())),
+        ("commit-keeping", files::commit_keeping(&f())),
+        ("discard", files::discard_staged(&f(), STAGING)),
+        ("asset size", assets::size(&AssetName::Plain(digest))),
+        ("asset read", assets::read(&AssetName::Plain(digest))),
+        ("find-user", accounts::find_user("root")),
+        ("find-group", accounts::find_group("root")),
+        ("query", processes::query(&command(), Inputs::default())),
+        ("run", processes::run(&command(), Inputs::default())),
+        ("pause", processes::pause(1)),
+        ("user", accounts::read_user("web")),
+        ("group", accounts::read_group("web")),
+        ("users-of-directory", accounts::users_of_directory(&f())),
+        ("login", accounts::read_login("web")),
+        ("password-matches", accounts::password_matches("web", &SECRET.parse().unwrap())),
+        ("create-user", accounts::create_user("web", &NewUser::default())),
+        ("change-user", accounts::change_user("web", &UserChange::default())),
+        ("delete-user", accounts::delete_user("web")),
+        ("create-group", accounts::create_group("web")),
+        ("change-group", accounts::change_group("web")),
+        ("delete-group", accounts::delete_group("web")),
+        ("fact", facts::get("os")),
+        ("package query", packages::query(&[demo()])),
+        ("index", packages::index(Manager::Apt)),
+        ("compare", packages::compare_versions(Manager::Apt)),
+        ("transaction", packages::apply(&of_packages(vec![upgrade(None)]))),
+        ("package file", packages::install_file(&AssetName::Plain(digest), &upgrade(None))),
+        ("refresh-index", packages::refresh_index(Manager::Apt)),
+        ("log", log::write()),
+        ("provider selected", providers::selected()),
+        ("provider read", providers::read()),
+        ("provider apply", providers::apply()),
+        ("provider perform", providers::perform("x")),
+        ("provider recover", providers::recover()),
+    ]
+}
+
+fn permissions() -> Permissions {
+    let mut permissions = all_permissions("file.a");
+    permissions.assets.insert(AssetName::Plain(digest_of(b"x")), Sensitivity::Plain);
+    permissions.provider = Some("apt".into());
+    permissions.effects.extend(["/f.~0~", "/f.~1~"].map(|name| effect(name, &["write"])));
+    permissions
+}
+
+fn ask(permissions: &Permissions, phase: Phase, intent_open: bool, call: &AccessRequest) -> Result<(), Box<Denial>> {
+    authorize(&AuthorizationContext { permissions, phase, intent_open, staging_name: Some(STAGING), run_as: (0, 0) }, call, None)
+}
+
+/// Returns `permissions()` with all rights on the user and the group `web`.
+fn with_accounts() -> Permissions {
+    let mut permissions = permissions();
+    let named = |domain: &str, actions: &[&str]| Effect { domain: domain.into(), ..effect("web", actions) };
+    permissions.effects.push(named("user", &["create", "modify", "delete"]));
+    permissions.effects.push(named("group", &["create", "modify", "delete"]));
+    let verbs = ["create", "modify", "delete", "join"];
+    Arc::make_mut(&mut permissions.requested).extend(verbs.map(|verb| CapabilityRequest::parse("accounts", verb, "*").unwrap()));
+    permissions
+}
+
+/// Returns the permissions that the call `name` needs. Only `password-matches` gets a secret,
+/// because a resource with a secret cannot read files.
+fn all_for(name: &str) -> Permissions {
+    let mut permissions = with_accounts();
+    if name == "password-matches" {
+        permissions.assets.insert(SECRET.parse().unwrap(), Sensitivity::Sensitive);
+    }
+    permissions
+}
+
+#[test]
+fn each_phase_allows_its_own_calls() {
+    let metadata = "open, observe, destination, find-user, find-group, user, group, users-of-directory, pause, fact, compare, log, \
+                    provider selected";
+    let content = format!(
+        "{metadata}, observe digest, observe removal, read, asset size, asset read, login, password-matches, query, package query, index, \
+         provider read"
+    );
+    let files = "stage, write-in-place, set-attributes, make-directory, make-symlink, remove, commit, commit-keeping";
+    let accounts = "create-user, change-user, delete-user, create-group, change-group, delete-group";
+    let change = format!("{files}, {accounts}, run, transaction, package file, provider apply");
+    let expected = [
+        (Phase::Definition, String::new()),
+        (Phase::Inspect, metadata.to_owned()),
+        (Phase::Check, content.clone()),
+        (Phase::Verify, content.clone()),
+        (Phase::Display, content.clone()),
+        (Phase::Perform, format!("{content}, refresh-index, provider perform")),
+        (Phase::Apply, format!("{content}, {change}")),
+        (Phase::Recover, format!("{content}, {change}, discard, provider recover")),
+    ];
+    assert_eq!(expected.len(), Phase::ALL.len());
+    for (phase, allowed) in expected {
+        let allowed: BTreeSet<&str> = allowed.split(", ").filter(|name| !name.is_empty()).collect();
+        let got: BTreeSet<&str> =
+            calls().iter().filter(|(name, call)| ask(&all_for(name), phase, true, call).is_ok()).map(|(name, _)| *name).collect();
+        assert_eq!(got, allowed, "{phase}");
+    }
+}
+
+#[test]
+fn change_requires_open_intent() {
+    for (name, call) in calls() {
+        // Shared actions are allowed in the perform phase only.
+        let phase = if call.operation == Operation::Maintenance { Phase::Perform } else { Phase::Recover };
+        let without = ask(&all_for(name), phase, false, &call);
+        if call.operation.changes() {
+            assert_eq!(without.unwrap_err().rule, Rule::NoIntent, "{name}");
+        } else {
+            without.unwrap();
+        }
+    }
+}
+
+#[test]
+fn write_needs_effect_request_and_grant() {
+    let stage = |path_text: &str| {
+        let content = Content::Inline(Arc::new([]));
+        files::stage(&path(path_text), &content, Attributes::default())
+    };
+    let rule = |permissions: &Permissions, call: &AccessRequest| ask(permissions, Phase::Apply, true, call).unwrap_err().rule;
+    let f = stage("/f");
+    let without_effect = Permissions { effects: vec![effect("/f", &["read"]), effect("/g", &["write"])], ..permissions() };
+    assert_eq!(rule(&without_effect, &f), Rule::Effects { access: Access::Write });
+    let without_ask =
+        Permissions { requested: vec![CapabilityRequest::parse("files", "read", "/**").unwrap()].into(), ..permissions() };
+    assert_eq!(rule(&without_ask, &f), Rule::NotAsked { right: "files.write".into() });
+    let granted = |write: &[&str], deny: &[&str]| {
+        let mut grant = Grant::none();
+        let patterns = |texts: &[&str]| texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect();
+        (grant.files.write, grant.files.deny) = (patterns(write), patterns(deny));
+        Permissions { grant: Arc::new(grant), ..permissions() }
+    };
+    let not_granted = Rule::NotGranted { access: Access::Write, path: b"/f".to_vec(), beneath: false };
+    assert_eq!(rule(&granted(&["/g"], &[]), &f), not_granted);
+    assert_eq!(rule(&granted(&["/f"], &["/*"]), &f), Rule::PolicyDenies { pattern: "/*".into() });
+    ask(&granted(&["/f"], &["/g"]), Phase::Apply, true, &f).unwrap();
+    let read = files::read(&path("/f"));
+    assert!(matches!(rule(&granted(&["/f"], &[]), &read), Rule::NotGranted { access: Access::Read, .. }), "write is not read");
+    assert!(matches!(rule(&permissions(), &stage("/proc/sysrq-trigger")), Rule::Protected { .. }), "not even for a built-in");
+}
+
+#[test]
+fn reading_directory_needs_everything_beneath() {
+    let rule = |read: &[&str], deny: &[&str]| {
+        let mut grant = Grant::none();
+        let patterns = |texts: &[&str]| texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect();
+        (grant.files.read, grant.files.deny) = (patterns(read), patterns(deny));
+        let permissions = Permissions { grant: Arc::new(grant), ..permissions() };
+        ask(&permissions, Phase::Check, true, &files::read_directory(&path("/f"))).map_err(|denial| denial.rule)
+    };
+    assert_eq!(rule(&["/f", "/f/**"], &[]), Ok(()));
+    assert_eq!(rule(&["/f"], &[]), Err(Rule::NotGranted { access: Access::Read, path: b"/f".to_vec(), beneath: true }));
+    assert_eq!(rule(&["/f", "/f/**"], &["/f/*/key"]), Err(Rule::PolicyDenies { pattern: "/f/*/key".into() }));
+}
+
+#[test]
+fn link_destination_needs_grant_not_effect() {
+    let mut grant = Grant::none();
+    grant.files.read = vec![PathPattern::parse("/a/*").unwrap(), PathPattern::parse("/b/*").unwrap()];
+    let permissions = Permissions { grant: Arc::new(grant), effects: vec![effect("/a/f", &["read"])], ..permissions() };
+    let standing = AuthorizationContext {
+        permissions: &permissions,
+        phase: Phase::Check,
+        intent_open: false,
+        staging_name: None,
+        run_as: (0, 0),
+    };
+    let call = files::read(&path("/a/f"));
+    authorize(&standing, &call, Some(b"/b/f")).unwrap();
+    let denial = authorize(&standing, &call, Some(b"/c/f")).unwrap_err();
+    assert!(!denial.to_string().contains("/c/f"), "the guest is not told where the link leads: {denial}");
+    assert!(matches!(authorize(&standing, &call, Some(b"/proc/f")).unwrap_err().rule, Rule::Protected { .. }));
+}
+
+#[test]
+fn denial_suggests_policy_row() {
+    let mut permissions = Permissions { grant: Arc::new(Grant::none()), ..permissions() };
+    let remove = files::remove(&path("/srv/x"), true);
+    let denial = ask(&permissions, Phase::Apply, true, &remove).unwrap_err();
+    assert_eq!(
+        denial.to_string(),
+        "`files.object.remove` on `/srv/x` is denied: policy does not grant the module `files.write` for this path"
+    );
+    let zeros = "0".repeat(64);
+    assert_eq!(
+        denial.row.unwrap(),
+        format!("module \"file\" {{\n  digest = \"sha256:{zeros}\"\n  files {{ write = [\"/srv/x\", \"/srv/x/**\"] }}\n}}")
+    );
+    let odd = files::open(&path("/a*"));
+    assert_eq!(ask(&permissions, Phase::Check, true, &odd).unwrap_err().row, None, "a row with `*` would allow more");
+    permissions.effects.clear();
+    assert_eq!(ask(&permissions, Phase::Apply, true, &remove).unwrap_err().row, None, "no row helps against its own effects");
+}
+
+#[test]
+fn guest_reads_only_listed_plain_assets() {
+    let mut permissions = permissions();
+    let (listed, other) = (AssetName::Plain(digest_of(b"x")), AssetName::Plain(digest_of(b"y")));
+    permissions.assets.insert(listed.clone(), Sensitivity::Sensitive);
+    let rule = |call: AccessRequest| ask(&permissions, Phase::Apply, true, &call).map_err(|denial| denial.rule);
+    assert_eq!(rule(assets::size(&other)), Err(Rule::AssetNotListed));
+    assert_eq!(rule(assets::read(&listed)), Err(Rule::SensitiveAsset));
+    assert_eq!(rule(assets::size(&listed)), Ok(()));
+    let stage = |asset| files::stage(&path("/f"), &Content::Asset(asset), Attributes::default());
+    assert_eq!(rule(stage(listed)), Ok(()), "the host may write it");
+    assert_eq!(rule(stage(other)), Err(Rule::AssetNotListed));
+}
+
+#[test]
+fn guest_cannot_read_secret() {
+    let mut permissions = permissions();
+    let secret: AssetName = "secret:file.a/content".parse().unwrap();
+    let read = files::read(&path("/f"));
+    let content = Content::Asset(secret.clone());
+    let stage = files::stage(&path("/f"), &content, Attributes::default());
+    let rule = |permissions: &Permissions, call: &AccessRequest| {
+        ask(permissions, Phase::Apply, true, call).map_err(|denial| denial.rule)
+    };
+    assert_eq!(rule(&permissions, &stage), Err(Rule::AssetNotListed), "another's");
+    assert_eq!(rule(&permissions, &read), Ok(()));
+    permissions.assets.insert(secret.clone(), Sensitivity::Sensitive);
+    assert_eq!(rule(&permissions, &stage), Ok(()));
+    assert_eq!(rule(&permissions, &assets::size(&secret)), Err(Rule::SensitiveAsset));
+    assert_eq!(rule(&permissions, &assets::read(&secret)), Err(Rule::SensitiveAsset));
+    assert_eq!(rule(&permissions, &read), Err(Rule::SensitiveContent), "its file may hold it");
+}
+
+#[test]
+fn joining_group_needs_join_right() {
+    let create = |groups: &[&str]| {
+        let groups = groups.iter().map(|group| (*group).to_owned()).collect();
+        accounts::create_user("web", &NewUser { groups, ..NewUser::default() })
+    };
+    let rule = |permissions: &Permissions, call: &AccessRequest| {
+        ask(permissions, Phase::Apply, true, call).map_err(|denial| denial.rule)
+    };
+    let permissions = with_accounts();
+    assert_eq!(rule(&permissions, &create(&[])), Ok(()));
+    let not_joined = Rule::ObjectEffects { domain: Domain::Group, verb: "join" };
+    assert_eq!(rule(&permissions, &create(&["docker"])), Err(not_joined.clone()));
+    assert_eq!(rule(&permissions, &create(&["web"])), Ok(()), "the group of its own name comes with the user");
+    let mut changing = permissions.clone();
+    changing.effects.push(Effect { domain: "group".into(), ..effect("docker", &["modify"]) });
+    assert_eq!(rule(&changing, &create(&["docker"])), Err(not_joined), "to change a group is not to be in it");
+    let mut joining = permissions.clone();
+    joining.effects.push(Effect { domain: "group".into(), ..effect("docker", &["join"]) });
+    assert_eq!(rule(&joining, &create(&["docker"])), Ok(()));
+    let primary = NewUser { group: Some("docker".into()), ..NewUser::default() };
+    let primary = accounts::create_user("web", &primary);
+    assert_eq!((rule(&joining, &primary), rule(&permissions, &primary).is_err()), (Ok(()), true));
+    Arc::make_mut(&mut joining.requested).retain(|ask| *ask != CapabilityRequest::parse("accounts", "join", "*").unwrap());
+    assert_eq!(rule(&joining, &create(&["docker"])), Err(Rule::NotAsked { right: "accounts.join".into() }));
+    let mut granted = Permissions { grant: Arc::new(Grant::none()), ..permissions.clone() };
+    let not_granted = Rule::ObjectNotGranted { domain: Domain::User, verb: "create", name: "web".into() };
+    assert_eq!(rule(&granted, &create(&[])), Err(not_granted));
+    let row = ask(&granted, Phase::Apply, true, &create(&[])).unwrap_err().row.unwrap();
+    assert!(row.contains("accounts {\n    users = [\"web\"]\n    verbs = [\"create\"]\n  }"), "{row}");
+    granted.effects.clear();
+    let login = accounts::read_login("web");
+    assert_eq!(
+        rule(&granted, &login),
+        Err(Rule::ObjectEffects { domain: Domain::User, verb: "read" }),
+        "how one logs in is not for all"
+    );
+    let mut other = permissions;
+    other.assets.clear();
+    let matches = accounts::password_matches("web", &SECRET.parse().unwrap());
+    assert_eq!(rule(&other, &matches), Err(Rule::AssetNotListed));
+}
+
+#[test]
+fn package_change_needs_verb_and_version() {
+    let call = |change: Change| packages::apply(&of_packages(vec![change]));
+    let rule = |permissions: &Permissions, change: Change| {
+        ask(permissions, Phase::Apply, true, &call(change)).map_err(|denial| denial.rule)
+    };
+    let only = |verbs: &[&str]| Effect { domain: "package".into(), ..effect("demo", verbs) };
+    let verb = |verb| Rule::ObjectEffects { domain: Domain::Package, verb };
+    let other = Change { subject: Subject { name: "other".into(), architecture: None }, ..upgrade(None) };
+    assert_eq!(rule(&permissions(), other), Err(verb("upgrade")));
+    assert_eq!(rule(&Permissions { effects: vec![only(&["install"])], ..permissions() }, upgrade(None)), Err(verb("upgrade")));
+    let at_two = Permissions { effects: vec![Effect { qualifier: Some("2.0".into()), ..only(&["upgrade"]) }], ..permissions() };
+    assert_eq!(rule(&at_two, upgrade(Some("2.0"))), Ok(()));
+    assert_eq!(rule(&at_two, upgrade(Some("3.0"))), Err(Rule::PackageVersion));
+    assert_eq!(rule(&at_two, upgrade(None)), Err(Rule::PackageVersion), "the candidate may be any");
+    assert_eq!(
+        rule(&Permissions { requested: vec![].into(), ..permissions() }, upgrade(None)),
+        Err(Rule::NotAsked { right: "packages.upgrade".into() })
+    );
+    let held = packages::apply(&Transaction { change_held: true, ..of_packages(vec![upgrade(None)]) });
+    let no_word = Permissions { effects: vec![only(&["upgrade"])], ..permissions() };
+    assert_eq!(ask(&no_word, Phase::Apply, true, &held).unwrap_err().rule, verb("unhold"));
+    let ungranted = Permissions { grant: Arc::new(Grant::none()), ..permissions() };
+    let denial = ask(&ungranted, Phase::Apply, true, &call(upgrade(None))).unwrap_err();
+    let row = denial.row.unwrap();
+    assert!(row.contains("names = [\"demo\"]") && row.contains("verbs = [\"upgrade\"]"), "{row}");
+}

@@ -1,0 +1,290 @@
+//! Tests that every function of the WIT checks permissions and leaves an audit record.
+
+mod authorize;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use host_access::{Permissions, Phase, Verdict};
+use wasmtime::component::Resource;
+
+use crate::accounts::PasswordAges;
+use crate::bindings::runtime::host::accounts::Host as _;
+use crate::bindings::runtime::host::facts::Host as _;
+use crate::bindings::runtime::host::files::{
+    Content as WitContent, Detail as WitDetail, Host as _, HostObject as _, HostStaged as _,
+};
+use crate::bindings::runtime::host::log::{Host as _, Level as WitLevel};
+use crate::bindings::runtime::host::packages::{Detail as PackageDetail, Host as _, Manager as WitManager};
+use crate::bindings::runtime::host::processes::Host as _;
+use crate::bindings::runtime::host::provider_types::{Interrupted, OperationReason, ProviderError};
+use crate::bindings::runtime::host::systemd::Host as _;
+use crate::bindings::runtime::host::{
+    accounts, archives, assets, files, kernel, openrc, packages, processes, providers, systemd,
+};
+use crate::error::CallError;
+use crate::testing::{Attempt, STAGING, all_permissions, attributes, digest_of, no_rights};
+
+/// Returns the functions of the WIT, as `INTERFACE#FUNCTION`.
+pub(crate) fn functions_of_the_wit() -> BTreeSet<String> {
+    let mut resolve = wit_parser::Resolve::default();
+    let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/../wit/deps/host");
+    let (package, _) = resolve.push_dir(directory).unwrap();
+    let interfaces = &resolve.packages[package].interfaces;
+    let names = interfaces.iter().flat_map(|(interface, id)| {
+        resolve.interfaces[*id].functions.keys().map(move |function| format!("{interface}#{function}"))
+    });
+    names.collect()
+}
+
+/// Returns a command as a guest passes it.
+fn program() -> processes::Command {
+    processes::Command {
+        program: "/bin/true".into(),
+        arguments: vec![processes::Text::Plain("-x".into())],
+        environment: vec![],
+        directory: None,
+        user: None,
+        group: None,
+        umask: None,
+        stdin: None,
+        output_limit: 0,
+        timeout_ms: None,
+        withhold: false,
+        sockets: Vec::new(),
+    }
+}
+
+/// Password asset that the account calls use.
+const SECRET: &str = "secret:file.a/password";
+
+fn new_user() -> accounts::NewUser {
+    accounts::NewUser {
+        id: None,
+        system: false,
+        group: None,
+        groups: vec![],
+        comment: None,
+        home: None,
+        make_home: false,
+        shell: None,
+        expires: None,
+        ages: PasswordAges::EMPTY.into(),
+        password: None,
+        locked: false,
+    }
+}
+
+fn user_change() -> accounts::UserChange {
+    accounts::UserChange {
+        id: None,
+        group: None,
+        join: vec![],
+        leave: vec![],
+        comment: None,
+        home: None,
+        shell: None,
+        expires: None,
+        ages: PasswordAges::EMPTY.into(),
+        password: None,
+        locked: Some(true),
+    }
+}
+
+fn new_group() -> accounts::NewGroup {
+    accounts::NewGroup { id: None, system: false, members: vec![] }
+}
+
+fn group_change() -> accounts::GroupChange {
+    accounts::GroupChange { id: Some(7), members: None }
+}
+
+const KEEP: packages::ConfigurationFiles = packages::ConfigurationFiles::Keep;
+
+fn package() -> packages::Subject {
+    packages::Subject { name: "demo".into(), architecture: None }
+}
+
+fn installation() -> packages::Change {
+    packages::Change { subject: package(), kind: packages::ChangeKind::Install(None) }
+}
+
+fn removal() -> packages::Transaction {
+    let changes = vec![packages::Change { subject: package(), kind: packages::ChangeKind::Remove }];
+    packages::Transaction { changes, configuration_files: KEEP, change_held: false, recommends: None, start_services: true }
+}
+
+fn archive() -> archives::Archive {
+    archives::Archive { asset: digest_of(b"x").to_string(), strip: 0, include: vec![], owner: None, group: None }
+}
+
+/// Returns the result of a future that is ready at once.
+fn now<T>(future: impl Future<Output = T>) -> T {
+    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+    match std::pin::pin!(future).poll(&mut context) {
+        std::task::Poll::Ready(answer) => answer,
+        std::task::Poll::Pending => panic!("it waits"),
+    }
+}
+
+fn provider_refused<T>(answer: wasmtime::Result<Result<T, ProviderError>>) -> bool {
+    matches!(answer, Ok(Err(ProviderError::Denied(_))))
+}
+
+fn interrupted() -> Interrupted {
+    Interrupted { staging_name: STAGING.into(), reason: OperationReason::Converge }
+}
+
+/// Calls the generated host method of each function. The map holds true for each denied call.
+fn every_method(attempt: &mut Attempt) -> BTreeMap<&'static str, bool> {
+    fn refused<T>(result: Result<T, CallError>) -> bool {
+        matches!(result, Err(CallError::Denied(_)))
+    }
+    let digest = || digest_of(b"x").to_string();
+    let none = || attributes(None, None, None);
+    let context = &mut attempt.context;
+    let object = context.table.push(crate::files::Object::at("/f")).unwrap().rep();
+    let object = || Resource::new_borrow(object);
+    let inline = || WitContent::Inline(vec![]);
+    let (unit, demo) = (|| "demo.service".to_owned(), || "demo".to_owned());
+    BTreeMap::from([
+        ("files#[static]object.open", refused(context.open(b"/f".to_vec()))),
+        ("files#[method]object.observe", refused(context.observe(object(), WitDetail::empty()))),
+        ("files#[method]object.destination", refused(context.destination(object()))),
+        ("files#[method]object.read", refused(context.read(object(), 0, 1))),
+        ("files#[method]object.read-directory", refused(context.read_directory(object()))),
+        ("files#[method]object.stage", refused(context.stage(object(), inline(), none()))),
+        ("files#[method]object.write-in-place", refused(context.write_in_place(object(), inline(), none()))),
+        ("files#[method]object.set-attributes", refused(context.set_attributes(object(), none()))),
+        ("files#[method]object.make-directory", refused(context.make_directory(object(), none()))),
+        ("files#[method]object.make-symlink", refused(context.make_symlink(object(), b"x".to_vec(), none()))),
+        ("files#[method]object.remove", refused(context.remove(object(), true))),
+        ("files#compare-permissions", refused(context.compare_permissions(b"/f".to_vec(), permissions()))),
+        ("files#set-permissions", refused(context.set_permissions(b"/f".to_vec(), permissions()))),
+        ("files#discard-staged", refused(context.discard_staged(b"/f".to_vec(), STAGING.into()))),
+        ("assets#size", refused(assets::Host::size(context, digest()))),
+        ("assets#read", refused(assets::Host::read(context, digest(), 0, 1))),
+        ("archives#compare", refused(archives::Host::compare(context, b"/f".to_vec(), archive(), vec![]))),
+        ("archives#observe", refused(archives::Host::observe(context, b"/f".to_vec(), vec![]))),
+        ("archives#unpack", refused(archives::Host::unpack(context, b"/f".to_vec(), archive(), vec![], vec![]))),
+        ("archives#remove", refused(archives::Host::remove(context, b"/f".to_vec(), vec![]))),
+        ("archives#discard-staged", refused(archives::Host::discard_staged(context, b"/f".to_vec(), STAGING.into()))),
+        ("accounts#find-user", refused(context.find_user("root".into()))),
+        ("accounts#find-group", refused(context.find_group("root".into()))),
+        ("processes#query", refused(processes::Host::query(context, program()))),
+        ("processes#on-undo", refused(processes::Host::on_undo(context, program()))),
+        ("processes#run", refused(processes::Host::run(context, program()))),
+        ("processes#pause", refused(context.pause(0))),
+        ("accounts#read-user", refused(context.read_user("web".into()))),
+        ("accounts#read-group", refused(context.read_group("web".into()))),
+        ("accounts#users-of-directory", refused(context.users_of_directory("/home/web".into(), 0))),
+        ("accounts#read-login", refused(context.read_login("web".into()))),
+        ("accounts#password-matches", refused(context.password_matches("web".into(), SECRET.into()))),
+        ("accounts#create-user", refused(context.create_user("web".into(), new_user()))),
+        ("accounts#change-user", refused(context.change_user("web".into(), user_change()))),
+        ("accounts#delete-user", refused(context.delete_user("web".into()))),
+        ("accounts#create-group", refused(context.create_group("web".into(), new_group()))),
+        ("accounts#change-group", refused(context.change_group("web".into(), group_change()))),
+        ("accounts#delete-group", refused(context.delete_group("web".into()))),
+        ("packages#query", refused(packages::Host::query(context, WitManager::Apt, vec![package()], PackageDetail::empty()))),
+        ("packages#index", refused(context.index(WitManager::Apt))),
+        ("packages#compare-versions", refused(context.compare_versions(WitManager::Apt, "1".into(), "2".into()))),
+        ("packages#apply", refused(packages::Host::apply(context, WitManager::Apt, removal()))),
+        ("packages#install-file", refused(context.install_file(WitManager::Apt, digest(), installation(), KEEP, true))),
+        ("packages#refresh-index", refused(context.refresh_index(WitManager::Apt))),
+        // Without an error in the WIT, a refusal is a trap.
+        ("facts#get", context.get("os".into()).is_err()),
+        ("systemd#identity", refused(systemd::Host::identity(context, unit()))),
+        ("systemd#status", refused(systemd::Host::status(context, unit()))),
+        ("systemd#start", refused(systemd::Host::start(context, unit()))),
+        ("systemd#stop", refused(systemd::Host::stop(context, unit()))),
+        ("systemd#restart", refused(systemd::Host::restart(context, unit()))),
+        ("systemd#reload", refused(systemd::Host::reload(context, unit()))),
+        ("systemd#reload-or-restart", refused(systemd::Host::reload_or_restart(context, unit()))),
+        ("systemd#reset-failed", refused(systemd::Host::reset_failed(context, unit()))),
+        ("systemd#enable", refused(systemd::Host::enable(context, unit()))),
+        ("systemd#disable", refused(systemd::Host::disable(context, unit()))),
+        ("systemd#mask", refused(systemd::Host::mask(context, unit()))),
+        ("systemd#unmask", refused(systemd::Host::unmask(context, unit()))),
+        ("systemd#settled", refused(systemd::Host::settled(context, unit(), 0, 0))),
+        ("systemd#show-log", refused(systemd::Host::show_log(context, unit()))),
+        ("systemd#daemon-reload", refused(context.daemon_reload())),
+        ("openrc#status", refused(openrc::Host::status(context, demo()))),
+        ("openrc#start", refused(openrc::Host::start(context, demo()))),
+        ("openrc#stop", refused(openrc::Host::stop(context, demo()))),
+        ("openrc#restart", refused(openrc::Host::restart(context, demo()))),
+        ("openrc#reload", refused(openrc::Host::reload(context, demo()))),
+        ("openrc#zap", refused(openrc::Host::zap(context, demo()))),
+        ("openrc#add", refused(openrc::Host::add(context, demo(), demo()))),
+        ("openrc#remove", refused(openrc::Host::remove(context, demo(), demo()))),
+        ("kernel#read-parameter", refused(kernel::Host::read_parameter(context, "kernel.ostype".into()))),
+        ("kernel#set-parameter", refused(kernel::Host::set_parameter(context, "kernel.ostype".into(), "x".into()))),
+        ("kernel#is-same-mount-point", refused(kernel::Host::is_same_mount_point(context, b"/f".to_vec(), b"/g".to_vec()))),
+        ("kernel#read-mount", refused(kernel::Host::read_mount(context, b"/f".to_vec(), "x".into()))),
+        ("kernel#read-firewall", refused(kernel::Host::read_firewall(context, "x".into()))),
+        ("kernel#try-firewall", refused(kernel::Host::try_firewall(context, "x".into(), String::new()))),
+        ("kernel#set-firewall", refused(kernel::Host::set_firewall(context, "x".into(), None))),
+        ("kernel#local-time", refused(kernel::Host::local_time(context))),
+        ("log#write", context.write(WitLevel::Info, "x".into()).is_err()),
+        ("log#panic", !context.panic("x".into()).unwrap_err().is::<crate::log::Panic>()),
+        ("providers#selected", refused(now(providers::Host::selected(context)))),
+        ("providers#inspect", provider_refused(now(providers::Host::inspect(context, "{}".into())))),
+        ("providers#read", provider_refused(now(providers::Host::read(context, "{}".into())))),
+        ("providers#apply", provider_refused(now(providers::Host::apply(context, "{}".into(), "{}".into())))),
+        ("providers#refresh", provider_refused(now(providers::Host::refresh(context, "{}".into())))),
+        ("providers#perform", provider_refused(now(providers::Host::perform(context, "x".into(), "{}".into())))),
+        ("providers#recover", provider_refused(now(providers::Host::recover(context, "{}".into(), interrupted())))),
+    ])
+}
+
+fn permissions() -> files::Permissions {
+    files::Permissions { owner: None, group: None, remove: 0, add: 0o600, add_execute: 0 }
+}
+
+/// Stages a file, then replaces the permissions and the phase, and tries to commit it.
+fn staged_without_rights(permissions: Permissions, phase: Phase) -> ([bool; 2], Attempt) {
+    let mut attempt = Attempt::new();
+    let handle = attempt.observed("/staged");
+    let staged = attempt.stage(handle, b"x").unwrap();
+    attempt.context.replace_permissions(permissions);
+    attempt.context.set_phase(phase);
+    let keeping = matches!(attempt.context.commit_keeping(staged.borrow()), Err(CallError::Denied(_)));
+    let refused = matches!(attempt.context.commit(staged.borrow()), Err(CallError::Denied(_)));
+    assert_eq!(attempt.host("/staged").exists(), !refused);
+    ([keeping, refused], attempt)
+}
+
+/// Calls every function with these permissions in this phase. Returns the denied ones, after a
+/// comparison with the audit trail.
+fn refusals(permissions: Permissions, phase: Phase) -> BTreeSet<String> {
+    let ([keeping, commit], mut attempt) = staged_without_rights(permissions, phase);
+    let mut refused = every_method(&mut attempt);
+    refused.insert("files#[method]staged.commit", commit);
+    refused.insert("files#[method]staged.commit-keeping", keeping);
+    let tried: BTreeSet<String> = refused.keys().map(|name| (*name).to_owned()).collect();
+    assert_eq!(tried, functions_of_the_wit(), "each function is tried");
+    let records = attempt.context.node().audit().records();
+    for (name, refused) in &refused {
+        let call = name.replace('#', ".").replace("[static]", "").replace("[method]", "");
+        let record = records.iter().rfind(|record| record.call == call).unwrap_or_else(|| panic!("{call} left no record"));
+        assert_eq!(matches!(record.verdict, Verdict::Denied(_)), *refused, "{call} in the audit trail");
+    }
+    refused.into_iter().filter(|(_, refused)| *refused).map(|(name, _)| name.to_owned()).collect()
+}
+
+#[test]
+fn functions_without_permissions_are_denied() {
+    // In recovery an intent is open, and the phase forbids only shared actions. All other denials
+    // are because of missing permissions.
+    let mut expected = functions_of_the_wit();
+    assert_eq!(refusals(no_rights(), Phase::Definition), expected);
+    expected.remove("log#write");
+    expected.remove("log#panic");
+    expected.remove("processes#pause");
+    expected.remove("kernel#local-time");
+    assert_eq!(refusals(no_rights(), Phase::Recover), expected, "these need no right, as they touch no object");
+}
+
+#[test]
+fn definition_phase_denies_every_function() {
+    assert_eq!(refusals(all_permissions("file.a"), Phase::Definition), functions_of_the_wit());
+}

@@ -1,0 +1,148 @@
+//! Writes the canonical form of a catalog, or compares bytes with it, piece by piece. Sorting
+//! a whole large catalog at once would need several times its size in memory.
+
+use runtime_model::canonical;
+use runtime_model::catalog::Catalog;
+use serde::Serialize;
+
+/// Reason why bytes are not the canonical form.
+#[derive(Debug)]
+pub(super) enum Difference {
+    /// Offset of the first different byte.
+    At(usize),
+    /// A piece cannot be serialized.
+    Json(serde_json::Error),
+}
+
+/// Checks that `bytes` are the canonical form of `catalog`, which was parsed from them.
+///
+/// # Errors
+/// Returns the first difference.
+pub(super) fn check(bytes: &[u8], catalog: &Catalog) -> Result<(), Difference> {
+    let mut rest = bytes;
+    pieces(catalog, &mut |wanted| {
+        let same = || rest.iter().zip(wanted).take_while(|(found, wanted)| found == wanted).count();
+        rest = rest.strip_prefix(wanted).ok_or_else(|| Difference::At(bytes.len() - rest.len() + same()))?;
+        Ok(())
+    })?;
+    if rest.is_empty() { Ok(()) } else { Err(Difference::At(bytes.len() - rest.len())) }
+}
+
+/// Returns the canonical form of `catalog`.
+pub(super) fn write(catalog: &Catalog) -> Result<Vec<u8>, Difference> {
+    let mut bytes = Vec::new();
+    pieces(catalog, &mut |piece| {
+        bytes.extend_from_slice(piece);
+        Ok(())
+    })?;
+    Ok(bytes)
+}
+
+/// Receiver of the pieces of the canonical form.
+type Sink<'s> = &'s mut dyn FnMut(&[u8]) -> Result<(), Difference>;
+
+fn pieces(catalog: &Catalog, sink: Sink<'_>) -> Result<(), Difference> {
+    // All fields are listed in alphabetical order, so that the compiler reports a forgotten new
+    // field.
+    let Catalog {
+        assets,
+        audience,
+        catalog_version,
+        edges,
+        host,
+        language_version,
+        modules,
+        node_secrets,
+        owner,
+        providers,
+        resources,
+        secrets,
+        serial,
+        target_facts,
+    } = catalog;
+    let mut writer = Writer(sink);
+    writer.text(r#"{"assets":{"#)?;
+    writer.each(assets.iter(), |writer, (digest, asset)| {
+        writer.piece(digest)?;
+        writer.text(":")?;
+        writer.piece(asset)
+    })?;
+    writer.text("}")?;
+    writer.member("audience", audience)?;
+    writer.member("catalog_version", catalog_version)?;
+    writer.list("edges", edges)?;
+    host.iter().try_for_each(|host| writer.member("host", host))?;
+    writer.member("language_version", language_version)?;
+    writer.member("modules", modules)?;
+    writer.member("node_secrets", node_secrets)?;
+    writer.member("owner", owner)?;
+    if !providers.is_empty() {
+        writer.member("providers", providers)?;
+    }
+    writer.list("resources", resources)?;
+    writer.list("secrets", secrets)?;
+    writer.member("serial", serial)?;
+    writer.member("target_facts", target_facts)?;
+    writer.text("}")
+}
+
+struct Writer<'s>(Sink<'s>);
+
+impl Writer<'_> {
+    fn text(&mut self, text: &str) -> Result<(), Difference> {
+        self.0(text.as_bytes())
+    }
+
+    fn piece<T: Serialize>(&mut self, value: &T) -> Result<(), Difference> {
+        self.text(&canonical::text_of_read(value).map_err(Difference::Json)?)
+    }
+
+    /// Writes an object member other than the first.
+    fn member<T: Serialize>(&mut self, name: &str, value: &T) -> Result<(), Difference> {
+        self.text(&format!(",\"{name}\":"))?;
+        self.piece(value)
+    }
+
+    /// Writes an object member whose value is a list, item by item.
+    fn list<T: Serialize>(&mut self, name: &str, items: &[T]) -> Result<(), Difference> {
+        self.text(&format!(",\"{name}\":["))?;
+        self.each(items.iter(), |writer, item| writer.piece(item))?;
+        self.text("]")
+    }
+
+    fn each<I: Iterator>(
+        &mut self,
+        items: I,
+        mut one: impl FnMut(&mut Self, I::Item) -> Result<(), Difference>,
+    ) -> Result<(), Difference> {
+        for (index, item) in items.enumerate() {
+            if index > 0 {
+                self.text(",")?;
+            }
+            one(self, item)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples;
+
+    #[test]
+    fn check_accepts_only_serde_jcs_output() {
+        let catalog = samples::catalog_of(&samples::component(b"x"), &samples::assets(&[b"one", b"two"]));
+        assert!(catalog.resources.len() + catalog.assets.len() > 2, "lists have more than one item");
+        let bytes = serde_jcs::to_vec(&catalog).unwrap();
+        assert_eq!(write(&catalog).unwrap(), bytes);
+        check(&bytes, &catalog).unwrap();
+        for at in 0..bytes.len() {
+            let mut other = bytes.clone();
+            other[at] ^= 1;
+            assert!(matches!(check(&other, &catalog), Err(Difference::At(found)) if found == at), "{at}");
+            assert!(matches!(check(&bytes[..at], &catalog), Err(Difference::At(found)) if found == at), "{at}");
+        }
+        assert!(matches!(check(&[&bytes[..], b" "].concat(), &catalog), Err(Difference::At(found)) if found == bytes.len()));
+    }
+}

@@ -1,0 +1,392 @@
+//! Writes a bundle.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::fs::File;
+use std::io::{self, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use runtime_model::digest::{AssetDigest, BundleDigest, CatalogDigest, ComponentDigest};
+use sha2::{Digest as _, Sha256};
+
+use super::archive::{BLOCK, BlobDigest, MemberName, header, padding};
+use super::limits::{MAX_ASSET, MAX_ASSETS, MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_COMPONENTS, MAX_SECRETS};
+use super::oci::{self, LAYOUT, Manifest, Reference};
+use super::read::COMPONENT_PREAMBLE;
+use super::secrets::SecretLayer;
+
+/// Buffer size for copying assets, in bytes.
+const CHUNK: usize = 128 << 10;
+
+/// Asset to add to a bundle.
+#[derive(Debug, Clone)]
+pub struct AssetSource {
+    /// Expected digest.
+    pub digest: AssetDigest,
+    /// Expected size, in bytes.
+    pub size: u64,
+    pub content: AssetContent,
+}
+
+/// Source of an asset's bytes.
+#[derive(Debug, Clone)]
+pub enum AssetContent {
+    /// Bytes in memory.
+    Bytes(Vec<u8>),
+    /// File, opened when the bundle is written.
+    File(AssetFile),
+}
+
+#[derive(Clone)]
+pub struct AssetFile {
+    /// Path, for messages.
+    pub path: PathBuf,
+    /// Opens the file. The caller resolves the path, so that symbolic links cannot redirect it.
+    pub open: Arc<dyn Fn() -> io::Result<Box<dyn Read + Send>> + Send + Sync>,
+}
+
+impl fmt::Debug for AssetFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.path, f)
+    }
+}
+
+/// Error while writing a bundle. An existing file at the target is not changed.
+#[derive(Debug, thiserror::Error)]
+pub enum WriteError {
+    #[error("cannot {action} `{}`", path.display())]
+    Io {
+        /// Attempted action, for example "write".
+        action: &'static str,
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    /// A part exceeds its size limit.
+    #[error("{what} has {size} bytes, which exceeds the limit of {cap}")]
+    TooLarge {
+        /// The part, for messages.
+        what: String,
+        /// Size in bytes.
+        size: u64,
+        /// Limit in bytes.
+        cap: u64,
+    },
+    /// Too many components or assets.
+    #[error("{count} {kind} exceed the limit of {cap}")]
+    TooMany {
+        /// `components` or `assets`.
+        kind: &'static str,
+        count: usize,
+        cap: usize,
+    },
+    /// Not a WebAssembly component, or the digest does not match.
+    #[error("`{digest}` is not the digest of a WebAssembly component")]
+    NotComponent { digest: ComponentDigest },
+    /// The bytes of an asset no longer match its digest.
+    #[error("the asset `{digest}`{} changed while the bundle was written", from.as_deref().map(|path| format!(" from `{}`", path.display())).unwrap_or_default())]
+    AssetChanged {
+        /// Expected digest.
+        digest: AssetDigest,
+        /// File of the asset. `None` for bytes in memory.
+        from: Option<PathBuf>,
+    },
+}
+
+impl WriteError {
+    /// Returns true for an I/O error, which does not concern the input.
+    pub fn is_io(&self) -> bool {
+        matches!(self, Self::Io { .. })
+    }
+
+    /// Returns a suggested fix, if there is one.
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            Self::Io { path, source, .. } if source.kind() == io::ErrorKind::NotFound => {
+                let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty())?;
+                Some(format!("create the directory `{}` first", directory.display()))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Writes a bundle to `path` and returns its digest and its size in bytes. The same input gives the same bytes.
+///
+/// The bundle is written to a temporary file in the same directory, synced, and renamed over
+/// `path`. Assets are streamed. Only the owner can read a bundle with secrets, from its first byte
+/// on. `catalog` is canonical JSON from [`super::catalog::encode`].
+///
+/// # Errors
+/// See [`WriteError`]. An existing file at `path` is then unchanged.
+pub fn write(
+    path: &Path,
+    catalog: &[u8],
+    components: &[(ComponentDigest, &[u8])],
+    assets: &[AssetSource],
+    secrets: Option<&SecretLayer>,
+) -> Result<(BundleDigest, u64), WriteError> {
+    let parts = Parts::new(catalog, components, assets, secrets)?;
+    let failed = |action| move |source| WriteError::Io { action, path: path.to_owned(), source };
+    let directory = match path.parent() {
+        Some(directory) if !directory.as_os_str().is_empty() => directory,
+        _ => Path::new("."),
+    };
+    let mut staged = new_file(directory, secrets.is_some()).map_err(failed("create a temporary file next to"))?;
+    let mut output = BufWriter::with_capacity(CHUNK, staged.as_file_mut());
+    parts.write_to(&mut Output { writer: &mut output, path })?;
+    output.flush().map_err(failed("write"))?;
+    drop(output);
+    staged.as_file().sync_all().map_err(failed("write"))?;
+    staged.persist(path).map_err(|error| failed("replace")(error.error))?;
+    sync_directory(directory).map_err(failed("sync the directory of"))?;
+    Ok((parts.digest(), parts.size()))
+}
+
+/// Writes a bundle to a temporary file without a name in `directory`. Nobody else can open it.
+///
+/// # Errors
+/// See [`WriteError`].
+pub fn write_temporary(
+    directory: &Path,
+    catalog: &[u8],
+    components: &[(ComponentDigest, &[u8])],
+    assets: &[AssetSource],
+    secrets: Option<&SecretLayer>,
+) -> Result<File, WriteError> {
+    let parts = Parts::new(catalog, components, assets, secrets)?;
+    let failed = |action| move |source| WriteError::Io { action, path: directory.to_owned(), source };
+    let file = tempfile::tempfile_in(directory).map_err(failed("create a temporary file in"))?;
+    let mut output = BufWriter::with_capacity(CHUNK, &file);
+    parts.write_to(&mut Output { writer: &mut output, path: directory })?;
+    output.flush().map_err(failed("write a temporary file in"))?;
+    drop(output);
+    Ok(file)
+}
+
+/// Returns the digest and the size in bytes that the bundle would have. Reads no assets and writes
+/// nothing.
+///
+/// # Errors
+/// Same as [`write()`], without the errors of reading and writing.
+pub fn measure(
+    catalog: &[u8],
+    components: &[(ComponentDigest, &[u8])],
+    assets: &[AssetSource],
+    secrets: Option<&SecretLayer>,
+) -> Result<(BundleDigest, u64), WriteError> {
+    let parts = Parts::new(catalog, components, assets, secrets)?;
+    Ok((parts.digest(), parts.size()))
+}
+
+/// Creates a temporary file in `directory`. A `private` file has mode 0600, any other the default
+/// permissions.
+fn new_file(directory: &Path, private: bool) -> io::Result<tempfile::NamedTempFile> {
+    let mut builder = tempfile::Builder::new();
+    builder.prefix(".bundle-").suffix(".tmp");
+    #[cfg(unix)]
+    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(if private { 0o600 } else { 0o666 }));
+    #[cfg(not(unix))]
+    let _ = private;
+    builder.tempfile_in(directory)
+}
+
+/// Makes a rename in `directory` durable, on systems that support it.
+#[expect(clippy::disallowed_methods, reason = "a directory is opened to make a rename in it durable")]
+fn sync_directory(directory: &Path) -> io::Result<()> {
+    if cfg!(unix) { File::open(directory)?.sync_all() } else { Ok(()) }
+}
+
+/// Checked parts of a bundle, in the order of the archive.
+pub(super) struct Parts<'a> {
+    blobs: BTreeMap<BlobDigest, Blob<'a>>,
+    index: Vec<u8>,
+    digest: BundleDigest,
+}
+
+enum Blob<'a> {
+    Bytes(&'a [u8]),
+    Manifest(Vec<u8>),
+    Asset(&'a AssetSource),
+}
+
+/// Destination of a bundle, with its path for messages.
+pub(super) struct Output<'a> {
+    pub(super) writer: &'a mut dyn Write,
+    pub(super) path: &'a Path,
+}
+
+impl Output<'_> {
+    fn put(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
+        let failed = |source| WriteError::Io { action: "write", path: self.path.to_owned(), source };
+        self.writer.write_all(bytes).map_err(failed)
+    }
+
+    fn member(&mut self, name: MemberName, bytes: &[u8]) -> Result<(), WriteError> {
+        self.put(&header(name, bytes.len() as u64))?;
+        self.put(bytes)?;
+        self.pad(bytes.len() as u64)
+    }
+
+    fn pad(&mut self, size: u64) -> Result<(), WriteError> {
+        self.put(&[0; BLOCK as usize][..padding(size) as usize])
+    }
+}
+
+impl<'a> Parts<'a> {
+    pub(super) fn new(
+        catalog: &'a [u8],
+        components: &[(ComponentDigest, &'a [u8])],
+        assets: &'a [AssetSource],
+        secrets: Option<&'a SecretLayer>,
+    ) -> Result<Self, WriteError> {
+        check_size("the catalog", catalog.len() as u64, MAX_CATALOG)?;
+        let catalog_digest = CatalogDigest::of(catalog);
+        let mut blobs = BTreeMap::from([(BlobDigest::from_bytes(*catalog_digest.bytes()), Blob::Bytes(catalog))]);
+        let components = add_components(&mut blobs, components)?;
+        let assets = add_assets(&mut blobs, assets)?;
+        let catalog = Reference { digest: catalog_digest, size: catalog.len() as u64 };
+        let secrets = secrets.map(|layer| add_secrets(&mut blobs, layer)).transpose()?;
+        let manifest = oci::render_manifest(&Manifest { catalog, components, assets, secrets });
+        let digest = BlobDigest::of(&manifest);
+        let index = oci::render_index(Reference { digest, size: manifest.len() as u64 });
+        blobs.insert(digest, Blob::Manifest(manifest));
+        let parts = Self { blobs, index, digest: BundleDigest::from_bytes(*digest.bytes()) };
+        check_size("the bundle", parts.size(), MAX_BUNDLE)?;
+        Ok(parts)
+    }
+
+    pub(super) fn digest(&self) -> BundleDigest {
+        self.digest
+    }
+
+    /// Returns the size of the whole archive, in bytes.
+    fn size(&self) -> u64 {
+        let member = |size: u64| BLOCK + size.next_multiple_of(BLOCK);
+        let blobs: u64 = self.blobs.values().map(|blob| member(blob.size())).sum();
+        blobs + member(self.index.len() as u64) + member(LAYOUT.len() as u64) + 2 * BLOCK
+    }
+
+    pub(super) fn write_to(&self, output: &mut Output<'_>) -> Result<(), WriteError> {
+        for (digest, blob) in &self.blobs {
+            let name = MemberName::Blob(*digest);
+            match blob {
+                Blob::Bytes(bytes) => output.member(name, bytes)?,
+                Blob::Manifest(bytes) => output.member(name, bytes)?,
+                Blob::Asset(asset) => write_asset(output, name, asset)?,
+            }
+        }
+        output.member(MemberName::Index, &self.index)?;
+        output.member(MemberName::Layout, LAYOUT)?;
+        output.put(&[0; 2 * BLOCK as usize])
+    }
+}
+
+impl Blob<'_> {
+    fn size(&self) -> u64 {
+        match self {
+            Self::Bytes(bytes) => bytes.len() as u64,
+            Self::Manifest(bytes) => bytes.len() as u64,
+            Self::Asset(asset) => asset.size,
+        }
+    }
+}
+
+fn add_components<'a>(
+    blobs: &mut BTreeMap<BlobDigest, Blob<'a>>,
+    components: &[(ComponentDigest, &'a [u8])],
+) -> Result<Vec<Reference<ComponentDigest>>, WriteError> {
+    let mut references = BTreeMap::new();
+    for (digest, bytes) in components {
+        check_size(format!("the component `{digest}`"), bytes.len() as u64, MAX_COMPONENT)?;
+        if !bytes.starts_with(COMPONENT_PREAMBLE) || ComponentDigest::of(bytes) != *digest {
+            return Err(WriteError::NotComponent { digest: *digest });
+        }
+        references.insert(*digest, bytes.len() as u64);
+        blobs.insert(BlobDigest::from_bytes(*digest.bytes()), Blob::Bytes(bytes));
+    }
+    check_count("components", references.len(), MAX_COMPONENTS)?;
+    Ok(references.into_iter().map(|(digest, size)| Reference { digest, size }).collect())
+}
+
+fn add_assets<'a>(
+    blobs: &mut BTreeMap<BlobDigest, Blob<'a>>,
+    assets: &'a [AssetSource],
+) -> Result<Vec<Reference<AssetDigest>>, WriteError> {
+    let mut references = BTreeMap::new();
+    for asset in assets {
+        check_size(format_args!("the asset `{}`", asset.digest), asset.size, MAX_ASSET)?;
+        // The same asset may occur twice, or have the bytes of a component.
+        let blob = blobs.entry(BlobDigest::from_bytes(*asset.digest.bytes())).or_insert(Blob::Asset(asset));
+        if blob.size() != asset.size {
+            return Err(WriteError::AssetChanged { digest: asset.digest, from: None });
+        }
+        references.insert(asset.digest, asset.size);
+    }
+    check_count("assets", references.len(), MAX_ASSETS)?;
+    Ok(references.into_iter().map(|(digest, size)| Reference { digest, size }).collect())
+}
+
+fn add_secrets<'a>(
+    blobs: &mut BTreeMap<BlobDigest, Blob<'a>>,
+    layer: &'a SecretLayer,
+) -> Result<Reference<BlobDigest>, WriteError> {
+    let bytes = layer.bytes();
+    check_size("the secrets layer", bytes.len() as u64, MAX_SECRETS)?;
+    let digest = BlobDigest::of(bytes);
+    blobs.insert(digest, Blob::Bytes(bytes));
+    Ok(Reference { digest, size: bytes.len() as u64 })
+}
+
+fn write_asset(output: &mut Output<'_>, name: MemberName, asset: &AssetSource) -> Result<(), WriteError> {
+    output.put(&header(name, asset.size))?;
+    match &asset.content {
+        AssetContent::Bytes(bytes) => copy_asset(output, asset, bytes.as_slice(), None)?,
+        AssetContent::File(file) => {
+            let failed = |source| WriteError::Io { action: "open", path: file.path.clone(), source };
+            copy_asset(output, asset, (file.open)().map_err(failed)?, Some(&file.path))?;
+        }
+    }
+    output.pad(asset.size)
+}
+
+/// Copies an asset, and checks that its size and digest are unchanged.
+fn copy_asset(
+    output: &mut Output<'_>,
+    asset: &AssetSource,
+    mut content: impl Read,
+    from: Option<&Path>,
+) -> Result<(), WriteError> {
+    let changed = || WriteError::AssetChanged { digest: asset.digest, from: from.map(Path::to_owned) };
+    let mut hasher = Sha256::new();
+    let mut buffer = vec![0; usize::try_from(asset.size).unwrap_or(CHUNK).clamp(1, CHUNK)];
+    let mut written = 0;
+    loop {
+        let count = match content.read(&mut buffer) {
+            Ok(0) => break,
+            Ok(count) => count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(source) => {
+                let path = from.unwrap_or(output.path).to_owned();
+                return Err(WriteError::Io { action: "read", path, source });
+            }
+        };
+        written += count as u64;
+        if written > asset.size {
+            return Err(changed());
+        }
+        hasher.update(&buffer[..count]);
+        output.put(&buffer[..count])?;
+    }
+    let same = written == asset.size && AssetDigest::from_bytes(hasher.finalize().into()) == asset.digest;
+    if same { Ok(()) } else { Err(changed()) }
+}
+
+fn check_size(what: impl fmt::Display, size: u64, cap: u64) -> Result<(), WriteError> {
+    if size > cap { Err(WriteError::TooLarge { what: what.to_string(), size, cap }) } else { Ok(()) }
+}
+
+fn check_count(kind: &'static str, count: usize, cap: usize) -> Result<(), WriteError> {
+    if count > cap { Err(WriteError::TooMany { kind, count, cap }) } else { Ok(()) }
+}

@@ -1,0 +1,206 @@
+//! Acquires the assets of a catalog, once the manifest has no other errors.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use runtime_engine::declaration::compile::AssetNames;
+use runtime_language::diagnostic::Diagnostic;
+use runtime_model::asset::AssetRef;
+use runtime_model::digest::AssetDigest;
+use runtime_model::expression::SourceSpan;
+use runtime_model::ids::SecretSlot;
+
+use super::Compiler;
+use crate::sources::{AcquireError, Stored};
+
+/// Content of an asset, with its properties.
+#[derive(Debug, Clone)]
+pub struct Asset {
+    /// Size in bytes.
+    pub size: u64,
+    /// True if a resource that needs it is sensitive.
+    pub sensitive: bool,
+    pub content: Content,
+}
+
+/// Location of an asset's bytes.
+#[derive(Debug, Clone)]
+pub enum Content {
+    /// In memory.
+    Bytes(Arc<[u8]>),
+    /// In a file.
+    Stored(Stored),
+}
+
+/// Asset that a draft needs.
+#[derive(Debug, Clone)]
+pub(super) struct Pending {
+    /// Slot of the request. For a deferred resource, the attribute flagged `source`.
+    pub(super) name: String,
+    pub(super) origin: Origin,
+    /// Expected digest.
+    pub(super) checksum: Option<AssetDigest>,
+    /// Error message of the module for a wrong checksum.
+    pub(super) checksum_error: Option<String>,
+    /// Position for error messages.
+    pub(super) span: SourceSpan,
+}
+
+impl Pending {
+    /// Returns the reference to use until the asset is acquired. For text it is final.
+    pub(super) fn placeholder(&self) -> AssetRef {
+        match &self.origin {
+            Origin::Secret(slot) => AssetRef::Secret(slot.clone()),
+            Origin::Text(bytes) => AssetRef::Plain(AssetDigest::of(bytes)),
+            Origin::Local(_) | Origin::Directory(_) | Origin::Url(_) => AssetRef::placeholder(&self.name),
+        }
+    }
+
+    /// Returns true if the asset is read later, so that the draft has a placeholder for it.
+    pub(super) fn is_open(&self) -> bool {
+        matches!(self.origin, Origin::Local(_) | Origin::Directory(_) | Origin::Url(_))
+    }
+}
+
+/// Source of an asset's bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// Text in the manifest.
+    Text(Arc<[u8]>),
+    /// File, relative to the manifest's directory.
+    Local(String),
+    /// File or directory, relative to the manifest's directory. A directory becomes a tar archive.
+    Directory(String),
+    /// An `https` address.
+    Url(String),
+    /// Sensitive text, by its slot.
+    Secret(SecretSlot),
+}
+
+/// Assets collected so far, without duplicates.
+#[derive(Debug, Default)]
+pub(super) struct Assets(Mutex<BTreeMap<AssetDigest, Asset>>);
+
+impl Assets {
+    /// Adds an asset. It is sensitive if any of its uses is.
+    fn add(&self, digest: AssetDigest, asset: Asset) {
+        let sensitive = asset.sensitive;
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(digest).or_insert(asset).sensitive |= sensitive;
+    }
+
+    pub(super) fn into_map(self) -> BTreeMap<AssetDigest, Asset> {
+        self.0.into_inner().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Compiler {
+    /// Acquires all assets that a draft needs. Returns `None` if one fails. The error is reported.
+    pub(super) fn acquire(&self, pending: &[Pending], sensitive: bool, assets: &Assets) -> Option<AssetNames> {
+        // Try all sources, so that all errors are reported at once.
+        let acquired: Vec<Option<(String, AssetRef)>> = pending
+            .iter()
+            .map(|pending| {
+                if let Origin::Secret(slot) = &pending.origin {
+                    return Some((pending.name.clone(), AssetRef::Secret(slot.clone())));
+                }
+                let (digest, size, content) = self.acquire_one(pending)?;
+                assets.add(digest, Asset { size, sensitive, content });
+                Some((pending.name.clone(), AssetRef::Plain(digest)))
+            })
+            .collect();
+        acquired.into_iter().collect()
+    }
+
+    fn acquire_one(&self, pending: &Pending) -> Option<(AssetDigest, u64, Content)> {
+        let acquired = match (&pending.origin, self.checksum_of(pending)) {
+            (Origin::Directory(path), _) => {
+                self.acquire.directory(path).map(|got| (got.digest, got.size, Content::Stored(got.stored)))
+            }
+            (Origin::Text(bytes), _) => Ok((AssetDigest::of(bytes), bytes.len() as u64, Content::Bytes(Arc::clone(bytes)))),
+            (Origin::Local(path), _) => self.acquire.local(path).map(|got| (got.digest, got.size, Content::Stored(got.stored))),
+            (Origin::Url(address), Some(checksum)) => {
+                self.acquire.fetch(address, checksum).map(|got| (got.digest, got.size, Content::Stored(got.stored)))
+            }
+            (Origin::Url(_), None) => {
+                self.evaluation.add(without_checksum(&pending.span));
+                return None;
+            }
+            // Sensitive text is stored in the secrets layer instead.
+            (Origin::Secret(_), _) => return None,
+        };
+        let acquired = acquired.and_then(|(found, size, content)| match pending.checksum {
+            Some(wanted) if wanted != found => Err(AcquireError::Mismatch { found }),
+            _ => Ok((found, size, content)),
+        });
+        match acquired {
+            Ok(acquired) => Some(acquired),
+            Err(error) => {
+                self.evaluation.add(refused(pending, &error));
+                None
+            }
+        }
+    }
+
+    /// Returns the checksum from the manifest, or else from the lock file.
+    fn checksum_of(&self, pending: &Pending) -> Option<AssetDigest> {
+        pending.checksum.or_else(|| if let Origin::Url(address) = &pending.origin { self.acquire.pinned(address) } else { None })
+    }
+
+    /// Checks a source before anything is acquired: the address must be allowed and have a
+    /// checksum.
+    pub(super) fn check_pending(&self, pending: &Pending) -> Option<()> {
+        let Origin::Url(address) = &pending.origin else { return Some(()) };
+        let checksum = self.checksum_of(pending);
+        let refusal = match self.acquire.permits(address) {
+            Err(error) => refused(pending, &error),
+            Ok(()) if checksum.is_none() => without_checksum(&pending.span),
+            Ok(()) => return Some(()),
+        };
+        self.evaluation.add(refusal);
+        None
+    }
+}
+
+fn without_checksum(span: &SourceSpan) -> Diagnostic {
+    Diagnostic::error(span, "a file from a URL needs a checksum").label("missing checksum").hint(
+        "run `runtime fetch` to pin it in `runtime.lock`, or add `sha256:` and the 64 hex digits that `sha256sum` prints"
+            .to_owned(),
+    )
+}
+
+fn refused(pending: &Pending, error: &AcquireError) -> Diagnostic {
+    let span = &pending.span;
+    if let AcquireError::Mismatch { found } = error {
+        let summary = pending.checksum_error.clone().unwrap_or_else(|| error.to_string());
+        let hint = pending.checksum.is_none().then(|| "if the change is expected, run `runtime fetch --update`".to_owned());
+        return Diagnostic::error(span, summary).note(format!("the actual checksum is {found}")).hint(hint);
+    }
+    let summary = match &pending.origin {
+        Origin::Text(_) | Origin::Secret(_) => "cannot read the content".to_owned(),
+        Origin::Local(path) | Origin::Directory(path) => format!("cannot read the file `{path}`"),
+        // Omit the query, which may contain a token.
+        Origin::Url(address) => format!("cannot download `{}`", address.split(['?', '#']).next().unwrap_or_default()),
+    };
+    Diagnostic::error(span, summary).label(error.to_string()).hint(error.hint())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn asset(sensitive: bool) -> Asset {
+        Asset { size: 1, sensitive, content: Content::Bytes(Arc::from(*b"x")) }
+    }
+
+    #[test]
+    fn shared_asset_keeps_highest_sensitivity() {
+        let assets = Assets::default();
+        let (one, other) = (AssetDigest::of(b"x"), AssetDigest::of(b"y"));
+        for (digest, sensitive) in [(one, false), (one, true), (one, false), (other, false)] {
+            assets.add(digest, asset(sensitive));
+        }
+        let found: Vec<_> = assets.into_map().into_iter().map(|(digest, asset)| (digest, asset.sensitive)).collect();
+        assert_eq!(found.len(), 2);
+        assert!(found.contains(&(one, true)) && found.contains(&(other, false)));
+    }
+}

@@ -1,0 +1,389 @@
+//! Attributes of one declaration, as its module reads them. The marks of every value that is read
+//! apply to the result, regardless of what the module does with the value.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use runtime_engine::{Child, ParameterError, Parameters};
+use runtime_language::diagnostic::Diagnostic;
+use runtime_language::evaluate::{has_controller_secret, selects_secret};
+use runtime_language::slots::{RevealError, SlotPath, SlotValues};
+use runtime_language::value::{Data, FileUse, Marks, Taint, Value, ValueError};
+use runtime_language::{address_hint, slots};
+use runtime_model::attribute_path::AttributePath;
+use runtime_model::description::{Attribute, AttributeType, BlockKind, holds_reserved_key};
+use runtime_model::expression::{Expression, Kind, MAX_EXPRESSION_DEPTH, SourceSpan};
+use runtime_model::ids::{ResourceId, SecretSlot};
+use runtime_model::secret::{SecretValue, Secrets};
+use serde_json::Value as Json;
+
+use super::Compiler;
+use super::exports::Scope;
+use super::origins::Origins;
+use crate::manifest::{Declaration, EvaluationStack, Part};
+
+/// Attribute by which a resource declares its content as sensitive.
+const SENSITIVE: &str = "sensitive";
+
+/// Attributes of a declaration or of one of its child blocks. Each is evaluated when it is read.
+pub(super) struct DeclaredAttributes {
+    scope: Scope,
+    id: ResourceId,
+    part: Part,
+    stack: EvaluationStack,
+    reads: Rc<Reads>,
+}
+
+/// Record of all reads in one declaration, including its child blocks.
+#[derive(Default)]
+struct Reads {
+    marks: RefCell<Marks>,
+    /// Resources that the values came from, each with the attribute that reads it.
+    origins: RefCell<Origins>,
+    /// First attribute that was read and is known only on the node.
+    deferred: RefCell<Option<(Part, String)>>,
+    failed: Cell<bool>,
+    /// Sensitive values that the module received as slots.
+    slots: RefCell<SlotValues>,
+}
+
+impl DeclaredAttributes {
+    /// Creates a reader for the declaration's own attributes.
+    pub(super) fn new(scope: Scope, id: ResourceId, stack: EvaluationStack) -> Rc<Self> {
+        Rc::new(Self { scope, id, part: Part::Own, stack, reads: Rc::default() })
+    }
+
+    /// Returns a reader for another part of the declaration. Both share one record.
+    pub(super) fn of(&self, part: Part) -> Rc<Self> {
+        let (scope, id, stack) = (self.scope.clone(), self.id.clone(), self.stack.clone());
+        Rc::new(Self { scope, id, part, stack, reads: Rc::clone(&self.reads) })
+    }
+
+    /// Returns the marks of everything that was read.
+    pub(super) fn marks(&self) -> Marks {
+        self.reads.marks.borrow().clone()
+    }
+
+    /// Returns the resources from which something was read.
+    pub(super) fn origins(&self) -> Origins {
+        self.reads.origins.borrow().clone()
+    }
+
+    /// Returns the first attribute that is known only on the node. `None` if a read failed.
+    pub(super) fn deferred(&self) -> Option<(Part, String)> {
+        self.reads.deferred.borrow().clone().filter(|_| !self.has_failed())
+    }
+
+    /// Returns true if a read failed. Its error is already reported.
+    pub(super) fn has_failed(&self) -> bool {
+        self.reads.failed.get()
+    }
+
+    /// Returns the value and position of an attribute by canonical name. `None` if it is not set.
+    pub(super) fn value(&self, name: &str) -> Result<Option<(Value, SourceSpan)>, ParameterError> {
+        let compiler = &self.scope.0;
+        let Some(spelling) = compiler.declared.get(&self.id).and_then(|declared| declared.spelling(self.part, name)) else {
+            return Ok(None);
+        };
+        let evaluated = compiler.evaluation.attribute(&self.id, self.part, spelling, &self.stack, &self.scope);
+        let value = evaluated.map_err(|_| self.fail())?.ok_or(ParameterError::Unknown)?;
+        let attribute = self.descriptor(name)?;
+        let span = compiler.span_of(&self.id, self.part, name);
+        let value = self.with_addresses(attribute, value, &span)?.converted_for(attribute);
+        let mut marks = value.marks();
+        if attribute.sensitive {
+            marks.join(&Marks::sensitive());
+        }
+        self.note(&marks, name);
+        // A module decides on texts, alone or in an object. It gets only their slots.
+        let has_texts = matches!(attribute.attribute_type, AttributeType::String | AttributeType::Any);
+        if (attribute.source || attribute.checksum_of.is_some() || (attribute.identity && !has_texts))
+            && marks.is_sensitive()
+            && value.is_known()
+        {
+            return Err(self.refuse(marks.explain(plain_only(attribute, &span))));
+        }
+        self.check_selection(attribute, &value, &span).map_err(|message| self.refuse(*message))?;
+        Ok(Some((value, span)))
+    }
+
+    /// Checks that the facts of a host select no file that they must not.
+    fn check_selection(&self, attribute: &Attribute, value: &Value, span: &SourceSpan) -> Result<(), Box<Diagnostic>> {
+        let marks = value.marks();
+        if let (true, Data::Text(path)) = (attribute.source, value.data()) {
+            self.scope.0.evaluation.check_path(path, marks.taint(), span)?;
+        }
+        let is_selected = marks.file() == FileUse::Selected || (attribute.source && marks.taint() != Taint::None);
+        let is_declared_sensitive = || {
+            let flag = (attribute.name != SENSITIVE).then(|| self.of(Part::Own).value(SENSITIVE));
+            matches!(flag, Some(Ok(Some((flag, _)))) if *flag.data() != Data::Bool(false))
+        };
+        let becomes_secret = (is_selected || marks.is_selected()) && (attribute.sensitive || is_declared_sensitive());
+        if becomes_secret || (is_selected && has_controller_secret(value, span)) {
+            return Err(Box::new(selects_secret(span)));
+        }
+        Ok(())
+    }
+
+    /// Converts resources in a value to their addresses. Reports an error if the attribute does
+    /// not accept them.
+    fn with_addresses(&self, attribute: &Attribute, value: Value, span: &SourceSpan) -> Result<Value, ParameterError> {
+        if attribute.attribute_type.holds_addresses() {
+            let is_list = attribute.attribute_type == AttributeType::List(Box::new(AttributeType::Resource));
+            let value =
+                if is_list && matches!(value.data(), Data::List(_) | Data::Object(_)) { flat_list(&value) } else { Ok(value) };
+            return value
+                .and_then(|value| value.with_addresses())
+                .map_err(|error| self.refuse(Diagnostic::error(span, error.to_string())));
+        }
+        match value.resources().first() {
+            None => Ok(value),
+            Some(id) => Err(self.refuse(no_value(id, span))),
+        }
+    }
+
+    /// Records the origins of an attribute's value.
+    fn note(&self, marks: &Marks, name: &str) {
+        self.reads.marks.borrow_mut().join(marks);
+        self.reads.origins.borrow_mut().note(marks, &self.scope.0.name_place_of(&self.id, self.part, name));
+    }
+
+    /// Returns the error for an attribute that identifies the object and is sensitive.
+    pub(super) fn sensitive_identity(&self, name: &str) -> Option<Diagnostic> {
+        let attribute = self.descriptor(name).ok().filter(|attribute| attribute.identity)?;
+        let (value, span) = self.value(name).ok()??;
+        let message = plain_only(attribute, &span);
+        let hint = "use a value without secrets; secrets are allowed in content and in attributes that accept them";
+        value
+            .marks()
+            .is_sensitive()
+            .then(|| value.marks().explain(if value.is_known() { message } else { message.hint(hint.to_owned()) }))
+    }
+
+    /// Returns the first output that the attribute depends on, as `TYPE.NAME.OUTPUT`.
+    pub(super) fn output_of(&self, name: &str) -> Option<String> {
+        let (value, span) = self.value(name).ok()??;
+        let deferred = value.to_expression(&span);
+        let mut found = None;
+        deferred.walk(&mut |part| match &part.kind {
+            Kind::Export { resource, attribute } if found.is_none() && self.is_output(resource, attribute) => {
+                found = Some(format!("{resource}.{attribute}"));
+            }
+            _ => {}
+        });
+        found
+    }
+
+    fn is_output(&self, resource: &ResourceId, name: &str) -> bool {
+        self.scope.0.modules.get(&resource.type_name).is_some_and(|module| module.description().output(name).is_some())
+    }
+
+    /// Returns the sensitive value behind a slot that the module received.
+    pub(super) fn slot_value(&self, slot: &SecretSlot) -> Option<SecretValue> {
+        self.reads.slots.borrow().get(slot)?.json().map(|json| SecretValue::of(&json))
+    }
+
+    /// Converts JSON from a module to a value, and replaces slots by their sensitive values.
+    pub(super) fn reveal(&self, json: &Json) -> Result<Value, RevealError> {
+        slots::reveal(json, &self.reads.slots.borrow())
+    }
+
+    /// Returns the expression of an attribute for the node to evaluate. Its sensitive values go
+    /// into the bundle.
+    pub(super) fn deferred_value(&self, name: &str, value: &Value, span: &SourceSpan) -> Result<Expression, ParameterError> {
+        let mut secrets = Secrets::new();
+        let expression = slots::travelling(value, self.descriptor(name)?.sensitive, span);
+        let expression = slots::extract(expression, &self.slot_path(name), &mut secrets);
+        let expression = expression.map_err(|_| self.refuse(too_long(name, span)))?;
+        if expression.depth() > MAX_EXPRESSION_DEPTH {
+            return Err(self.refuse(Diagnostic::error(span, ValueError::ExpressionTooDeep.to_string())));
+        }
+        self.reads.origins.borrow_mut().note_deferred(&expression, span);
+        self.scope.0.secrets().extend(secrets);
+        Ok(expression)
+    }
+
+    fn slot_path(&self, name: &str) -> SlotPath {
+        SlotPath::attribute(&self.id, &self.declaration().path(self.part, name))
+    }
+
+    /// Returns the value at an attribute path.
+    pub(super) fn read_path(&self, path: &str) -> Result<Option<Json>, ParameterError> {
+        let path: AttributePath = path.parse().map_err(|_| ParameterError::Unknown)?;
+        let part = self.declaration().part(&path).ok_or(ParameterError::Unknown)?;
+        self.of(part).read(path.name.as_deref().ok_or(ParameterError::Unknown)?)
+    }
+
+    fn declaration(&self) -> &Declaration {
+        self.scope.0.declaration(&self.id)
+    }
+
+    /// Returns the descriptors of the attributes in this part.
+    pub(super) fn descriptors(&self) -> Result<&[Attribute], ParameterError> {
+        let described = self.scope.0.described.get(&self.id.type_name).ok_or(ParameterError::Failed)?;
+        let block = match self.part {
+            Part::Own => None,
+            Part::Block(index) => self.declaration().blocks.get(index).map(|block| block.name.as_str()),
+        };
+        Ok(described.attributes_of(block))
+    }
+
+    fn descriptor(&self, name: &str) -> Result<&Attribute, ParameterError> {
+        self.descriptors()?.iter().find(|attribute| attribute.name == name).ok_or(ParameterError::Unknown)
+    }
+
+    /// Checks that the resource addresses in a value are declared, and records them. The
+    /// declaration is applied after each resource that it names.
+    fn note_addresses(&self, attribute: &Attribute, json: &Json, span: &SourceSpan) -> Result<(), ParameterError> {
+        for text in attribute.attribute_type.addresses(json) {
+            // The type guarantees a valid address. Do not quote the value, which may be secret.
+            let id: ResourceId = text.parse().map_err(|_| ParameterError::Unknown)?;
+            let message = if id == self.id {
+                Diagnostic::error(span, format!("`{}` refers to itself in `{}`", self.id, attribute.name))
+            } else if self.scope.0.manifest().resource(&id).is_none() {
+                Diagnostic::error(span, format!("`{}` refers to a resource that is not declared", attribute.name))
+                    .hint("write the address without quotes: `TYPE.NAME`".to_owned())
+            } else {
+                self.note(&Marks::resource(&id), &attribute.name);
+                continue;
+            };
+            return Err(self.refuse(message));
+        }
+        Ok(())
+    }
+
+    fn fail(&self) -> ParameterError {
+        self.reads.failed.set(true);
+        ParameterError::Failed
+    }
+
+    fn refuse(&self, message: Diagnostic) -> ParameterError {
+        self.scope.0.evaluation.add(message.within(Some(&self.id)));
+        self.fail()
+    }
+}
+
+/// Returns the error for a resource where a value is expected.
+pub(super) fn no_value(id: &ResourceId, span: &SourceSpan) -> Diagnostic {
+    Diagnostic::error(span, format!("the resource `{id}` is not a value")).hint(address_hint(id))
+}
+
+/// Returns one list of all items, so that a resource with `for_each` stands for its instances.
+fn flat_list(value: &Value) -> Result<Value, ValueError> {
+    fn items(value: &Value) -> Vec<Value> {
+        match value.data() {
+            Data::List(list) => list.iter().flat_map(items).collect(),
+            Data::Object(members) => members.values().flat_map(items).collect(),
+            _ => vec![value.clone()],
+        }
+    }
+    Ok(Value::list(items(value))?.marked(value.own_marks()))
+}
+
+/// Returns the error for a sensitive value in an attribute that is visible in claims or file
+/// names.
+fn plain_only(attribute: &Attribute, span: &SourceSpan) -> Diagnostic {
+    let why = if attribute.identity { "it identifies the managed object" } else { "it identifies a file for the bundle" };
+    Diagnostic::error(span, format!("`{}` cannot be sensitive: {why}", attribute.name))
+        .label("sensitive")
+        .hint("if the value is not secret, use `nonsensitive()`".to_owned())
+}
+
+fn too_long(name: &str, span: &SourceSpan) -> Diagnostic {
+    let summary = format!("a sensitive part of `{name}` is nested too deep, or its keys are too long");
+    Diagnostic::error(span, summary).hint("mark the whole value as sensitive with `sensitive()`".to_owned())
+}
+
+impl Parameters for DeclaredAttributes {
+    fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
+        let attribute = self.descriptor(name)?;
+        let Some((value, span)) = self.value(name)? else { return Ok(None) };
+        let Some(json) = value.json() else {
+            self.reads.deferred.borrow_mut().get_or_insert_with(|| (self.part, name.to_owned()));
+            return Err(ParameterError::Deferred);
+        };
+        if holds_reserved_key(&json) {
+            return Err(self.refuse(Diagnostic::error(&span, "the key `$secret` is reserved").label("in this value")));
+        }
+        let checked = attribute.check(json);
+        let checked = checked.map_err(|mismatch| self.refuse(Diagnostic::error(&span, mismatch.to_string())))?;
+        let Some(json) = checked else { return Ok(None) };
+        self.note_addresses(attribute, &json, &span)?;
+        // The checks need the real value. The module receives slots instead of sensitive parts.
+        let concealed = slots::conceal(&value, attribute.sensitive, &self.slot_path(name), &mut self.reads.slots.borrow_mut());
+        concealed.map_err(|_| self.refuse(too_long(name, &span)))
+    }
+
+    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+        let module = self.scope.0.modules.get(&self.id.type_name).ok_or(ParameterError::Failed)?;
+        let described = module.description().block(block).filter(|_| self.part == Part::Own).ok_or(ParameterError::Unknown)?;
+        let children = self.declaration().blocks_named(block).map(|(part, given)| Child {
+            label: given.labels.first().map(|(label, _)| label.clone()).filter(|_| described.kind == BlockKind::Labelled),
+            parameters: self.of(part),
+        });
+        Ok(children.collect())
+    }
+}
+
+/// Attributes for the claims of a resource. Sensitive parts are slots, even those that only the node knows.
+pub(super) struct Outlined(pub(super) Rc<DeclaredAttributes>);
+
+impl Parameters for Outlined {
+    fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
+        let deferred = self.0.value(name)?.filter(|(value, _)| !value.is_known());
+        match deferred.and_then(|(value, span)| slots::outline(&slots::travelling(&value, false, &span))) {
+            Some(json) => Ok(Some(json)),
+            None => self.0.read(name),
+        }
+    }
+
+    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+        self.0.children(block)
+    }
+}
+
+impl Compiler {
+    pub(super) fn attributes(self: &Arc<Self>, declaration: &Declaration) -> Rc<DeclaredAttributes> {
+        DeclaredAttributes::new(Scope(Arc::clone(self)), declaration.id.clone(), EvaluationStack::default())
+    }
+
+    /// Returns the position of an attribute's value by canonical name, or of the whole part if it
+    /// is not set.
+    pub(super) fn span_of(&self, id: &ResourceId, part: Part, name: &str) -> SourceSpan {
+        let declaration = self.declaration(id);
+        let spelling = self.declared.get(id).and_then(|declared| declared.spelling(part, name)).unwrap_or(name);
+        let given = declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
+        given.map_or_else(|| declaration.span_of(part).clone(), |given| given.value.span.clone())
+    }
+
+    /// Returns the position of an attribute's name by canonical name, or of the whole part if it
+    /// is not set.
+    fn name_place_of(&self, id: &ResourceId, part: Part, name: &str) -> SourceSpan {
+        let declaration = self.declaration(id);
+        let spelling = self.declared.get(id).and_then(|declared| declared.spelling(part, name)).unwrap_or(name);
+        let given = declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
+        given.map_or_else(|| declaration.span_of(part).clone(), |given| given.name_span.clone())
+    }
+
+    /// Returns the position for an attribute path from a module, or of the declaration if the path
+    /// is invalid.
+    pub(super) fn span_at(&self, declaration: &Declaration, path: &str) -> SourceSpan {
+        let found = path.parse::<AttributePath>().ok().and_then(|path| Some((declaration.part(&path)?, path)));
+        match found {
+            Some((part, AttributePath { name: Some(name), .. })) => self.span_of(&declaration.id, part, &name),
+            Some((part, AttributePath { name: None, .. })) => declaration.span_of(part).clone(),
+            None => declaration.span.clone(),
+        }
+    }
+
+    /// Reads all attributes of a declaration that already has errors, to report all other errors
+    /// too.
+    pub(super) fn examine(&self, attributes: &DeclaredAttributes) {
+        let Some(declared) = self.declared.get(&attributes.id) else { return };
+        for (part, name) in declared.given() {
+            // Only the reported errors matter, not the values.
+            drop(attributes.of(part).read(name));
+        }
+    }
+}

@@ -1,0 +1,110 @@
+//! Prepares declarations that the node compiles. The catalog stores their attributes as
+//! expressions, and the bundle includes the files that they name.
+
+use std::collections::BTreeMap;
+
+use runtime_engine::{Module, Parameters as _};
+use runtime_language::diagnostic::Diagnostic;
+use runtime_model::catalog::{DeferredBlock, State};
+use runtime_model::description::{Attribute, BlockKind};
+use runtime_model::digest::AssetDigest;
+use runtime_model::expression::{Expression, SourceSpan};
+use serde_json::Value as Json;
+
+use super::assets::{Origin, Pending};
+use super::attributes::DeclaredAttributes;
+use super::compilation::{Compilation, NotCompiled};
+use crate::manifest::Part;
+use crate::sources::is_address;
+
+impl Compilation<'_> {
+    /// Returns the declaration as expressions for the node.
+    pub(super) fn deferred_state(&mut self, module: &Module) -> Result<State, NotCompiled> {
+        let attributes = self.deferred_attributes(Part::Own)?;
+        let mut blocks = Vec::new();
+        for (index, block) in self.declaration.blocks.iter().enumerate() {
+            // All other blocks are options of a provider.
+            let Some(known) = module.description().block(&block.name) else { continue };
+            let label = block.labels.first().map(|(label, _)| label.clone()).filter(|_| known.kind == BlockKind::Labelled);
+            let attributes = self.deferred_attributes(Part::Block(index))?;
+            blocks.push(DeferredBlock { name: block.name.clone(), label, attributes });
+        }
+        Ok(State::Deferred { attributes, sources: BTreeMap::new(), blocks })
+    }
+
+    /// Returns the attributes of one part as expressions for the node. Adds their files to the
+    /// pending assets.
+    pub(super) fn deferred_attributes(&mut self, part: Part) -> Result<BTreeMap<String, Expression>, NotCompiled> {
+        let attributes = self.attributes.of(part);
+        let known = attributes.descriptors().map_err(|_| NotCompiled::Reported)?;
+        let mut deferred = BTreeMap::new();
+        for attribute in known {
+            let Ok(Some((value, span))) = attributes.value(&attribute.name) else { continue };
+            let Ok(expression) = attributes.deferred_value(&attribute.name, &value, &span) else { continue };
+            deferred.insert(attribute.name.clone(), expression);
+            if !value.is_known() {
+                if attribute.source {
+                    self.needs_value(&attributes, part, &attribute.name, "it identifies a file for the bundle")?;
+                }
+                continue;
+            }
+            // Check known values now, as far as possible without the module.
+            let value = attributes.read(&attribute.name).map_err(|_| NotCompiled::Reported)?;
+            if let (true, Some(Json::String(text))) = (attribute.source, value) {
+                let checksum = self.checksum_of(&attributes, part, known, &attribute.name)?;
+                self.pending.push(self.source(part, &attribute.name, text, checksum, span)?);
+            }
+        }
+        if self.attributes.has_failed() { Err(NotCompiled::Reported) } else { Ok(deferred) }
+    }
+
+    fn needs_value(&self, attributes: &DeclaredAttributes, part: Part, name: &str, why: &str) -> Result<(), NotCompiled> {
+        self.compiler.evaluation.add(self.compiler.waits(attributes, self.declaration, part, name, why));
+        Err(NotCompiled::Reported)
+    }
+
+    /// Returns the declared checksum for the attribute `source`.
+    fn checksum_of(
+        &self,
+        attributes: &DeclaredAttributes,
+        part: Part,
+        known: &[Attribute],
+        source: &str,
+    ) -> Result<Option<AssetDigest>, NotCompiled> {
+        let checksum = known.iter().find(|attribute| attribute.checksum_of.as_deref() == Some(source));
+        let Some(Attribute { name, .. }) = checksum else { return Ok(None) };
+        let value = attributes.value(name).map_err(|_| NotCompiled::Reported)?;
+        let Some((value, span)) = value else { return Ok(None) };
+        if !value.is_known() {
+            self.needs_value(attributes, part, name, "it is the checksum of a file for the bundle")?;
+        }
+        let Some(value) = attributes.read(name).map_err(|_| NotCompiled::Reported)? else { return Ok(None) };
+        let digest = value.as_str().and_then(|text| text.parse().ok());
+        if digest.is_none() {
+            let message = Diagnostic::error(&span, "invalid checksum");
+            let hint = "write `sha256:` and 64 lower-case hex digits".to_owned();
+            self.compiler.evaluation.add(message.hint(hint));
+            return Err(NotCompiled::Reported);
+        }
+        Ok(digest)
+    }
+
+    /// Returns the pending asset for an attribute that names a file or address.
+    fn source(
+        &self,
+        part: Part,
+        name: &str,
+        text: String,
+        checksum: Option<AssetDigest>,
+        span: SourceSpan,
+    ) -> Result<Pending, NotCompiled> {
+        let name = match self.provider {
+            Some(_) => name.to_owned(),
+            None => self.declaration.path(part, name).to_string(),
+        };
+        let origin = if is_address(&text) { Origin::Url(text) } else { self.local(&text, &span)? };
+        let pending = Pending { name, origin, checksum, checksum_error: None, span };
+        self.compiler.check_pending(&pending).ok_or(NotCompiled::Reported)?;
+        Ok(pending)
+    }
+}

@@ -1,0 +1,193 @@
+//! Checks the dependencies and claims of the whole catalog.
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+
+use host_access::PATH;
+use host_access::text::escape;
+use runtime_engine::declaration::relations::{Edges, RelationError, Relations, WaysOut};
+use runtime_language::diagnostic::Diagnostic;
+use runtime_model::catalog::{Claim, Edge, EdgeReason, Source, State};
+use runtime_model::expression::SourceSpan;
+use runtime_model::ids::ResourceId;
+use runtime_model::properties::Properties;
+
+use super::resource::CompiledResource;
+use super::{Compiler, graph, overlaps};
+use crate::manifest::Declaration;
+
+impl Compiler {
+    /// Returns all edges, sorted: declared ones, references, and those that modules derive. Also
+    /// returns the modules' advice for avoiding derived edges.
+    pub(super) fn edges(&self, built: &[CompiledResource], declared: Vec<Edge>) -> (Vec<Edge>, WaysOut) {
+        let mut edges = self.derived(built);
+        declared.into_iter().for_each(|edge| edges.add(edge));
+        let ways_out = edges.ways_out().clone();
+        (edges.into_sorted(), ways_out)
+    }
+
+    /// Returns the edges from `meta` blocks and references. `built` has all resources of the manifest.
+    pub(super) fn declared_edges(&self, built: &[CompiledResource]) -> Vec<Edge> {
+        let (mut edges, deaf) = (Vec::new(), without_refresh(built));
+        let mut add = |prerequisite: &ResourceId, dependent: &ResourceId, reason, span| {
+            let (prerequisite, dependent) = (prerequisite.clone(), dependent.clone());
+            edges.push(Edge { prerequisite, dependent, reason, source: Source::from(span) });
+        };
+        for (built, declaration) in built.iter().zip(&self.manifest().resources) {
+            let id = &built.resource.id;
+            let others = built.origins.iter().filter(|(read, _)| *read != id);
+            others.for_each(|(read, span)| add(read, id, EdgeReason::Reference, span));
+            declaration.meta.require.iter().for_each(|(other, span)| add(other, id, EdgeReason::Require, span));
+            declaration.meta.subscribe.iter().for_each(|(other, span)| add(other, id, EdgeReason::Subscribe, span));
+            declaration.meta.notify.iter().for_each(|(other, span)| add(id, other, EdgeReason::Notify, span));
+            declaration.meta.before.iter().for_each(|(other, span)| add(id, other, EdgeReason::Before, span));
+            for (other, span) in &declaration.meta.notify_role {
+                add(id, other, if deaf.contains(other) { EdgeReason::Before } else { EdgeReason::Notify }, span);
+            }
+            for (other, span) in &declaration.meta.subscribe_role {
+                add(other, id, if deaf.contains(id) { EdgeReason::Require } else { EdgeReason::Subscribe }, span);
+            }
+        }
+        edges
+    }
+
+    /// Reports resources that act only on refresh, if no other resource refreshes them. Deferred
+    /// resources are not checked.
+    pub(super) fn check_refreshed(&self, built: &[CompiledResource], edges: &[Edge]) {
+        for built in built.iter().filter(|built| built.only_refreshed) {
+            let id = &built.resource.id;
+            if !edges.iter().any(|edge| edge.dependent == *id && edge.reason.is_subscription()) {
+                let message = format!("`{id}` acts only on refresh, but no resource refreshes it");
+                let hint = "set `subscribe` in its `meta` block, or `notify` in the `meta` block of another resource".to_owned();
+                self.evaluation.add(Diagnostic::error(&self.declaration(id).span, message).hint(hint));
+            }
+        }
+    }
+
+    /// Reports subscribers that do not support refresh. The node checks deferred resources.
+    pub(super) fn check_subscriptions(&self, built: &[CompiledResource]) {
+        let deaf = without_refresh(built);
+        let tell = |subscriber: &ResourceId, span: &SourceSpan| {
+            let error = Diagnostic::error(span, format!("`{subscriber}` does not support refresh"));
+            let error = error.label("requires a refresh");
+            let hint = "to order the resources without a refresh, use `require` or `before`".to_owned();
+            self.evaluation.add(error.hint(hint));
+        };
+        for declaration in &self.manifest().resources {
+            if let Some((_, span)) = declaration.meta.subscribe.first().filter(|_| deaf.contains(&declaration.id)) {
+                tell(&declaration.id, span);
+            }
+            declaration.meta.notify.iter().filter(|(other, _)| deaf.contains(other)).for_each(|(other, span)| tell(other, span));
+        }
+    }
+
+    /// Checks that modules derive the same edges from final states as from drafts.
+    pub(super) fn check_final_edges(&self, built: &[CompiledResource], edges: &[Edge]) {
+        let drafted: BTreeSet<Edge> = edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
+        let settled: BTreeSet<Edge> = self.derived(built).into_sorted().into_iter().collect();
+        if let Some(edge) = drafted.symmetric_difference(&settled).next() {
+            let what = format!("orders `{}` and `{}` by the content of an asset", edge.prerequisite, edge.dependent);
+            self.report_broken_module(&edge.dependent.type_name, self.declaration(&edge.dependent), &what);
+        }
+    }
+
+    fn derived(&self, built: &[CompiledResource]) -> Edges {
+        let relations = Relations::new(built.iter().map(|built| &built.resource));
+        let modules = &self.modules;
+        let (edges, errors) = relations.derive(|id| &modules[&id.type_name]);
+        for error in errors {
+            let declaration = self.declaration(error.deriving());
+            match error {
+                RelationError::Definition { source, .. } => self.report_definition_error(declaration, None, source),
+                error => self.evaluation.add(self.fabricated(declaration, &error)),
+            }
+        }
+        edges
+    }
+
+    /// Returns the error for an invalid derived edge, with the positions of both ends.
+    fn fabricated(&self, declaration: &Declaration, error: &RelationError) -> Diagnostic {
+        let message = Diagnostic::error(&declaration.span, error.to_string()).label("derived for this resource");
+        let ends = match error {
+            RelationError::UnknownEnd { prerequisite, dependent, .. } | RelationError::Action { prerequisite, dependent, .. } => {
+                [Some(prerequisite), Some(dependent)]
+            }
+            RelationError::Definition { .. } => [None, None],
+        };
+        let others = ends.into_iter().flatten().filter(|end| **end != declaration.id);
+        let others = others.filter_map(|end| self.manifest().resource(end));
+        let message = others.fold(message, |message, other| message.related(&other.span, "the other resource"));
+        message.note("this is a bug in the module, not in the manifest")
+    }
+
+    /// Returns the indices of resources in an order that respects `edges`. `None` if there is a
+    /// cycle, which is reported.
+    pub(super) fn order(&self, built: &[CompiledResource], edges: &[Edge], ways_out: &WaysOut) -> Option<Vec<usize>> {
+        let ids: Vec<ResourceId> = built.iter().map(|built| built.resource.id.clone()).collect();
+        match graph::order(&ids, edges) {
+            Ok(order) => Some(order),
+            Err(cycles) => {
+                cycles.iter().for_each(|cycle| self.evaluation.add(self.circle(cycle, ways_out)));
+                None
+            }
+        }
+    }
+
+    fn circle(&self, cycle: &graph::Cycle, ways_out: &WaysOut) -> Diagnostic {
+        let (first, _) = &cycle.steps[0];
+        let mut message =
+            Diagnostic::error(&self.declaration(first).span, "dependency cycle between resources").note(cycle.display());
+        let ends = cycle.steps.iter().zip(cycle.steps.iter().cycle().skip(1));
+        for (edge, (after, _)) in ends.map(|((_, edge), next)| (edge, next)) {
+            let Edge { prerequisite, reason, source, .. } = edge;
+            message = message.note(format!("`{prerequisite}` is applied before `{after}`: {reason} ({source})"));
+        }
+        let key = |edge: &Edge| (edge.prerequisite.clone(), edge.dependent.clone(), edge.reason.clone());
+        let mut ways: Vec<&str> =
+            cycle.steps.iter().filter_map(|(_, edge)| ways_out.get(&key(edge))).map(String::as_str).collect();
+        ways.dedup();
+        message.hint((!ways.is_empty()).then(|| ways.join("; or ")))
+    }
+
+    /// Reports resources that claim the same object.
+    pub(super) fn check_overlaps(&self, built: &[CompiledResource]) {
+        let claims = built.iter().enumerate().flat_map(|(index, built)| built.resource.all_claims().map(move |c| (index, c)));
+        let cached: Vec<OnceCell<Properties>> = built.iter().map(|_| OnceCell::new()).collect();
+        let properties = |index: usize| cached[index].get_or_init(|| Properties::of(&built[index].resource));
+        let conflict = |(index, claim): (usize, &Claim), (other, earlier): (usize, &Claim)| {
+            if claim.overlaps(earlier) && !claim.leaves_room(earlier) && !claim.is_object_and_part(earlier) {
+                return Some(object(claim));
+            }
+            let is_same_path = claim.domain == PATH && claim.key == earlier.key;
+            let property = is_same_path.then(|| properties(index).contradiction(claim, properties(other), earlier))??;
+            Some(format!("{property} of `{}`", claim.key.display().trim_end_matches("/**")))
+        };
+        for (first, second, object) in overlaps::find(claims, conflict) {
+            let (first, second) = (self.declaration(&built[first].resource.id), self.declaration(&built[second].resource.id));
+            let summary = format!("`{}` and `{}` both manage the {object}", first.id, second.id);
+            let message = Diagnostic::error(&second.span, summary);
+            self.evaluation.add(match first.span == second.span {
+                true => {
+                    let name = if first.id.name.is_in_role() { "a variable of the role" } else { "`each.key`" };
+                    message.hint(format!("use {name} in the attribute that identifies the object"))
+                }
+                false => {
+                    let hint = (first.id.type_name == second.id.type_name)
+                        .then(|| "make both declarations equal, or remove one".to_owned());
+                    message.label("declared again").related(&first.span, "first declared here").hint(hint)
+                }
+            });
+        }
+    }
+}
+
+/// Returns the resources that do not support refresh. Deferred ones may support it.
+fn without_refresh(built: &[CompiledResource]) -> BTreeSet<&ResourceId> {
+    let is_deaf = |state: &State| matches!(state, State::Compiled { semantics, .. } if !semantics.accepts_refresh);
+    built.iter().map(|built| &built.resource).filter(|resource| is_deaf(&resource.state)).map(|resource| &resource.id).collect()
+}
+
+/// Describes the claimed object for messages: domain, key, and qualifier if it is not empty.
+fn object(Claim { domain, key, qualifier }: &Claim) -> String {
+    let (domain, qualifier) = (escape(domain), escape(qualifier));
+    if qualifier.is_empty() { format!("{domain} `{key}`") } else { format!("{domain} `{key}` ({qualifier})") }
+}

@@ -1,0 +1,111 @@
+//! Converts drafts to final states, once assets are acquired.
+//!
+//! A draft is compiled and validated with placeholders for assets. This allows checking claims,
+//! effects, edges and deadlines of the whole manifest before anything is acquired. Only the names
+//! of assets differ in the final state.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use runtime_engine::declaration::compile::{AssetNames, Options};
+use runtime_engine::{OneInstance, Validated};
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::catalog::{Footprint, ProviderOptions, State};
+use runtime_model::digest::AssetDigest;
+use serde_json::Value as Json;
+
+use super::Compiler;
+use super::assets::{Assets, Pending};
+use super::compilation::{Compilation, OptionsBlock};
+use super::resource::{CompiledResource, Draft};
+
+/// Converts a desired state to the canonical text in the catalog.
+pub(super) fn canonical(desired: &Json) -> CanonicalJson {
+    CanonicalJson::new(desired).expect("a state that a component returned or validated has a canonical form")
+}
+
+impl Draft {
+    pub(super) fn new(unassigned: Option<&Json>, pending: Vec<Pending>) -> Self {
+        Self { unassigned: unassigned.filter(|_| !pending.is_empty()).map(canonical), pending }
+    }
+
+    /// Returns true if the state has placeholders for assets.
+    pub(super) fn is_open(&self) -> bool {
+        self.pending.iter().any(Pending::is_open)
+    }
+}
+
+/// Returns the digests of files for a deferred resource.
+fn digests(names: AssetNames) -> BTreeMap<String, AssetDigest> {
+    names.into_iter().filter_map(|(name, asset)| Some((name, asset.digest()?))).collect()
+}
+
+impl Compiler {
+    /// Acquires the assets of a draft and makes it final. `None` if there are errors, which are
+    /// reported.
+    pub(super) fn finish(self: &Arc<Self>, mut draft: CompiledResource, assets: &Assets) -> Option<CompiledResource> {
+        let footprint = draft.resource.footprint();
+        let is_open = draft.draft.is_open();
+        let CompiledResource { resource, only_refreshed, draft: Draft { unassigned, pending }, .. } = &mut draft;
+        let mut is_changed = false;
+        match &mut resource.state {
+            State::Skipped => {}
+            State::Deferred { sources, .. } => *sources = digests(self.acquire(pending, false, assets)?),
+            State::Compiled { desired, semantics } => {
+                let names = self.acquire(pending, semantics.sensitive, assets)?;
+                if let Some(unassigned) = unassigned.take().filter(|_| is_open) {
+                    let (declaration, module) = (self.declaration(&resource.id), &self.modules[&resource.id.type_name]);
+                    let validated =
+                        Validated { footprint: footprint.clone(), semantics: semantics.clone(), only_refreshed: *only_refreshed };
+                    let compilation = Compilation::new(self, declaration, None);
+                    let (state, meaning) =
+                        compilation.finish(&OneInstance::new(module), &unassigned.json(), &names, validated).ok()?;
+                    let state = canonical(&state);
+                    is_changed = *desired != state;
+                    (*desired, *semantics) = (state, meaning);
+                }
+            }
+        }
+        self.finish_options(&mut draft, &footprint, is_changed, assets)?;
+        Some(draft)
+    }
+
+    /// Makes the provider options final: those that need assets, or all if the desired state
+    /// `is_changed`.
+    fn finish_options(
+        self: &Arc<Self>,
+        draft: &mut CompiledResource,
+        footprint: &Footprint,
+        is_changed: bool,
+        assets: &Assets,
+    ) -> Option<()> {
+        let Some(providers) = &mut draft.resource.providers else { return Some(()) };
+        let desired = draft.resource.state.desired().map(CanonicalJson::json);
+        let declaration = self.declaration(&draft.resource.id);
+        for (name, candidate) in &mut providers.candidates {
+            let own = &draft.options[name];
+            let Draft { unassigned, pending } = own;
+            if !is_changed && pending.is_empty() {
+                continue;
+            }
+            match candidate {
+                ProviderOptions::Refused { .. } => {}
+                ProviderOptions::Deferred { sources, .. } => *sources = digests(self.acquire(pending, false, assets)?),
+                ProviderOptions::Compiled { options, semantics, added } => {
+                    let names = self.acquire(pending, semantics.sensitive, assets)?;
+                    if !is_changed && !own.is_open() {
+                        continue;
+                    }
+                    let provider = &self.providers[&declaration.id.type_name][name];
+                    let part = declaration.blocks_named(name.as_str()).next().map(|(part, _)| part);
+                    let compilation = Compilation::new(self, declaration, Some(OptionsBlock { provider, part, is_named: true }));
+                    let definition = Options { provider, footprint, desired: desired.as_ref() };
+                    let unassigned = unassigned.as_ref().map_or_else(|| options.clone(), CanonicalJson::json);
+                    let validated = Validated { footprint: added.clone(), semantics: semantics.clone(), only_refreshed: false };
+                    (*options, *semantics) = compilation.finish(&definition, &unassigned, &names, validated).ok()?;
+                }
+            }
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,124 @@
+//! Topological order of resources. Where edges leave a choice, the order of the manifest is kept.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+
+use petgraph::algo::tarjan_scc;
+use petgraph::graph::{DiGraph, NodeIndex};
+use runtime_model::catalog::Edge;
+use runtime_model::ids::ResourceId;
+
+/// Resources that depend on each other in a circle.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Cycle {
+    /// Each resource, with the edge to the next one. The last edge leads to the first resource.
+    pub(super) steps: Vec<(ResourceId, Edge)>,
+}
+
+/// Returns the indices of `ids` in an order that respects `edges`. Where they leave a choice,
+/// keeps the order of `ids`.
+///
+/// All edges must be between members of `ids`.
+///
+/// # Errors
+/// Returns one cycle for each group of resources that depend on each other.
+pub(super) fn order(ids: &[ResourceId], edges: &[Edge]) -> Result<Vec<usize>, Vec<Cycle>> {
+    let indices: BTreeMap<&ResourceId, usize> = ids.iter().enumerate().map(|(index, id)| (id, index)).collect();
+    let mut after: Vec<BTreeSet<usize>> = vec![BTreeSet::new(); ids.len()];
+    let mut waiting = vec![0_usize; ids.len()];
+    for edge in edges {
+        let (from, to) = (indices[&edge.prerequisite], indices[&edge.dependent]);
+        if after[from].insert(to) {
+            waiting[to] += 1;
+        }
+    }
+    let mut ready: BinaryHeap<Reverse<usize>> = (0..ids.len()).filter(|index| waiting[*index] == 0).map(Reverse).collect();
+    let mut order = Vec::with_capacity(ids.len());
+    while let Some(Reverse(index)) = ready.pop() {
+        order.push(index);
+        for next in &after[index] {
+            waiting[*next] -= 1;
+            if waiting[*next] == 0 {
+                ready.push(Reverse(*next));
+            }
+        }
+    }
+    if order.len() == ids.len() { Ok(order) } else { Err(cycles(ids, edges)) }
+}
+
+fn cycles(ids: &[ResourceId], edges: &[Edge]) -> Vec<Cycle> {
+    let mut graph = DiGraph::<(), ()>::new();
+    let nodes: BTreeMap<&ResourceId, NodeIndex> = ids.iter().map(|id| (id, graph.add_node(()))).collect();
+    for edge in edges {
+        graph.add_edge(nodes[&edge.prerequisite], nodes[&edge.dependent], ());
+    }
+    let knots = tarjan_scc(&graph).into_iter().map(|knot| knot.iter().map(|node| &ids[node.index()]).collect::<BTreeSet<_>>());
+    let mut found: Vec<Cycle> = knots.filter_map(|knot| circle_in(&knot, edges)).collect();
+    found.sort_by(|left, right| left.steps[0].0.cmp(&right.steps[0].0));
+    found
+}
+
+/// Returns a cycle within a strongly connected component. `None` for a single resource without an
+/// edge to itself.
+fn circle_in(knot: &BTreeSet<&ResourceId>, edges: &[Edge]) -> Option<Cycle> {
+    let inner: Vec<&Edge> = edges.iter().filter(|e| knot.contains(&e.prerequisite) && knot.contains(&e.dependent)).collect();
+    let mut path: Vec<&Edge> = Vec::new();
+    let mut at: &ResourceId = knot.first()?;
+    loop {
+        let edge = inner.iter().find(|edge| edge.prerequisite == *at)?;
+        if let Some(start) = path.iter().position(|earlier| earlier.prerequisite == *at) {
+            let steps = path[start..].iter().map(|edge| (edge.prerequisite.clone(), Edge::clone(edge)));
+            return Some(Cycle { steps: steps.collect() });
+        }
+        path.push(edge);
+        at = &edge.dependent;
+    }
+}
+
+impl Cycle {
+    /// Formats the cycle: `file.a -> file.b -> file.a`.
+    pub(super) fn display(&self) -> String {
+        let names: Vec<String> = self.steps.iter().map(|(id, _)| id.to_string()).collect();
+        format!("{} -> {}", names.join(" -> "), names[0])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use runtime_model::catalog::{EdgeReason, Source};
+
+    use super::*;
+
+    fn id(name: &str) -> ResourceId {
+        format!("file.{name}").parse().unwrap()
+    }
+
+    fn ids(names: &[&str]) -> Vec<ResourceId> {
+        names.iter().map(|name| id(name)).collect()
+    }
+
+    fn edges(pairs: &[(&str, &str)]) -> Vec<Edge> {
+        let source = Source { file: "m".into(), line: 1, column: 1 };
+        let edge = |(a, b): &(&str, &str)| Edge {
+            prerequisite: id(a),
+            dependent: id(b),
+            reason: EdgeReason::Require,
+            source: source.clone(),
+        };
+        pairs.iter().map(edge).collect()
+    }
+
+    #[test]
+    fn order_keeps_manifest_order() {
+        assert_eq!(order(&ids(&["c", "b", "a"]), &edges(&[])), Ok(vec![0, 1, 2]));
+        assert_eq!(order(&ids(&["c", "b", "a"]), &edges(&[("a", "c")])), Ok(vec![1, 2, 0]));
+    }
+
+    #[test]
+    fn order_returns_every_cycle() {
+        let found =
+            order(&ids(&["a", "b", "c", "d", "e"]), &edges(&[("a", "b"), ("b", "c"), ("c", "a"), ("d", "d"), ("a", "e")]));
+        let told: Vec<String> = found.unwrap_err().iter().map(Cycle::display).collect();
+        assert_eq!(told, ["file.a -> file.b -> file.c -> file.a", "file.d -> file.d"]);
+    }
+}

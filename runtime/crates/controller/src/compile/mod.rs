@@ -1,0 +1,275 @@
+//! Compiles a manifest to a catalog.
+//!
+//! It calls the modules, but only functions that depend on data alone. The same manifest, inputs,
+//! files and modules give the same catalog on any machine. All errors are reported in one run,
+//! each at its position in the manifest.
+//!
+//! Declarations, claims and edges are checked first, on drafts. Sources are acquired only if there
+//! are no errors. The drafts are then compiled to their final states. Both steps use all processors.
+
+mod assets;
+mod attributes;
+mod compilation;
+mod declared;
+mod deferred;
+mod duplicates;
+mod edges;
+mod exports;
+mod finish;
+mod graph;
+mod messages;
+mod origins;
+mod overlaps;
+mod providers;
+mod resource;
+mod secrets;
+
+use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+pub use assets::{Asset, Content};
+use resource::CompiledResource;
+use runtime_engine::{Module, Provider, of_each_on_large_stacks};
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use runtime_model::catalog;
+use runtime_model::catalog::{CATALOG_VERSION, Catalog, LANGUAGE_VERSION};
+use runtime_model::description::Description;
+use runtime_model::digest::AssetDigest;
+use runtime_model::ids::{ProviderName, ResourceId, TypeName};
+use runtime_model::secret::Secrets;
+use serde_json::Value as Json;
+
+use super::manifest::{Declaration, Evaluation, Files, Inputs, Manifest};
+use super::sources::Acquire;
+
+/// Inputs of a compilation.
+pub struct Sources<'a> {
+    /// Values of variables.
+    pub inputs: &'a Inputs,
+    /// Facts of the target node. Without them, everything that reads facts is deferred to the
+    /// node.
+    pub facts: Option<&'a Json>,
+    /// Files that expressions can read.
+    pub files: Arc<dyn Files>,
+    /// Access to files and addresses for assets.
+    pub acquire: Arc<dyn Acquire>,
+    /// Available modules by resource type.
+    pub modules: &'a BTreeMap<TypeName, Module>,
+    /// Available providers by resource type.
+    pub providers: &'a Providers,
+}
+
+pub type Providers = BTreeMap<TypeName, BTreeMap<ProviderName, Provider>>;
+
+/// Result of a compilation.
+pub struct Compiled {
+    pub catalog: Catalog,
+    /// Content of the assets.
+    pub assets: BTreeMap<AssetDigest, Asset>,
+    /// Sensitive values that the catalog refers to.
+    pub secrets: Secrets,
+    pub warnings: Vec<Diagnostic>,
+}
+
+/// Compiles `manifest`. Runs modules on a separate thread with a large stack.
+///
+/// # Errors
+/// Returns all errors in the manifest.
+pub fn compile(manifest: Arc<Manifest>, sources: &Sources<'_>) -> Result<Compiled, Diagnostics> {
+    runtime_engine::on_large_stack(|| {
+        let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
+        let compiler = Arc::new(Compiler::new(evaluation, sources));
+        let compiled = compiler.run();
+        let diagnostics = compiler.evaluation.diagnostics();
+        match compiled {
+            Some(compiled) if !diagnostics.has_errors() => Ok(Compiled { warnings: diagnostics.list, ..compiled }),
+            _ => Err(diagnostics),
+        }
+    })
+}
+
+/// Returns the errors that can be found without the content of assets.
+///
+/// # Errors
+/// Same as [`compile`], for inputs that prevent all checks.
+pub fn check(manifest: Arc<Manifest>, sources: &Sources<'_>) -> Result<Diagnostics, Diagnostics> {
+    runtime_engine::on_large_stack(|| {
+        let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
+        let compiler = Arc::new(Compiler::new(evaluation, sources));
+        compiler.ordered();
+        Ok(compiler.evaluation.diagnostics())
+    })
+}
+
+/// Drafts of all resources.
+struct Ordered {
+    drafts: Vec<CompiledResource>,
+    edges: Vec<catalog::Edge>,
+    /// Indices of the drafts.
+    order: Vec<usize>,
+}
+
+/// Shared state of one compilation. The evaluation collects the messages.
+struct Compiler {
+    evaluation: Evaluation,
+    acquire: Arc<dyn Acquire>,
+    modules: BTreeMap<TypeName, Module>,
+    providers: Providers,
+    /// Description of each type, including the options blocks of its providers.
+    described: BTreeMap<TypeName, Description>,
+    declared: HashMap<ResourceId, Arc<declared::Declared>>,
+    /// Sensitive values that compiled resources refer to, collected so far.
+    secrets: Mutex<Secrets>,
+}
+
+impl Compiler {
+    fn new(evaluation: Evaluation, sources: &Sources<'_>) -> Self {
+        let modules = sources.modules.clone();
+        let providers = sources.providers.clone();
+        let described = modules.iter().map(|(name, module)| (name.clone(), with_options(module, providers.get(name)))).collect();
+        let declared = declared::all(&evaluation, &described, &providers);
+        let acquire = Arc::clone(&sources.acquire);
+        Self { evaluation, acquire, modules, providers, described, declared, secrets: Mutex::default() }
+    }
+
+    /// Compiles all resources to drafts, and orders them. Returns `None` after errors that make further
+    /// checks useless. They are reported.
+    fn ordered(self: &Arc<Self>) -> Option<Ordered> {
+        let scope = exports::Scope(Arc::clone(self));
+        self.evaluation.check_locals(&scope);
+        let declarations = &self.manifest().resources;
+        let mut built: Vec<Option<CompiledResource>> = declarations.iter().map(|_| None).collect();
+        // Exports are evaluated on demand, so the errors for cycles and long chains depend on the order.
+        for_each(
+            declarations.iter().zip(&mut built),
+            |(declaration, _)| self.evaluation.may_read_exports(declaration),
+            |(declaration, built)| *built = self.resource(declaration),
+        );
+        self.evaluation.free_attributes();
+        // Claims and edges of an incomplete catalog would cause misleading errors.
+        let built: Vec<CompiledResource> = built.into_iter().collect::<Option<_>>()?;
+        self.check_guards(&built);
+        self.check_subscriptions(&built);
+        let duplicates = duplicates::Duplicates::find(&built);
+        let declared = duplicates.redirect(self.declared_edges(&built));
+        let built: Vec<CompiledResource> = built.into_iter().filter(|one| !duplicates.contains(&one.resource.id)).collect();
+        self.check_overlaps(&built);
+        let (edges, ways_out) = self.edges(&built, declared);
+        self.check_refreshed(&built, &edges);
+        let order = self.order(&built, &edges, &ways_out)?;
+        Some(Ordered { drafts: built, edges, order })
+    }
+
+    /// Compiles the catalog. Returns `None` after errors, which are reported.
+    fn run(self: &Arc<Self>) -> Option<Compiled> {
+        let Ordered { drafts, edges, order } = self.ordered()?;
+        let (built, assets) = self.settle(drafts, &edges)?;
+        let mut built: Vec<Option<CompiledResource>> = built.into_iter().map(Some).collect();
+        let resources = order.into_iter().map(|index| built[index].take().expect("each index occurs once").resource).collect();
+        let catalog = self.catalog(resources, edges, &assets);
+        Some(Compiled { catalog, assets, secrets: std::mem::take(&mut self.secrets()), warnings: Vec::new() })
+    }
+
+    /// Acquires assets and converts drafts to final states. Does nothing if there are errors.
+    fn settle(
+        self: &Arc<Self>,
+        drafts: Vec<CompiledResource>,
+        edges: &[catalog::Edge],
+    ) -> Option<(Vec<CompiledResource>, BTreeMap<AssetDigest, Asset>)> {
+        if self.evaluation.diagnostics().has_errors() {
+            return None;
+        }
+        let assets = assets::Assets::default();
+        // Built-in modules derive no edge from an asset. The node checks the edges of all modules again.
+        let is_foreign = |name: &TypeName| !self.modules[name].is_builtin();
+        let may_differ = drafts.iter().any(|draft| draft.is_draft() && is_foreign(&draft.resource.id.type_name));
+        let mut settled: Vec<Option<CompiledResource>> = drafts.into_iter().map(Some).collect();
+        // Only one download shows its progress at a time.
+        for_each(
+            &mut settled,
+            |draft| draft.as_ref().is_some_and(CompiledResource::downloads),
+            |draft| *draft = draft.take().and_then(|draft| self.finish(draft, &assets)),
+        );
+        let settled: Vec<CompiledResource> = settled.into_iter().collect::<Option<_>>()?;
+        if may_differ {
+            self.check_final_edges(&settled, edges);
+        }
+        Some((settled, assets.into_map()))
+    }
+
+    fn catalog(
+        &self,
+        resources: Vec<catalog::Resource>,
+        edges: Vec<catalog::Edge>,
+        assets: &BTreeMap<AssetDigest, Asset>,
+    ) -> Catalog {
+        let manifest = self.manifest();
+        let module = |name: &TypeName| {
+            let module = &self.modules[name];
+            catalog::Module { component: module.digest(), schema_version: module.description().schema_version }
+        };
+        Catalog {
+            catalog_version: CATALOG_VERSION,
+            language_version: LANGUAGE_VERSION,
+            owner: manifest.name.clone(),
+            serial: manifest.serial,
+            audience: manifest.audience.clone(),
+            host: None,
+            target_facts: self.evaluation.facts_read(),
+            modules: resources.iter().map(|r| (r.id.type_name.clone(), module(&r.id.type_name))).collect(),
+            providers: self.candidates(&resources),
+            assets: assets.iter().map(|(digest, asset)| (*digest, catalog::Asset { size: asset.size })).collect(),
+            secrets: self.secrets().keys().cloned().collect(),
+            node_secrets: secrets::node_secrets(&resources),
+            resources,
+            edges,
+        }
+    }
+
+    /// Returns the modules of all providers that a node may select for `resources`.
+    fn candidates(&self, resources: &[catalog::Resource]) -> BTreeMap<TypeName, BTreeMap<ProviderName, catalog::Module>> {
+        let mut candidates: BTreeMap<TypeName, BTreeMap<ProviderName, catalog::Module>> = BTreeMap::new();
+        for resource in resources {
+            let Some(providers) = &resource.providers else { continue };
+            let known = &self.providers[&resource.id.type_name];
+            for name in providers.candidates.keys() {
+                let (component, schema_version) = (known[name].digest(), known[name].description().schema_version);
+                let of_type = candidates.entry(resource.id.type_name.clone()).or_default();
+                of_type.insert(name.clone(), catalog::Module { component, schema_version });
+            }
+        }
+        candidates
+    }
+
+    fn manifest(&self) -> &Arc<Manifest> {
+        self.evaluation.manifest()
+    }
+
+    fn secrets(&self) -> MutexGuard<'_, Secrets> {
+        self.secrets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a declaration of this manifest.
+    fn declaration(&self, id: &ResourceId) -> &Declaration {
+        self.manifest().resource(id).expect("the resource is declared in this manifest")
+    }
+}
+
+/// Calls `work` for each item, on all processors. The items that are `sequential` follow afterwards, in order.
+fn for_each<T: Send>(items: impl IntoIterator<Item = T>, sequential: impl Fn(&T) -> bool, work: impl Fn(T) + Sync) {
+    let (sequential, parallel): (Vec<T>, Vec<T>) = items.into_iter().partition(sequential);
+    let Ok(_) = of_each_on_large_stacks(parallel, |item| {
+        work(item);
+        Ok::<_, Infallible>(())
+    });
+    sequential.into_iter().for_each(work);
+}
+
+/// Returns the description of a type, with an options block for each provider.
+pub fn with_options(module: &Module, providers: Option<&BTreeMap<ProviderName, Provider>>) -> Description {
+    let mut description = module.description().clone();
+    let blocks = providers.into_iter().flat_map(BTreeMap::values).map(|provider| provider.description().block());
+    description.blocks.extend(blocks);
+    description
+}

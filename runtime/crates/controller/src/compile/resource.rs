@@ -1,0 +1,231 @@
+//! Compiles one declaration: its claims, its desired state, and the options of its providers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use runtime_engine::{Module, OneInstance};
+use runtime_language::diagnostic::{Diagnostic, Severity};
+use runtime_language::names::host_member;
+use runtime_language::slots;
+use runtime_language::value::{Data, Taint, Value};
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::catalog::{Control, Footprint, REST, Resource, Source, State};
+use runtime_model::expression::{Expression, Kind, Operator};
+use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
+
+use super::Compiler;
+use super::assets::{Origin, Pending};
+use super::attributes::{Outlined, no_value};
+use super::compilation::{Compilation, NotCompiled};
+use super::exports::Scope;
+use super::finish::canonical;
+use super::origins::Origins;
+use crate::manifest::{Declaration, Repetition};
+
+pub(super) struct CompiledResource {
+    /// The resource, with placeholders for assets that are not acquired yet.
+    pub(super) resource: Resource,
+    /// Resources that it reads.
+    pub(super) origins: Origins,
+    /// True if it acts only on refresh. Also false if only the node can determine this.
+    pub(super) only_refreshed: bool,
+    /// True if only the answers of a host that may lie decide whether it is skipped.
+    is_guarded_by_facts: bool,
+    pub(super) draft: Draft,
+    /// Drafts of provider options.
+    pub(super) options: BTreeMap<ProviderName, Draft>,
+}
+
+/// State that needs assets before it is final.
+#[derive(Default)]
+pub(super) struct Draft {
+    /// Result of `compile`, before assets are assigned. `None` without assets, or if the node
+    /// compiles the state.
+    pub(super) unassigned: Option<CanonicalJson>,
+    pub(super) pending: Vec<Pending>,
+}
+
+impl CompiledResource {
+    /// Returns true if the state has placeholders for assets.
+    pub(super) fn is_draft(&self) -> bool {
+        self.pending().any(Pending::is_open)
+    }
+
+    pub(super) fn downloads(&self) -> bool {
+        self.pending().any(|pending| matches!(pending.origin, Origin::Url(_)))
+    }
+
+    pub(super) fn pending(&self) -> impl Iterator<Item = &Pending> {
+        std::iter::once(&self.draft).chain(self.options.values()).flat_map(|draft| &draft.pending)
+    }
+}
+
+/// Returns the operands of a chain of `operator`, such as `a && b && c`.
+fn operands(expression: &Expression, chain: Operator) -> Vec<&Expression> {
+    match &expression.kind {
+        Kind::Binary { operator, left, right } if *operator == chain => [operands(left, chain), operands(right, chain)].concat(),
+        _ => vec![expression],
+    }
+}
+
+impl Compiler {
+    /// Compiles one declaration. `None` if it has errors, which are reported.
+    pub(super) fn resource(self: &Arc<Self>, declaration: &Declaration) -> Option<CompiledResource> {
+        let module = self.modules.get(&declaration.id.type_name)?;
+        let mut origins = Origins::default();
+        // Check `control` first, because its errors do not depend on the rest.
+        let mut taint = match &declaration.repetition {
+            Repetition::Instance { value, .. } => value.own_marks().taint(),
+            _ => Taint::None,
+        };
+        let is_repeated_by_facts = taint == Taint::Host;
+        let control = self.control(declaration, &mut origins, &mut taint);
+        let is_sound = self.declared[&declaration.id].sound;
+        let compiled = match &control {
+            _ if !is_sound => None,
+            // Its attributes may have no value for this host, and must not reach it.
+            Some(Some(control)) if control.always_skips() => Some(self.bare(declaration, Footprint::default(), State::Skipped)),
+            _ => self.compiled(declaration, module),
+        };
+        let Some(mut compiled) = compiled else {
+            self.examine(&self.attributes(declaration));
+            return None;
+        };
+        compiled.resource.control = control?.map(Box::new);
+        compiled.origins.join(&origins);
+        compiled.is_guarded_by_facts = is_repeated_by_facts || (taint != Taint::None && !self.is_guarded_by_host(declaration));
+        Some(compiled)
+    }
+
+    /// Returns true if one condition that must hold reads the file of hosts, and nothing about which a host can lie, and
+    /// if no other narrows it by facts that identify a host.
+    fn is_guarded_by_host(self: &Arc<Self>, declaration: &Declaration) -> bool {
+        let Some(gate) = &declaration.meta.control else { return false };
+        let required = gate.if_.iter().flat_map(|condition| operands(condition, Operator::And));
+        let forbidden = gate.unless.iter().flat_map(|condition| operands(condition, Operator::Or));
+        let mut has_host_test = false;
+        for condition in required.chain(forbidden) {
+            let Ok(value) = self.evaluation.expression(declaration, condition, &Scope(Arc::clone(self))) else { continue };
+            match value.marks().taint() {
+                Taint::None => has_host_test |= self.reads_host(condition),
+                Taint::Host if value.is_known() => return false,
+                Taint::System | Taint::Host => {}
+            }
+        }
+        has_host_test
+    }
+
+    /// Returns true if the expression reads `host`, itself or through locals.
+    fn reads_host(&self, expression: &Expression) -> bool {
+        let (mut pending, mut seen, mut is_found) = (vec![expression], BTreeSet::new(), false);
+        while let Some(expression) = pending.pop() {
+            expression.walk(&mut |part| match &part.kind {
+                Kind::Variable(name) => is_found |= name.starts_with(&host_member("")),
+                Kind::Local(name) if seen.insert(name.clone()) => pending.extend(self.manifest().locals.get(name)),
+                _ => {}
+            });
+        }
+        is_found
+    }
+
+    /// Returns a resource without assets, providers and `control`.
+    fn bare(&self, declaration: &Declaration, footprint: Footprint, state: State) -> CompiledResource {
+        let Footprint { claims, effects, affected_paths } = footprint;
+        let resource = Resource {
+            id: declaration.id.clone(),
+            source: Source::from(&declaration.span),
+            claims,
+            effects,
+            affected_paths,
+            timeout_ms: declaration.meta.timeout_ms,
+            control: None,
+            health: if state == State::Skipped { Vec::new() } else { declaration.meta.health.clone() },
+            forbids_replacement: declaration.meta.replace == Some(false),
+            adopts: declaration.meta.adopt == Some(true),
+            state,
+            providers: None,
+            removed: declaration.meta.removed.unwrap_or(self.manifest().removed),
+            is_removal: false,
+        };
+        let (origins, draft, options) = Default::default();
+        CompiledResource { resource, origins, only_refreshed: false, is_guarded_by_facts: false, draft, options }
+    }
+
+    /// Warns of each secret that a host gets because of what it says about itself.
+    pub(super) fn check_guards(&self, built: &[CompiledResource]) {
+        let holders: BTreeSet<ResourceId> = self.secrets().keys().filter_map(SecretSlot::resource).collect();
+        for CompiledResource { resource, .. } in built.iter().filter(|built| built.is_guarded_by_facts) {
+            let is_sensitive = matches!(&resource.state, State::Compiled { semantics, .. } if semantics.sensitive);
+            if is_sensitive || holders.contains(&resource.id) {
+                let guard = if resource.control.is_some() { "control" } else { "for_each" };
+                let summary = format!("only a `{guard}` on facts keeps the secret of `{}` from other hosts", resource.id);
+                let hint = "a host can lie about its facts: test `host.name` or `host.labels` in their place".to_owned();
+                let message = Diagnostic::error(&self.declaration(&resource.id).span, summary).hint(hint);
+                self.evaluation.add(Diagnostic { severity: Severity::Warning, ..message });
+            }
+        }
+    }
+
+    fn compiled(self: &Arc<Self>, declaration: &Declaration, module: &Module) -> Option<CompiledResource> {
+        let mut compilation = Compilation::new(self, declaration, None);
+        let instance = OneInstance::new(module);
+        let outlined = || Rc::new(Outlined(Rc::clone(&compilation.attributes)));
+        let footprint = instance.call("identity", |session| session.footprint(&declaration.id, outlined()));
+        let footprint = compilation.check_identity(footprint).ok()?;
+        compilation.fills_directory = footprint.claims.iter().any(|claim| claim.qualifier == REST);
+        let (state, unassigned, only_refreshed) = match compilation.compile(&instance, &footprint) {
+            Ok(compiled) => {
+                let state = State::Compiled { desired: canonical(&compiled.desired), semantics: compiled.validated.semantics };
+                (state, Some(compiled.unassigned), compiled.validated.only_refreshed)
+            }
+            Err(NotCompiled::Deferred) => (compilation.deferred_state(module).ok()?, None, false),
+            Err(NotCompiled::Unserved(_) | NotCompiled::Reported) => return None,
+        };
+        let (origins, draft) = (compilation.attributes.origins(), Draft::new(unassigned.as_ref(), compilation.pending));
+        let compiled = CompiledResource { origins, only_refreshed, draft, ..self.bare(declaration, footprint, state) };
+        if module.description().has_providers { self.with_providers(declaration, compiled) } else { Some(compiled) }
+    }
+
+    /// Evaluates the `control` block. `None` if it has errors, `Some(None)` if there is no such
+    /// block. Raises `taint` to that of its conditions.
+    fn control(self: &Arc<Self>, declaration: &Declaration, origins: &mut Origins, taint: &mut Taint) -> Option<Option<Control>> {
+        let Some(gate) = &declaration.meta.control else { return Some(None) };
+        let mut condition = |word: &str, expression: &Option<Expression>| match expression {
+            None => Some(None),
+            Some(expression) => self.condition(declaration, word, expression, origins, taint).map(Some),
+        };
+        let (if_, unless) = (condition("if", &gate.if_), condition("unless", &gate.unless));
+        Some(Some(Control { if_: if_?, unless: unless? }))
+    }
+
+    fn condition(
+        self: &Arc<Self>,
+        declaration: &Declaration,
+        word: &str,
+        expression: &Expression,
+        origins: &mut Origins,
+        taint: &mut Taint,
+    ) -> Option<Expression> {
+        let value: Value = self.evaluation.expression(declaration, expression, &Scope(Arc::clone(self))).ok()?;
+        *taint = value.marks().taint().max(*taint);
+        let message = if value.marks().is_sensitive() {
+            value.marks().explain(Diagnostic::error(&expression.span, "a condition in `control` cannot be sensitive"))
+        } else if let Some(id) = value.resources().first() {
+            no_value(id, &expression.span)
+        } else if value.is_known() && !matches!(value.data(), Data::Bool(_)) {
+            let summary = format!("`control {{ {word} }}` must be true or false, not {}", value.type_name());
+            Diagnostic::error(&expression.span, summary)
+        } else {
+            let deferred = value.to_expression(&expression.span);
+            if !slots::holds_secret(&deferred) {
+                origins.note(&value.marks(), &expression.span);
+                origins.note_deferred(&deferred, &expression.span);
+                return Some(deferred);
+            }
+            Diagnostic::error(&expression.span, "a condition in `control` cannot depend on a secret")
+        };
+        self.evaluation.add(message);
+        None
+    }
+}

@@ -1,0 +1,66 @@
+//! Checks manifests while somebody edits them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+use runtime_engine::{Engine, EngineOptions};
+use runtime_language::diagnostic::Diagnostics;
+use runtime_model::description::Description;
+use runtime_model::ids::TypeName;
+
+use crate::compile::with_options;
+use crate::error::ControllerError;
+use crate::modules::load_modules;
+use crate::preparation::Preparation;
+use crate::request::{CompileRequest, Unsaved};
+
+/// Manifests in an editor, with the modules that they can use.
+pub struct Drafts {
+    /// Request without a manifest.
+    request: CompileRequest,
+    engine: Engine,
+    /// Descriptions by type. `None` for a type without a module.
+    described: BTreeMap<TypeName, Option<Description>>,
+}
+
+impl Drafts {
+    /// Uses the modules and variables of `request`.
+    ///
+    /// # Errors
+    /// If the engine cannot start.
+    pub fn new(request: CompileRequest) -> Result<Self, ControllerError> {
+        let engine =
+            Engine::new(EngineOptions { builtins: request.builtins, cache: request.cache.clone(), ..EngineOptions::default() })?;
+        Ok(Self { request, engine, described: BTreeMap::new() })
+    }
+
+    /// Returns the errors in a manifest. Variables without a value are none. Nothing is downloaded.
+    ///
+    /// # Errors
+    /// If an input cannot be read.
+    pub fn check(&self, manifest: &Path, unsaved: &Unsaved) -> Result<Diagnostics, ControllerError> {
+        let request = CompileRequest { manifest: manifest.to_owned(), unsaved: Arc::clone(unsaved), ..self.request.clone() };
+        match Preparation::with_engine(&request, &self.engine).and_then(|prepared| prepared.check()) {
+            Err(ControllerError::Manifest(errors)) => Ok(errors),
+            result => result,
+        }
+    }
+
+    /// Returns the description of a resource type, if there is a module for it.
+    pub fn describe(&mut self, name: &str) -> Option<&Description> {
+        let name: TypeName = name.parse().ok().filter(|_| self.modules().any(|known| known == name))?;
+        let (engine, modules) = (&self.engine, &self.request.modules);
+        let describe = |name: &TypeName| {
+            let modules = load_modules(engine, modules, &BTreeSet::from([name])).ok()?;
+            modules.types.get(name).map(|module| with_options(module, modules.providers.get(name)))
+        };
+        self.described.entry(name).or_insert_with_key(describe).as_ref()
+    }
+
+    /// Returns the names of all modules.
+    pub fn modules(&self) -> impl Iterator<Item = &str> {
+        let own = self.request.builtins.iter().map(|builtin| builtin.name);
+        own.chain(self.request.modules.iter().map(|(name, _)| name.as_str()))
+    }
+}

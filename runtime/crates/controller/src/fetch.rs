@@ -1,0 +1,257 @@
+//! Copies the git repositories of roles to the manifest's directory, and pins its downloads.
+#![expect(clippy::disallowed_methods, reason = "runs `git`, and writes beside the manifest")]
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{Read as _, Write as _};
+use std::path::{Component, Path};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+
+use host_functions::subprocess::OwnedChild;
+use runtime_engine::on_large_stack;
+use runtime_language::diagnostic::Diagnostics;
+use runtime_model::digest::AssetDigest;
+
+use crate::encrypted::not_started;
+use crate::error::ControllerError;
+use crate::manifest::{COPIES, Directory, LOCK, Lock, Locked, Repository, digest, repositories};
+use crate::preparation::{Parsed, Preparation};
+use crate::request::CompileRequest;
+use crate::sources::{AcquireError, Progress};
+
+/// Command of git that writes the files of a commit as a tar archive.
+const EXPORT: &str = "archive --format=tar";
+
+/// Attributes that keep all files as they were committed. Others could make the digest depend on the machine.
+const AS_COMMITTED: &str = "* -export-subst -export-ignore -text -eol -ident -filter -working-tree-encoding\n";
+
+/// Maximum size of the files in a repository, in bytes.
+const MAX_SIZE: u64 = 1 << 30;
+
+const MAX_REPOSITORIES: usize = 200;
+
+/// Maximum size of the list of files in a repository, in bytes.
+const MAX_LIST: u64 = 4 << 20;
+
+/// A repository with its current commit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fetched {
+    /// Source without the directory of a role.
+    pub source: String,
+    pub commit: String,
+    /// True if the copy is new.
+    pub is_new: bool,
+    /// Links and submodules, which the copy does not have.
+    pub left_out: Vec<String>,
+}
+
+/// Copies the repositories of all roles that a manifest uses, and writes `runtime.lock`. With `update`,
+/// takes the newest commit of each branch instead of the one in the lock file.
+///
+/// # Errors
+/// If `git` fails, or a commit has other content than before. Complete copies stay.
+pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<Fetched>, ControllerError> {
+    let (mut done, mut fetched) = (BTreeSet::new(), Vec::new());
+    loop {
+        // Each new role can use others.
+        let Parsed { manifest, directory, .. } = Parsed::new(request)?;
+        let all = repositories(&manifest);
+        let Some(repository) = all.iter().find(|repository| !done.contains(*repository)) else {
+            let errors = manifest.errors;
+            return if errors.is_empty() {
+                Ok(fetched)
+            } else {
+                Err(ControllerError::Manifest(Diagnostics { list: errors, sources: manifest.sources }))
+            };
+        };
+        let failed = |reason: String| ControllerError::Fetch { repository: repository.source(), reason };
+        if done.len() >= MAX_REPOSITORIES {
+            return Err(failed(format!("the roles use more than {MAX_REPOSITORIES} repositories")));
+        }
+        let files = Directory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+        let mut lock = Lock::read(&files).map_err(failed)?;
+        let known = lock.roles.get(&repository.source()).filter(|_| !update).cloned();
+        let is_new = known.is_none() || lock.check(repository, &files).is_err();
+        let (locked, left_out) = match known {
+            Some(locked) if !is_new => (locked, Vec::new()),
+            known => copy(repository, known.as_ref(), &directory).map_err(failed)?,
+        };
+        fetched.push(Fetched { source: repository.source(), commit: locked.commit.clone(), is_new, left_out });
+        lock.roles.insert(repository.source(), locked);
+        done.insert(repository.clone());
+        write_lock(&directory, &lock).map_err(failed)?;
+    }
+}
+
+/// A download with the checksum that the lock file has for it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Pinned {
+    pub address: String,
+    pub checksum: AssetDigest,
+    /// True if the lock file had no checksum, or another one.
+    pub is_new: bool,
+}
+
+/// Downloads each address for which neither the manifest nor `runtime.lock` has a checksum, and writes its checksum
+/// there. With `update`, also downloads those of the lock file. Pins of other inputs stay.
+///
+/// # Errors
+/// If an address is not allowed, or cannot be fetched. Earlier pins stay.
+pub fn pin(request: &CompileRequest, update: bool, progress: Arc<dyn Progress>) -> Result<Vec<Pinned>, ControllerError> {
+    let directory = Parsed::new(request)?.directory;
+    let acquirer = on_large_stack(|| Preparation::new(request)?.find_downloads(progress))?;
+    let files = Directory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+    let pin = |address: String| {
+        let failed = |reason: String| ControllerError::Fetch {
+            repository: address.split(['?', '#']).next().unwrap_or_default().to_owned(),
+            reason,
+        };
+        let mut lock = Lock::read(&files).map_err(failed)?;
+        let known = lock.downloads.get(&address).copied();
+        let explained =
+            |error: AcquireError| failed(error.hint().iter().fold(error.to_string(), |text, hint| format!("{text}; {hint}")));
+        let checksum = known.filter(|_| !update).map_or_else(|| acquirer.checksum_of(&address).map_err(explained), Ok)?;
+        lock.downloads.insert(address.clone(), checksum);
+        write_lock(&directory, &lock).map_err(failed)?;
+        Ok(Pinned { address, checksum, is_new: known != Some(checksum) })
+    };
+    acquirer.unchecked().into_iter().map(pin).collect()
+}
+
+/// Copies a repository at its locked commit, or else at the newest one. Also returns what the copy leaves out.
+fn copy(repository: &Repository, locked: Option<&Locked>, directory: &Path) -> Result<(Locked, Vec<String>), String> {
+    let copies = directory.join(COPIES);
+    let io = |error: std::io::Error| format!("cannot write to `{}`: {error}", copies.display());
+    create_copies_directory(directory).map_err(io)?;
+    let staging = tempfile::Builder::new().prefix(".new-").tempdir_in(&copies).map_err(io)?;
+    let (clone, new) = (staging.path().join("git"), staging.path().join("files"));
+    git(&["clone", "--quiet", "--bare", "--", &repository.url, &clone.to_string_lossy()])?;
+    let name = match (locked, &repository.reference) {
+        (Some(locked), _) => &locked.commit,
+        (None, Some(name)) => name,
+        (None, None) => "HEAD",
+    };
+    let at = format!("--git-dir={}", clone.display());
+    let commit = || git(&[&at, "rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{name}^{{commit}}")]);
+    // A commit may no longer belong to a branch.
+    let fetch = || git(&[&at, "fetch", "--quiet", "--", &repository.url, name]);
+    let commit = commit().or_else(|_| fetch().and_then(|_| commit()));
+    let commit = commit.map_err(|_| format!("the repository has no branch, tag or commit `{name}`"))?;
+    let commit = String::from_utf8_lossy(&commit).trim().to_owned();
+    let left_out = left_out(&list(&at, &commit)?);
+    fs::create_dir_all(clone.join("info")).and_then(|()| fs::write(clone.join("info/attributes"), AS_COMMITTED)).map_err(io)?;
+    fs::create_dir(&new).map_err(io)?;
+    unpack(&at, &commit, &new)?;
+    let files = Directory::open(staging.path()).map_err(io)?;
+    let digest = digest("files", &files).map_err(|error| error.describe())?;
+    if let Some(locked) = locked.filter(|locked| locked.digest != digest) {
+        let reason = format!("commit {commit} has the digest {digest}, but `{LOCK}` has {}", locked.digest);
+        return Err(format!("{reason}. To accept it, add `--update`"));
+    }
+    let place = directory.join(repository.copy());
+    if place.exists() {
+        fs::rename(&place, staging.path().join("old")).map_err(io)?;
+    }
+    fs::rename(&new, &place).map_err(io)?;
+    Ok((Locked { commit, digest }, left_out))
+}
+
+/// Creates the directory of the copies. A checkout of the manifest can bring links, so none is followed.
+fn create_copies_directory(directory: &Path) -> std::io::Result<()> {
+    let mut path = directory.to_owned();
+    for name in COPIES.split('/') {
+        path.push(name);
+        if path.is_symlink() {
+            return Err(std::io::Error::other(format!("`{}` is a symbolic link", path.display())));
+        }
+        fs::create_dir_all(&path)?;
+    }
+    // Git ignores the directory without an entry in the user's own `.gitignore`.
+    match fs::File::create_new(path.with_file_name(".gitignore")) {
+        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => Ok(()),
+        file => file?.write_all(b"*\n"),
+    }
+}
+
+/// Returns the entries of a commit. A few trees that contain each other have billions.
+fn list(at: &str, commit: &str) -> Result<Vec<u8>, String> {
+    let child = command().args([at, "ls-tree", "-r", "-t", "-z", commit]).stdout(Stdio::piped()).spawn();
+    let mut child = OwnedChild(child.map_err(|error| not_started(&error))?);
+    let mut list = Vec::new();
+    let output = child.0.stdout.take().ok_or("it has no output")?;
+    output.take(MAX_LIST + 1).read_to_end(&mut list).map_err(|error| error.to_string())?;
+    if list.len() as u64 > MAX_LIST {
+        return Err("the repository has too many files".to_owned());
+    }
+    if child.0.wait().is_ok_and(|status| status.success()) { Ok(list) } else { Err("`git ls-tree` failed".to_owned()) }
+}
+
+/// Returns the symbolic links and submodules in the output of `git ls-tree -z`.
+fn left_out(list: &[u8]) -> Vec<String> {
+    let list = String::from_utf8_lossy(list);
+    let entries = list.split('\0').filter_map(|entry| entry.split_once('\t'));
+    let is_left_out = |(mode, _): &(&str, &str)| mode.starts_with("120000") || mode.starts_with("160000");
+    entries.filter(is_left_out).map(|(_, path)| path.to_owned()).collect()
+}
+
+/// Writes the files of a commit to a directory, without links.
+fn unpack(at: &str, commit: &str, directory: &Path) -> Result<(), String> {
+    let mut command = command();
+    command.args(["-c", "core.autocrlf=false"]).arg(at).args(EXPORT.split(' ')).arg(commit);
+    let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| not_started(&error))?;
+    let Some(output) = child.stdout.take() else { return Err("it has no output".to_owned()) };
+    let mut archive = tar::Archive::new(output);
+    let mut size = 0;
+    let unpacked = archive.entries().and_then(|entries| {
+        for entry in entries {
+            let mut entry = entry?;
+            size += entry.size();
+            if size > MAX_SIZE {
+                return Err(std::io::Error::other(format!("it is larger than {} MiB", MAX_SIZE >> 20)));
+            }
+            let is_plain = entry.path()?.components().all(|part| matches!(part, Component::Normal(_)));
+            if is_plain && (entry.header().entry_type().is_file() || entry.header().entry_type().is_dir()) {
+                entry.unpack_in(directory)?;
+            }
+        }
+        Ok(())
+    });
+    // Git fails if nobody reads the padding.
+    let unpacked = unpacked.and_then(move |()| std::io::copy(&mut archive.into_inner(), &mut std::io::sink()));
+    let status = child.wait().map_err(|error| error.to_string())?;
+    unpacked.map_err(|error| format!("cannot copy the repository: {error}"))?;
+    if status.success() { Ok(()) } else { Err("`git archive` failed".to_owned()) }
+}
+
+/// Returns `git` without transports that run other programs, and without questions for passwords.
+fn command() -> Command {
+    let mut command = Command::new("git");
+    command.env("GIT_ALLOW_PROTOCOL", "https:ssh:file").env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null());
+    command
+}
+
+fn git(arguments: &[&str]) -> Result<Vec<u8>, String> {
+    let output = command().args(arguments).output().map_err(|error| format!("`git`: {}", not_started(&error)))?;
+    let words = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    match output.status.success() {
+        true => Ok(output.stdout),
+        false if words.is_empty() => Err(format!("`git` failed ({})", output.status)),
+        false => Err(words),
+    }
+}
+
+fn write_lock(directory: &Path, lock: &Lock) -> Result<(), String> {
+    let path = directory.join(LOCK);
+    let text = serde_json::to_string_pretty(lock).map_err(|error| error.to_string())? + "\n";
+    if fs::read_to_string(&path).is_ok_and(|old| old == text) {
+        return Ok(());
+    }
+    let io = |error: std::io::Error| format!("cannot write `{}`: {error}", path.display());
+    let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory).map_err(io)?;
+    staged.write_all(text.as_bytes()).map_err(io)?;
+    #[cfg(unix)]
+    staged.as_file().set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644)).map_err(io)?;
+    staged.persist(&path).map_err(|error| io(error.error))?;
+    Ok(())
+}

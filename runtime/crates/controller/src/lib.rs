@@ -1,0 +1,103 @@
+//! Compiles manifests to bundles, on any computer. Nothing here depends on a node.
+//!
+//! [`manifest`] parses the text, [`sources`] reads the files that it names, and [`mod@compile`] calls
+//! the modules. [`compile()`] runs all three and writes the bundle.
+
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+
+pub mod compile;
+mod drafts;
+mod encrypted;
+mod error;
+mod fetch;
+pub mod jinja;
+pub mod manifest;
+pub mod manifest_tests;
+mod modules;
+mod preparation;
+pub mod remote;
+mod request;
+pub mod sources;
+mod test_runs;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+pub use drafts::Drafts;
+pub use error::ControllerError;
+pub use fetch::{Fetched, Pinned, fetch, pin};
+pub use preparation::{Preparation, hosts, read_text};
+pub use request::{CompileRequest, CompileSummary, TargetFacts, Unsaved};
+use runtime_bundle::{Bundle, BundleFile};
+use runtime_engine::{Engine, EngineOptions, Loaded};
+use runtime_model::builtins::Builtins;
+use runtime_model::catalog::Catalog;
+use runtime_model::description::Description;
+use runtime_model::digest::{BundleDigest, ComponentDigest};
+use runtime_model::provider::ProviderDescription;
+use sources::Progress;
+pub use test_runs::{TestResult, test};
+
+/// Compiles a manifest and writes its bundle, which replaces an older file. Reports downloads to
+/// `progress`.
+///
+/// # Errors
+/// See [`ControllerError`]. An older file is then unchanged.
+pub fn compile(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<CompileSummary, ControllerError> {
+    let compiled = preparation::compile_request(request, progress)?;
+    compiled.check_output(&request.output)?;
+    let written = compiled.write(&request.output)?;
+    Ok(compiled.summary(&written))
+}
+
+/// Compiles a manifest for a run on this machine. The bundle is a temporary file without a name.
+///
+/// # Errors
+/// See [`ControllerError`].
+pub fn compile_here(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<BundleFile, ControllerError> {
+    Ok(BundleFile::Temporary(Arc::new(preparation::compile_request(request, progress)?.write_temporary(&request.scratch)?)))
+}
+
+/// Compiles a manifest without writing a bundle.
+///
+/// # Errors
+/// Same as [`compile`].
+pub fn validate(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<CompileSummary, ControllerError> {
+    let compiled = preparation::compile_request(request, progress)?;
+    let measured = compiled.measure()?;
+    Ok(compiled.summary(&measured))
+}
+
+/// Opens a bundle, and checks its structure and catalog. None of its components run.
+///
+/// # Errors
+/// If it is not a valid bundle.
+pub fn inspect_bundle(path: &Path) -> Result<(BundleDigest, Catalog), ControllerError> {
+    let bundle = Bundle::open(path)?;
+    let catalog = bundle.catalog()?;
+    Ok((bundle.digest(), catalog))
+}
+
+/// Description of a component.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Described {
+    Type(Description),
+    Provider(ProviderDescription),
+}
+
+/// Returns the description of a component of either kind. Runs its `describe`, which has no access
+/// to the machine. `cache` is the directory of the code cache.
+///
+/// # Errors
+/// If it does not fit the contract.
+pub fn describe_component(
+    bytes: &[u8],
+    builtins: Builtins,
+    cache: Option<PathBuf>,
+) -> Result<(ComponentDigest, Described), ControllerError> {
+    let described = match Engine::new(EngineOptions { builtins, cache, ..EngineOptions::default() })?.load_any(bytes)? {
+        Loaded::Type(module) => (module.digest(), Described::Type(module.description().clone())),
+        Loaded::Provider(provider) => (provider.digest(), Described::Provider(provider.description().clone())),
+    };
+    Ok(described)
+}

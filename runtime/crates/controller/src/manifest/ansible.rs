@@ -1,0 +1,116 @@
+//! Hosts of an Ansible inventory, from the output of `ansible-inventory --list`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use runtime_language::value::Value;
+use serde::Deserialize;
+use serde_json::{Map, Value as Json};
+
+use super::Host;
+
+#[derive(Deserialize)]
+struct Inventory {
+    #[serde(rename = "_meta")]
+    meta: Meta,
+    #[serde(flatten)]
+    groups: BTreeMap<String, Group>,
+}
+
+#[derive(Deserialize)]
+struct Meta {
+    hostvars: BTreeMap<String, Map<String, Json>>,
+}
+
+#[derive(Deserialize)]
+struct Group {
+    #[serde(default)]
+    hosts: BTreeSet<String>,
+    #[serde(default)]
+    children: Vec<String>,
+}
+
+/// Returns the hosts of an inventory. Their labels are the groups, also those of groups.
+///
+/// # Errors
+/// If `list` is not the output of `ansible-inventory --list`.
+pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
+    let Inventory { meta, groups } = serde_json::from_slice(list)?;
+    let mut labels: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for name in groups.keys() {
+        for host in members(&groups, name) {
+            labels.entry(host).or_default().push(name.clone());
+        }
+    }
+    let host = |(name, labels): (&str, Vec<String>)| {
+        let mut variables = meta.hostvars.get(name).cloned().unwrap_or_default();
+        let address = address(name, &variables);
+        // Only Ansible can evaluate its templates.
+        let is_raw = |value: &Json| ["{{", "__ansible_vault"].iter().any(|mark| value.to_string().contains(mark));
+        variables.retain(|name, value| !name.starts_with("ansible_") && !is_raw(value));
+        let variables = variables.into_iter().filter_map(|(name, json)| Some((name, Value::from_json(&json).ok()?))).collect();
+        Host { name: name.to_owned(), address, labels, variables }
+    };
+    Ok(labels.into_iter().map(host).collect())
+}
+
+/// Returns the hosts in a group and in its children.
+fn members<'g>(groups: &'g BTreeMap<String, Group>, name: &'g str) -> BTreeSet<&'g str> {
+    let (mut seen, mut hosts, mut left) = (BTreeSet::new(), BTreeSet::new(), vec![name]);
+    while let Some(name) = left.pop() {
+        if let Some(group) = groups.get(name).filter(|_| seen.insert(name)) {
+            hosts.extend(group.hosts.iter().map(String::as_str));
+            left.extend(group.children.iter().map(String::as_str));
+        }
+    }
+    hosts
+}
+
+/// Returns the destination for `ssh`.
+fn address(name: &str, variables: &Map<String, Json>) -> String {
+    let text = |name: &str| match variables.get(name)? {
+        Json::String(text) => Some(text.clone()),
+        Json::Number(number) => Some(number.to_string()),
+        _ => None,
+    };
+    let host = text("ansible_host").unwrap_or_else(|| name.to_owned());
+    let user = text("ansible_user").map(|user| user + "@").unwrap_or_default();
+    match text("ansible_port") {
+        Some(port) if host.contains(':') => format!("ssh://{user}[{host}]:{port}"),
+        Some(port) => format!("ssh://{user}{host}:{port}"),
+        None => format!("{user}{host}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Output of `ansible-inventory` 2.19.
+    const LIST: &str = r#"{
+        "_meta": {
+            "hostvars": {
+                "db1": { "ansible_host": "fd00::5", "ansible_port": 2222, "greeting": "Hello" },
+                "web1": { "ansible_user": "admin", "greeting": "Hello", "role": "front", "url": "{{ base }}/a" }
+            },
+            "profile": "inventory_legacy"
+        },
+        "all": { "children": ["ungrouped", "site"] },
+        "db": { "hosts": ["db1"] },
+        "site": { "children": ["web", "db"] },
+        "ungrouped": { "hosts": ["mail"] },
+        "web": { "hosts": ["web1"] }
+    }"#;
+
+    #[test]
+    fn inventory_becomes_hosts() {
+        let hosts = hosts_of_inventory(LIST.as_bytes()).unwrap();
+        let short: Vec<String> =
+            hosts.iter().map(|host| format!("{} {} {}", host.name, host.address, host.labels.join(","))).collect();
+        assert_eq!(short, ["db1 ssh://[fd00::5]:2222 all,db,site", "mail mail all,ungrouped", "web1 admin@web1 all,site,web"]);
+        assert_eq!(hosts[0].network_address(), "fd00::5");
+        assert_eq!(
+            Value::object(hosts[2].variables.clone()).unwrap().json().unwrap(),
+            serde_json::json!({ "greeting": "Hello", "role": "front" })
+        );
+    }
+}

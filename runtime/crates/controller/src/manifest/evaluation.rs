@@ -1,0 +1,286 @@
+//! Evaluates attributes on demand, each at most once.
+//!
+//! An attribute may read exports of other resources, which only a module can compute. The
+//! evaluation calls [`Exports`], which usually calls this evaluation again for attributes of the
+//! other resource. The [`EvaluationStack`] is passed along to detect cycles and report them in
+//! full.
+//!
+//! No mutex is locked during these calls. Declarations that read no exports can be evaluated in parallel.
+
+mod evaluation_stack;
+mod instances;
+mod roles;
+mod scope;
+mod taint;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use runtime_language::evaluate::{Budget, Evaluated, Failure, Scope as _, evaluate};
+use runtime_language::names::parameter;
+use runtime_language::source::Sources;
+use runtime_language::value::{Marks, Taint, Value, ValueError};
+use runtime_model::expression::{EachPart, Expression, Kind, MAX_EXPRESSION_DEPTH};
+use runtime_model::ids::ResourceId;
+use runtime_model::node_query::NodeState;
+use serde_json::Value as Json;
+
+pub use super::evaluation::evaluation_stack::EvaluationStack;
+use super::evaluation::evaluation_stack::Step;
+use super::evaluation::instances::Group;
+use super::evaluation::scope::Reader;
+use super::{Declaration, Files, Inputs, Manifest, Part, Repetition};
+
+/// Access to the exports of other resources.
+pub trait Exports {
+    /// Returns the canonical name of an alias. `None` if `attribute` is canonical or unknown.
+    fn canonical(&self, resource: &ResourceId, attribute: &str) -> Option<String> {
+        let _ = (resource, attribute);
+        None
+    }
+
+    /// Returns the value of an exported attribute. Pass `stack` on to every attribute that is read
+    /// to compute it.
+    ///
+    /// # Errors
+    /// If there is no such export, or it cannot be computed.
+    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportError>;
+}
+
+/// An exported value.
+#[derive(Debug, Clone)]
+pub enum Exported {
+    /// Value, with the marks of everything that it was computed from.
+    Known(Value),
+    /// The node evaluates it. The marks are those of the known inputs.
+    Deferred(Marks),
+}
+
+/// Error for an export.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ExportError {
+    /// The resource type does not export this attribute.
+    #[error("the resource type does not export this attribute")]
+    NotExported {
+        /// Names that it exports.
+        exported: Vec<String>,
+    },
+    /// Any other error. The message quotes no value.
+    #[error("{0}")]
+    Refused(String),
+    /// An input failed. Its error is already reported.
+    #[error("a value that it depends on failed")]
+    Reported,
+}
+
+/// Evaluation failed. The error is in `Evaluation::diagnostics`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("cannot evaluate an expression of the manifest")]
+pub struct Failed;
+
+/// Evaluation of one manifest with its inputs.
+pub struct Evaluation {
+    manifest: Arc<Manifest>,
+    variables: BTreeMap<String, Value>,
+    facts: Option<Value>,
+    /// State of the node in a test of the manifest.
+    node_state: Option<NodeState>,
+    /// Set if the facts come from a host that may lie. Holds the names of files that no fact may select.
+    private_files: Option<BTreeSet<String>>,
+    /// True if inputs may be missing, while somebody edits the manifest.
+    is_draft: bool,
+    files: Arc<dyn Files>,
+    budget: Budget,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    locals: BTreeMap<String, Evaluated>,
+    /// `None` if the `for_each` has an error.
+    groups: BTreeMap<ResourceId, Option<Group>>,
+    attributes: BTreeMap<(ResourceId, Part, String), Result<Value, Failed>>,
+    templates: BTreeMap<String, Arc<Expression>>,
+    files: BTreeMap<String, Arc<str>>,
+    facts_read: BTreeMap<String, Json>,
+    /// Parts of `each` whose marks or notation an expression cannot hold, by the name of the variable that stands for them.
+    carried: BTreeMap<String, Value>,
+    /// Blocks `role` whose `for_each` is empty.
+    empty_roles: Vec<Declaration>,
+    /// Time that Jinja templates have taken.
+    jinja_time: Duration,
+    diagnostics: Vec<Diagnostic>,
+    /// Texts of other files that messages refer to: templates and variable files.
+    texts: Sources,
+}
+
+impl Evaluation {
+    /// Starts an evaluation. Without `facts`, everything that reads facts is deferred to the node.
+    ///
+    /// Errors in the manifest and the inputs are reported, not returned. Everything that does not
+    /// depend on them is still evaluated.
+    ///
+    /// # Errors
+    /// If the facts cannot be represented in the manifest language.
+    pub fn new(
+        manifest: Arc<Manifest>,
+        inputs: &Inputs,
+        facts: Option<&Json>,
+        files: Arc<dyn Files>,
+    ) -> Result<Self, Diagnostics> {
+        let (variables, wrong) = inputs.values(&manifest);
+        let facts = facts.map(Value::from_json).transpose().map_err(|error| Diagnostics {
+            list: vec![Diagnostic::general(format!("invalid facts of the target: {error}"))],
+            sources: Sources::default(),
+        })?;
+        let diagnostics = manifest.errors.iter().cloned().chain(wrong.list).collect();
+        let state = Mutex::new(State { diagnostics, texts: wrong.sources, ..State::default() });
+        let (node_state, private_files, is_draft) = (inputs.node_state.clone(), inputs.private_files.clone(), inputs.is_draft);
+        let budget = Budget::new(Budget::MANIFEST);
+        Ok(Self { manifest, variables, facts, node_state, private_files, is_draft, files, budget, state }.expanded())
+    }
+
+    /// Returns the manifest, with the instances of each `for_each`.
+    pub fn manifest(&self) -> &Arc<Manifest> {
+        &self.manifest
+    }
+
+    /// Returns the value of an attribute by its name in the text. `None` if it is not set.
+    ///
+    /// # Errors
+    /// If evaluation fails. The message is in [`Evaluation::diagnostics`].
+    pub fn attribute(
+        &self,
+        resource: &ResourceId,
+        part: Part,
+        name: &str,
+        stack: &EvaluationStack,
+        exports: &dyn Exports,
+    ) -> Result<Option<Value>, Failed> {
+        let Some(declaration) = self.manifest.resource(resource) else { return Ok(None) };
+        let Some(attribute) = declaration.attributes_of(part).and_then(|attributes| attributes.get(name)) else {
+            return Ok(None);
+        };
+        let key = (resource.clone(), part, name.to_owned());
+        if let Some(known) = self.state().attributes.get(&key) {
+            return known.clone().map(Some);
+        }
+        let step = Step::Attribute(resource.clone(), declaration.path(part, name).to_string());
+        let stack = stack.within(step, stack.depth());
+        let value = self.settle(&attribute.value, &declaration.repetition, &stack, exports);
+        // Each resource gets a copy, and the host chooses both their number and its size.
+        let value = value.and_then(|value| {
+            let bytes = if value.marks().taint() == Taint::None { 0 } else { value.weight() };
+            self.spend((bytes / 16) as usize, &attribute.value.span).map(|()| value).map_err(|failure| {
+                self.report(failure);
+                Failed
+            })
+        });
+        self.state().attributes.insert(key, value.clone());
+        value.map(Some)
+    }
+
+    /// Returns the value of an expression in a resource's `meta` block.
+    ///
+    /// # Errors
+    /// If evaluation fails. The message is in [`Evaluation::diagnostics`].
+    pub fn expression(&self, declaration: &Declaration, expression: &Expression, exports: &dyn Exports) -> Result<Value, Failed> {
+        let stack = EvaluationStack::default().within(Step::Attribute(declaration.id.clone(), "meta".to_owned()), 0);
+        self.settle(expression, &declaration.repetition, &stack, exports)
+    }
+
+    /// Evaluates all locals, to find errors in unused ones too.
+    pub fn check_locals(&self, exports: &dyn Exports) {
+        let reader = Reader { evaluation: self, exports, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
+        let is_replaced = |name: &str| name.strip_prefix(&parameter("")).is_some_and(|name| self.variables.contains_key(name));
+        for (name, expression) in self.manifest.locals.iter().filter(|(name, _)| !is_replaced(name)) {
+            match reader.local(name, &expression.span, 0) {
+                Ok(value) => value.failures().into_iter().for_each(|error| self.add(error.clone())),
+                Err(failure) => self.report(failure),
+            }
+        }
+    }
+
+    /// Returns true if `declaration` may read an export of another resource. Call
+    /// [`Evaluation::check_locals`] first.
+    pub fn may_read_exports(&self, declaration: &Declaration) -> bool {
+        let local_may_read = |name: &str| !matches!(self.state().locals.get(name), Some(Ok(value)) if !value.has_resources());
+        let may_read = |kind: &Kind| match (kind, &declaration.repetition) {
+            (Kind::Export { .. } | Kind::Address(_) | Kind::Group(_), _) => true,
+            (Kind::Local(name), _) => local_may_read(name),
+            (Kind::Variable(name), _) if self.manifest.variables.contains_key(name) => {
+                !self.variables.contains_key(name) && local_may_read(&parameter(name))
+            }
+            (Kind::Each(EachPart::Value), Repetition::Instance { value, .. }) => !value.is_known() || value.has_resources(),
+            _ => false,
+        };
+        let in_blocks = declaration.blocks.iter().flat_map(|block| block.attributes.values());
+        let attributes = declaration.attributes.values().chain(in_blocks).map(|attribute| &attribute.value);
+        let conditions = declaration.meta.control.iter().flat_map(|gate| gate.if_.iter().chain(&gate.unless));
+        let mut found = false;
+        attributes.chain(conditions).for_each(|expression| expression.walk(&mut |part| found |= may_read(&part.kind)));
+        found
+    }
+
+    /// Frees the values of attributes, once nothing reads them again.
+    pub fn free_attributes(&self) {
+        self.state().attributes.clear();
+    }
+
+    /// Returns the facts that were read, by dotted path. Missing facts are null.
+    pub fn facts_read(&self) -> BTreeMap<String, Json> {
+        self.state().facts_read.clone()
+    }
+
+    /// Adds a message.
+    pub fn add(&self, diagnostic: Diagnostic) {
+        self.state().diagnostics.push(diagnostic);
+    }
+
+    /// Returns all messages so far, sorted by position.
+    pub fn diagnostics(&self) -> Diagnostics {
+        let state = self.state();
+        let sources = self.manifest.sources.joined(&state.texts);
+        let mut diagnostics = Diagnostics { list: state.diagnostics.clone(), sources };
+        diagnostics.sort();
+        diagnostics
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // No code panics while it holds the lock, and every statement leaves the state consistent.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn settle(
+        &self,
+        expression: &Expression,
+        repetition: &Repetition,
+        stack: &EvaluationStack,
+        exports: &dyn Exports,
+    ) -> Result<Value, Failed> {
+        let reader = Reader { evaluation: self, exports, stack, repetition };
+        let value = evaluate(expression, &reader, stack.depth()).and_then(|value| {
+            let deep = !value.is_known() && value.to_expression(&expression.span).depth() > MAX_EXPRESSION_DEPTH;
+            if deep { Err(Failure::fatal(&expression.span, ValueError::ExpressionTooDeep.to_string())) } else { Ok(value) }
+        });
+        match value {
+            Ok(value) if value.failures().is_empty() => Ok(value),
+            Ok(value) => {
+                value.failures().into_iter().for_each(|error| self.add(error.clone().within(stack.resource())));
+                Err(Failed)
+            }
+            Err(failure) => {
+                self.report(failure.map(|message| message.within(stack.resource())));
+                Err(Failed)
+            }
+        }
+    }
+
+    fn report(&self, failure: Failure) {
+        if let Failure::Wrong(message) | Failure::Fatal(message) = failure {
+            self.add(*message);
+        }
+    }
+}

@@ -1,0 +1,360 @@
+//! `for_each`: replaces a resource by its instances before anything else is evaluated.
+//!
+//! Only the keys must be known at that point. A value that reads another resource is evaluated
+//! later, where `each.value` is used.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use runtime_language::diagnostic::Diagnostic;
+use runtime_language::evaluate::{Failure, evaluate};
+use runtime_language::value::{Data, Marks, Taint, Value};
+use runtime_model::description::{LABEL_RULE, is_label};
+use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::ids::ResourceId;
+use runtime_model::node_query::NodeQuery;
+use runtime_model::secret::SECRET_FUNCTION;
+
+use super::evaluation_stack::{EvaluationStack, Step};
+use super::roles::{relate_to_roles, with_member};
+use super::scope::Reader;
+use super::{Evaluation, ExportError, Exported, Exports};
+use crate::manifest::{Attribute, ChildBlock, Declaration, Manifest, Relation, Repetition, TARGET_HINT};
+
+/// Maximum number of instances in a manifest.
+const MAX_INSTANCES: usize = 100_000;
+
+/// Cost of an edge in evaluation steps, because it takes space in the catalog.
+const STEPS_OF_ORDER: usize = 4;
+
+/// Instances of one resource with `for_each`.
+#[derive(Clone)]
+pub(super) struct Group {
+    /// Values of `each.value` by key.
+    members: Arc<BTreeMap<String, Value>>,
+    /// Addresses of the instances by key.
+    pub(super) value: Value,
+}
+
+/// Defers all reads of other resources, because their instances are not known yet.
+pub(super) struct Later;
+
+impl Exports for Later {
+    fn export(&self, _resource: &ResourceId, _attribute: &str, _stack: &EvaluationStack) -> Result<Exported, ExportError> {
+        Ok(Exported::Deferred(Marks::default()))
+    }
+}
+
+impl Evaluation {
+    /// Replaces resources with `for_each` by their instances, and evaluates computed addresses in
+    /// `meta` blocks.
+    pub(super) fn expanded(mut self) -> Self {
+        self.add_roles();
+        let is_plain = |one: &Declaration| {
+            matches!(one.repetition, Repetition::Single) && one.meta.computed.is_empty() && !one.repeats_blocks()
+        };
+        if self.manifest.roles.is_empty() && self.manifest.resources.iter().all(is_plain) {
+            return self;
+        }
+        let (mut resources, mut groups, mut empty) = (Vec::new(), Vec::new(), std::mem::take(&mut self.state().empty_roles));
+        for declaration in &self.manifest.resources {
+            if !matches!(declaration.repetition, Repetition::Group(_)) {
+                resources.push(declaration.clone());
+                continue;
+            }
+            groups.push(declaration.clone());
+            let count = resources.len();
+            match self.add_instances(declaration, &mut resources) {
+                Ok(()) if resources.len() == count => empty.push(declaration.clone()),
+                Ok(()) => {}
+                Err(failure) => self.report(failure),
+            }
+        }
+        // An empty `for_each` stays as one resource for a moment, to pass its place in the order on.
+        let first_empty = resources.len();
+        resources.extend(empty.into_iter().map(without_each));
+        for declaration in &mut resources {
+            self.relate(declaration);
+            if let Err(failure) = self.repeat_blocks(declaration) {
+                self.report(failure.map(|message| message.within(Some(&declaration.id))));
+            }
+        }
+        relate_to_roles(&mut resources, |count, span| {
+            self.spend(STEPS_OF_ORDER * count, span).map_err(|failure| self.report(failure)).is_ok()
+        });
+        while resources.len() > first_empty {
+            if let Err(failure) = self.bridge_last(&mut resources) {
+                self.report(failure);
+            }
+        }
+        // Discard locals whose reads of other resources were deferred.
+        self.state().locals.clear();
+        let indices = resources.iter().enumerate().map(|(index, declaration)| (declaration.id.clone(), index)).collect();
+        let manifest = Arc::unwrap_or_clone(self.manifest);
+        Self { manifest: Arc::new(Manifest { resources, groups, indices, ..manifest }), ..self }
+    }
+
+    /// Removes the last resource. Those that came after it then require those that came before it.
+    fn bridge_last(&self, resources: &mut Vec<Declaration>) -> Result<(), Failure> {
+        let Some(Declaration { id, span, meta, .. }) = resources.pop() else { return Ok(()) };
+        let mut earlier = [meta.require, meta.subscribe, meta.subscribe_role].concat();
+        let mut later: BTreeSet<ResourceId> =
+            [meta.before, meta.notify, meta.notify_role].into_iter().flatten().map(|(id, _)| id).collect();
+        self.spend(resources.len() / 16, &span)?;
+        for Declaration { id: other, meta, .. } in resources.iter_mut() {
+            let take = |list: &mut Vec<(ResourceId, SourceSpan)>| list.extract_if(.., |(named, _)| *named == id).last();
+            let precedes = [&mut meta.before, &mut meta.notify, &mut meta.notify_role].map(take).into_iter().flatten();
+            earlier.extend(precedes.map(|(_, span)| (other.clone(), span)));
+            let follows = [&mut meta.require, &mut meta.subscribe, &mut meta.subscribe_role].map(take).into_iter().flatten();
+            later.extend(follows.map(|_| other.clone()));
+        }
+        self.spend(STEPS_OF_ORDER * earlier.len() * later.len(), &span)?;
+        for resource in resources.iter_mut().filter(|resource| later.contains(&resource.id)) {
+            resource.meta.require.extend(earlier.iter().filter(|(other, _)| *other != resource.id && *other != id).cloned());
+        }
+        Ok(())
+    }
+
+    fn add_instances(&self, declaration: &Declaration, resources: &mut Vec<Declaration>) -> Result<(), Failure> {
+        let reader =
+            Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
+        let group = self.group(&declaration.id, &reader, &declaration.span, 0)?;
+        if resources.len() + group.members.len() > MAX_INSTANCES + self.manifest.resources.len() {
+            let summary = format!("`for_each` creates more than {MAX_INSTANCES} resources in this manifest");
+            return Err(Failure::fatal(&declaration.span, summary));
+        }
+        let meta = &declaration.meta;
+        let named = meta.require.len() + meta.before.len() + meta.subscribe.len() + meta.notify.len();
+        for (key, value) in group.members.iter() {
+            self.spend(1 + named, &declaration.span)?;
+            let Ok(id) = declaration.id.instance(key) else { continue };
+            let repetition = Repetition::Instance { key: key.clone(), value: value.clone() };
+            resources.push(Declaration { id, repetition, ..declaration.clone() });
+        }
+        Ok(())
+    }
+
+    pub(super) fn spend(&self, steps: usize, span: &SourceSpan) -> Result<(), Failure> {
+        self.budget.spend(steps as u64).map_err(|limit| Failure::fatal(span, limit))
+    }
+
+    /// Returns the instances of a resource with `for_each`. Errors are reported only once.
+    pub(super) fn group(&self, id: &ResourceId, reader: &Reader<'_>, span: &SourceSpan, depth: u32) -> Result<Group, Failure> {
+        let step = Step::ForEach(id.clone());
+        if let Some(failure) = reader.cycle(&step, span) {
+            return Err(failure);
+        }
+        if let Some(known) = self.state().groups.get(id) {
+            return known.clone().ok_or(Failure::Reported);
+        }
+        let repetition = self.manifest.resource(id).map(|declaration| &declaration.repetition);
+        let Some(Repetition::Group(expression)) = repetition else { return Err(Failure::Reported) };
+        let stack = reader.stack.within(step, depth);
+        let reader = Reader { stack: &stack, repetition: &Repetition::Single, ..*reader };
+        let group = evaluate(expression, &reader, depth).and_then(|value| group_of(id, &value, &expression.span));
+        let group = group.map_err(|failure| self.report(failure)).ok();
+        self.state().groups.insert(id.clone(), group.clone());
+        group.ok_or(Failure::Reported)
+    }
+
+    /// Replaces each child block with `for_each` by one block for each member.
+    fn repeat_blocks(&self, declaration: &mut Declaration) -> Result<(), Failure> {
+        if !declaration.repeats_blocks() {
+            return Ok(());
+        }
+        let repetition = &declaration.repetition;
+        let reader = Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition };
+        let mut blocks = Vec::new();
+        for block in declaration.blocks.iter() {
+            let Some(expression) = &block.for_each else {
+                blocks.push(block.clone());
+                continue;
+            };
+            let members = evaluate(expression, &reader, 0).and_then(|value| members(&value, &expression.span))?;
+            self.spend(members.len() * (1 + block.attributes.len()), &expression.span)?;
+            for member in members {
+                if !is_label(&member.0) {
+                    return Err(wrong(&expression.span, "a key of `for_each` cannot be the label of a block", LABEL_RULE));
+                }
+                let member = self.member(member, &expression.span);
+                let attribute = |it: &Attribute| {
+                    Box::new(Attribute { name_span: it.name_span.clone(), value: with_member(&it.value, Some(&member)) })
+                };
+                let attributes = block.attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect();
+                blocks.push(ChildBlock { labels: vec![(member.name, expression.span.clone())], attributes, ..block.clone() });
+            }
+        }
+        declaration.blocks = Arc::new(blocks);
+        Ok(())
+    }
+
+    /// Evaluates the computed addresses in a `meta` block.
+    fn relate(&self, declaration: &mut Declaration) {
+        for (relation, expression) in Arc::clone(&declaration.meta.computed).iter() {
+            let repetition = &declaration.repetition;
+            let reader = Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition };
+            let named = evaluate(expression, &reader, 0).and_then(|value| {
+                let mut named = addresses(*relation, &value, &expression.span)?;
+                if let (Kind::Group(group), true) = (&expression.kind, named.is_empty()) {
+                    named.insert(group.clone());
+                }
+                self.spend(STEPS_OF_ORDER * named.len(), &expression.span)?;
+                Ok(named)
+            });
+            match named {
+                Ok(named) if named.contains(&declaration.id) => {
+                    let summary = format!("`{}` refers to itself in `{}`", declaration.id, relation.as_str());
+                    self.add(Diagnostic::error(&expression.span, summary));
+                }
+                Ok(mut named) => {
+                    let list = declaration.meta.related(*relation);
+                    for (earlier, _) in list.iter() {
+                        named.remove(earlier);
+                    }
+                    list.extend(named.into_iter().map(|id| (id, expression.span.clone())));
+                }
+                Err(failure) => self.report(failure.map(|message| message.within(Some(&declaration.id)))),
+            }
+        }
+    }
+}
+
+/// Returns a declaration with an empty `for_each`, without the parts that need a member.
+fn without_each(mut declaration: Declaration) -> Declaration {
+    Arc::make_mut(&mut declaration.meta.computed).retain(|(_, expression)| {
+        let mut reads_each = false;
+        expression.walk(&mut |part| reads_each |= matches!(part.kind, Kind::Each(_)));
+        !reads_each
+    });
+    Declaration { blocks: Arc::default(), ..declaration }
+}
+
+/// Returns the addresses in an item of `require`, `before`, `subscribe` or `notify`. It can be one
+/// address, a list, or all instances of a `for_each`.
+fn addresses(relation: Relation, value: &Value, span: &SourceSpan) -> Result<BTreeSet<ResourceId>, Failure> {
+    let items: Vec<&Value> = match value.data() {
+        Data::List(items) => items.iter().collect(),
+        Data::Object(members) => members.values().collect(),
+        _ => vec![value],
+    };
+    let address = |item: &Value| match item.data() {
+        Data::Resource(id) => Ok(id.clone()),
+        Data::Deferred(expression) if !matches!(expression.kind, Kind::Export { .. }) => {
+            Err(unknown(relation.as_str(), expression))
+        }
+        _ => Err(Failure::Fatal(Box::new(relation.no_address(span)))),
+    };
+    items.into_iter().map(address).collect()
+}
+
+fn group_of(id: &ResourceId, value: &Value, span: &SourceSpan) -> Result<Group, Failure> {
+    let members = members(value, span)?;
+    let mut instances = BTreeMap::new();
+    for key in members.keys() {
+        if key.is_empty() {
+            return Err(wrong(span, "a key of `for_each` is empty", "use a key with text: it is part of the resource's address"));
+        }
+        let instance = id.instance(key);
+        let instance = instance.map_err(|_| {
+            let hint = "shorten the key: resource name and key can have at most 255 bytes together";
+            wrong(span, "a key of `for_each` is too long", hint)
+        })?;
+        instances.insert(key.clone(), Value::resource(&instance));
+    }
+    let instances = Value::object(instances).map_err(|error| Failure::fatal(span, error.to_string()))?;
+    Ok(Group { members: Arc::new(members), value: instances.marked(&Marks::tainted(taint_of_keys(value))) })
+}
+
+/// Returns the say that a host has in which instances exist.
+pub(super) fn taint_of_keys(for_each: &Value) -> Taint {
+    if let Data::List(_) = for_each.data() { for_each.marks().taint() } else { for_each.own_marks().taint() }
+}
+
+/// Returns the members of a map. In a list, each string is its own key.
+pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<String, Value>, Failure> {
+    if value.own_marks().is_sensitive() {
+        return Err(sensitive(value, span));
+    }
+    let tainted = |member: &Value| {
+        member.clone().marked(&Marks::tainted(value.own_marks().taint())).marked(&Marks::of_file(value.own_marks().file()))
+    };
+    let items = match value.data() {
+        Data::Object(members) => return Ok(members.iter().map(|(key, member)| (key.clone(), tainted(member))).collect()),
+        Data::List(items) => items,
+        Data::Deferred(expression) => return Err(unknown("for_each", expression)),
+        Data::Null => return Err(wrong(span, "`for_each` is null", "write `[]` to declare no resources")),
+        _ => {
+            let summary = format!("`for_each` must be a map or a list of strings, not {}", value.type_name());
+            return Err(Failure::fatal(span, summary));
+        }
+    };
+    let mut members = BTreeMap::new();
+    for item in items.iter() {
+        let key = match item.data() {
+            Data::Text(_) if item.own_marks().is_sensitive() => return Err(sensitive(item, span)),
+            Data::Text(key) => key.to_string(),
+            Data::Deferred(expression) => return Err(unknown("for_each", expression)),
+            Data::Failed(error) => return Err(Failure::Fatal(Box::new(error.as_ref().clone()))),
+            _ => return Err(no_key(item, span)),
+        };
+        if members.insert(key.clone(), tainted(item)).is_some() {
+            let summary = format!("duplicate key `{key}` in `for_each`");
+            return Err(wrong(span, &summary, "remove duplicates with `distinct(LIST)`"));
+        }
+    }
+    Ok(members)
+}
+
+/// Returns `each.key`. A host that has a say in the member may have one in its key.
+pub(super) fn key_of(key: &str, member: &Value) -> Value {
+    Value::text(key).unwrap_or_else(|_| Value::null()).marked(&Marks::tainted(member.own_marks().taint()))
+}
+
+fn wrong(span: &SourceSpan, summary: &str, hint: &str) -> Failure {
+    Failure::Fatal(Box::new(Diagnostic::error(span, summary).hint(hint.to_owned())))
+}
+
+fn no_key(item: &Value, span: &SourceSpan) -> Failure {
+    let hint = match item.data() {
+        Data::Object(_) => "convert the list to a map: `{ for item in LIST : item.name => item }`",
+        Data::Number(_) | Data::Bool(_) => "convert the elements to strings: `[for item in LIST : tostring(item)]`",
+        _ => "use a list of strings, each the key of a resource",
+    };
+    wrong(span, &format!("`for_each` must be a map or a list of strings, but the list contains {}", item.type_name()), hint)
+}
+
+fn sensitive(value: &Value, span: &SourceSpan) -> Failure {
+    let hint = "if only the values of a map are secret, write `for_each = nonsensitive(keys(MAP))` and read `MAP[each.key]`";
+    wrong(span, "the keys of `for_each` cannot be sensitive: addresses show them", hint)
+        .map(|message| value.own_marks().explain(message))
+}
+
+/// Returns the error for a value that only the node knows, at the subexpression that causes it.
+fn unknown(attribute: &str, expression: &Expression) -> Failure {
+    let mut found = None;
+    expression.walk(&mut |part| {
+        let reason = match &part.kind {
+            Kind::Fact(path) => (format!("`facts.{}` is known only on the node", path.join(".")), TARGET_HINT),
+            Kind::Export { resource, attribute } => {
+                let hint = "define the value as a local, and use the local in both resources";
+                (format!("`{resource}.{attribute}` is not known yet"), hint)
+            }
+            Kind::Call { name, arguments, .. } if let Some((query, _)) = NodeQuery::of_call(name, arguments) => {
+                let hint = "use constant keys, and the function in `control`";
+                (format!("only the node can answer `{}`", query.as_str()), hint)
+            }
+            Kind::Call { name, .. } if name == SECRET_FUNCTION => {
+                let hint = "use constant keys, and read the secret in an attribute: `secret(each.key)`";
+                ("a secret is known only on the node".to_owned(), hint)
+            }
+            _ => return,
+        };
+        found.get_or_insert((part.span.clone(), reason));
+    });
+    let summary = match attribute {
+        "for_each" => "the keys of `for_each` must be known when the manifest is compiled".to_owned(),
+        other => format!("the resources in `{other}` must be known when the manifest is compiled"),
+    };
+    let (span, (label, hint)) = found.unwrap_or_else(|| (expression.span.clone(), (String::new(), "use constants")));
+    Failure::Fatal(Box::new(Diagnostic::error(&span, summary).label(label).hint(hint.to_owned())))
+}

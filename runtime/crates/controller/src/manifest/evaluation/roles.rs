@@ -1,0 +1,324 @@
+//! Replaces `role` blocks by the resources of the roles, before anything else is evaluated.
+//!
+//! A role keeps its own names: its variables, locals and outputs become locals of the manifest, such as
+//! `web/var.port` for the role `web`, which no other part of the manifest can name.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use runtime_language::diagnostic::Diagnostic;
+use runtime_language::evaluate::{Failure, evaluate};
+use runtime_language::names::{local_of, output, parameter};
+use runtime_language::suggest;
+use runtime_language::value::{Marks, Taint, Value};
+use runtime_model::expression::{EachPart, Expression, Kind, Operator, SourceSpan};
+use runtime_model::ids::ResourceId;
+use runtime_model::instance_key::FOR_EACH;
+use serde_json::Value as Json;
+
+use super::Evaluation;
+use super::evaluation_stack::EvaluationStack;
+use super::instances::{Later, key_of, members, taint_of_keys};
+use super::scope::Reader;
+use crate::manifest::resource::joined;
+use crate::manifest::roles::{SOURCE, directory_of};
+use crate::manifest::{Attribute, AttributeMap, ChildBlock, Declaration, Gate, Manifest, Meta, Repetition};
+
+/// Maximum number of roles in a manifest, and of the resources and values that they add.
+const MAX_ROLES: usize = 10_000;
+const MAX_ADDED: usize = 200_000;
+
+/// Bytes of a role's text that cost one step for each instance.
+const BYTES_PER_STEP: usize = 2;
+
+/// A member of `for_each`.
+pub(super) struct Member {
+    pub(super) name: String,
+    /// Replacement for `each.key`.
+    key: Kind,
+    /// Replacement for `each.value`.
+    value: Kind,
+}
+
+/// Address of a role, and its member if it has `for_each`.
+type Instance = (ResourceId, Option<Member>);
+
+/// What roles have added to a manifest so far. Each role can use others twice, so the numbers can explode.
+#[derive(Default)]
+struct Added {
+    roles: usize,
+    items: usize,
+    is_over_limit: bool,
+}
+
+impl Evaluation {
+    /// Adds the resources and values of all roles to the manifest.
+    pub(super) fn add_roles(&mut self) {
+        let mut roles: VecDeque<Declaration> = self.manifest.roles.iter().cloned().collect();
+        let mut added = Added::default();
+        while let Some(role) = roles.pop_front().filter(|_| !added.is_over_limit) {
+            if let Err(failure) = self.add_role(&role, &mut roles, &mut added) {
+                self.report(failure);
+            }
+        }
+    }
+
+    pub(super) fn member(&self, (name, value): (String, Value), span: &SourceSpan) -> Member {
+        Member { key: self.carried(&key_of(&name, &value), span).kind, value: self.carried(&value, span).kind, name }
+    }
+
+    /// Adds one role. Roles in it are added to `rest`.
+    fn add_role(&mut self, role: &Declaration, rest: &mut VecDeque<Declaration>, added: &mut Added) -> Result<(), Failure> {
+        // If there is no content, reading the role has already reported why.
+        let body = directory_of(role).ok().and_then(|directory| self.manifest.bodies.get(&directory).cloned());
+        let Some(body) = body else { return Ok(()) };
+        self.check_role(role, &body);
+        let (instances, taint) = self.instances_of(role)?;
+        // A host that chooses the instances also decides if their resources exist, and what the outputs are.
+        let host_decides =
+            (taint != Taint::None).then(|| self.carried(&Value::bool(true).marked(&Marks::tainted(taint)), &role.span));
+        let guarded = host_decides.clone().map(|condition| with_condition(role, condition));
+        let role = guarded.as_ref().unwrap_or(role);
+        if instances.is_empty() {
+            self.state().empty_roles.push(role.clone());
+        }
+        for (id, member) in &instances {
+            added.roles += 1;
+            added.items += body.resources.len() + body.roles.len() + body.locals.len() + body.variables.len();
+            // Each instance copies the expressions of the role.
+            let spent = self.spend(1 + body.sources.bytes() / BYTES_PER_STEP, &role.span);
+            added.is_over_limit = spent.is_err() || added.roles > MAX_ROLES || added.items > MAX_ADDED;
+            spent?;
+            if added.is_over_limit {
+                let limits = format!("{MAX_ROLES} roles, or {MAX_ADDED} resources and values in them");
+                return Err(Failure::fatal(&role.span, format!("the manifest has more than {limits}")));
+            }
+            self.inline(role, id, member.as_ref(), &body, rest);
+        }
+        if let Repetition::Group(expression) = &role.repetition {
+            let text = |text: &str| Expression::new(Kind::Literal(Json::String(text.to_owned())), &expression.span);
+            let outputs = |id: &ResourceId| {
+                let names = body.locals.keys().filter_map(|name| name.strip_prefix(&output("")));
+                let value = |name| Expression::new(Kind::Local(local_of(id, &output(name))), &expression.span);
+                Expression::new(Kind::Object(names.map(|name| (text(name), value(name))).collect()), &expression.span)
+            };
+            let all = instances.iter().filter_map(|(id, member)| Some((text(&member.as_ref()?.name), outputs(id)))).collect();
+            let mut all = Expression::new(Kind::Object(all), &expression.span);
+            if let Some(condition) = host_decides {
+                let [condition, then, otherwise] = [condition, all, text("")].map(Box::new);
+                all = Expression::new(Kind::If { condition, then, otherwise }, &expression.span);
+            }
+            Arc::make_mut(&mut self.manifest).locals.insert(local_of(&role.id, &output("")), all);
+        }
+        Ok(())
+    }
+
+    /// Reports variables that the role does not have or that are missing, and unsupported content.
+    fn check_role(&self, role: &Declaration, body: &Manifest) {
+        let id = &role.id;
+        for (name, attribute) in role.attributes.iter().filter(|(name, _)| *name != SOURCE) {
+            if !body.variables.contains_key(name) {
+                let error = Diagnostic::error(&attribute.name_span, format!("`{id}` has no variable `{name}`"));
+                self.add(error.hint(suggest::one_of(name, body.variables.keys().map(String::as_str))));
+            }
+        }
+        for (name, variable) in &body.variables {
+            if [SOURCE, FOR_EACH].contains(&name.as_str()) {
+                let error = Diagnostic::error(&variable.span, format!("a variable of a role cannot be called `{name}`"));
+                self.add(error.hint("choose another name: the attribute of a `role` block has a meaning of its own".to_owned()));
+            }
+            if !variable.has_default && !variable.is_hole && !role.attributes.contains_key(name) {
+                let error = Diagnostic::error(&role.span, format!("`{id}` needs the variable `{name}`"));
+                self.add(error.related(&variable.span, "declared here"));
+            }
+        }
+        for block in role.blocks.iter() {
+            let error = Diagnostic::error(&block.span, format!("a role cannot contain the block `{}`", block.name));
+            self.add(error.hint(format!("to set a variable to an object, write `{} = {{ … }}`", block.name)));
+        }
+        if role.meta.provider.is_some() || !role.meta.health.is_empty() {
+            let error = Diagnostic::error(&role.span, "the `meta` block of a role cannot contain `provider` and `health`");
+            self.add(error.hint("set them in the resources of the role".to_owned()));
+        }
+    }
+
+    fn instances_of(&self, role: &Declaration) -> Result<(Vec<Instance>, Taint), Failure> {
+        let Repetition::Group(expression) = &role.repetition else { return Ok((vec![(role.id.clone(), None)], Taint::None)) };
+        let reader =
+            Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
+        let for_each = evaluate(expression, &reader, 0)?;
+        let instance = |(key, value): (String, Value)| match role.id.instance(&key) {
+            Ok(id) => Ok((id, Some(self.member((key, value), &expression.span)))),
+            Err(_) => Err(Failure::fatal(&expression.span, "a key of `for_each` is empty or too long")),
+        };
+        let instances = members(&for_each, &expression.span)?.into_iter().map(instance).collect::<Result<_, _>>()?;
+        Ok((instances, taint_of_keys(&for_each)))
+    }
+
+    /// Adds one instance of a role to the manifest.
+    fn inline(
+        &mut self,
+        role: &Declaration,
+        id: &ResourceId,
+        member: Option<&Member>,
+        body: &Manifest,
+        rest: &mut VecDeque<Declaration>,
+    ) {
+        let Meta { require, before, notify, notify_role, subscribe, subscribe_role, .. } = &role.meta;
+        let orders: usize = [require, before, notify, notify_role, subscribe, subscribe_role].map(Vec::len).iter().sum();
+        if let Err(failure) = self.spend(orders * (body.resources.len() + body.roles.len()), &role.span) {
+            self.report(failure);
+            return;
+        }
+        let mut too_long = Vec::new();
+        let mut declare = |one: &Declaration| {
+            let declared = in_role(one, id, role, member);
+            if declared.is_none() {
+                too_long.push(Diagnostic::error(&one.span, format!("the address of `{}` in `{id}` is too long", one.id)));
+            }
+            declared
+        };
+        rest.extend(body.roles.iter().filter_map(&mut declare));
+        let resources: Vec<Declaration> = body.resources.iter().filter_map(&mut declare).collect();
+        let manifest = Arc::make_mut(&mut self.manifest);
+        for resource in resources {
+            manifest.indices.insert(resource.id.clone(), manifest.resources.len());
+            manifest.resources.push(resource);
+        }
+        let local = |(name, value): (&String, &Expression)| {
+            let value = renamed(value, id).map_leaves(&mut |leaf| match leaf {
+                // An invalid value of a variable: the message names the role that got it.
+                Kind::Fail(message) => Kind::Fail(format!("`{id}`: {message}")),
+                leaf => leaf,
+            });
+            (local_of(id, name), value)
+        };
+        let locals = body.locals.iter().map(local);
+        manifest.locals.extend(locals);
+        for (name, variable) in &body.variables {
+            let given = role.attributes.get(name).map(|attribute| with_member(&attribute.value, member));
+            let local = local_of(id, &parameter(name));
+            let missing = (!variable.has_default).then(|| Expression::new(Kind::Hole, &variable.span));
+            manifest.locals.extend(given.or(missing).map(|value| (local.clone(), value)));
+            manifest.parameters.insert(local, variable.clone());
+        }
+        too_long.into_iter().for_each(|error| self.add(error));
+    }
+}
+
+/// Returns the role with one more condition in `control`.
+fn with_condition(role: &Declaration, condition: Expression) -> Declaration {
+    let (if_, unless) = role.meta.control.as_ref().map(|gate| (gate.if_.clone(), gate.unless.clone())).unwrap_or_default();
+    let control = Some(Arc::new(Gate { if_: joined(if_, Some(condition), Operator::And), unless }));
+    Declaration { meta: Meta { control, ..role.meta.clone() }, ..role.clone() }
+}
+
+/// Replaces roles in `require` and similar lists by their resources. `may_add` gets the number of new orders.
+pub(super) fn relate_to_roles(resources: &mut [Declaration], may_add: impl Fn(usize, &SourceSpan) -> bool) {
+    let ids: Vec<ResourceId> = resources.iter().map(|resource| resource.id.clone()).collect();
+    let mut known: BTreeMap<ResourceId, Vec<ResourceId>> = BTreeMap::new();
+    let mut take = |own: &ResourceId, list: &mut Vec<(ResourceId, SourceSpan)>| {
+        let roles: Vec<_> = list.extract_if(.., |(id, _)| id.is_role()).collect();
+        let mut found = Vec::new();
+        for (role, span) in roles {
+            let members = known
+                .entry(role)
+                .or_insert_with_key(|role| ids.iter().filter(|id| id.is_in(role) || *id == role).cloned().collect());
+            if !may_add(members.len(), &span) {
+                break;
+            }
+            found.extend(members.iter().filter(|id| *id != own).map(|id| (id.clone(), span.clone())));
+        }
+        found
+    };
+    for Declaration { id, meta, .. } in resources {
+        for list in [&mut meta.require, &mut meta.before, &mut meta.subscribe, &mut meta.subscribe_role] {
+            let found = take(id, list);
+            list.extend(found);
+        }
+        let notified = [take(id, &mut meta.notify), take(id, &mut meta.notify_role)].concat();
+        meta.notify_role.extend(notified);
+    }
+}
+
+/// Returns a resource of a role as a part of the manifest. `None` if its address would be too long.
+fn in_role(one: &Declaration, id: &ResourceId, role: &Declaration, member: Option<&Member>) -> Option<Declaration> {
+    let attributes = |attributes: &AttributeMap| {
+        let attribute = |it: &Attribute| Box::new(Attribute { name_span: it.name_span.clone(), value: renamed(&it.value, id) });
+        attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect()
+    };
+    let block = |block: &ChildBlock| ChildBlock {
+        for_each: block.for_each.as_ref().map(|expression| renamed(expression, id)),
+        attributes: attributes(&block.attributes),
+        ..block.clone()
+    };
+    let repetition = match &one.repetition {
+        Repetition::Group(expression) => Repetition::Group(renamed(expression, id)),
+        other => other.clone(),
+    };
+    Some(Declaration {
+        id: one.id.within(id).ok()?,
+        repetition,
+        attributes: Arc::new(attributes(&one.attributes)),
+        blocks: Arc::new(one.blocks.iter().map(block).collect()),
+        meta: meta_in_role(&one.meta, id, &role.meta, member),
+        ..one.clone()
+    })
+}
+
+/// Returns the `meta` block of a resource, with what the one of its role adds.
+fn meta_in_role(own: &Meta, id: &ResourceId, outer: &Meta, member: Option<&Member>) -> Meta {
+    let related = |own: &[(ResourceId, SourceSpan)], outer: &[(ResourceId, SourceSpan)]| {
+        let own = own.iter().filter_map(|(other, span)| Some((other.within(id).ok()?, span.clone())));
+        own.chain(outer.iter().cloned()).collect()
+    };
+    let computed = own.computed.iter().map(|(relation, expression)| (*relation, renamed(expression, id)));
+    let outer_computed = outer.computed.iter().map(|(relation, expression)| (*relation, with_member(expression, member)));
+    let gate = |gate: &Gate, change: &dyn Fn(&Expression) -> Expression| {
+        [gate.if_.as_ref().map(change), gate.unless.as_ref().map(change)]
+    };
+    let [inner_if, inner_unless] = own.control.as_ref().map(|own| gate(own, &|it| renamed(it, id))).unwrap_or_default();
+    let [outer_if, outer_unless] =
+        outer.control.as_ref().map(|outer| gate(outer, &|it| with_member(it, member))).unwrap_or_default();
+    let if_ = joined(outer_if, inner_if, Operator::And);
+    let unless = joined(outer_unless, inner_unless, Operator::Or);
+    Meta {
+        require: related(&own.require, &outer.require),
+        before: related(&own.before, &outer.before),
+        subscribe: related(&own.subscribe, &[]),
+        notify: related(&own.notify, &outer.notify),
+        notify_role: related(&own.notify_role, &outer.notify_role),
+        subscribe_role: related(&own.subscribe_role, &[outer.subscribe.as_slice(), &outer.subscribe_role].concat()),
+        computed: Arc::new(computed.chain(outer_computed).collect()),
+        timeout_ms: own.timeout_ms.or(outer.timeout_ms),
+        control: (if_.is_some() || unless.is_some()).then(|| Arc::new(Gate { if_, unless })),
+        removed: own.removed.or(outer.removed),
+        replace: own.replace.or(outer.replace),
+        adopt: own.adopt.or(outer.adopt),
+        ..own.clone()
+    }
+}
+
+/// Returns an expression of a role with the names that its parts have in the manifest.
+fn renamed(expression: &Expression, role: &ResourceId) -> Expression {
+    let within = |id: ResourceId| id.within(role).unwrap_or(id);
+    expression.clone().map_leaves(&mut |leaf| match leaf {
+        // Names with a dot, such as `host.name`, mean the same everywhere.
+        Kind::Variable(name) if !name.contains('.') => Kind::Local(local_of(role, &parameter(&name))),
+        Kind::Local(name) => Kind::Local(local_of(role, &name)),
+        Kind::Export { resource, attribute } => Kind::Export { resource: within(resource), attribute },
+        Kind::Address(id) => Kind::Address(within(id)),
+        Kind::Group(id) => Kind::Group(within(id)),
+        leaf => leaf,
+    })
+}
+
+/// Replaces `each` in an expression of a block with `for_each`.
+pub(super) fn with_member(expression: &Expression, member: Option<&Member>) -> Expression {
+    let Some(Member { key, value, .. }) = member else { return expression.clone() };
+    expression.clone().map_leaves(&mut |leaf| match leaf {
+        Kind::Each(EachPart::Key) => key.clone(),
+        Kind::Each(EachPart::Value) => value.clone(),
+        leaf => leaf,
+    })
+}

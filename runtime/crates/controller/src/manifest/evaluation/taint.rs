@@ -1,0 +1,103 @@
+//! Marks what a host reports, so that it cannot select secrets and files.
+
+use runtime_language::diagnostic::Diagnostic;
+use runtime_language::evaluate::selects_file;
+use runtime_language::slots::travelling;
+use runtime_language::value::{Data, FileUse, Marks, Taint, Value};
+use runtime_model::expression::{Expression, Kind, SourceSpan};
+use serde_json::Value as Json;
+
+use super::Evaluation;
+
+/// Facts that describe the system. Hosts of one kind share them, so they identify no host.
+const SYSTEM_FACTS: [&str; 2] = ["os", "architecture"];
+
+const ARCHITECTURES: [&str; 9] = ["x86_64", "aarch64", "amd64", "arm64", "armv7l", "i686", "ppc64le", "riscv64", "s390x"];
+
+impl Evaluation {
+    /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any answer of the host.
+    pub fn taint(&self, path: &[String]) -> Taint {
+        match (&self.private_files, path.first()) {
+            (None, _) => Taint::None,
+            (Some(_), Some(first)) if SYSTEM_FACTS.contains(&first.as_str()) => Taint::System,
+            (Some(_), _) => Taint::Host,
+        }
+    }
+
+    /// Returns the value of the fact at `path` with its taint.
+    pub(super) fn tainted(&self, path: &[String], fact: &Value) -> Value {
+        match self.taint(path) {
+            Taint::System => system_fact(fact),
+            taint => fact.clone().marked(&Marks::tainted(taint)),
+        }
+    }
+
+    /// Checks that a path with this taint may select the file.
+    ///
+    /// # Errors
+    /// If it may not.
+    pub fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), Box<Diagnostic>> {
+        let name = path.rsplit('/').next().unwrap_or(path).to_lowercase();
+        let is_private = || {
+            let mut private_files = self.private_files.iter().flatten();
+            name.rsplit('.').next() == Some("hcl") || private_files.any(|private| private.to_lowercase() == name)
+        };
+        match taint {
+            Taint::Host => Err(Box::new(selects_file(span))),
+            Taint::System if is_private() => {
+                Err(Box::new(selects_file(span).note("no fact may select a manifest, hosts or variables")))
+            }
+            Taint::System | Taint::None => Ok(()),
+        }
+    }
+
+    /// Returns an expression that gives `value` with all of its marks.
+    pub(super) fn carried(&self, value: &Value, span: &SourceSpan) -> Expression {
+        let marks = value.marks();
+        let member = |member: &Value| self.carried(&member.clone().marked(value.own_marks()), span);
+        let is_tracked = self.private_files.is_some() && (marks.taint() != Taint::None || marks.file() != FileUse::None);
+        let kind = match value.data() {
+            _ if !(is_tracked || value.is_known() && value.has_notation()) => return travelling(value, false, span),
+            _ if value.is_known() => {
+                let carried = &mut self.state().carried;
+                let name = format!("each.{}", carried.len());
+                carried.insert(name.clone(), value.clone());
+                Kind::Variable(name)
+            }
+            Data::List(items) => Kind::List(items.iter().map(member).collect()),
+            Data::Object(members) => {
+                let key = |name: &String| Expression::new(Kind::Literal(Json::String(name.clone())), span);
+                Kind::Object(members.iter().map(|(name, value)| (key(name), member(value))).collect())
+            }
+            // The marks of a condition pass to the result.
+            _ => {
+                let condition = self.carried(&Value::bool(true).marked(&Marks::tainted(marks.taint())), span);
+                let [condition, then, otherwise] =
+                    [condition, travelling(value, false, span), Expression::new(Kind::Literal(Json::Null), span)].map(Box::new);
+                Kind::If { condition, then, otherwise }
+            }
+        };
+        Expression::new(kind, span)
+    }
+}
+
+/// Returns true for a word, a version or the name of an architecture. Files for one host, such as `db1.key`, have other names.
+fn is_plain(text: &str) -> bool {
+    let is_word = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_alphabetic() || c == ' ');
+    let is_version = text.split('.').all(|number| !number.is_empty() && number.chars().all(|c| c.is_ascii_digit()));
+    is_word(text.strip_prefix("opensuse-").unwrap_or(text)) || is_version || ARCHITECTURES.contains(&text)
+}
+
+/// Taints a fact that describes the system. A text that is not plain counts as any other fact.
+fn system_fact(fact: &Value) -> Value {
+    let plain = match fact.data() {
+        Data::Null | Data::Bool(_) | Data::Number(_) => Some(fact.clone()),
+        Data::Text(text) if is_plain(text) => Some(fact.clone()),
+        Data::List(items) => Value::list(items.iter().map(system_fact).collect()).ok(),
+        Data::Object(members) if members.keys().all(|key| key.split('_').all(is_plain)) => {
+            Value::object(members.iter().map(|(key, member)| (key.clone(), system_fact(member))).collect()).ok()
+        }
+        _ => None,
+    };
+    plain.map_or_else(|| fact.clone().marked(&Marks::tainted(Taint::Host)), |plain| plain.marked(&Marks::tainted(Taint::System)))
+}

@@ -1,0 +1,77 @@
+//! `health` blocks. They allow only constants, so that readers of a manifest see the exact
+//! command.
+
+use hcl_edit::Span;
+use hcl_edit::structure::Block;
+use runtime_language::blocks::{Allowed, Found};
+use runtime_model::health::{Health, HealthFormat};
+use runtime_model::units;
+use serde_json::Value as Json;
+
+use super::reader::ManifestReader;
+
+pub(super) const HEALTH: Allowed = Allowed {
+    block: "a `health` block",
+    attributes: &["command", "format", "tries", "sleep", "timeout"],
+    blocks: &[],
+    later: &[],
+};
+
+/// Default timeout of one try, in milliseconds.
+const TIMEOUT_MS: u64 = 10_000;
+
+/// Default delay between tries, in milliseconds.
+const SLEEP_MS: u64 = 1_000;
+
+impl ManifestReader<'_> {
+    /// Parses a health check. Returns `None` if it has errors, which are reported.
+    pub(super) fn health(&mut self, block: &Block) -> Option<Health> {
+        let found = self.content(&block.body, &HEALTH);
+        let command = self.constant_as(&found, "command", "a list of strings", texts);
+        if !found.attributes.contains_key("command") {
+            let span = self.header(block);
+            self.error(&span, "a `health` block needs `command`");
+        }
+        let words = HealthFormat::ALL.map(|format| format!("`{}`", format.as_str())).join(", ");
+        let format = |json: &Json| HealthFormat::ALL.into_iter().find(|format| json.as_str() == Some(format.as_str()));
+        let format = self.constant_as(&found, "format", &format!("one of {words}"), format);
+        let tries = self.constant_as(&found, "tries", "a whole number from 1", |json| u32::try_from(json.as_u64()?).ok());
+        let sleep = self.duration(&found, "sleep");
+        let timeout = self.duration(&found, "timeout");
+        if let (Some(sleep), false) = (found.attributes.get("sleep"), found.attributes.contains_key("tries")) {
+            let span = self.span(sleep.key.span());
+            let error = self.error(&span, "`sleep` has no effect without `tries`");
+            error.hint = Some("set `tries`, or remove `sleep`".to_owned());
+        }
+        let (command, span) = command?;
+        let health = Health {
+            command,
+            format: format.map_or(HealthFormat::Exit, |(format, _)| format),
+            tries: tries.map_or(1, |(tries, _)| tries),
+            sleep_ms: sleep.unwrap_or(SLEEP_MS),
+            timeout_ms: timeout.unwrap_or(TIMEOUT_MS),
+        };
+        match health.problem() {
+            None => Some(health),
+            Some(problem) => {
+                let error = self.error(&span, problem);
+                error.hint = Some("write `command = [\"/usr/bin/curl\", \"-fsS\", \"http://127.0.0.1/\"]`".to_owned());
+                None
+            }
+        }
+    }
+
+    fn duration(&mut self, found: &Found<'_>, name: &str) -> Option<u64> {
+        let (text, span) = self.text(found, name)?;
+        let parsed = units::milliseconds(&text);
+        if parsed.is_none() {
+            let error = self.error(&span, format!("`{name}` must be a duration"));
+            error.hint = Some("write a whole number and a unit, `ms`, `s`, `m` or `h`: `\"5s\"`".to_owned());
+        }
+        parsed
+    }
+}
+
+fn texts(json: &Json) -> Option<Vec<String>> {
+    json.as_array()?.iter().map(|text| text.as_str().map(str::to_owned)).collect()
+}

@@ -1,0 +1,338 @@
+//! Values of variables, from `--var NAME=VALUE` and variable files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use hcl_edit::Span;
+use hcl_edit::expr::Expression as Hcl;
+use runtime_language::blocks::Reader;
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use runtime_language::names::host_member;
+use runtime_language::notation::Decoded;
+use runtime_language::source::{Source, Sources};
+use runtime_language::value::{Data, Marks, Value, ValueError};
+use runtime_language::{parse, suggest};
+use runtime_model::expression::SourceSpan;
+use runtime_model::node_query::NodeState;
+use serde_json::{Map, Value as Json, json};
+
+use super::{Host, Manifest, Type, Variable};
+
+/// Value for a variable. Debug output does not show it.
+#[derive(Clone)]
+enum Given {
+    /// Text from the command line, to parse according to the variable's type.
+    Text(String),
+    /// Value from a variable file.
+    Value { value: Result<Value, ValueError>, span: Option<SourceSpan> },
+}
+
+impl fmt::Debug for Given {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Text(_) => f.write_str("text"),
+            Self::Value { value, .. } => value.fmt(f),
+        }
+    }
+}
+
+/// Values for variables, in the given order. Later values override earlier ones.
+#[derive(Debug, Clone, Default)]
+pub struct Inputs {
+    given: Vec<(String, String, Given)>,
+    /// Variables with a value from an encrypted file.
+    sensitive: BTreeSet<String>,
+    sources: Sources,
+    /// State of the node in a test. Without it, the node answers questions such as `path_exists`.
+    pub(super) node_state: Option<NodeState>,
+    /// True if variables may have no value, while somebody edits the manifest.
+    pub(super) is_draft: bool,
+    /// Host for which the manifest is compiled.
+    host: Option<Arc<Host>>,
+    /// Set if the facts come from a host that may lie. Holds the names of files that no fact may select.
+    pub(super) private_files: Option<BTreeSet<String>>,
+}
+
+impl Inputs {
+    /// Allows variables without a value. What reads them is not checked.
+    pub fn draft(&mut self) {
+        self.is_draft = true;
+    }
+
+    /// Sets the state of the node, for a test.
+    pub fn node_state(&mut self, state: NodeState) {
+        self.node_state = Some(state);
+    }
+
+    /// Adds a value in the form `NAME=VALUE`.
+    ///
+    /// # Errors
+    /// If there is no `=`.
+    pub fn variable(&mut self, text: &str) -> Result<(), Box<Diagnostic>> {
+        let Some((name, value)) = text.split_once('=') else {
+            // Do not quote the text: it may be a secret without its name.
+            let error = Diagnostic::general("missing `=` in `--var`");
+            return Err(Box::new(error.hint("write `--var NAME=VALUE`".to_owned())));
+        };
+        self.given.push((name.trim().to_owned(), "`--var`".to_owned(), Given::Text(value.to_owned())));
+        Ok(())
+    }
+
+    /// Adds a variable file: JSON if its name ends in `.json`, otherwise HCL attributes.
+    ///
+    /// # Errors
+    /// Returns all errors in the file.
+    pub fn file(&mut self, name: &str, text: String) -> Result<(), Diagnostics> {
+        // Any value in the file may belong to a sensitive variable.
+        let source = Arc::new(Source::private(name, text));
+        self.sources.add(source.clone());
+        let errors = if name.ends_with(".json") { self.json(&source) } else { self.hcl(&source) };
+        if errors.is_empty() { Ok(()) } else { Err(Diagnostics { list: errors, sources: self.sources.clone() }) }
+    }
+
+    /// Adds a variable file like [`Inputs::file`]. All of its values are sensitive.
+    ///
+    /// # Errors
+    /// Returns all errors in the file.
+    pub fn sensitive_file(&mut self, name: &str, text: String) -> Result<(), Diagnostics> {
+        let first = self.given.len();
+        self.file(name, text)?;
+        self.sensitive.extend(self.given[first..].iter().map(|(name, ..)| name.clone()));
+        Ok(())
+    }
+
+    /// Adds values of variables. `origin` names their source for messages.
+    pub fn values_of(&mut self, origin: &str, values: Map<String, Json>) {
+        let given = |(name, json)| (name, origin.to_owned(), Given::Value { value: Value::from_json(&json), span: None });
+        self.given.extend(values.into_iter().map(given));
+    }
+
+    /// Keeps the facts from selecting secrets and files. `private_files` are the names of files with secrets,
+    /// without their directories.
+    pub fn distrust_facts(&mut self, private_files: BTreeSet<String>) {
+        self.private_files = Some(private_files);
+    }
+
+    /// Sets `host`, and adds its values for variables that the manifest declares. Other manifests may use the
+    /// others.
+    pub fn host(&mut self, host: &Host, manifest: &Manifest) {
+        self.host = Some(Arc::new(host.clone()));
+        let declared = host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
+        let origin = format!("the host `{}`", host.name);
+        let given = |(name, value): (&String, &Value)| {
+            (name.clone(), origin.clone(), Given::Value { value: Ok(value.clone()), span: None })
+        };
+        self.given.extend(declared.map(given));
+    }
+
+    fn json(&mut self, source: &Source) -> Vec<Diagnostic> {
+        if source.text().len() > parse::MAX_SOURCE {
+            return vec![Diagnostic::general(format!("`{}` is larger than {} MiB", source.name(), parse::MAX_SOURCE >> 20))];
+        }
+        match serde_json::from_str(source.text()) {
+            Ok(Decoded(Ok(object))) if matches!(object.data(), Data::Object(_)) => {
+                for (name, value) in object.ordered_members() {
+                    let given = Given::Value { value: Ok(value.clone()), span: None };
+                    self.given.push((name.clone(), format!("`{}`", source.name()), given));
+                }
+                Vec::new()
+            }
+            Ok(Decoded(Err(error))) => vec![Diagnostic::general(format!("`{}`: {error}", source.name()))],
+            Ok(_) => vec![Diagnostic::general(format!("`{}` must contain a JSON object", source.name()))],
+            Err(error) => {
+                let at = format!("line {}, column {}", error.line(), error.column());
+                vec![Diagnostic::general(format!("invalid JSON in `{}` at {at}", source.name()))]
+            }
+        }
+    }
+
+    fn hcl(&mut self, source: &Source) -> Vec<Diagnostic> {
+        let body = match parse::body(source) {
+            Ok(body) => body,
+            Err(error) => return vec![*error],
+        };
+        let mut reader = Reader { source, errors: Vec::new() };
+        for block in body.blocks() {
+            let span = reader.header(block);
+            let error = reader.error(&span, "a variable file cannot contain blocks");
+            error.hint = Some("write `NAME = VALUE` for each variable".to_owned());
+        }
+        for attribute in body.attributes() {
+            let span = reader.span(attribute.key.span());
+            if let Some((value, _)) = reader.constant_value(attribute) {
+                let name = attribute.key.as_str().to_owned();
+                self.given.push((name, format!("`{}`", source.name()), Given::Value { value: Ok(value), span: Some(span) }));
+            }
+        }
+        reader.errors
+    }
+
+    /// Returns the given values of a manifest's variables with their marks, and all errors. Variables
+    /// with errors are left out.
+    pub(super) fn values(&self, manifest: &Manifest) -> (BTreeMap<String, Value>, Diagnostics) {
+        let mut errors = Vec::new();
+        let mut marked = BTreeMap::new();
+        for (name, origin, given) in &self.given {
+            match manifest.variables.get(name) {
+                None => errors.push(unknown(manifest, name, origin, given)),
+                Some(variable) if variable.is_hole => {}
+                Some(variable) => {
+                    let variable =
+                        Variable { sensitive: variable.sensitive || self.sensitive.contains(name), ..variable.clone() };
+                    match take(name, &variable, origin, given) {
+                        Ok(value) => drop(marked.insert(name.clone(), value)),
+                        Err(error) => errors.push(*error),
+                    }
+                }
+            }
+        }
+        for (name, variable) in manifest.variables.iter().filter(|_| !self.is_draft) {
+            if !variable.has_default && !variable.is_hole && self.given.iter().all(|(given, ..)| given != name) {
+                errors.push(missing(name, variable));
+            }
+        }
+        if let Some(host) = &self.host {
+            match host_values(host, manifest) {
+                Ok(values) => marked.extend(values.map(|(member, value)| (host_member(member), value))),
+                Err(error) => errors.push(Diagnostic::general(format!("the host `{}`: {error}", host.name))),
+            }
+        }
+        (marked, Diagnostics { list: errors, sources: manifest.sources.joined(&self.sources) })
+    }
+}
+
+/// Returns the members of `host`. A variable is sensitive unless the manifest declares it as not sensitive.
+fn host_values(host: &Host, manifest: &Manifest) -> Result<[(&'static str, Value); 4], ValueError> {
+    let variable = |(name, value): (&String, &Value)| {
+        let is_plain = manifest.variables.get(name).is_some_and(|variable| !variable.sensitive);
+        (name.clone(), value.clone().marked(&if is_plain { Marks::default() } else { Marks::sensitive() }))
+    };
+    Ok([
+        ("address", Value::text(host.network_address())?),
+        ("labels", Value::from_json(&json!(host.labels))?),
+        ("name", Value::text(host.name.as_str())?),
+        ("variables", Value::object(host.variables.iter().map(variable).collect())?),
+    ])
+}
+
+fn missing(name: &str, variable: &Variable) -> Diagnostic {
+    Diagnostic::error(&variable.span, format!("no value for the variable `{name}`"))
+        .label("no default")
+        .hint(format!("pass `--var {name}=…` or a `--var-file`"))
+}
+
+fn unknown(manifest: &Manifest, name: &str, origin: &str, given: &Given) -> Diagnostic {
+    let summary = format!("unknown variable `{name}` in {origin}");
+    let message = match given {
+        Given::Value { span: Some(span), .. } => Diagnostic::error(span, summary),
+        _ => Diagnostic::general(summary),
+    };
+    message.hint(suggest::one_of(name, manifest.variables.keys().map(String::as_str)))
+}
+
+fn take(name: &str, variable: &Variable, origin: &str, given: &Given) -> Result<Value, Box<Diagnostic>> {
+    let (value, span) = match given {
+        Given::Text(text) => {
+            (read_text(text, &variable.type_).ok_or_else(|| "cannot parse the text as this type".to_owned()), None)
+        }
+        Given::Value { value, span } => (value.clone().map_err(String::from), span.as_ref()),
+    };
+    let wrong = |label: String| {
+        let summary = format!("the value for `{name}` from {origin} does not match the type `{}`", variable.type_);
+        Box::new(Diagnostic::error(span.unwrap_or(&variable.span), summary).label(label))
+    };
+    value.and_then(|value| variable.accept(value)).map_err(wrong)
+}
+
+/// Parses text from the command line: a string as it is, any other type as an HCL constant.
+fn read_text(text: &str, type_: &Type) -> Option<Value> {
+    if matches!(type_, Type::Any | Type::String) {
+        return Value::text(text).ok();
+    }
+    if text.len() > parse::MAX_SOURCE {
+        return None;
+    }
+    let source = Source::new("--var", format!("v = {text}\n"));
+    let body = parse::body(&source).ok()?;
+    let mut attributes = body.attributes();
+    let attribute = attributes.next().filter(|attribute| !matches!(attribute.value, Hcl::Variable(_)))?;
+    let mut reader = Reader { source: &source, errors: Vec::new() };
+    let (value, _) = reader.constant_value(attribute)?;
+    (attributes.next().is_none() && body.blocks().next().is_none() && reader.errors.is_empty()).then_some(value)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::manifest::read;
+
+    fn manifest() -> Manifest {
+        let text = r#"
+            variable "name" { type = string }
+            variable "ports" {
+              type = list(integer)
+              default = [80]
+            }
+            variable "maybe" {
+              type = string
+              default = null
+            }
+            variable "token" {
+              sensitive = true
+              default = "x"
+            }
+        "#;
+        read("site.hcl", text.to_owned()).unwrap()
+    }
+
+    fn values(variables: &[&str]) -> Result<BTreeMap<String, Value>, String> {
+        let mut inputs = Inputs::default();
+        variables.iter().for_each(|text| inputs.variable(text).unwrap());
+        settled(&inputs)
+    }
+
+    fn settled(inputs: &Inputs) -> Result<BTreeMap<String, Value>, String> {
+        let (values, errors) = inputs.values(&manifest());
+        if errors.list.is_empty() { Ok(values) } else { Err(errors.to_string()) }
+    }
+
+    #[test]
+    fn text_parses_by_type_last_wins() {
+        let values = values(&["name=a=b", "ports=[1]", "ports=[2, 3]", "token=t"]).unwrap();
+        assert_eq!(values["name"].json(), Some(json!("a=b")));
+        assert_eq!(values["ports"].json(), Some(json!([2, 3])));
+        assert!(!values.contains_key("maybe"), "a default is evaluated later");
+        assert!(values["token"].marks().is_sensitive());
+        assert!(!values["name"].marks().is_sensitive());
+    }
+
+    #[test]
+    fn invalid_inputs_are_rejected_without_values() {
+        assert!(values(&[]).unwrap_err().contains("no value for the variable `name`"));
+        let text = values(&["nam=hush", "name=x", "ports=hush", "ports=[1]\nx = 2"]).unwrap_err();
+        assert!(text.contains("did you mean `name`?") && text.contains("`list(integer)`") && !text.contains("hush"), "{text}");
+        assert!(
+            values(&["name=x", "ports=[\"hush\"]"]).unwrap_err().contains("expected a whole number at `[0]`, found a string")
+        );
+        let mut given = Inputs::default();
+        given.variable("token=hush").unwrap();
+        given.file("a.json", "{\"token\": \"hush\"}".to_owned()).unwrap();
+        assert!(!format!("{given:?} {:?}", settled(&given)).contains("hush"));
+        let error = Inputs::default().variable("hush").unwrap_err();
+        assert!(!error.summary.contains("hush"));
+    }
+
+    #[test]
+    fn variable_files_are_hcl_or_json() {
+        let mut inputs = Inputs::default();
+        inputs.file("a.hcl", "name = \"x\"\nports = [1]\n".to_owned()).unwrap();
+        inputs.file("b.json", "{\"ports\": [9]}".to_owned()).unwrap();
+        assert_eq!(settled(&inputs).unwrap()["ports"].json(), Some(json!([9])));
+        let error = inputs.file("c.hcl", "name = local.x\nblock {}\n".to_owned()).unwrap_err().to_string();
+        assert!(error.contains("c.hcl:1:8") && error.contains("cannot contain blocks"), "{error}");
+        assert!(inputs.file("d.json", "[1]".to_owned()).unwrap_err().to_string().contains("must contain a JSON object"));
+    }
+}

@@ -1,0 +1,549 @@
+//! Parses a manifest of one or several files. A first pass collects the names that blocks declare, a
+//! second one parses their content.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hcl_edit::Span;
+use hcl_edit::structure::{Attribute, Block, BlockLabel, Structure};
+use runtime_language::blocks::{Allowed, Found, Reader};
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use runtime_language::names::{Names, RESERVED, output, parameter};
+use runtime_language::source::{Source, Sources};
+use runtime_language::{Lowering, parse, suggest};
+use runtime_model::catalog::Removed;
+use runtime_model::description::CONFIGURATION;
+use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::ids::{NameError, OwnerName, ResourceId, ResourceName, TypeName};
+use runtime_model::instance_key::FOR_EACH;
+use serde_json::{Map, Value as Json, json};
+
+use super::health::HEALTH;
+use super::reader::ManifestReader;
+use super::resource::{CONTROL, META};
+use super::{ChildBlock, Declaration, Host, Manifest, Type, Variable};
+
+/// `query "NAME"` is short for `resource "query" "NAME"`.
+const QUERY: &str = "query";
+
+const TOP: Allowed = Allowed {
+    block: "a manifest",
+    attributes: &[],
+    blocks: &["manifest", "variable", "locals", "resource", QUERY, "role", "output", CONFIGURATION],
+    later: &[],
+};
+
+const MANIFEST: Allowed =
+    Allowed { block: "a `manifest` block", attributes: &["name", "serial", "audience", "removed"], blocks: &[], later: &[] };
+
+const VARIABLE: Allowed = Allowed {
+    block: "a `variable` block",
+    attributes: &["type", "default", "sensitive", "description"],
+    blocks: &["validation"],
+    later: &["nullable"],
+};
+
+const VALIDATION: Allowed =
+    Allowed { block: "a `validation` block", attributes: &["condition", "error_message"], blocks: &[], later: &[] };
+
+const PRECONDITION: Allowed = Allowed { block: "a `precondition` block", ..VALIDATION };
+
+const OUTPUT: Allowed =
+    Allowed { block: "an `output` block", attributes: &["value", "description"], blocks: &[], later: &["sensitive"] };
+
+/// Returns the names of all attributes and blocks in a kind of block that is the same for all resource types.
+/// The empty name stands for the manifest itself.
+pub fn names_in(block: &str) -> Option<impl Iterator<Item = &'static str>> {
+    let allowed = match block {
+        "" => &TOP,
+        "manifest" => &MANIFEST,
+        "variable" => &VARIABLE,
+        "validation" | "precondition" => &VALIDATION,
+        "output" => &OUTPUT,
+        "meta" => &META,
+        "control" => &CONTROL,
+        "health" => &HEALTH,
+        _ => return None,
+    };
+    Some(allowed.attributes.iter().chain(allowed.blocks).copied())
+}
+
+/// A block or attribute with the text that contains it.
+type In<'s, T> = (&'s Source, &'s T);
+
+/// Blocks of a manifest by type.
+#[derive(Default)]
+struct Blocks<'s> {
+    manifest: Option<In<'s, Block>>,
+    variables: BTreeMap<String, In<'s, Block>>,
+    locals: BTreeMap<String, In<'s, Attribute>>,
+    outputs: BTreeMap<String, In<'s, Block>>,
+    configurations: BTreeMap<TypeName, In<'s, Block>>,
+    resources: Vec<(ResourceId, In<'s, Block>)>,
+    /// Blocks `role`, with addresses such as `role.web`.
+    roles: Vec<(ResourceId, In<'s, Block>)>,
+}
+
+/// Parses the text of a manifest without hosts. See [`read_with_hosts`].
+///
+/// # Errors
+/// For a syntax error, after which nothing can be checked.
+pub fn read(file: &str, text: String) -> Result<Manifest, Diagnostics> {
+    read_with_hosts(file, text, &[])
+}
+
+/// Parses the text of a manifest, which can read `hosts`. `file` is its name for messages. The
+/// manifest's own name defaults to the file name without extensions.
+///
+/// All other errors are in [`Manifest::errors`], so that the rest can still be checked.
+///
+/// # Errors
+/// For a syntax error, after which nothing can be checked.
+pub fn read_with_hosts(file: &str, text: String, hosts: &[Host]) -> Result<Manifest, Diagnostics> {
+    read_texts(file, vec![(file.to_owned(), text)], hosts)
+}
+
+/// Parses a manifest of several files, given as names and texts. `name` is the default of its own
+/// name, such as the name of the directory.
+///
+/// # Errors
+/// For a syntax error, after which nothing can be checked.
+pub fn read_texts(name: &str, texts: Vec<(String, String)>, hosts: &[Host]) -> Result<Manifest, Diagnostics> {
+    read_with_names(name, texts, Names::default(), hosts)
+}
+
+/// Parses a role. `hosts` is what the top manifest can read about them, and `None` for a role from git.
+pub(super) fn read_role(texts: Vec<(String, String)>, hosts: Option<&Map<String, Json>>) -> Result<Manifest, Diagnostics> {
+    let names = Names { hosts: hosts.cloned().unwrap_or_default(), is_from_git: hosts.is_none(), ..Names::default() };
+    read_with_names("role", texts, names, &[])
+}
+
+fn read_with_names(name: &str, texts: Vec<(String, String)>, mut names: Names, hosts: &[Host]) -> Result<Manifest, Diagnostics> {
+    let texts: Vec<Arc<Source>> = texts.into_iter().map(|(file, text)| Arc::new(Source::new(&file, text))).collect();
+    let (mut bodies, mut sources) = (Vec::new(), Sources::default());
+    for source in &texts {
+        let (body, parsed) = parse::file(source)?;
+        sources = sources.joined(&parsed);
+        bodies.push(body);
+    }
+    let empty = Source::new(name, String::new());
+    let mut reader = ManifestReader(Reader { source: texts.first().map_or(&empty, AsRef::as_ref), errors: Vec::new() });
+    let mut blocks = Blocks::default();
+    for (source, body) in texts.iter().zip(&bodies) {
+        reader.source = source;
+        body.iter().for_each(|structure| reader.sort(structure, &mut blocks, &mut names));
+    }
+    let mut manifest = reader.manifest(name, &blocks, names, sources, hosts);
+    manifest.errors = reader.0.errors;
+    Ok(manifest)
+}
+
+/// Returns what a manifest can read about a host. That excludes values of sensitive variables, and of
+/// those that only other manifests declare.
+fn entry(host: &Host, declared: &BTreeMap<String, Variable>) -> Json {
+    let is_readable = |name: &str| declared.get(name).is_some_and(|variable| !variable.sensitive);
+    let variables: Map<String, Json> = host
+        .variables
+        .iter()
+        .filter(|(name, _)| is_readable(name))
+        .map(|(name, value)| (name.clone(), value.json().unwrap_or_default()))
+        .collect();
+    json!({ "address": host.network_address(), "labels": host.labels, "variables": variables })
+}
+
+impl<'s> ManifestReader<'s> {
+    /// Sorts a block by type, and collects the names that it declares.
+    fn sort(&mut self, structure: &'s Structure, blocks: &mut Blocks<'s>, names: &mut Names) {
+        match structure {
+            Structure::Attribute(attribute) => {
+                let span = self.span(attribute.key.span());
+                self.unknown(&span, attribute.key.as_str(), "attribute", &TOP);
+            }
+            Structure::Block(block) => match block.ident.as_str() {
+                "manifest" => match blocks.manifest.replace((self.source, block)) {
+                    None => {
+                        self.labels::<0>(block);
+                    }
+                    Some(first) => self.twice(block, first, "duplicate `manifest` block"),
+                },
+                "variable" => self.sort_variable(block, blocks, names),
+                "locals" => self.sort_locals(block, blocks, names),
+                "resource" => {
+                    if let Some([type_label, name]) = self.labels::<2>(block) {
+                        self.sort_resource(block, (type_label.as_str(), self.span(type_label.span())), name, blocks, names);
+                    }
+                }
+                QUERY => {
+                    if let Some([name]) = self.labels::<1>(block) {
+                        self.sort_resource(block, (QUERY, self.header(block)), name, blocks, names);
+                    }
+                }
+                "role" => self.sort_role(block, blocks, names),
+                "output" => self.sort_output(block, blocks),
+                CONFIGURATION => self.sort_configuration(block, blocks),
+                name => {
+                    let span = self.header(block);
+                    self.unknown(&span, name, "block", &TOP);
+                    let is_resource =
+                        block.labels.len() == 1 && suggest::closest(name, TOP.blocks.iter().chain(TOP.later).copied()).is_none();
+                    if let Some(error) = self.errors.last_mut().filter(|_| is_resource) {
+                        error.hint = Some(format!("a resource is written as `resource \"{name}\" \"NAME\" {{ … }}`"));
+                    }
+                }
+            },
+        }
+    }
+
+    fn twice(&mut self, second: &Block, (source, first): In<'_, Block>, summary: &str) {
+        let (second, first) = (self.header(second), Reader { source, errors: Vec::new() }.header(first));
+        self.errors.push(Diagnostic::error(&second, summary).related(&first, "first defined here"));
+    }
+
+    fn sort_variable(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut Names) {
+        let Some([label]) = self.labels::<1>(block) else { return };
+        let name = label.as_str();
+        if !self.is_name(label, "variable") {
+            return;
+        }
+        names.variables.insert(name.to_owned());
+        if let Some(first) = blocks.variables.insert(name.to_owned(), (self.source, block)) {
+            self.twice(block, first, &format!("duplicate variable `{name}`"));
+        }
+    }
+
+    /// Checks the label of a variable, an output or a role.
+    fn is_name(&mut self, label: &BlockLabel, kind: &str) -> bool {
+        let is_valid = is_identifier(label.as_str());
+        if !is_valid {
+            let span = self.span(label.span());
+            let error = self.error(&span, format!("`{}` is not a valid {kind} name", label.as_str()));
+            error.hint = Some("use letters, digits, `_` and `-`, starting with a letter or `_`".to_owned());
+        }
+        is_valid
+    }
+
+    fn sort_output(&mut self, block: &'s Block, blocks: &mut Blocks<'s>) {
+        let Some([label]) = self.labels::<1>(block) else { return };
+        let name = label.as_str();
+        if self.is_name(label, "output")
+            && let Some(first) = blocks.outputs.insert(name.to_owned(), (self.source, block))
+        {
+            self.twice(block, first, &format!("duplicate output `{name}`"));
+        }
+    }
+
+    fn sort_role(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut Names) {
+        let Some([label]) = self.labels::<1>(block) else { return };
+        let id = ResourceId::of_role(label.as_str()).ok().filter(|_| self.is_name(label, "role"));
+        let Some(id) = id else { return };
+        if names.roles.insert(label.as_str().to_owned()) {
+            if block.body.has_attribute(FOR_EACH) {
+                names.groups.insert(id.clone());
+            }
+            blocks.roles.push((id, (self.source, block)));
+        } else if let Some((_, first)) = blocks.roles.iter().find(|(earlier, _)| *earlier == id) {
+            self.twice(block, *first, &format!("duplicate role `{}`", label.as_str()));
+        }
+    }
+
+    fn sort_locals(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut Names) {
+        self.labels::<0>(block);
+        for structure in block.body.iter() {
+            match structure {
+                Structure::Attribute(attribute) => {
+                    let name = attribute.key.as_str();
+                    names.locals.insert(name.to_owned());
+                    if let Some(first) = blocks.locals.insert(name.to_owned(), (self.source, attribute)) {
+                        let first = first.0.span(first.1.key.span().unwrap_or(0..0));
+                        let second = self.span(attribute.key.span());
+                        let error = Diagnostic::error(&second, format!("duplicate local `{name}`"));
+                        self.errors.push(error.related(&first, "first defined here"));
+                    }
+                }
+                Structure::Block(inner) => {
+                    let span = self.header(inner);
+                    let name = inner.ident.as_str();
+                    let error = self.error(&span, format!("unknown block `{name}` in a `locals` block"));
+                    error.hint = Some(format!("to set a local to an object, write `{name} = {{ … }}`"));
+                }
+            }
+        }
+    }
+
+    fn sort_configuration(&mut self, block: &'s Block, blocks: &mut Blocks<'s>) {
+        let Some([label]) = self.labels::<1>(block) else { return };
+        match label.as_str().parse() {
+            Ok(type_name) => {
+                if let Some(first) = blocks.configurations.insert(type_name, (self.source, block)) {
+                    self.twice(block, first, &format!("duplicate configuration of `{}`", label.as_str()));
+                }
+            }
+            Err(error) => {
+                let span = self.span(label.span());
+                self.error(&span, error.to_string());
+            }
+        }
+    }
+
+    fn sort_resource(
+        &mut self,
+        block: &'s Block,
+        (type_label, type_span): (&str, SourceSpan),
+        name_label: &BlockLabel,
+        blocks: &mut Blocks<'s>,
+        names: &mut Names,
+    ) {
+        let name_span = self.span(name_label.span());
+        let type_name: Result<TypeName, _> = type_label.parse();
+        let name: Result<ResourceName, _> = name_label.as_str().parse();
+        if RESERVED.contains(&type_label) {
+            self.error(&type_span, format!("`{}` is reserved and cannot be a resource type", type_label));
+            names.refused.insert((type_label.to_owned(), name_label.as_str().to_owned()));
+            return;
+        }
+        if let Err(error) = &type_name {
+            self.error(&type_span, error.to_string());
+        }
+        match &name {
+            Err(error) => {
+                self.error(&name_span, error.to_string());
+            }
+            Ok(name) if name.is_instance() => {
+                let error = self.error(&name_span, "the name of a `resource` block cannot have a key");
+                error.hint = Some("write `for_each = [KEY]` in the block".to_owned());
+            }
+            Ok(name) if name.is_in_role() => {
+                self.error(&name_span, format!("the name `{name}` of a `resource` block cannot contain `/`"));
+            }
+            Ok(_) => {}
+        }
+        let is_plain = |name: &ResourceName| !name.is_instance() && !name.is_in_role();
+        let (Ok(type_name), Some(name)) = (type_name, name.ok().filter(is_plain)) else {
+            names.refused.insert((type_label.to_owned(), name_label.as_str().to_owned()));
+            return;
+        };
+        let id = ResourceId { type_name, name };
+        let of_type = names.resources.entry(id.type_name.to_string()).or_default();
+        if of_type.insert(id.name.to_string()) {
+            if block.body.has_attribute(FOR_EACH) {
+                names.groups.insert(id.clone());
+            }
+            blocks.resources.push((id, (self.source, block)));
+        } else if let Some((_, first)) = blocks.resources.iter().find(|(earlier, _)| *earlier == id) {
+            self.twice(block, *first, &format!("duplicate resource `{id}`"));
+        }
+    }
+
+    /// Parses the content of all blocks, once all names are known.
+    fn manifest(&mut self, file: &str, blocks: &Blocks<'s>, mut names: Names, sources: Sources, hosts: &[Host]) -> Manifest {
+        let header = blocks.manifest.map(|block| self.enter(block));
+        let (name, serial, audience) = self.header_block(file, header);
+        let removed = self.removed_by_default(header);
+        let mut variables = BTreeMap::new();
+        for (name, block) in &blocks.variables {
+            let block = self.enter(*block);
+            variables.insert(name.clone(), self.variable(block));
+        }
+        names.hosts.extend(hosts.iter().map(|host| (host.name.clone(), entry(host, &variables))));
+        let mut locals = BTreeMap::new();
+        for (name, attribute) in &blocks.locals {
+            let attribute = self.enter(*attribute);
+            locals.insert(name.clone(), self.local(attribute, &names));
+        }
+        for (name, block) in &blocks.variables {
+            let block = self.enter(*block);
+            if let Some(default) = block.body.get_attribute("default") {
+                locals.insert(parameter(name), self.local(default, &names));
+            }
+            for (index, validation) in block.body.get_blocks("validation").enumerate() {
+                if let Some(check) = self.assertion(validation, |reader, condition| reader.local(condition, &names)) {
+                    // All locals are evaluated, so this one reports an invalid value.
+                    locals.insert(format!("validation.{name}.{index}"), check);
+                }
+            }
+        }
+        for (name, block) in &blocks.outputs {
+            let block = self.enter(*block);
+            let found = self.content(&block.body, &OUTPUT);
+            match found.attributes.get("value") {
+                Some(value) => drop(locals.insert(output(name), self.local(value, &names))),
+                None => {
+                    let span = self.header(block);
+                    self.error(&span, format!("the output `{name}` has no `value`"));
+                }
+            }
+        }
+        let mut declare = |(id, block): &(ResourceId, In<'s, Block>)| {
+            let block = self.enter(*block);
+            self.resource(block, id.clone(), &names)
+        };
+        let roles = blocks.roles.iter().map(&mut declare).collect();
+        let mut resources: Vec<Declaration> = blocks.resources.iter().map(&mut declare).collect();
+        for (type_name, block) in &blocks.configurations {
+            let block = self.enter(*block);
+            self.configure(type_name, block, &mut resources, &names);
+        }
+        let deletes = resources.iter().find(|resource| resource.meta.removed == Some(Removed::Delete));
+        if let Some(resource) = deletes.filter(|_| !has_name(header)) {
+            self.needs_name(&resource.span);
+        }
+        let parameters = variables.iter().map(|(name, variable)| (parameter(name), variable.clone())).collect();
+        let indices = resources.iter().enumerate().map(|(index, declaration)| (declaration.id.clone(), index)).collect();
+        Manifest {
+            errors: Vec::new(),
+            name,
+            serial,
+            audience,
+            removed,
+            variables,
+            locals,
+            resources,
+            roles,
+            bodies: BTreeMap::new(),
+            parameters,
+            groups: Vec::new(),
+            indices,
+            sources,
+            names,
+        }
+    }
+
+    /// Continues in the text that contains an item, and returns the item.
+    fn enter<T>(&mut self, (source, item): In<'s, T>) -> &'s T {
+        self.source = source;
+        item
+    }
+
+    /// Adds a `configuration` block to the resources of its type that have none of their own.
+    fn configure(&mut self, type_name: &TypeName, block: &Block, resources: &mut [Declaration], names: &Names) {
+        let of_type = resources.iter_mut().filter(|resource| resource.id.type_name == *type_name);
+        let mut of_type = of_type.filter(|resource| resource.blocks.iter().all(|block| block.name != CONFIGURATION)).peekable();
+        if of_type.peek().is_none() {
+            let span = self.header(block);
+            let error = self.error(&span, format!("the configuration of `{type_name}` has no effect"));
+            error.label = "no resource uses it".to_owned();
+            error.hint =
+                Some("remove it: a node deletes undeclared objects with the configuration that it has recorded".to_owned());
+        }
+        for resource in of_type {
+            let configuration = ChildBlock { labels: Vec::new(), ..self.child_block(block, &resource.id, names) };
+            Arc::make_mut(&mut resource.blocks).push(configuration);
+        }
+    }
+
+    fn header_block(&mut self, file: &str, block: Option<&Block>) -> (OwnerName, u64, Vec<String>) {
+        let found = block.map(|block| self.content(&block.body, &MANIFEST)).unwrap_or_default();
+        let serial = self.constant_as(&found, "serial", "a whole number from 0 to 2^53", serde_json::Value::as_u64);
+        let audience = self.constant_as(&found, "audience", "a list of strings", |json| {
+            json.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
+        });
+        let name = match (self.text(&found, "name"), found.attributes.contains_key("name")) {
+            (Some((text, span)), _) => text.parse().map_err(|error: NameError| (error, span)),
+            // The value is invalid, and its error is already reported.
+            (None, true) => return (stand_in(), 0, Vec::new()),
+            (None, false) => stem(file).parse().map_err(|error| (error, self.source.span(0..0))),
+        };
+        let name = match name {
+            Ok(name) => name,
+            Err((error, span)) => {
+                let message = self.error(&span, error.to_string());
+                message.hint = Some("set the name of the manifest: `manifest { name = \"site\" }`".to_owned());
+                stand_in()
+            }
+        };
+        (name, serial.map_or(0, |(serial, _)| serial), audience.map(|(audience, _)| audience).unwrap_or_default())
+    }
+
+    fn removed_by_default(&mut self, block: Option<&Block>) -> Removed {
+        let Some(attribute) = block.and_then(|block| block.body.get_attribute("removed")) else { return Removed::Keep };
+        let found = Found { attributes: [("removed", attribute)].into(), ..Found::default() };
+        let removed = self.removed(&found).unwrap_or_default();
+        if removed == Removed::Delete && !has_name(block) {
+            let span = self.span(attribute.key.span());
+            self.needs_name(&span);
+        }
+        removed
+    }
+
+    /// Reports that deletions need a fixed owner. Otherwise, renaming the file would change it.
+    fn needs_name(&mut self, span: &SourceSpan) {
+        let error = self.error(span, "`removed = \"delete\"` needs a name for the manifest");
+        error.hint = Some("write `manifest { name = \"site\" }`, and keep the name when you rename the file".to_owned());
+    }
+
+    fn variable(&mut self, block: &Block) -> Variable {
+        let span = self.header(block);
+        let errors_before = self.errors.len();
+        let found = self.content(&block.body, &VARIABLE);
+        let type_ = found.attributes.get("type").map_or(Ok(Type::Any), |type_| Type::parse(self.source, &type_.value));
+        let type_ = type_.unwrap_or_else(|error| {
+            self.errors.push(*error);
+            Type::Any
+        });
+        let sensitive = self.constant_as(&found, "sensitive", "`true` or `false`", serde_json::Value::as_bool);
+        if sensitive.as_ref().is_some_and(|(sensitive, _)| *sensitive) {
+            let range = found.attributes.get("default").and_then(|attribute| attribute.value.span());
+            range.into_iter().for_each(|range| self.source.hide(range));
+        }
+        let description = self.text(&found, "description");
+        Variable {
+            has_default: found.attributes.contains_key("default"),
+            is_nullable: found.attributes.get("default").is_some_and(|default| default.value.is_null()),
+            type_,
+            sensitive: sensitive.is_some_and(|(sensitive, _)| sensitive),
+            description: description.map(|(description, _)| description),
+            span,
+            is_hole: self.errors.len() > errors_before,
+        }
+    }
+
+    /// Returns an expression that fails with the message of the block if its condition is false. `lower` converts the
+    /// condition.
+    pub(super) fn assertion(
+        &mut self,
+        block: &Block,
+        lower: impl FnOnce(&mut Self, &Attribute) -> Expression,
+    ) -> Option<Expression> {
+        let found = self.content(&block.body, if block.has_ident("validation") { &VALIDATION } else { &PRECONDITION });
+        let message = self.text(&found, "error_message");
+        let (Some(condition), Some((message, _))) = (found.attributes.get("condition"), message) else {
+            if found.attributes.len() < 2 {
+                let span = self.header(block);
+                self.error(&span, format!("a `{}` block needs `condition` and `error_message`", block.ident.as_str()));
+            }
+            return None;
+        };
+        let condition = lower(self, condition);
+        let span = condition.span.clone();
+        let [then, otherwise] =
+            [Kind::Literal(Json::Bool(true)), Kind::Fail(message)].map(|kind| Box::new(Expression::new(kind, &span)));
+        Some(Expression::new(Kind::If { condition: Box::new(condition), then, otherwise }, &span))
+    }
+
+    fn local(&mut self, attribute: &Attribute, names: &Names) -> Expression {
+        let mut lowering = Lowering::new(self.source, names);
+        let lowered = lowering.root(&attribute.value);
+        self.errors.extend(lowering.into_errors());
+        lowered
+    }
+}
+
+fn has_name(block: Option<&Block>) -> bool {
+    block.is_some_and(|block| block.body.has_attribute("name"))
+}
+
+/// Returns a replacement for an invalid name whose error is already reported.
+fn stand_in() -> OwnerName {
+    "nameless".parse().expect("the name contains only letters")
+}
+
+fn is_identifier(name: &str) -> bool {
+    let starts = name.starts_with(|c: char| c.is_alphabetic() || c == '_');
+    starts && name.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '-'))
+}
+
+/// Returns the file name without directories and extensions: `web` for `sites/web.hcl`.
+fn stem(file: &str) -> &str {
+    let name = file.rsplit(['/', '\\']).next().unwrap_or(file);
+    name.split_once('.').map_or(name, |(stem, _)| stem)
+}

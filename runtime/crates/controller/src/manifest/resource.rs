@@ -1,0 +1,301 @@
+//! Parses `resource` blocks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hcl_edit::Span;
+use hcl_edit::expr::{Expression as Hcl, TraversalOperator};
+use hcl_edit::structure::{Attribute as HclAttribute, Block, BlockLabel, Structure};
+use runtime_language::blocks::{Allowed, Found};
+use runtime_language::diagnostic::Diagnostic;
+use runtime_language::names::{Names, RESERVED};
+use runtime_language::{Lowering, role_address};
+use runtime_model::catalog::{MAX_TIMEOUT_MS, Removed};
+use runtime_model::description::{LABEL_RULE, is_label};
+use runtime_model::expression::{Expression, Kind, Operator, SourceSpan};
+use runtime_model::ids::{ProviderName, ResourceId};
+use runtime_model::instance_key::FOR_EACH;
+use runtime_model::units;
+use serde_json::Value as Json;
+
+use super::reader::ManifestReader;
+use super::{Attribute, ChildBlock, Declaration, Gate, Meta, Relation, Repetition};
+
+pub(super) const META: Allowed = Allowed {
+    block: "a `meta` block",
+    attributes: &["require", "before", "subscribe", "notify", "timeout", "provider", "removed", "replace", "adopt"],
+    blocks: &["control", "precondition", "health"],
+    later: &[],
+};
+
+pub(super) const CONTROL: Allowed =
+    Allowed { block: "a `control` block", attributes: &["if", "unless"], blocks: &[], later: &[] };
+
+/// Joins two conditions that may be missing.
+pub(super) fn joined(left: Option<Expression>, right: Option<Expression>, operator: Operator) -> Option<Expression> {
+    match (left, right) {
+        (Some(left), Some(right)) => {
+            let span = right.span.clone();
+            Some(Expression::new(Kind::Binary { operator, left: Box::new(left), right: Box::new(right) }, &span))
+        }
+        (left, right) => left.or(right),
+    }
+}
+
+impl ManifestReader<'_> {
+    /// Parses a resource block with a valid header.
+    pub(super) fn resource(&mut self, block: &Block, id: ResourceId, names: &Names) -> Declaration {
+        let span = self.header(block);
+        let type_span = self.span(block.labels.first().and_then(Span::span));
+        let mut attributes = BTreeMap::new();
+        let mut blocks = Vec::new();
+        let mut repetition = Repetition::Single;
+        let mut meta: Option<&Block> = None;
+        for structure in block.body.iter() {
+            match structure {
+                Structure::Attribute(attribute) if attribute.key.as_str() == FOR_EACH => {
+                    repetition = Repetition::Group(self.for_each(attribute, names));
+                }
+                Structure::Attribute(attribute) => {
+                    attributes.insert(attribute.key.as_str().to_owned(), self.attribute(attribute, &id, names, false));
+                }
+                Structure::Block(inner) if inner.ident.as_str() == "meta" => match meta.replace(inner) {
+                    None => {
+                        self.labels::<0>(inner);
+                    }
+                    Some(first) => {
+                        let (second, first) = (self.header(inner), self.header(first));
+                        let error = Diagnostic::error(&second, format!("duplicate `meta` block in `{id}`"));
+                        self.errors.push(error.related(&first, "first defined here"));
+                    }
+                },
+                Structure::Block(inner) if inner.ident.as_str() == "dynamic" => {
+                    let name = inner.labels.first().map_or("NAME", BlockLabel::as_str);
+                    let span = self.header(inner);
+                    let error = self.error(&span, "a resource cannot contain the block `dynamic`");
+                    error.hint = Some(format!("write `{name} {{ for_each = … }}`, with the attributes in the same block"));
+                }
+                Structure::Block(inner) => blocks.push(self.child_block(inner, &id, names)),
+            }
+        }
+        let meta = meta.map(|meta| self.meta(meta, &id, names)).unwrap_or_default();
+        let (attributes, blocks) = (Arc::new(attributes), Arc::new(blocks));
+        Declaration { id, span, type_span, repetition, attributes, blocks, meta }
+    }
+
+    fn for_each(&mut self, attribute: &HclAttribute, names: &Names) -> Expression {
+        let mut lowering = Lowering::new(self.source, names);
+        let lowered = lowering.root(&attribute.value);
+        self.errors.extend(lowering.into_errors());
+        lowered
+    }
+
+    /// Parses a child block. Its resource type decides later whether the block is allowed.
+    pub(super) fn child_block(&mut self, block: &Block, id: &ResourceId, names: &Names) -> ChildBlock {
+        let name = block.ident.as_str();
+        let for_each = block.body.get_attribute(FOR_EACH).map(|attribute| self.expression(&attribute.value, id, names));
+        let mut attributes = BTreeMap::new();
+        for structure in block.body.iter() {
+            match structure {
+                Structure::Attribute(attribute) if attribute.key.as_str() == FOR_EACH => {}
+                Structure::Attribute(attribute) => {
+                    attributes
+                        .insert(attribute.key.as_str().to_owned(), self.attribute(attribute, id, names, for_each.is_some()));
+                }
+                Structure::Block(inner) => self.nested_block(inner, name),
+            }
+        }
+        let labels: Vec<_> = block.labels.iter().map(|label| self.label(label)).collect();
+        if let Some((_, span)) = labels.first().filter(|_| for_each.is_some()) {
+            let error = self.error(span, "a block with `for_each` cannot have a label");
+            error.hint = Some("remove the label: each block gets its key as label".to_owned());
+        }
+        ChildBlock { name: name.to_owned(), labels, span: self.header(block), for_each, attributes }
+    }
+
+    fn label(&mut self, label: &BlockLabel) -> (String, SourceSpan) {
+        let span = self.span(label.span());
+        if !is_label(label.as_str()) {
+            self.error(&span, "invalid block label").hint = Some(LABEL_RULE.to_owned());
+        }
+        (label.as_str().to_owned(), span)
+    }
+
+    fn nested_block(&mut self, block: &Block, outer: &str) {
+        let span = self.header(block);
+        let name = block.ident.as_str();
+        let error = self.error(&span, format!("the block `{outer}` cannot contain blocks"));
+        error.label = "only attributes are allowed here".to_owned();
+        error.hint = Some(match name {
+            "meta" => "move `meta { … }` to the resource itself".to_owned(),
+            _ => format!("to set an attribute to an object, write `{name} = {{ … }}`"),
+        });
+    }
+
+    /// Parses an attribute of the resource type. Its value may contain resource addresses. `repeated` is
+    /// true in a block with `for_each`.
+    fn attribute(&mut self, attribute: &HclAttribute, id: &ResourceId, names: &Names, repeated: bool) -> Box<Attribute> {
+        let mut lowering = Lowering::new(self.source, names);
+        lowering.within(id);
+        if repeated {
+            lowering.accept_each();
+        }
+        let value = lowering.attribute(&attribute.value);
+        self.errors.extend(lowering.into_errors());
+        Box::new(Attribute { name_span: self.span(attribute.key.span()), value })
+    }
+
+    fn expression(&mut self, expression: &Hcl, id: &ResourceId, names: &Names) -> Expression {
+        let mut lowering = Lowering::new(self.source, names);
+        lowering.within(id);
+        let lowered = lowering.root(expression);
+        self.errors.extend(lowering.into_errors());
+        lowered
+    }
+
+    fn meta(&mut self, block: &Block, id: &ResourceId, names: &Names) -> Meta {
+        let found = self.content(&block.body, &META);
+        let mut meta = Meta {
+            timeout_ms: self.timeout(&found),
+            control: found.blocks.get("control").map(|control| Arc::new(self.control(control, id, names))),
+            provider: self.provider(&found),
+            health: block.body.get_blocks("health").filter_map(|health| self.health(health)).collect(),
+            replace: self.flag(&found, "replace"),
+            adopt: self.flag(&found, "adopt"),
+            removed: self.removed(&found),
+            ..Meta::default()
+        };
+        for precondition in block.body.get_blocks("precondition") {
+            let Some(assertion) =
+                self.assertion(precondition, |reader, condition| reader.expression(&condition.value, id, names))
+            else {
+                continue;
+            };
+            // It becomes the last part of `if`, so it is tested only if neither condition skips the resource.
+            let Gate { if_, unless } = meta.control.as_deref().cloned().unwrap_or(Gate { if_: None, unless: None });
+            let if_ = joined(if_, joined(unless.clone(), Some(assertion), Operator::Or), Operator::And);
+            meta.control = Some(Arc::new(Gate { if_, unless }));
+        }
+        for relation in Relation::ALL {
+            self.addresses(&found, relation, id, names, &mut meta);
+        }
+        meta
+    }
+
+    fn control(&mut self, block: &Block, id: &ResourceId, names: &Names) -> Gate {
+        let found = self.content(&block.body, &CONTROL);
+        if found.attributes.is_empty() {
+            let span = self.header(block);
+            self.error(&span, "a `control` block needs `if` or `unless`");
+        }
+        let mut condition = |name| found.attributes.get(name).map(|attribute| self.expression(&attribute.value, id, names));
+        Gate { if_: condition("if"), unless: condition("unless") }
+    }
+
+    pub(super) fn removed(&mut self, found: &Found<'_>) -> Option<Removed> {
+        let parse = |json: &Json| Removed::parse(json.as_str()?);
+        self.constant_as(found, "removed", "`\"keep\"` or `\"delete\"`", parse).map(|(removed, _)| removed)
+    }
+
+    fn flag(&mut self, found: &Found<'_>, name: &str) -> Option<bool> {
+        self.constant_as(found, name, "`true` or `false`", Json::as_bool).map(|(value, _)| value)
+    }
+
+    fn provider(&mut self, found: &Found<'_>) -> Option<(ProviderName, SourceSpan)> {
+        let (text, span) = self.text(found, "provider")?;
+        match text.parse() {
+            Ok(name) => Some((name, span)),
+            Err(error) => {
+                self.error(&span, error.to_string());
+                None
+            }
+        }
+    }
+
+    fn timeout(&mut self, found: &Found<'_>) -> Option<u64> {
+        let (text, span) = self.text(found, "timeout")?;
+        let parsed = units::milliseconds(&text).filter(|ms| (1..=MAX_TIMEOUT_MS).contains(ms));
+        if parsed.is_none() {
+            let error = self.error(&span, "`timeout` must be a duration from 1 ms to 24 h");
+            error.hint = Some("write a whole number and a unit, `ms`, `s`, `m` or `h`: `\"90s\"`".to_owned());
+        }
+        parsed
+    }
+
+    /// Parses a list of addresses, or a single one.
+    fn addresses(&mut self, found: &Found<'_>, relation: Relation, id: &ResourceId, names: &Names, meta: &mut Meta) {
+        let name = relation.as_str();
+        let Some(attribute) = found.attributes.get(name) else { return };
+        let items: Vec<&Hcl> = match &attribute.value {
+            Hcl::Array(items) => items.iter().collect(),
+            single => vec![single],
+        };
+        for item in items {
+            if is_computed(item, names) {
+                let mut lowering = Lowering::new(self.source, names);
+                lowering.within(id);
+                lowering.accept_roles();
+                let named = lowering.attribute(item);
+                self.errors.extend(lowering.into_errors());
+                Arc::make_mut(&mut meta.computed).push((relation, named));
+                continue;
+            }
+            let Some((address, span)) = self.address(item, relation, names) else { continue };
+            let addresses = meta.related(relation);
+            if address == *id {
+                self.error(&span, format!("`{id}` refers to itself in `{name}`"));
+            } else if let Some((_, first)) = addresses.iter().find(|(earlier, _)| *earlier == address) {
+                let error = Diagnostic::error(&span, format!("duplicate address `{address}` in `{name}`"));
+                self.errors.push(error.related(first, "first defined here"));
+            } else {
+                addresses.push((address, span));
+            }
+        }
+    }
+
+    fn address(&mut self, expression: &Hcl, relation: Relation, names: &Names) -> Option<(ResourceId, SourceSpan)> {
+        let span = self.span(expression.span());
+        if names.is_refused(expression) {
+            return None;
+        }
+        let Some(address) = parse_address(expression) else {
+            self.errors.push(relation.no_address(&span));
+            return None;
+        };
+        if !names.has_resource(&address) {
+            self.errors.push(names.unknown_resource(&span, &address));
+            return None;
+        }
+        Some((address, span))
+    }
+}
+
+/// Returns true if an item must be evaluated to get its addresses, such as a `for_each` group or a
+/// condition.
+fn is_computed(item: &Hcl, names: &Names) -> bool {
+    match item {
+        Hcl::Traversal(_) if names.is_refused(item) => false,
+        Hcl::Traversal(_) => parse_address(item).is_none_or(|id| !id.is_role() && names.groups.contains(&id)),
+        Hcl::Conditional(_) | Hcl::ForExpr(_) | Hcl::FuncCall(_) | Hcl::Parenthesis(_) => true,
+        _ => false,
+    }
+}
+
+/// Parses `TYPE.NAME`, `TYPE["NAME"]`, `role.NAME` or `role.NAME["KEY"]`. Other reserved names such as `each` are not addresses.
+fn parse_address(expression: &Hcl) -> Option<ResourceId> {
+    let Hcl::Traversal(traversal) = expression else { return None };
+    let Hcl::Variable(type_name) = &traversal.expr else { return None };
+    if type_name.as_str() == "role" {
+        return role_address(traversal);
+    }
+    if RESERVED.contains(&type_name.as_str()) {
+        return None;
+    }
+    let [step] = traversal.operators.as_slice() else { return None };
+    let name = match step.value() {
+        TraversalOperator::GetAttr(name) => name.as_str(),
+        TraversalOperator::Index(Hcl::String(name)) => name.as_str(),
+        _ => return None,
+    };
+    Some(ResourceId { type_name: type_name.as_str().parse().ok()?, name: name.parse().ok()? })
+}

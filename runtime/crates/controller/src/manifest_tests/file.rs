@@ -1,0 +1,317 @@
+//! Reads test files: `run` blocks with the inputs of a manifest, and what is expected of it.
+
+use std::sync::Arc;
+
+use hcl_edit::Span;
+use hcl_edit::structure::{Attribute, Block, Structure};
+use runtime_language::blocks::{Allowed, Reader};
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use runtime_language::source::Source;
+use runtime_language::{parse, suggest};
+use runtime_model::expression::SourceSpan;
+use runtime_model::ids::ResourceId;
+use runtime_model::node_query::NodeState;
+use serde_json::{Map, Value as Json};
+
+use super::ContentMatcher;
+use crate::manifest::reader::ManifestReader;
+
+/// Facts of common systems, by name.
+const SYSTEMS: &str = include_str!("systems.json");
+
+const FILE: Allowed = Allowed { block: "a test file", attributes: &[], blocks: &["run"], later: &[] };
+
+const RUN: Allowed = Allowed {
+    block: "a `run` block",
+    attributes: &["system", "facts", "node", "variables", "errors"],
+    blocks: &["expect"],
+    later: &[],
+};
+
+/// Returns the names that a test file can contain, in a block or, with an empty name, at its top.
+pub fn names_in(block: &str) -> Vec<&'static str> {
+    match block {
+        "" => FILE.blocks.to_vec(),
+        "run" => [RUN.attributes, RUN.blocks].concat(),
+        _ => vec!["exists", "after", "contains", "lacks", "matches"],
+    }
+}
+
+/// Returns the facts of a common system, as an example.
+pub fn sample_facts() -> Json {
+    let systems: Json = serde_json::from_str(SYSTEMS).unwrap_or_default();
+    systems.get("debian-12").cloned().unwrap_or_default()
+}
+
+/// One test: a manifest with these inputs.
+#[derive(Debug)]
+pub struct TestRun {
+    pub name: String,
+    /// Position of the header.
+    pub span: SourceSpan,
+    /// Facts of the node. `None` if they are unknown, as for `runtime compile`.
+    pub facts: Option<Json>,
+    /// State of the node, for questions such as `path_exists`. `None` if it is unknown.
+    pub node: Option<NodeState>,
+    pub variables: Map<String, Json>,
+    pub expected: Vec<Expected>,
+    /// Texts of errors that the manifest must have.
+    pub errors: Vec<(String, SourceSpan)>,
+}
+
+/// Expected properties of one resource.
+#[derive(Debug)]
+pub struct Expected {
+    pub id: ResourceId,
+    pub span: SourceSpan,
+    pub checks: Vec<(Check, SourceSpan)>,
+}
+
+/// One expected property.
+#[derive(Debug, PartialEq)]
+pub enum Check {
+    Attribute(String, Json),
+    Content(ContentMatcher),
+    /// The resource is applied after this one.
+    After(ResourceId),
+    /// The resource is, or is not, declared.
+    Exists(bool),
+}
+
+/// Parses a test file.
+///
+/// # Errors
+/// All errors in the file.
+pub fn read(file: &str, text: String) -> Result<Vec<TestRun>, Diagnostics> {
+    let source = Arc::new(Source::new(file, text));
+    let (body, sources) = parse::file(&source)?;
+    let mut reader = ManifestReader(Reader { source: &source, errors: Vec::new() });
+    let mut runs: Vec<TestRun> = Vec::new();
+    for structure in body.iter() {
+        match structure {
+            Structure::Block(block) if block.ident.as_str() == "run" => {
+                let Some(run) = reader.run(block) else { continue };
+                if let Some(first) = runs.iter().find(|first| first.name == run.name) {
+                    let error = Diagnostic::error(&run.span, format!("duplicate run `{}`", run.name));
+                    reader.errors.push(error.related(&first.span, "first defined here"));
+                }
+                runs.push(run);
+            }
+            other => reader.unknown_part(other, &FILE),
+        }
+    }
+    if reader.errors.is_empty() { Ok(runs) } else { Err(Diagnostics { list: reader.0.errors, sources }) }
+}
+
+impl ManifestReader<'_> {
+    fn unknown_part(&mut self, structure: &Structure, allowed: &Allowed) {
+        match structure {
+            Structure::Attribute(attribute) => {
+                let span = self.span(attribute.key.span());
+                self.unknown(&span, attribute.key.as_str(), "attribute", allowed);
+            }
+            Structure::Block(block) => {
+                let span = self.header(block);
+                self.unknown(&span, block.ident.as_str(), "block", allowed);
+            }
+        }
+    }
+
+    fn run(&mut self, block: &Block) -> Option<TestRun> {
+        let [name] = self.labels::<1>(block)?;
+        let (mut system, mut facts, mut node, mut variables) = (None, None, None, Map::new());
+        let (mut expected, mut errors) = (Vec::new(), Vec::new());
+        for structure in block.body.iter() {
+            match structure {
+                Structure::Attribute(attribute) => {
+                    let is_known = RUN.attributes.contains(&attribute.key.as_str());
+                    match (attribute.key.as_str(), if is_known { self.constant(attribute) } else { None }) {
+                        ("system", Some((Json::String(name), span))) => system = self.system(&name, &span),
+                        ("facts", Some((Json::Object(given), _))) => facts = Some(given),
+                        ("variables", Some((Json::Object(given), _))) => variables = given,
+                        ("node", Some((value, _))) => match serde_json::from_value(value) {
+                            Ok(state) => node = Some(state),
+                            Err(_) => {
+                                self.wrong(attribute, "`{ paths = [PATH], packages = { NAME = VERSION }, users = [NAME] }`")
+                            }
+                        },
+                        ("errors", Some((value, span))) => match texts(&value) {
+                            Some(texts) => errors = texts.into_iter().map(|text| (text, span.clone())).collect(),
+                            None => self.wrong(attribute, "a string or a list of strings"),
+                        },
+                        ("system", Some(_)) => self.wrong(attribute, "the name of a system"),
+                        ("facts" | "variables", Some(_)) => self.wrong(attribute, "an object"),
+                        _ if is_known => {}
+                        _ => self.unknown_part(structure, &RUN),
+                    }
+                }
+                Structure::Block(inner) if inner.ident.as_str() == "expect" => expected.extend(self.expected(inner)),
+                Structure::Block(_) => self.unknown_part(structure, &RUN),
+            }
+        }
+        let facts = match (system, facts) {
+            (Some(mut system), Some(given)) => {
+                merge(&mut system, Json::Object(given));
+                Some(system)
+            }
+            (system, given) => system.or(given.map(Json::Object)),
+        };
+        Some(TestRun { name: name.as_str().to_owned(), span: self.header(block), facts, node, variables, expected, errors })
+    }
+
+    fn wrong(&mut self, attribute: &Attribute, wanted: &str) {
+        let span = self.span(attribute.value.span());
+        self.error(&span, format!("`{}` must be {wanted}", attribute.key.as_str()));
+    }
+
+    /// Returns the facts of a common system.
+    fn system(&mut self, name: &str, span: &SourceSpan) -> Option<Json> {
+        let systems: Map<String, Json> = serde_json::from_str(SYSTEMS).unwrap_or_default();
+        if let Some(facts) = systems.get(name) {
+            return Some(facts.clone());
+        }
+        let error = Diagnostic::error(span, format!("there are no facts of the system `{name}`"));
+        self.errors.push(error.hint(suggest::one_of(name, systems.keys().map(String::as_str))));
+        None
+    }
+
+    fn expected(&mut self, block: &Block) -> Option<Expected> {
+        let [address] = self.labels::<1>(block)?;
+        let span = self.header(block);
+        let id = match address.as_str().parse::<ResourceId>() {
+            Ok(id) => id,
+            Err(error) => {
+                self.error(&span, error.to_string());
+                return None;
+            }
+        };
+        let mut checks = Vec::new();
+        for structure in block.body.iter() {
+            let Structure::Attribute(attribute) = structure else {
+                self.unknown_part(structure, &Allowed { block: "an `expect` block", attributes: &[], blocks: &[], later: &[] });
+                continue;
+            };
+            let Some((value, span)) = self.constant(attribute) else { continue };
+            match self.checks(attribute, value) {
+                Some(found) => checks.extend(found.into_iter().map(|check| (check, span.clone()))),
+                None => continue,
+            }
+        }
+        Some(Expected { id, span, checks })
+    }
+
+    fn checks(&mut self, attribute: &Attribute, value: Json) -> Option<Vec<Check>> {
+        let matcher: fn(String) -> ContentMatcher = match attribute.key.as_str() {
+            "exists" => {
+                let exists = value.as_bool();
+                if exists.is_none() {
+                    self.wrong(attribute, "`true` or `false`");
+                }
+                return Some(vec![Check::Exists(exists?)]);
+            }
+            "after" => {
+                let addresses =
+                    texts(&value).and_then(|texts| texts.iter().map(|text| text.parse().ok()).collect::<Option<Vec<_>>>());
+                if addresses.is_none() {
+                    self.wrong(attribute, "a list of addresses, such as `[\"package.nginx\"]`");
+                }
+                return Some(addresses?.into_iter().map(Check::After).collect());
+            }
+            "contains" => ContentMatcher::Contains,
+            "lacks" => ContentMatcher::Lacks,
+            "matches" => ContentMatcher::Matches,
+            name => return Some(vec![Check::Attribute(name.to_owned(), value)]),
+        };
+        let texts = texts(&value);
+        if texts.is_none() {
+            self.wrong(attribute, "a string or a list of strings");
+        }
+        Some(texts?.into_iter().map(|text| Check::Content(matcher(text))).collect())
+    }
+}
+
+/// Returns a string, or the strings in a list.
+fn texts(value: &Json) -> Option<Vec<String>> {
+    match value {
+        Json::String(text) => Some(vec![text.clone()]),
+        Json::Array(items) => items.iter().map(|item| item.as_str().map(str::to_owned)).collect(),
+        _ => None,
+    }
+}
+
+/// Adds the members of `from`, at any depth.
+fn merge(into: &mut Json, from: Json) {
+    match (into, from) {
+        (Json::Object(into), Json::Object(from)) => {
+            from.into_iter().for_each(|(key, value)| merge(into.entry(key).or_insert(Json::Null), value));
+        }
+        (into, from) => *into = from,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn run_has_inputs_and_expectations() {
+        let text = r#"
+run "a" {
+  system    = "alpine-3.21"
+  facts     = { hostname = "web1", os = { family = "other" } }
+  variables = { port = 80 }
+  errors    = "too small"
+  expect "file.a" {
+    mode     = "0644"
+    contains = ["x", "y"]
+    after    = ["package.a"]
+  }
+  expect "file.b" { exists = false }
+}
+"#;
+        let run = read("a.test.hcl", text.to_owned()).unwrap().remove(0);
+        let facts = run.facts.unwrap();
+        assert_eq!(
+            (&facts["os"]["id"], &facts["os"]["family"], &facts["hostname"]),
+            (&json!("alpine"), &json!("other"), &json!("web1"))
+        );
+        let checks: Vec<&Check> = run.expected[0].checks.iter().map(|(check, _)| check).collect();
+        let expected = [
+            Check::Attribute("mode".into(), json!("0644")),
+            Check::Content(ContentMatcher::Contains("x".into())),
+            Check::Content(ContentMatcher::Contains("y".into())),
+            Check::After("package.a".parse().unwrap()),
+        ];
+        assert_eq!(checks, expected.iter().collect::<Vec<_>>());
+        assert_eq!((run.expected[1].checks[0].0 == Check::Exists(false), run.errors.len(), run.variables.len()), (true, 1, 1));
+    }
+
+    #[test]
+    fn facts_of_systems_follow_os_release() {
+        let systems: Map<String, Json> = serde_json::from_str(SYSTEMS).unwrap();
+        let expected = include_str!("../../../../../tests/support/os-release/expected.json");
+        let expected: Map<String, Json> = serde_json::from_str(expected).unwrap();
+        for (name, facts) in &systems {
+            for (fact, value) in expected[name].as_object().unwrap() {
+                assert_eq!(facts["os"].get(fact).unwrap_or(&Json::Null), value, "{name} {fact}");
+            }
+        }
+    }
+
+    #[test]
+    fn invalid_tests_are_refused() {
+        for (text, error) in [
+            ("run \"a\" { sytem = \"x\" }", "unknown attribute `sytem`"),
+            ("run \"a\" { system = \"debian-1\" }", "no facts of the system"),
+            ("run \"a\" {}\nrun \"a\" {}", "duplicate run"),
+            ("run \"a\" {\n expect \"x\" {}\n}", "address"),
+            ("run \"a\" {\n expect \"file.x\" { after = 1 }\n}", "a list of addresses"),
+            ("test \"a\" {}", "unknown block `test`"),
+        ] {
+            let errors = read("a.test.hcl", text.to_owned()).unwrap_err();
+            assert!(errors.list[0].summary.contains(error), "{}", errors.list[0].summary);
+        }
+    }
+}

@@ -1,0 +1,508 @@
+//! Compiles a manifest and its modules to a bundle.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Read, Seek as _};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use runtime_bundle::{AssetContent, AssetFile, AssetSource, SALT_BYTES, SecretLayer};
+use runtime_engine::{Engine, EngineOptions, Module, on_large_stack};
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use runtime_language::source::without_byte_order_mark;
+use runtime_language::suggest;
+use runtime_model::catalog::{Catalog, State};
+use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
+use runtime_model::ids::TypeName;
+use serde_json::Value as Json;
+
+use crate::compile::{Asset, Compiled, Content, Sources};
+use crate::encrypted::{decrypt, not_started};
+use crate::error::ControllerError;
+use crate::manifest;
+use crate::manifest::{Directory, FileError, Files, Host, Inputs, Manifest};
+use crate::manifest_tests::TestRun;
+use crate::modules::{Modules, load_modules};
+use crate::request::{CompileRequest, CompileSummary, TargetFacts, Unsaved};
+use crate::sources::{Acquire, Acquirer, Places, Progress, Silent};
+
+/// A compiled manifest with everything that its bundle contains.
+pub(super) struct Packed {
+    compiled: Compiled,
+    components: BTreeMap<ComponentDigest, Arc<[u8]>>,
+    secrets: Option<SecretLayer>,
+    /// Files next to the manifest that its expressions read.
+    read: BTreeSet<PathBuf>,
+    /// Keeps the directory with fetched sources, which may be temporary.
+    _acquire: Arc<dyn Acquire>,
+}
+
+/// Digest of a bundle, and its size in bytes.
+pub(super) struct Measured {
+    digest: BundleDigest,
+    size: u64,
+}
+
+/// A manifest with its roles. Errors in it are in [`Manifest::errors`].
+pub(super) struct Parsed {
+    pub(super) manifest: Manifest,
+    pub(super) directory: PathBuf,
+    /// True if the manifest may read facts. Templates cannot read them.
+    reads_facts: bool,
+}
+
+impl Parsed {
+    /// Reads the manifest of `request`.
+    ///
+    /// # Errors
+    /// If a file cannot be read, or the manifest has a syntax error.
+    pub(super) fn new(request: &CompileRequest) -> Result<Self, ControllerError> {
+        let name = request.manifest.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let of_directory = directory_name(&request.manifest);
+        let is_directory = of_directory.is_some();
+        let name = of_directory.unwrap_or(name);
+        let directory = match request.manifest.parent() {
+            _ if is_directory => request.manifest.clone(),
+            Some(directory) if !directory.as_os_str().is_empty() => directory.to_owned(),
+            _ => PathBuf::from("."),
+        };
+        let files = Noting::open(&directory, &request.unsaved)?;
+        let texts = match is_directory {
+            true => manifest::texts_of("", &files)
+                .map_err(|error| ControllerError::Directory { path: directory.clone(), reason: error.describe() })?,
+            false => match request.unsaved.get(&request.manifest) {
+                Some(text) => vec![(name.clone(), text.clone())],
+                None => vec![(name.clone(), read_text(&request.manifest)?)],
+            },
+        };
+        // A role can read both, too.
+        let has = |word: &str| texts.iter().any(|(_, text)| text.contains(word));
+        let (has_roles, reads_facts) = (has("role"), has("facts") || has("role"));
+        // Many manifests mention `/etc/hosts`.
+        let mentions = |text: &str| text.match_indices("hosts").any(|(index, _)| !text[..index].ends_with('/'));
+        let reads_hosts = has_roles || texts.iter().any(|(_, text)| mentions(text));
+        let hosts = if request.hosts.is_some() || (reads_hosts && name != HOSTS) {
+            hosts(request.hosts.as_deref(), &directory)?
+        } else {
+            Vec::new()
+        };
+        let mut manifest = manifest::read_texts(&name, texts, &hosts).map_err(ControllerError::Manifest)?;
+        manifest::add_roles(&mut manifest, &files);
+        Ok(Self { manifest, directory, reads_facts })
+    }
+}
+
+/// A manifest, and what its bundles for all machines have in common.
+pub struct Preparation {
+    request: CompileRequest,
+    modules: Modules,
+    manifest: Arc<Manifest>,
+    directory: PathBuf,
+    /// Values from variable files.
+    inputs: Inputs,
+    /// True if the manifest may read facts. Templates cannot read them.
+    reads_facts: bool,
+    /// The engine has instance slots for one compilation at a time.
+    compiling: Mutex<()>,
+}
+
+impl Preparation {
+    /// Reads the inputs of `request`, except its facts.
+    ///
+    /// # Errors
+    /// If an input cannot be read or is invalid.
+    pub fn new(request: &CompileRequest) -> Result<Self, ControllerError> {
+        Self::with_engine(
+            request,
+            &Engine::new(EngineOptions { builtins: request.builtins, cache: request.cache.clone(), ..EngineOptions::default() })?,
+        )
+    }
+
+    pub(super) fn with_engine(request: &CompileRequest, engine: &Engine) -> Result<Self, ControllerError> {
+        let Parsed { manifest, directory, reads_facts } = Parsed::new(request)?;
+        let modules = load_modules(engine, &request.modules, &manifest.types())?;
+        let mut inputs = Inputs::default();
+        for path in &request.variable_files {
+            match decrypt(path, request.age_identity.as_deref())? {
+                Some((name, text)) => inputs.sensitive_file(&name, text),
+                None => inputs.file(&path.to_string_lossy(), read_text(path)?),
+            }
+            .map_err(ControllerError::Manifest)?;
+        }
+        if let Some(name) = &request.host {
+            let known = hosts(request.hosts.as_deref(), &directory)?;
+            let host = known.iter().find(|host| host.name == *name).ok_or_else(|| {
+                let hint = suggest::one_of(name, known.iter().map(|host| host.name.as_str()));
+                let hint = hint.unwrap_or_else(|| format!("describe it in `{HOSTS}`, beside the manifest"));
+                ControllerError::Manifest(alone(Diagnostic::general(format!("unknown host `{name}` in `--host`")).hint(hint)))
+            })?;
+            inputs.host(host, &manifest);
+        }
+        let compiling = Mutex::default();
+        Ok(Self { request: request.clone(), modules, manifest: Arc::new(manifest), directory, inputs, reads_facts, compiling })
+    }
+
+    /// Returns the hosts that the manifest is for. Empty for any.
+    pub fn audience(&self) -> &[String] {
+        &self.manifest.audience
+    }
+
+    /// Compiles the bundle for a host that has reported these facts. Returns it as a temporary file without a
+    /// name, and the warnings.
+    ///
+    /// # Errors
+    /// See [`ControllerError`].
+    pub fn compile_for(
+        &self,
+        host: &Host,
+        facts: Json,
+        progress: Arc<dyn Progress>,
+    ) -> Result<(File, Vec<Diagnostic>), ControllerError> {
+        let mut inputs = self.inputs.clone();
+        inputs.host(host, &self.manifest);
+        self.distrust_facts(&mut inputs);
+        let packed = self.pack(inputs, Some(&facts), progress)?;
+        let mut file = packed.write_temporary(&self.request.scratch)?;
+        file.rewind().map_err(|source| ControllerError::Input { path: self.request.scratch.clone(), source })?;
+        Ok((file, packed.compiled.warnings))
+    }
+
+    fn distrust_facts(&self, inputs: &mut Inputs) {
+        let CompileRequest { variable_files, hosts, age_identity, .. } = &self.request;
+        let private_files = variable_files.iter().chain(hosts).chain(age_identity).filter_map(|path| path.file_name());
+        inputs.distrust_facts(private_files.map(|name| name.to_string_lossy().into_owned()).collect());
+    }
+
+    /// Compiles the manifest with the inputs of a test.
+    pub(super) fn compile_test(&self, run: &TestRun, progress: Arc<dyn Progress>) -> Result<Packed, ControllerError> {
+        let mut inputs = self.inputs.clone();
+        inputs.values_of(&format!("the test `{}`", run.name), run.variables.clone());
+        run.node.clone().into_iter().for_each(|state| inputs.node_state(state));
+        let packed = self.pack(inputs, run.facts.as_ref(), progress)?;
+        packed.encode_catalog()?;
+        Ok(packed)
+    }
+
+    pub(super) fn modules(&self) -> &BTreeMap<TypeName, Module> {
+        &self.modules.types
+    }
+
+    /// Returns the errors in a manifest that somebody edits.
+    pub(super) fn check(&self) -> Result<Diagnostics, ControllerError> {
+        let mut inputs = self.inputs.clone();
+        inputs.draft();
+        let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
+        let acquire = acquirer(&self.request, &self.manifest, &self.directory, Arc::new(Silent))?;
+        self.with_sources(inputs, None, &files, &acquire, |sources| crate::compile::check(Arc::clone(&self.manifest), sources))
+    }
+
+    /// Returns an acquirer that knows the downloads without a checksum. Other errors of the manifest do not matter here.
+    pub(super) fn find_downloads(&self, progress: Arc<dyn Progress>) -> Result<Arc<Acquirer>, ControllerError> {
+        let mut inputs = self.inputs.clone();
+        inputs.draft();
+        let facts = if let TargetFacts::File(path) = &self.request.facts { Some(read_facts(path)?) } else { None };
+        let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
+        let acquire = acquirer(&self.request, &self.manifest, &self.directory, progress)?;
+        self.with_sources(inputs, facts.as_ref(), &files, &acquire, |sources| {
+            crate::compile::check(Arc::clone(&self.manifest), sources)
+        })?;
+        Ok(acquire)
+    }
+
+    /// Calls `run` with everything that the compiler needs.
+    fn with_sources<T>(
+        &self,
+        mut inputs: Inputs,
+        facts: Option<&Json>,
+        files: &Arc<Noting>,
+        acquire: &Arc<Acquirer>,
+        run: impl FnOnce(&Sources<'_>) -> Result<T, Diagnostics>,
+    ) -> Result<T, ControllerError> {
+        for (name, value) in &self.request.variables {
+            inputs.variable(&format!("{name}={value}")).map_err(|error| ControllerError::Manifest(alone(*error)))?;
+        }
+        let sources = Sources {
+            inputs: &inputs,
+            facts,
+            files: Arc::clone(files) as Arc<dyn Files>,
+            acquire: Arc::clone(acquire) as Arc<dyn Acquire>,
+            modules: &self.modules.types,
+            providers: &self.modules.providers,
+        };
+        let _alone = self.compiling.lock();
+        run(&sources).map_err(ControllerError::Manifest)
+    }
+
+    fn pack(&self, inputs: Inputs, facts: Option<&Json>, progress: Arc<dyn Progress>) -> Result<Packed, ControllerError> {
+        let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
+        let acquire = acquirer(&self.request, &self.manifest, &self.directory, progress)?;
+        let compile = |sources: &Sources<'_>| crate::compile::compile(Arc::clone(&self.manifest), sources);
+        let mut compiled = self.with_sources(inputs, facts, &files, &acquire, compile)?;
+        if let TargetFacts::Own(_) = self.request.facts {
+            // The bundle stays on this machine. Facts such as free memory may change before the run.
+            compiled.catalog.target_facts.clear();
+        }
+        compiled.catalog.host.clone_from(&self.request.host);
+        let used: BTreeSet<ComponentDigest> = compiled.catalog.components().iter().map(|(_, module)| module.component).collect();
+        let components = self.modules.bytes.iter().filter(|(digest, _)| used.contains(digest));
+        let components = components.map(|(digest, bytes)| (*digest, Arc::clone(bytes))).collect();
+        let secrets = SecretLayer::new(&compiled.secrets, random_salt());
+        Ok(Packed { compiled, components, secrets, read: files.noted(), _acquire: acquire })
+    }
+}
+
+pub(super) fn compile_request(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<Packed, ControllerError> {
+    // On one thread, each step reuses the memory that the step before has freed.
+    on_large_stack(|| {
+        let prepared = Preparation::new(request)?;
+        let facts = match &request.facts {
+            TargetFacts::File(path) => Some(read_facts(path)?),
+            // Some facts take time to gather, and most manifests read none.
+            #[cfg(target_os = "linux")]
+            TargetFacts::Own(root) if prepared.reads_facts => Some(host_functions::Node::open(root, &[])?.facts().all()),
+            TargetFacts::Own(_) | TargetFacts::Unknown => None,
+        };
+        let mut inputs = prepared.inputs.clone();
+        // The facts come from that host, as under `--on`.
+        if request.host.is_some() && matches!(request.facts, TargetFacts::File(_)) {
+            prepared.distrust_facts(&mut inputs);
+        }
+        prepared.pack(inputs, facts.as_ref(), progress)
+    })
+}
+
+/// Returns the name of a directory, also for `.`. `None` for anything else.
+#[expect(clippy::disallowed_methods, reason = "the manifest can be the working directory")]
+fn directory_name(path: &Path) -> Option<String> {
+    let path = path.canonicalize().ok().filter(|path| path.is_dir())?;
+    Some(path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default())
+}
+
+/// Name of the file of hosts, beside a manifest.
+const HOSTS: &str = "hosts.hcl";
+
+/// Reads a file of hosts: `given`, or `hosts.hcl` in `directory`, if it exists. Ansible's own program
+/// reads files with other endings.
+#[expect(clippy::disallowed_methods, reason = "runs `ansible-inventory`")]
+pub fn hosts(given: Option<&Path>, directory: &Path) -> Result<Vec<Host>, ControllerError> {
+    let usual = directory.join(HOSTS);
+    let path = given.unwrap_or(&usual);
+    if path.extension().is_none_or(|extension| extension != "hcl") {
+        let failed = |reason: String| ControllerError::Inventory { path: path.to_owned(), reason };
+        let list = Command::new("ansible-inventory")
+            .args(["--list", "--inventory"])
+            .arg(path)
+            .env("ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED", "true")
+            .output();
+        let list = list.map_err(|error| failed(not_started(&error)))?;
+        let words = || failed(String::from_utf8_lossy(&list.stderr).trim().to_owned());
+        return manifest::hosts_of_inventory(&list.stdout).ok().filter(|_| list.status.success()).ok_or_else(words);
+    }
+    match read_text(path) {
+        Err(ControllerError::Input { source, .. }) if given.is_none() && source.kind() == io::ErrorKind::NotFound => {
+            Ok(Vec::new())
+        }
+        text => manifest::read_hosts(&path.display().to_string(), text?).map_err(ControllerError::Manifest),
+    }
+}
+
+/// Files next to a manifest. Records which of them are read.
+struct Noting {
+    directory: Directory,
+    path: PathBuf,
+    read: Mutex<BTreeSet<PathBuf>>,
+    /// Texts that replace those of the files.
+    unsaved: Unsaved,
+}
+
+impl Noting {
+    fn open(path: &Path, unsaved: &Unsaved) -> Result<Self, ControllerError> {
+        let directory = Directory::open(path).map_err(|source| ControllerError::Input { path: path.to_owned(), source })?;
+        Ok(Self { directory, path: path.to_owned(), read: Mutex::default(), unsaved: Arc::clone(unsaved) })
+    }
+
+    fn note(&self, path: &str) {
+        self.read.lock().unwrap_or_else(PoisonError::into_inner).insert(self.path.join(path));
+    }
+
+    fn noted(&self) -> BTreeSet<PathBuf> {
+        self.read.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+impl Files for Noting {
+    fn add_role(&self, directory: &str) -> Result<(), FileError> {
+        self.directory.add_role(directory)
+    }
+
+    fn read(&self, path: &str) -> Result<Vec<u8>, FileError> {
+        self.note(path);
+        match self.unsaved.get(&self.path.join(path)) {
+            Some(text) => Ok(text.clone().into_bytes()),
+            None => self.directory.read(path),
+        }
+    }
+
+    fn open(&self, path: &str) -> Result<Box<dyn Read + Send>, FileError> {
+        self.note(path);
+        self.directory.open(path)
+    }
+
+    fn exists(&self, path: &str) -> Result<bool, FileError> {
+        self.directory.exists(path)
+    }
+
+    fn list(&self, directory: &str) -> Result<Vec<String>, FileError> {
+        self.directory.list(directory)
+    }
+}
+
+/// Returns a new salt for each bundle. A bundle without secrets does not use it and stays
+/// reproducible.
+fn random_salt() -> [u8; SALT_BYTES] {
+    let mut salt = [0; SALT_BYTES];
+    getrandom::fill(&mut salt).expect("the system provides random bytes");
+    salt
+}
+
+#[expect(clippy::disallowed_methods, reason = "the directory of the manifest is relative to the working directory")]
+fn acquirer(
+    request: &CompileRequest,
+    manifest: &Manifest,
+    directory: &Path,
+    progress: Arc<dyn Progress>,
+) -> Result<Arc<Acquirer>, ControllerError> {
+    let directory =
+        std::path::absolute(directory).map_err(|source| ControllerError::Input { path: directory.to_owned(), source })?;
+    let places = Places { cache: request.cache.clone(), scratch: request.scratch.clone() };
+    let mut settings = request.sources.clone();
+    settings.directories.extend(manifest.sibling_directories().iter().map(|sibling| directory.join(sibling)));
+    let files = Directory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+    settings.pins =
+        manifest::Lock::read(&files).map_err(|reason| ControllerError::Manifest(alone(Diagnostic::general(reason))))?.downloads;
+    let acquirer = Acquirer::new(&directory, settings, places, progress).map_err(ControllerError::Sources)?;
+    Ok(Arc::new(acquirer))
+}
+
+fn alone(diagnostic: Diagnostic) -> Diagnostics {
+    Diagnostics { list: vec![diagnostic], ..Diagnostics::default() }
+}
+
+/// Reads the output of `runtime facts`, with or without `--json`.
+fn read_facts(path: &Path) -> Result<Json, ControllerError> {
+    let text = without_byte_order_mark(read_text(path)?);
+    let json: Json =
+        serde_json::from_str(&text).map_err(|error| ControllerError::Facts { path: path.to_owned(), source: error })?;
+    let facts = match json.get("record") {
+        Some(_) => json.pointer("/data/facts").cloned(),
+        None => Some(json),
+    };
+    facts.filter(Json::is_object).ok_or_else(|| ControllerError::NoFacts { path: path.to_owned() })
+}
+
+/// Maximum size of a component, a manifest or a file of facts from the command line, in bytes.
+const MAX_INPUT: u64 = 64 << 20;
+
+#[expect(clippy::disallowed_methods, reason = "reads files from the command line")]
+pub(super) fn read(path: &Path) -> Result<Vec<u8>, ControllerError> {
+    let failed = |source| ControllerError::Input { path: path.to_owned(), source };
+    let mut bytes = Vec::new();
+    let file = File::open(path).map_err(failed)?;
+    file.take(MAX_INPUT + 1).read_to_end(&mut bytes).map_err(failed)?;
+    if bytes.len() as u64 > MAX_INPUT {
+        return Err(ControllerError::InputTooLarge { path: path.to_owned(), cap: MAX_INPUT });
+    }
+    Ok(bytes)
+}
+
+/// Returns the text of a file from the command line, which has a limited size.
+pub fn read_text(path: &Path) -> Result<String, ControllerError> {
+    let path_of = || path.to_owned();
+    String::from_utf8(read(path)?).map_err(|error| match runtime_bundle::looks_like_one(error.as_bytes()) {
+        true => ControllerError::InputIsBundle { path: path_of() },
+        false => ControllerError::InputNotText { path: path_of() },
+    })
+}
+
+impl Packed {
+    pub(super) fn catalog(&self) -> &Catalog {
+        &self.compiled.catalog
+    }
+
+    pub(super) fn assets(&self) -> &BTreeMap<AssetDigest, Asset> {
+        &self.compiled.assets
+    }
+
+    /// Refuses an output path that is a source of the bundle. The command line checks the files
+    /// that it names itself.
+    #[expect(clippy::disallowed_methods, reason = "compares the real paths of files")]
+    pub(super) fn check_output(&self, output: &Path) -> Result<(), ControllerError> {
+        let Ok(output) = output.canonicalize() else { return Ok(()) };
+        let size = output.metadata().ok().map(|it| it.len());
+        let stored = self.compiled.assets.values().filter_map(|asset| match &asset.content {
+            Content::Stored(stored) => Some(&stored.path),
+            Content::Bytes(_) => None,
+        });
+        let may_be_output = |path: &&PathBuf| path.metadata().ok().map(|it| it.len()) == size;
+        match stored.chain(&self.read).filter(may_be_output).find(|path| path.canonicalize().is_ok_and(|path| path == output)) {
+            Some(path) => Err(ControllerError::OutputIsSource { path: path.clone() }),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn write(&self, output: &Path) -> Result<Measured, ControllerError> {
+        let (catalog, components, assets) = (self.encode_catalog()?, self.component_list(), self.asset_list());
+        let (digest, size) = runtime_bundle::write(output, &catalog, &components, &assets, self.secrets.as_ref())?;
+        Ok(Measured { digest, size })
+    }
+
+    /// Writes the bundle to a temporary file without a name in `directory`.
+    pub(super) fn write_temporary(&self, directory: &Path) -> Result<File, ControllerError> {
+        let (components, assets) = (self.component_list(), self.asset_list());
+        Ok(runtime_bundle::write_temporary(directory, &self.encode_catalog()?, &components, &assets, self.secrets.as_ref())?)
+    }
+
+    pub(super) fn measure(&self) -> Result<Measured, ControllerError> {
+        let (digest, size) =
+            runtime_bundle::measure(&self.encode_catalog()?, &self.component_list(), &self.asset_list(), self.secrets.as_ref())?;
+        Ok(Measured { digest, size })
+    }
+
+    pub(super) fn summary(&self, measured: &Measured) -> CompileSummary {
+        let catalog = &self.compiled.catalog;
+        let deferred = catalog.resources.iter().filter(|resource| matches!(resource.state, State::Deferred { .. }));
+        CompileSummary {
+            bundle: measured.digest,
+            size: measured.size,
+            owner: catalog.owner.clone(),
+            resources: catalog.resources.len(),
+            deferred: deferred.count(),
+            assets: catalog.assets.len(),
+            secrets: catalog.secrets.len(),
+            modules: catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect(),
+        }
+    }
+
+    fn encode_catalog(&self) -> Result<Vec<u8>, ControllerError> {
+        runtime_bundle::catalog::encode(self.catalog()).map_err(|source| ControllerError::Catalog { source })
+    }
+
+    fn component_list(&self) -> Vec<(ComponentDigest, &[u8])> {
+        self.components.iter().map(|(digest, bytes)| (*digest, &**bytes)).collect()
+    }
+
+    fn asset_list(&self) -> Vec<AssetSource> {
+        self.compiled.assets.iter().map(|(digest, asset)| Self::asset(*digest, asset)).collect()
+    }
+
+    fn asset(digest: AssetDigest, asset: &Asset) -> AssetSource {
+        let content = match &asset.content {
+            Content::Bytes(bytes) => AssetContent::Bytes(bytes.to_vec()),
+            Content::Stored(stored) => {
+                AssetContent::File(AssetFile { path: stored.path.clone(), open: Arc::clone(&stored.open) })
+            }
+        };
+        AssetSource { digest, size: asset.size, content }
+    }
+}

@@ -1,0 +1,84 @@
+//! Requests and results of the controller, as data. The command line sets all defaults.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use runtime_model::builtins::Builtins;
+use runtime_model::digest::{BundleDigest, ComponentDigest};
+use runtime_model::ids::{OwnerName, TypeName};
+
+use crate::sources;
+
+/// Texts of files that are open in an editor, by path.
+pub type Unsaved = Arc<BTreeMap<PathBuf, String>>;
+
+/// Request to compile a manifest. Debug output omits the values of variables.
+#[derive(Clone)]
+pub struct CompileRequest {
+    pub manifest: PathBuf,
+    /// Path of the bundle.
+    pub output: PathBuf,
+    /// Variables as text, in the given order.
+    pub variables: Vec<(String, String)>,
+    /// Files of variables, in the given order. `sops` or `age` may have encrypted them.
+    pub variable_files: Vec<PathBuf>,
+    /// Keys of the user, for variable files that `age` has encrypted.
+    pub age_identity: Option<PathBuf>,
+    /// File of hosts. Default: `hosts.hcl` beside the manifest, if it exists.
+    pub hosts: Option<PathBuf>,
+    /// Entry of the file of hosts that the manifest reads as `host`.
+    pub host: Option<String>,
+    pub facts: TargetFacts,
+    pub builtins: Builtins,
+    /// Modules that are not built in, by name.
+    pub modules: Vec<(String, PathBuf)>,
+    /// Limits for local files and downloads that become assets.
+    pub sources: sources::Settings,
+    /// Directory for compiled code and fetched sources.
+    pub cache: Option<PathBuf>,
+    /// Parent of the temporary directory for fetched sources, if there is no cache.
+    pub scratch: PathBuf,
+    /// Texts that replace those of files.
+    pub unsaved: Unsaved,
+}
+
+impl fmt::Debug for CompileRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let variables: Vec<&String> = self.variables.iter().map(|(name, _)| name).collect();
+        f.debug_struct("CompileRequest").field("manifest", &self.manifest).field("variables", &variables).finish_non_exhaustive()
+    }
+}
+
+/// Facts of the node for which a manifest is compiled.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TargetFacts {
+    /// Expressions that read facts are evaluated on the node.
+    Unknown,
+    /// Output of `runtime facts` in a file. The node refuses the bundle if it differs.
+    File(PathBuf),
+    /// The bundle is for this machine. The path is the directory that is the node's `/`.
+    Own(PathBuf),
+}
+
+/// Result of compiling a manifest.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CompileSummary {
+    /// Digest of the bundle.
+    pub bundle: BundleDigest,
+    /// Size of the bundle, in bytes.
+    pub size: u64,
+    /// Name of the manifest.
+    pub owner: OwnerName,
+    /// Number of resources.
+    pub resources: usize,
+    /// Number of resources with values that only the node knows.
+    pub deferred: usize,
+    /// Number of assets.
+    pub assets: usize,
+    /// Number of sensitive values.
+    pub secrets: usize,
+    /// Component of each module, by the module's name.
+    pub modules: BTreeMap<TypeName, ComponentDigest>,
+}

@@ -1,0 +1,152 @@
+//! Errors of sources, with suggested fixes.
+
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use runtime_model::digest::AssetDigest;
+
+use crate::manifest::FileError;
+
+/// Error for a source. No partial file is left behind.
+#[derive(Debug, thiserror::Error)]
+pub enum AcquireError {
+    /// An allowed directory cannot be opened.
+    #[error("cannot open the allowed directory `{}`", path.display())]
+    Directory {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    /// The file is not in an allowed directory.
+    #[error("outside the manifest's directory")]
+    Outside {
+        /// Directory to allow.
+        directory: PathBuf,
+    },
+    /// The file in an allowed directory cannot be opened.
+    #[error("{}", .0.describe())]
+    File(FileError),
+    /// Reading the content failed.
+    #[error("read failed: {}", .0.kind())]
+    Unreadable(#[source] io::Error),
+    /// The source exceeds the size limit.
+    #[error("larger than the limit of {limit} bytes")]
+    TooLarge {
+        /// Limit in bytes.
+        limit: u64,
+    },
+    /// The text is not a valid `https` address.
+    #[error("invalid URL: {reason}")]
+    NotAnAddress { reason: String },
+    /// The address is not allowed.
+    #[error("the URL is not allowed")]
+    NotAllowed {
+        /// Prefix that would allow it.
+        prefix: String,
+    },
+    /// The server redirects to an address that cannot be fetched.
+    #[error("redirect to `{to}` refused: {reason}")]
+    Redirect {
+        /// Target of the redirect, without its query.
+        to: String,
+        reason: RedirectError,
+    },
+    #[error("cannot reach `{host}`: {reason}")]
+    Unreachable {
+        /// Host and port.
+        host: String,
+        reason: String,
+    },
+    /// The TLS connection failed, or its certificate is not trusted.
+    #[error("no trusted connection to `{host}`: {reason}")]
+    Tls {
+        /// Host and port.
+        host: String,
+        reason: String,
+    },
+    /// The proxy refused the connection, or its address is invalid.
+    #[error("cannot connect through the proxy: {reason}")]
+    Proxy {
+        /// Message of the proxy, without its address, which may contain a password.
+        reason: String,
+    },
+    /// Unexpected HTTP status.
+    #[error("the server returned status {status}")]
+    Status { status: u16 },
+    #[error("timed out after {} s", limit.as_secs_f64())]
+    TimedOut { limit: Duration },
+    /// The connection broke, and all attempts to resume failed.
+    #[error("the download stopped after {received} bytes, and {resumes} attempts to resume failed: {reason}")]
+    BrokenOff {
+        /// Number of bytes received.
+        received: u64,
+        /// Number of attempts to resume.
+        resumes: u32,
+        /// Reason of the last failure.
+        reason: String,
+    },
+    /// The content does not have the expected checksum.
+    #[error("checksum mismatch")]
+    Mismatch {
+        /// Actual digest.
+        found: AssetDigest,
+    },
+    #[error("cannot use the certificates in `{}`: {reason}", path.display())]
+    Certificates { path: PathBuf, reason: String },
+    /// The fetched file cannot be stored.
+    #[error("cannot store the downloaded file: {}", source.kind())]
+    Keep {
+        #[source]
+        source: io::Error,
+    },
+}
+
+/// Reason why a redirect is not followed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RedirectError {
+    /// The target is not allowed.
+    #[error("the URL is not allowed")]
+    NotAllowed {
+        /// Prefix that would allow it.
+        prefix: String,
+    },
+    /// The target is not a valid `https` address.
+    #[error("{reason}")]
+    NotAnAddress { reason: String },
+    /// Too many redirects.
+    #[error("more than {limit} redirects")]
+    TooMany {
+        /// Maximum number of redirects.
+        limit: usize,
+    },
+}
+
+impl AcquireError {
+    /// Returns a suggested fix, if there is one.
+    pub fn hint(&self) -> Option<String> {
+        let allow = |prefix: &String| format!("to allow the URL, pass `--allow-url {prefix}`");
+        match self {
+            Self::Outside { directory } => {
+                Some(format!("move the file to the manifest's directory, or pass `--allow-source {}`", directory.display()))
+            }
+            Self::NotAllowed { prefix } => Some(allow(prefix)),
+            Self::Redirect { reason: RedirectError::NotAllowed { prefix }, .. } => Some(allow(prefix)),
+            Self::TooLarge { .. } => Some("to allow larger files, raise `--max-source-size`".to_owned()),
+            Self::TimedOut { .. } => Some("to allow more time, raise `--source-timeout`".to_owned()),
+            Self::Tls { .. } => Some("to trust your own certificates, pass `--ca-file FILE` or set `SSL_CERT_FILE`".to_owned()),
+            Self::Status { status: 401 | 403 } => Some("if the server needs a login, pass `--url-logins FILE`".to_owned()),
+            Self::Proxy { .. } => Some("check the proxy in `https_proxy`, or add the host to `no_proxy`".to_owned()),
+            _ => None,
+        }
+    }
+
+    /// Returns true for a temporary network or server error that a retry may fix.
+    pub(super) fn is_passing(&self) -> bool {
+        match self {
+            Self::Unreachable { .. } => true,
+            Self::Status { status } => *status >= 500,
+            _ => false,
+        }
+    }
+}

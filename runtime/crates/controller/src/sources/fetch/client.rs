@@ -1,0 +1,214 @@
+//! Sends one HTTPS request and follows allowed redirects.
+
+use std::io::{self, Read};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use host_access::text::truncate;
+use ureq::http::{HeaderMap, Response, StatusCode, header};
+use ureq::tls::{Certificate, RootCerts, TlsConfig, TlsProvider};
+use ureq::{Agent, Body, Error};
+
+use super::proxy::ProxySettings;
+use super::{AcquireError, Address, Logins};
+use crate::sources::RedirectError;
+
+/// Maximum number of redirects.
+const MAX_REDIRECTS: usize = 5;
+
+/// Timeout for connecting, and for each read and write.
+const MAX_SILENCE: Duration = Duration::from_secs(30);
+
+/// Maximum size of the response headers, in bytes.
+const MAX_HEAD: usize = 64 << 10;
+
+/// Maximum length of an `ETag` or `Last-Modified` value to send back, in bytes.
+const MAX_VALIDATOR: usize = 256;
+
+/// HTTP client with proxy settings.
+pub(super) struct Client {
+    agent: Agent,
+    proxy: ProxySettings,
+    logins: Logins,
+}
+
+/// Address to fetch, with the check for redirects.
+pub(super) struct Source<'a> {
+    pub(super) client: &'a Client,
+    pub(super) address: &'a Address,
+    pub(super) allowed: &'a dyn Fn(&Address) -> bool,
+}
+
+/// Rest of a body. The server sends it only if the body has not changed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Rest {
+    /// Number of bytes already received.
+    pub(super) from: u64,
+    /// `ETag` or `Last-Modified` value of the earlier response.
+    pub(super) validator: String,
+}
+
+/// Response with a body.
+pub(super) struct Answer {
+    /// Offset of this part in the whole body. 0 unless the server continues an earlier part.
+    pub(super) from: u64,
+    /// Size of the whole body in bytes, if the server reports it.
+    pub(super) total: Option<u64>,
+    /// `ETag` or `Last-Modified` value, if the server sends one.
+    pub(super) validator: Option<String>,
+    pub(super) body: Box<dyn Read>,
+}
+
+impl Client {
+    pub(super) fn new(roots: Vec<Certificate<'static>>, proxy: ProxySettings, logins: Logins) -> Self {
+        let tls = TlsConfig::builder()
+            .provider(TlsProvider::Rustls)
+            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .root_certs(RootCerts::new_with_certs(&roots))
+            .build();
+        let config = Agent::config_builder()
+            .tls_config(tls)
+            .https_only(true)
+            .http_status_as_error(false)
+            // Redirects are checked one by one in `Source::ask`.
+            .max_redirects(0)
+            .max_redirects_will_error(false)
+            .proxy(None)
+            .user_agent(concat!("runtime/", env!("CARGO_PKG_VERSION")))
+            // Disable compression, because the checksum applies to the original bytes.
+            .accept_encoding("identity")
+            .timeout_connect(Some(MAX_SILENCE))
+            .timeout_per_read(Some(MAX_SILENCE))
+            .timeout_per_write(Some(MAX_SILENCE))
+            .max_response_header_size(MAX_HEAD)
+            .build();
+        Self { agent: config.new_agent(), proxy, logins }
+    }
+
+    fn ask(&self, address: &Address, rest: Option<&Rest>, deadline: Instant) -> Result<Response<Body>, AcquireError> {
+        let proxy = self.proxy.of(address).map(ureq::Proxy::new).transpose();
+        let proxy = proxy.map_err(|_| AcquireError::Proxy { reason: "invalid proxy URL".to_owned() })?;
+        let mut request = self
+            .logins
+            .headers(address)
+            .fold(self.agent.get(address.as_str()), |request, (name, value)| request.header(name, value));
+        if let Some(rest) = rest {
+            request = request.header(header::RANGE, format!("bytes={}-", rest.from)).header(header::IF_RANGE, &rest.validator);
+        }
+        let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+        let request = request.config().proxy(proxy).timeout_global(Some(left)).build();
+        request.call().map_err(|error| explain(error, address))
+    }
+}
+
+impl Source<'_> {
+    /// Requests the whole body, or the rest of it.
+    pub(super) fn ask(&self, rest: Option<&Rest>, deadline: Instant) -> Result<Answer, AcquireError> {
+        let mut address = self.address.clone();
+        for _ in 0..=MAX_REDIRECTS {
+            let response = self.client.ask(&address, rest, deadline)?;
+            match next(&response) {
+                Some(location) => address = self.follow(&address, &location)?,
+                None => return answer(response, rest),
+            }
+        }
+        Err(AcquireError::Redirect { to: address.shown(), reason: RedirectError::TooMany { limit: MAX_REDIRECTS } })
+    }
+
+    fn follow(&self, from: &Address, location: &str) -> Result<Address, AcquireError> {
+        let refuse = |to: String, reason| AcquireError::Redirect { to, reason };
+        let to = from.join(location).map_err(|reason| {
+            let without_query = location.split(['?', '#']).next().unwrap_or_default();
+            refuse(truncate(without_query, 200), RedirectError::NotAnAddress { reason })
+        })?;
+        if (self.allowed)(&to) {
+            return Ok(to);
+        }
+        Err(refuse(to.shown(), RedirectError::NotAllowed { prefix: to.suggested_prefix() }))
+    }
+}
+
+/// Returns the target of a redirect.
+fn next(response: &Response<Body>) -> Option<String> {
+    let sends_on = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
+    let location = text(response.headers(), header::LOCATION).filter(|_| sends_on)?;
+    Some(location.to_owned())
+}
+
+fn answer(response: Response<Body>, rest: Option<&Rest>) -> Result<Answer, AcquireError> {
+    let headers = response.headers();
+    let length = response.body().content_length();
+    let (from, total) = match (response.status(), rest) {
+        (StatusCode::OK, _) => (0, length),
+        (StatusCode::PARTIAL_CONTENT, Some(rest)) => match text(headers, header::CONTENT_RANGE).and_then(range) {
+            Some((from, total)) if from == rest.from => (from, total),
+            // Another range than requested cannot be combined with the existing part.
+            _ => return Err(AcquireError::Status { status: 206 }),
+        },
+        (status, _) => return Err(AcquireError::Status { status: status.as_u16() }),
+    };
+    let validator = validator(headers);
+    Ok(Answer { from, total, validator, body: Box::new(response.into_body().into_reader()) })
+}
+
+/// Parses `bytes 5-9/10`. Returns the offset, and the size of the whole body.
+fn range(text: &str) -> Option<(u64, Option<u64>)> {
+    let (range, total) = text.strip_prefix("bytes ")?.split_once('/')?;
+    let (from, _) = range.split_once('-')?;
+    Some((from.trim().parse().ok()?, total.trim().parse().ok()))
+}
+
+/// Returns a value for `If-Range`: a strong `ETag`, otherwise `Last-Modified`.
+fn validator(headers: &HeaderMap) -> Option<String> {
+    let tag = text(headers, header::ETAG).filter(|tag| tag.starts_with('"'));
+    let found = tag.or_else(|| text(headers, header::LAST_MODIFIED))?;
+    (found.len() <= MAX_VALIDATOR).then(|| found.to_owned())
+}
+
+fn text(headers: &HeaderMap, name: header::HeaderName) -> Option<&str> {
+    headers.get(name)?.to_str().ok()
+}
+
+/// Converts an error of the HTTP client, with a clearer message for common ones.
+fn explain(error: Error, address: &Address) -> AcquireError {
+    let host = address.host();
+    match error {
+        Error::Timeout(_) => AcquireError::Unreachable { host, reason: "timed out".to_owned() },
+        Error::HostNotFound => AcquireError::Unreachable { host, reason: "host not found".to_owned() },
+        Error::Rustls(error) => AcquireError::Tls { host, reason: error.to_string() },
+        Error::Tls(reason) => AcquireError::Tls { host, reason: reason.to_owned() },
+        Error::ConnectProxyFailed(reason) => AcquireError::Proxy { reason },
+        Error::InvalidProxyUrl => AcquireError::Proxy { reason: "invalid proxy URL".to_owned() },
+        Error::BadUri(_) | Error::Http(_) => AcquireError::NotAnAddress { reason: "rejected by the HTTP client".to_owned() },
+        Error::Io(error) => explain_io(&error, host),
+        other => AcquireError::Unreachable { host, reason: other.to_string() },
+    }
+}
+
+fn explain_io(error: &io::Error, host: String) -> AcquireError {
+    let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>());
+    match tls {
+        Some(error) => AcquireError::Tls { host, reason: error.to_string() },
+        None => AcquireError::Unreachable { host, reason: error.to_string() },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn range_and_validator_parse_strictly() {
+        assert_eq!(range("bytes 5-9/10"), Some((5, Some(10))));
+        assert_eq!(range("bytes 5-9/*"), Some((5, None)));
+        for bad in ["", "bytes */10", "items 5-9/10", "bytes -9/10", "bytes 5/10"] {
+            assert_eq!(range(bad), None, "{bad}");
+        }
+        let of = |pairs: &[(header::HeaderName, &str)]| {
+            validator(&pairs.iter().map(|(name, value)| (name.clone(), value.parse().unwrap())).collect())
+        };
+        assert_eq!(of(&[(header::ETAG, "\"a\""), (header::LAST_MODIFIED, "then")]).as_deref(), Some("\"a\""));
+        assert_eq!(of(&[(header::ETAG, "W/\"a\""), (header::LAST_MODIFIED, "then")]).as_deref(), Some("then"));
+        assert_eq!(of(&[(header::ETAG, "W/\"a\"")]), None, "a weak tag does not say that the bytes are the same");
+    }
+}

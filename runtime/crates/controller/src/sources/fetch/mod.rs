@@ -1,0 +1,109 @@
+//! Fetches `https` addresses. Each address and redirect must have an allowed prefix. Content is
+//! verified by checksum, and cached by digest.
+
+mod address;
+mod client;
+mod download;
+mod keep;
+mod login;
+mod proxy;
+mod trust;
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+pub use address::{Address, Prefix, PrefixError};
+use client::Client;
+use keep::Keep;
+pub use login::Logins;
+pub use proxy::ProxySettings;
+use runtime_model::digest::AssetDigest;
+
+use super::{AcquireError, Acquired, Places, Progress, Settings, Stored};
+
+/// Fetches addresses. Opens the cache and loads certificates only for the first fetch.
+pub(super) struct Fetcher {
+    settings: Settings,
+    places: Places,
+    progress: Arc<dyn Progress>,
+    session: Mutex<Option<Arc<Session>>>,
+}
+
+/// State that all fetches of a process share.
+struct Session {
+    client: Client,
+    keep: Arc<Keep>,
+}
+
+impl Fetcher {
+    pub(super) fn new(settings: Settings, places: Places, progress: Arc<dyn Progress>) -> Self {
+        Self { settings, places, progress, session: Mutex::default() }
+    }
+
+    /// Parses the address and checks that it is allowed.
+    pub(super) fn permitted(&self, text: &str) -> Result<Address, AcquireError> {
+        let address = Address::parse(text).map_err(|reason| AcquireError::NotAnAddress { reason })?;
+        if self.settings.addresses.iter().any(|prefix| prefix.covers(&address)) {
+            Ok(address)
+        } else {
+            Err(AcquireError::NotAllowed { prefix: address.suggested_prefix() })
+        }
+    }
+
+    pub(super) fn fetch(&self, text: &str, checksum: AssetDigest) -> Result<Acquired, AcquireError> {
+        // Check this before the cache. Otherwise the result would depend on earlier runs.
+        let address = self.permitted(text)?;
+        let session = self.session()?;
+        let size = match session.keep.size(checksum, self.settings.max_size)? {
+            Some(size) => size,
+            None => self.download(&session, &address, Some(checksum))?.1,
+        };
+        let keep = Arc::clone(&session.keep);
+        let open = move || keep.open_file(checksum);
+        let stored = Stored { path: session.keep.path(checksum), open: Arc::new(open) };
+        Ok(Acquired { digest: checksum, size, stored })
+    }
+
+    /// Downloads an address whose checksum is not known, and returns that.
+    pub(super) fn fetch_unknown(&self, text: &str) -> Result<AssetDigest, AcquireError> {
+        let address = self.permitted(text)?;
+        self.download(&*self.session()?, &address, None).map(|(checksum, _)| checksum)
+    }
+
+    fn download(
+        &self,
+        session: &Session,
+        address: &Address,
+        checksum: Option<AssetDigest>,
+    ) -> Result<(AssetDigest, u64), AcquireError> {
+        let limits = download::Limits {
+            max_size: self.settings.max_size,
+            timeout: self.settings.timeout,
+            deadline: Instant::now() + self.settings.timeout,
+        };
+        let mut part = session.keep.part().map_err(|source| AcquireError::Keep { source })?;
+        let allowed = |next: &Address| self.settings.addresses.iter().any(|prefix| prefix.covers(next));
+        let source = client::Source { client: &session.client, address, allowed: &allowed };
+        let downloaded = download::run(&source, &limits, self.progress.as_ref(), part.as_file_mut());
+        self.progress.ended();
+        let (found, size) = downloaded?;
+        if checksum.is_some_and(|checksum| found != checksum) {
+            return Err(AcquireError::Mismatch { found });
+        }
+        session.keep.put(part, found).map_err(|source| AcquireError::Keep { source })?;
+        Ok((found, size))
+    }
+
+    fn session(&self) -> Result<Arc<Session>, AcquireError> {
+        let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(session) = &*session {
+            return Ok(Arc::clone(session));
+        }
+        let roots = trust::roots(self.settings.ca_file.as_deref())?;
+        let made = Arc::new(Session {
+            client: Client::new(roots, self.settings.proxy.clone(), self.settings.logins.clone()),
+            keep: Arc::new(Keep::open(&self.places).map_err(|source| AcquireError::Keep { source })?),
+        });
+        Ok(Arc::clone(session.insert(made)))
+    }
+}

@@ -1,0 +1,248 @@
+//! Reads the files that a manifest names, from directories and `https` addresses. Only on the
+//! controller.
+//!
+//! The command line limits the allowed sources, their size and their time. Sources are hashed
+//! while they are copied and are never completely in memory. No partial file is left behind.
+//!
+//! Nothing here depends on manifests or resource types. Callers convert an [`AcquireError`] to a
+//! message.
+
+mod error;
+mod fetch;
+mod local;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+pub use error::{AcquireError, RedirectError};
+pub use fetch::{Address, Logins, Prefix, PrefixError, ProxySettings};
+use runtime_model::digest::AssetDigest;
+use sha2::{Digest as _, Sha256};
+
+/// Default maximum size of a source, in bytes (1 GiB).
+pub const DEFAULT_MAX_SIZE: u64 = 1 << 30;
+
+/// Default timeout for one address.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// Buffer size for reading sources, in bytes.
+const CHUNK: usize = 32 << 10;
+
+/// Allowed sources and limits.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// Absolute paths of allowed directories, besides the manifest's own.
+    pub directories: Vec<PathBuf>,
+    /// Prefixes of allowed addresses.
+    pub addresses: Vec<Prefix>,
+    /// Maximum size of one source, in bytes.
+    pub max_size: u64,
+    /// Timeout for one address, including all retries.
+    pub timeout: Duration,
+    /// PEM file with trusted certificates, in addition to the system's.
+    pub ca_file: Option<PathBuf>,
+    pub proxy: ProxySettings,
+    pub logins: Logins,
+    /// Checksums from the lock file, by address.
+    pub pins: BTreeMap<String, AssetDigest>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            directories: Vec::new(),
+            addresses: Vec::new(),
+            max_size: DEFAULT_MAX_SIZE,
+            timeout: DEFAULT_TIMEOUT,
+            ca_file: None,
+            proxy: ProxySettings::default(),
+            logins: Logins::default(),
+            pins: BTreeMap::new(),
+        }
+    }
+}
+
+/// Directories for fetched files.
+#[derive(Debug, Clone, Default)]
+pub struct Places {
+    /// Cache directory, where files stay for later runs.
+    pub cache: Option<PathBuf>,
+    /// Parent of a temporary directory for this process, if the cache is not usable.
+    pub scratch: PathBuf,
+}
+
+/// A source that was read and hashed.
+#[derive(Debug, Clone)]
+pub struct Acquired {
+    pub digest: AssetDigest,
+    /// Size in bytes.
+    pub size: u64,
+    /// Access to the content.
+    pub stored: Stored,
+}
+
+/// Opens the content for reading from the start.
+type Open = dyn Fn() -> io::Result<Box<dyn Read + Send>> + Send + Sync;
+
+/// Location of the content. Readers must hash it again, because a file can change.
+#[derive(Clone)]
+pub struct Stored {
+    /// Path, for messages.
+    pub path: PathBuf,
+    /// Opens the content for reading from the start.
+    pub open: Arc<Open>,
+}
+
+impl fmt::Debug for Stored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.path, f)
+    }
+}
+
+/// Access to the sources that a manifest names.
+pub trait Acquire: Send + Sync {
+    /// Checks that `address` may be fetched, by its text alone.
+    ///
+    /// # Errors
+    /// If it is not allowed.
+    fn permits(&self, address: &str) -> Result<(), AcquireError>;
+
+    /// Reads and hashes the file at `path`, relative to the manifest's directory.
+    ///
+    /// # Errors
+    /// If it is not allowed, or cannot be read.
+    fn local(&self, path: &str) -> Result<Acquired, AcquireError>;
+
+    /// Packs the directory at `path` as a tar archive. Reads a file like [`local`](Self::local).
+    ///
+    /// # Errors
+    /// If it is not allowed, or cannot be read.
+    fn directory(&self, path: &str) -> Result<Acquired, AcquireError>;
+
+    /// Returns the checksum of an address for which the manifest has none, if the lock file has it.
+    fn pinned(&self, address: &str) -> Option<AssetDigest>;
+
+    /// Fetches the content at `address`, which must have this checksum.
+    ///
+    /// # Errors
+    /// If it is not allowed, cannot be fetched, or has another checksum.
+    fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<Acquired, AcquireError>;
+}
+
+/// Receives the progress of downloads, to display it.
+pub trait Progress: Send + Sync {
+    /// A download starts or restarts. `size` is the total size in bytes, if the server reports it.
+    fn begun(&self, address: &str, size: Option<u64>);
+
+    /// Total number of bytes received so far.
+    fn received(&self, bytes: u64);
+
+    /// The download ended, with or without success.
+    fn ended(&self);
+}
+
+/// Ignores all progress.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Silent;
+
+impl Progress for Silent {
+    fn begun(&self, _address: &str, _size: Option<u64>) {}
+
+    fn received(&self, _bytes: u64) {}
+
+    fn ended(&self) {}
+}
+
+/// Reads sources within the limits of its settings.
+pub struct Acquirer {
+    local: local::Local,
+    fetcher: fetch::Fetcher,
+    pins: BTreeMap<String, AssetDigest>,
+    /// Addresses for which the manifest has no checksum.
+    unchecked: Mutex<BTreeSet<String>>,
+}
+
+impl Acquirer {
+    /// Creates an acquirer for a manifest in `directory`, an absolute path. Does not fetch
+    /// anything yet.
+    ///
+    /// # Errors
+    /// If an allowed directory cannot be opened.
+    pub fn new(directory: &Path, settings: Settings, places: Places, progress: Arc<dyn Progress>) -> Result<Self, AcquireError> {
+        let local = local::Local::new(directory, &settings)?;
+        let pins = settings.pins.clone();
+        Ok(Self { local, fetcher: fetch::Fetcher::new(settings, places, progress), pins, unchecked: Mutex::default() })
+    }
+
+    /// Returns the addresses for which a compilation has asked the lock file.
+    pub fn unchecked(&self) -> BTreeSet<String> {
+        self.unchecked.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Downloads an address to the cache, and returns the checksum of what it has now.
+    ///
+    /// # Errors
+    /// If it is not allowed, or cannot be fetched.
+    pub fn checksum_of(&self, address: &str) -> Result<AssetDigest, AcquireError> {
+        self.fetcher.fetch_unknown(address)
+    }
+}
+
+impl Acquire for Acquirer {
+    fn permits(&self, address: &str) -> Result<(), AcquireError> {
+        self.fetcher.permitted(address).map(|_| ())
+    }
+
+    fn local(&self, path: &str) -> Result<Acquired, AcquireError> {
+        self.local.acquire(path)
+    }
+
+    fn directory(&self, path: &str) -> Result<Acquired, AcquireError> {
+        self.local.pack(path)
+    }
+
+    fn pinned(&self, address: &str) -> Option<AssetDigest> {
+        self.unchecked.lock().unwrap_or_else(PoisonError::into_inner).insert(address.to_owned());
+        self.pins.get(address).copied()
+    }
+
+    fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<Acquired, AcquireError> {
+        self.fetcher.fetch(address, checksum)
+    }
+}
+
+/// Returns true if `source` is an address, not a path: it starts with any scheme and `://`.
+pub fn is_address(source: &str) -> bool {
+    let is_scheme = |scheme: &str| {
+        scheme.starts_with(|c: char| c.is_ascii_alphabetic())
+            && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
+    };
+    source.split_once("://").is_some_and(|(scheme, _)| is_scheme(scheme))
+}
+
+/// Returns the digest and size of the content.
+///
+/// # Errors
+/// If it cannot be read, or has more than `max_size` bytes.
+fn hash(mut content: impl Read, max_size: u64) -> Result<(AssetDigest, u64), AcquireError> {
+    let mut hasher = Sha256::new();
+    let mut buffer = vec![0; CHUNK];
+    let mut size = 0;
+    loop {
+        let count = match content.read(&mut buffer) {
+            Ok(0) => return Ok((AssetDigest::from_bytes(hasher.finalize().into()), size)),
+            Ok(count) => count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(error) => return Err(AcquireError::Unreadable(error)),
+        };
+        size += count as u64;
+        if size > max_size {
+            return Err(AcquireError::TooLarge { limit: max_size });
+        }
+        hasher.update(&buffer[..count]);
+    }
+}

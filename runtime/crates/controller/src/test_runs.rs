@@ -1,0 +1,154 @@
+//! Tests manifests: compiles them with the inputs of a test, and compares the result.
+
+use std::collections::BTreeSet;
+use std::io::{self, Read as _};
+use std::path::Path;
+use std::sync::Arc;
+
+use runtime_language::diagnostic::Diagnostics;
+use runtime_model::asset::AssetRef;
+use runtime_model::catalog::{Catalog, State};
+use runtime_model::expression::SourceSpan;
+use runtime_model::ids::ResourceId;
+
+use crate::compile::Content;
+use crate::error::ControllerError;
+use crate::manifest_tests;
+use crate::manifest_tests::{Check, Compiled, Contents, Expectation, ExpectationError, TestRun};
+use crate::preparation::{Packed, Preparation, read_text};
+use crate::request::CompileRequest;
+use crate::sources::Progress;
+
+/// Result of one test.
+#[derive(Debug)]
+pub struct TestResult {
+    pub name: String,
+    /// Position of the test.
+    pub span: SourceSpan,
+    /// Differences from the expected result, with their positions. Empty if the test has passed.
+    pub failures: Vec<(SourceSpan, String)>,
+}
+
+/// Runs the tests in a file whose names contain `filter`. `request` names the manifest.
+///
+/// # Errors
+/// If the test file or another input cannot be read. An invalid manifest is a failure of its tests.
+pub fn test(
+    request: &CompileRequest,
+    tests: &Path,
+    filter: &str,
+    progress: &Arc<dyn Progress>,
+) -> Result<Vec<TestResult>, ControllerError> {
+    let runs = manifest_tests::read(&tests.display().to_string(), read_text(tests)?).map_err(ControllerError::Manifest)?;
+    let runs: Vec<TestRun> = runs.into_iter().filter(|run| run.name.contains(filter)).collect();
+    if runs.is_empty() {
+        return Ok(Vec::new());
+    }
+    let prepared = Preparation::new(request)?;
+    runs.into_iter().map(|run| run_one(&prepared, run, Arc::clone(progress))).collect()
+}
+
+fn run_one(prepared: &Preparation, run: TestRun, progress: Arc<dyn Progress>) -> Result<TestResult, ControllerError> {
+    let failures = match prepared.compile_test(&run, progress) {
+        Ok(packed) => {
+            let invalid = run
+                .errors
+                .iter()
+                .map(|(text, span)| (span.clone(), format!("expected the error `{text}`, but the manifest is valid")));
+            invalid.chain(compare(prepared, &packed, &run)).collect()
+        }
+        Err(ControllerError::Manifest(errors)) => compare_errors(&errors, &run),
+        Err(error) => return Err(error),
+    };
+    Ok(TestResult { name: run.name, span: run.span, failures })
+}
+
+fn compare_errors(errors: &Diagnostics, run: &TestRun) -> Vec<(SourceSpan, String)> {
+    let text = errors.to_string();
+    let found = errors.list.iter().map(|error| match &error.span {
+        Some(span) => format!("{} ({span})", error.summary),
+        None => error.summary.clone(),
+    });
+    let found = found.collect::<Vec<_>>().join("; ");
+    if run.errors.is_empty() {
+        return vec![(run.span.clone(), format!("the manifest is invalid: {found}"))];
+    }
+    let missing = run.errors.iter().filter(|(expected, _)| !text.contains(expected.as_str()));
+    missing.map(|(expected, span)| (span.clone(), format!("expected the error `{expected}`, found: {found}"))).collect()
+}
+
+fn compare(prepared: &Preparation, packed: &Packed, run: &TestRun) -> Vec<(SourceSpan, String)> {
+    let compiled = Compiled { catalog: packed.catalog(), modules: prepared.modules(), contents: packed };
+    let mut failures = Vec::new();
+    for expected in &run.expected {
+        let id = &expected.id;
+        let is_declared =
+            compiled.catalog.resources.iter().any(|resource| resource.id == *id && resource.state != State::Skipped);
+        if expected.checks.is_empty() && !is_declared {
+            failures.push((expected.span.clone(), format!("`{id}` is not declared")));
+        }
+        for (check, span) in &expected.checks {
+            match failures_of(&compiled, id, is_declared, check) {
+                Ok(found) => failures.extend(found.into_iter().map(|message| (span.clone(), message))),
+                Err(error) => failures.push((span.clone(), error.to_string())),
+            }
+        }
+    }
+    failures
+}
+
+fn failures_of(
+    compiled: &Compiled<'_>,
+    id: &ResourceId,
+    is_declared: bool,
+    check: &Check,
+) -> Result<Vec<String>, ExpectationError> {
+    let expectation = match check {
+        Check::Exists(exists) if *exists == is_declared => return Ok(Vec::new()),
+        Check::Exists(true) => return Ok(vec![format!("`{id}` is not declared")]),
+        Check::Exists(false) => return Ok(vec![format!("`{id}` is declared")]),
+        Check::After(other) => {
+            let is_meant = |found: &&ResourceId| *found == other || other.is_role() && found.is_in(other);
+            let mut others = compiled.catalog.resources.iter().map(|resource| &resource.id).filter(is_meant).peekable();
+            if others.peek().is_none() {
+                return Ok(vec![format!("`{other}` is not declared")]);
+            }
+            let earlier = others.find(|other| !follows(compiled.catalog, id, other));
+            return Ok(earlier.map(|other| format!("`{id}` is not applied after `{other}`")).into_iter().collect());
+        }
+        Check::Attribute(name, value) => {
+            Expectation { attributes: [(name.clone(), value.clone())].into(), ..Expectation::default() }
+        }
+        Check::Content(matcher) => Expectation { content: vec![matcher.clone()], ..Expectation::default() },
+    };
+    let mismatches = manifest_tests::evaluate(compiled, id, &expectation)?;
+    Ok(mismatches.iter().map(|mismatch| format!("`{id}`: {mismatch}")).collect())
+}
+
+/// Returns true if a chain of dependencies leads from `first` to `id`.
+fn follows(catalog: &Catalog, id: &ResourceId, first: &ResourceId) -> bool {
+    let (mut reached, mut next) = (BTreeSet::from([first]), vec![first]);
+    while let Some(prerequisite) = next.pop() {
+        for edge in catalog.edges.iter().filter(|edge| edge.prerequisite == *prerequisite) {
+            if reached.insert(&edge.dependent) {
+                next.push(&edge.dependent);
+            }
+        }
+    }
+    id != first && reached.contains(id)
+}
+
+impl Contents for Packed {
+    fn read(&self, asset: &AssetRef, cap: u64) -> io::Result<Vec<u8>> {
+        let found = asset.digest().and_then(|digest| self.assets().get(&digest));
+        match found.map(|asset| &asset.content) {
+            Some(Content::Bytes(bytes)) => Ok(bytes.to_vec()),
+            Some(Content::Stored(stored)) => {
+                let mut bytes = Vec::new();
+                (stored.open)()?.take(cap + 1).read_to_end(&mut bytes)?;
+                Ok(bytes)
+            }
+            None => Err(io::Error::from(io::ErrorKind::NotFound)),
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Cache of compiled components on disk.
+//!
+//! A cached file becomes machine code in this process. The directory is therefore used only if no
+//! other user can write to it. Each file name holds the digest of the component and a hash of
+//! everything else that affects the code. Each file begins with the digest of its content. If the
+//! directory or a file fails a check, the component is compiled again: the cache never causes a
+//! failure.
+
+use std::fs;
+use std::hash::{Hash, Hasher};
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use host_access::text::error_chain;
+use runtime_model::digest::ComponentDigest;
+use sha2::{Digest as _, Sha256};
+use wasmtime::Engine;
+use wasmtime::component::Component;
+
+/// Maximum size of a cached file, in bytes.
+pub(super) const MAX_FILE_BYTES: u64 = 512 << 20;
+
+/// A private directory of compiled components.
+pub(super) struct CodeCache {
+    directory: PathBuf,
+    /// Hash of the engine's configuration, the target and the full version of wasmtime.
+    compatibility: String,
+}
+
+impl CodeCache {
+    /// Opens the cache in `directory` and creates the directory if needed. Logs a warning and
+    /// returns `None` if other users could write to it.
+    pub(super) fn open(directory: &Path, engine: &Engine) -> Option<Self> {
+        let mut hasher = DigestHasher::default();
+        engine.precompile_compatibility_hash().hash(&mut hasher);
+        let compatibility = hex::encode(hasher.0.finalize());
+        match private_directory::create_private(directory) {
+            Ok(directory) => Some(Self { directory, compatibility }),
+            Err(error) => {
+                let reason = error_chain(&error);
+                tracing::warn!(directory = %directory.display(), reason, "the code cache is not used");
+                None
+            }
+        }
+    }
+
+    /// Returns the directory, which no other user can write to.
+    pub(super) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Returns the compiled component if the cache has an intact copy.
+    pub(super) fn get(&self, engine: &Engine, digest: ComponentDigest) -> Option<Component> {
+        let bytes = read_checked(&self.path(digest))?;
+        match deserialize(engine, &bytes) {
+            Ok(component) => Some(component),
+            Err(error) => {
+                tracing::warn!(%digest, %error, "ignored an invalid file in the code cache");
+                None
+            }
+        }
+    }
+
+    /// Stores a compiled component. Logs a warning if that fails.
+    pub(super) fn put(&self, digest: ComponentDigest, component: &Component) {
+        let kept = component.serialize().map_err(|error| error.to_string());
+        let kept = kept.and_then(|code| write_checked(&self.path(digest), &code).map_err(|error| error.to_string()));
+        if let Err(reason) = kept {
+            tracing::warn!(%digest, reason, "cannot store compiled code in the code cache");
+        }
+    }
+
+    fn path(&self, digest: ComponentDigest) -> PathBuf {
+        self.directory.join(format!("{}-{}.cwasm", digest.hex(), &self.compatibility[..32]))
+    }
+}
+
+#[expect(
+    unsafe_code,
+    reason = "the one place where bytes become machine code: they come from a directory that only we can write"
+)]
+fn deserialize(engine: &Engine, bytes: &[u8]) -> wasmtime::Result<Component> {
+    // SAFETY: `bytes` were made by `Component::serialize` of this program. The directory is
+    // checked from `/` down: we own it and no other user can write to it. The digest in the file
+    // is correct, and the file name holds the hash of everything that determines the format.
+    unsafe { Component::deserialize(engine, bytes) }
+}
+
+#[expect(clippy::disallowed_methods, reason = "the code cache reads its own directory")]
+pub(super) fn read_checked(path: &Path) -> Option<Vec<u8>> {
+    if fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?.len() > MAX_FILE_BYTES {
+        return None;
+    }
+    let mut bytes = fs::read(path).ok()?;
+    let code = bytes.split_off(bytes.len().min(32));
+    (Sha256::digest(&code).as_slice() == bytes).then_some(code)
+}
+
+#[expect(clippy::disallowed_methods, reason = "the code cache writes its own directory")]
+pub(super) fn write_checked(path: &Path, code: &[u8]) -> std::io::Result<()> {
+    let beside = path.with_extension(format!("{}.tmp", std::process::id()));
+    let written = (|| {
+        let mut options = fs::OpenOptions::new();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        let mut file = options.write(true).create_new(true).open(&beside)?;
+        file.write_all(&Sha256::digest(code))?;
+        file.write_all(code)?;
+        file.sync_all()?;
+        fs::rename(&beside, path)
+    })();
+    if written.is_err() {
+        // The file may not exist. A leftover only takes space, and the next process uses another
+        // name.
+        let _ = fs::remove_file(&beside);
+    }
+    written
+}
+
+/// Computes a stable digest of a type's `Hash`.
+#[derive(Default)]
+pub(super) struct DigestHasher(Sha256);
+
+impl Hasher for DigestHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    fn finish(&self) -> u64 {
+        let digest = self.0.clone().finalize();
+        u64::from_le_bytes(digest[..8].try_into().expect("a digest has 32 bytes"))
+    }
+}

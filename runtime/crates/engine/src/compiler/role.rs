@@ -1,0 +1,97 @@
+//! The limited process: does one job, such as compiling a component, and exits.
+//!
+//! It reads its input from standard input. It writes its answer to standard output: one byte
+//! for the kind, the length as 8 bytes (little endian), and the result or an error message.
+
+use std::ffi::OsString;
+use std::io::{self, Read as _, Write};
+use std::process::ExitCode;
+use std::sync::atomic::Ordering;
+
+use super::subprocess::{self, Failure};
+use super::{CAN_BE_STARTED_AGAIN, CompileLimits, limits};
+use crate::load::MAX_COMPONENT_BYTES;
+use crate::start::configuration;
+
+/// Work on untrusted input that a subprocess does within limits.
+#[derive(Debug, Clone, Copy)]
+pub struct Job {
+    /// First argument that selects the job. A control character keeps it apart from all commands.
+    pub argument: &'static str,
+    /// Maximum size of the input, in bytes.
+    pub max_input: u64,
+}
+
+pub(super) const COMPILE: Job = Job { argument: "\u{1}compile", max_input: MAX_COMPONENT_BYTES as u64 };
+
+/// Kind of an answer that holds the result.
+pub(super) const CODE: u8 = 1;
+
+/// Kind of an answer that holds an error message.
+pub(super) const REASON: u8 = 2;
+
+/// Maximum length of an error message, in bytes.
+pub(super) const MAX_REASON: usize = 4 << 10;
+
+/// Compiles one component and returns the exit code, if `arguments` select the compiler. The first
+/// argument is the program's name.
+///
+/// Otherwise returns `None`, and engines of this process compile untrusted components in
+/// subprocesses. Call this first in `main`, before any thread starts.
+pub fn compiler(arguments: &[OsString]) -> Option<ExitCode> {
+    CAN_BE_STARTED_AGAIN.store(true, Ordering::Relaxed);
+    COMPILE.serve(arguments, |component| {
+        let code = wasmtime::Engine::new(&configuration()).and_then(|engine| engine.precompile_component(component));
+        code.map_err(|error| format!("{error:#}"))
+    })
+}
+
+impl Job {
+    /// Does the `work` and returns the exit code, if `arguments` select this job.
+    pub fn serve(self, arguments: &[OsString], work: impl FnOnce(&[u8]) -> Result<Vec<u8>, String>) -> Option<ExitCode> {
+        arguments.get(1).filter(|first| *first == self.argument)?;
+        let serve = || {
+            limits::hold(&arguments[2..])?;
+            end_with_parent()?;
+            let mut input = Vec::new();
+            io::stdin().lock().take(self.max_input + 1).read_to_end(&mut input)?;
+            match work(&input) {
+                Ok(result) => answer(CODE, &result),
+                Err(reason) => answer(REASON, &reason.as_bytes()[..reason.floor_char_boundary(MAX_REASON)]),
+            }
+        };
+        // Errors are not reported. The parent process notices that no answer arrives.
+        Some(if serve().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    }
+
+    /// Returns the result of the job, or a message. `None` if this executable serves no jobs.
+    pub fn run(self, limits: CompileLimits, input: &[u8]) -> Option<Result<Vec<u8>, String>> {
+        let program = CAN_BE_STARTED_AGAIN.load(Ordering::Relaxed).then(subprocess::this_program)?;
+        Some(subprocess::run(&program, self, limits, input).map_err(|failure| match failure {
+            Failure::Invalid(reason) => reason,
+            Failure::Limit(limit) => format!("it needs more than {limit}"),
+            Failure::Compiler(_, error) => error.to_string(),
+        }))
+    }
+}
+
+fn answer(kind: u8, bytes: &[u8]) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    out.write_all(&[kind])?;
+    out.write_all(&(bytes.len() as u64).to_le_bytes())?;
+    out.write_all(bytes)?;
+    out.flush()
+}
+
+/// Makes the kernel kill this process when its parent ends.
+#[cfg(target_os = "linux")]
+fn end_with_parent() -> io::Result<()> {
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+    Ok(())
+}
+
+/// Does nothing. An orphaned process ends at its CPU limit.
+#[cfg(not(target_os = "linux"))]
+fn end_with_parent() -> io::Result<()> {
+    Ok(())
+}

@@ -1,0 +1,132 @@
+//! Runs the limited process for one job, within a deadline.
+use std::io::{self, Read, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc;
+use std::thread;
+
+use host_access::text::escape;
+use host_functions::subprocess::OwnedChild;
+use runtime_model::digest::ComponentDigest;
+
+use super::limits::{CODE_BYTES, CompileLimits};
+use super::role::{CODE, Job, MAX_REASON, REASON};
+use crate::error::EngineError;
+
+/// Maximum number of threads that compile one component.
+const THREADS: &str = "4";
+
+/// Reason why a component was not compiled.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The bytes are not a valid component. Holds the error of wasmtime.
+    Invalid(String),
+    /// Compilation exceeded the named limit.
+    Limit(String),
+    /// The compiler process failed. Holds the failed step and its error.
+    Compiler(&'static str, io::Error),
+}
+
+impl Failure {
+    pub(super) fn of(self, digest: ComponentDigest) -> EngineError {
+        match self {
+            Self::Invalid(reason) => EngineError::Invalid { digest, source: wasmtime::Error::msg(reason) },
+            Self::Limit(limit) => EngineError::Costly { digest, limit },
+            Self::Compiler(doing, source) => EngineError::Compiler { digest, doing, source },
+        }
+    }
+}
+
+/// Returns the result of a job, such as the machine code of a component.
+pub(super) fn run(program: &Path, job: Job, limits: CompileLimits, bytes: &[u8]) -> Result<Vec<u8>, Failure> {
+    let failed = |doing| move |error| Failure::Compiler(doing, error);
+    let child = command(program, job, limits).spawn().map_err(failed("starting the compiler"))?;
+    let mut compiler = OwnedChild(child);
+    let mut input = compiler.0.stdin.take().expect("stdin is a pipe");
+    let mut output = compiler.0.stdout.take().expect("stdout is a pipe");
+    let (sender, answer) = mpsc::channel();
+    // The thread ends with the compiler, which the return from this function kills.
+    thread::spawn(move || sender.send(read(&mut output)));
+    // The compiler reads all input before it writes. If it has already ended, the code below
+    // reports that.
+    let _ = input.write_all(bytes);
+    drop(input);
+    let Ok(answer) = answer.recv_timeout(limits.wall) else {
+        return Err(Failure::Limit(format!("{} s", limits.wall.as_secs())));
+    };
+    let status = compiler.0.wait().map_err(failed("waiting for the compiler"))?;
+    match answer {
+        Ok((CODE, code)) if status.success() => Ok(code),
+        Ok((REASON, reason)) if status.success() => Err(Failure::Invalid(String::from_utf8_lossy(&reason).into_owned())),
+        Ok(_) => Err(Failure::Compiler("reading the compiled code", io::Error::other(ended(status)))),
+        Err(error) => Err(of_status(status, limits, error)),
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "this executable, started again to compile; nothing else is run")]
+fn command(program: &Path, job: Job, limits: CompileLimits) -> Command {
+    let mut command = Command::new(program);
+    command.arg(job.argument).args(limits.arguments()).env_clear().current_dir("/");
+    // Each thread takes address space, which is limited.
+    command.env("RAYON_NUM_THREADS", THREADS).env("MALLOC_ARENA_MAX", THREADS);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+    command
+}
+
+/// Returns the path of the running executable. It stays valid if the file on disk is replaced.
+#[cfg(target_os = "linux")]
+pub(super) fn this_program() -> PathBuf {
+    "/proc/self/exe".into()
+}
+
+#[cfg(not(target_os = "linux"))]
+#[expect(clippy::disallowed_methods, reason = "this executable, to be started again")]
+pub(super) fn this_program() -> PathBuf {
+    std::env::current_exe().unwrap_or_default()
+}
+
+fn read(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
+    let (mut kind, mut length) = ([0], [0; 8]);
+    from.read_exact(&mut kind)?;
+    from.read_exact(&mut length)?;
+    let length = u64::from_le_bytes(length);
+    let most = if kind == [CODE] { CODE_BYTES } else { MAX_REASON as u64 };
+    if length > most {
+        return Err(io::Error::other(format!("the output of {length} bytes exceeds the limit of {most}")));
+    }
+    let mut bytes = Vec::new();
+    from.take(length).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 == length { Ok((kind[0], bytes)) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+}
+
+/// Returns the failure of a compiler that sent no answer.
+fn of_status(status: ExitStatus, limits: CompileLimits, error: io::Error) -> Failure {
+    if let Some(limit) = exceeded(status, limits) {
+        return Failure::Limit(limit);
+    }
+    let error = if status.success() { error } else { io::Error::other(ended(status)) };
+    Failure::Compiler("reading the compiled code", error)
+}
+
+/// Returns the limit that the compiler exceeded. Some signals show it.
+#[cfg(target_os = "linux")]
+fn exceeded(status: ExitStatus, limits: CompileLimits) -> Option<String> {
+    use rustix::process::Signal;
+
+    match Signal::from_named_raw(std::os::unix::process::ExitStatusExt::signal(&status)?)? {
+        Signal::XCPU => Some(format!("{} s of processor time", limits.cpu_seconds)),
+        Signal::KILL => Some("the free memory of this machine".into()),
+        // A process that cannot allocate memory aborts. One without room for its stack gets SIGSEGV.
+        Signal::ABORT | Signal::SEGV => Some(format!("{} MiB of memory", limits.memory_bytes >> 20)),
+        _ => None,
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn exceeded(_: ExitStatus, _: CompileLimits) -> Option<String> {
+    None
+}
+
+fn ended(status: ExitStatus) -> String {
+    escape(&format!("the compiler ended with {status}"))
+}

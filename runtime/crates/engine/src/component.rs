@@ -1,0 +1,240 @@
+//! Loaded components. Those of resource types and those of providers are linked, described and
+//! called in the same way.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+use wasmtime::component::{Component as Code, HasSelf, Instance, InstancePre, Linker};
+use wasmtime::{AsContextMut, Store};
+
+use super::bindings::runtime::module::{catalog_view, parameters};
+use super::definition::{DefinitionState, Session, on_large_stack};
+use super::error::{CallError, EngineError};
+use super::purity;
+#[cfg(target_os = "linux")]
+use super::store::LifecycleState;
+
+#[cfg(not(target_os = "linux"))]
+type LifecycleState = ();
+
+/// Imports that definition functions can call. All other imports trap.
+const DEFINITION_IMPORTS: [&str; 2] = ["runtime:module/parameters@0.1.0", "runtime:module/catalog-view@0.1.0"];
+
+/// Kind of component, defined by a world in `wit/`.
+pub trait Kind: Sized + 'static {
+    type Description: Send + Sync;
+    /// Interface with the definition functions, which are pure.
+    type Definition: Interface;
+    /// Interface with the functions that run on the node.
+    type Lifecycle: Interface;
+
+    /// Returns the resource type that the component implements or is a provider for.
+    fn type_name(description: &Self::Description) -> &TypeName;
+
+    /// Returns the name used in policy rows and messages.
+    fn module_name(description: &Self::Description) -> TypeName;
+
+    /// Asks a component to describe itself. The inner error says why the host cannot use the
+    /// description.
+    fn describe(session: &mut Session<Self>) -> Result<Result<Self::Description, String>, CallError>;
+}
+
+/// An exported interface. Its functions are looked up once for all instances.
+pub trait Interface: Send + Sync + Sized {
+    /// Functions of one instance.
+    type Guest;
+
+    /// Looks up the functions.
+    fn find<T>(instance: &InstancePre<T>) -> wasmtime::Result<Self>;
+
+    /// Loads the functions of `instance`.
+    fn load(&self, store: impl AsContextMut, instance: &Instance) -> wasmtime::Result<Self::Guest>;
+}
+
+/// Implements [`Interface`] for a module of generated bindings.
+macro_rules! interface {
+    ($interface:ident) => {
+        impl $crate::component::Interface for $interface::GuestIndices {
+            type Guest = $interface::Guest;
+
+            fn find<T>(instance: &wasmtime::component::InstancePre<T>) -> wasmtime::Result<Self> {
+                Self::new(instance)
+            }
+
+            fn load(
+                &self,
+                store: impl wasmtime::AsContextMut,
+                instance: &wasmtime::component::Instance,
+            ) -> wasmtime::Result<$interface::Guest> {
+                Self::load(self, store, instance)
+            }
+        }
+    };
+}
+pub(super) use interface;
+
+/// A component that fits the contract and has described itself. Cheap to clone.
+pub struct Component<K: Kind>(Arc<Inner<K>>);
+
+struct Inner<K: Kind> {
+    wasmtime: wasmtime::Engine,
+    digest: ComponentDigest,
+    definition_deadline: Duration,
+    /// Set during loading, once the component has described itself.
+    description: OnceLock<K::Description>,
+    is_repeatable: bool,
+    is_builtin: bool,
+    definition: Half<DefinitionState, K::Definition>,
+    lifecycle: Half<LifecycleState, K::Lifecycle>,
+}
+
+/// A component with all its imports, linked for one of its two interfaces.
+struct Half<State: 'static, I> {
+    instance: InstancePre<State>,
+    interface: I,
+}
+
+impl<State: 'static, I: Interface> Half<State, I> {
+    fn new(linker: &Linker<State>, code: &Code) -> wasmtime::Result<Self> {
+        let instance = linker.instantiate_pre(code)?;
+        Ok(Self { interface: I::find(&instance)?, instance })
+    }
+}
+
+fn link_definition<I: Interface>(code: &Code) -> wasmtime::Result<Half<DefinitionState, I>> {
+    let mut linker = Linker::new(code.engine());
+    parameters::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
+    catalog_view::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
+    purity::trap_other_imports(&mut linker, code, &DEFINITION_IMPORTS.into())?;
+    Half::new(&linker, code)
+}
+
+#[cfg(target_os = "linux")]
+fn link_lifecycle<I: Interface>(code: &Code) -> wasmtime::Result<Half<LifecycleState, I>> {
+    let mut linker = Linker::new(code.engine());
+    host_functions::add_to_linker(&mut linker)?;
+    wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
+    let component = code.component_type();
+    let imports = component.imports(code.engine()).map(|(name, _)| name);
+    let linked: BTreeSet<&str> = imports.filter(|name| !DEFINITION_IMPORTS.contains(name)).collect();
+    purity::trap_other_imports(&mut linker, code, &linked)?;
+    Half::new(&linker, code)
+}
+
+/// Only checks that the functions for the node exist. Controllers on other systems never call them.
+#[cfg(not(target_os = "linux"))]
+fn link_lifecycle<I: Interface>(code: &Code) -> wasmtime::Result<Half<LifecycleState, I>> {
+    let mut linker = Linker::new(code.engine());
+    purity::trap_other_imports(&mut linker, code, &BTreeSet::new())?;
+    Half::new(&linker, code)
+}
+
+impl<K: Kind> Component<K> {
+    /// Links a compiled component and has it describe itself, without host functions.
+    pub(super) fn load(
+        digest: ComponentDigest,
+        code: &Code,
+        definition_deadline: Duration,
+        is_builtin: bool,
+    ) -> Result<Self, EngineError> {
+        let world = |source| EngineError::World { digest, source };
+        let loaded = Self(Arc::new(Inner {
+            wasmtime: code.engine().clone(),
+            digest,
+            definition_deadline,
+            is_builtin,
+            description: OnceLock::new(),
+            is_repeatable: !code.component_type().imports(code.engine()).any(|(name, _)| is_of_moment(name)),
+            definition: link_definition(code).map_err(world)?,
+            lifecycle: link_lifecycle(code).map_err(world)?,
+        }));
+        let described = on_large_stack(|| loaded.session("describe")?.describe());
+        let described = described.map_err(|source| EngineError::Describe { digest, source })?;
+        let description = described.map_err(|reason| EngineError::Description { digest, reason })?;
+        loaded.0.description.get_or_init(|| description);
+        Ok(loaded)
+    }
+
+    pub fn is_builtin(&self) -> bool {
+        self.0.is_builtin
+    }
+
+    pub fn digest(&self) -> ComponentDigest {
+        self.0.digest
+    }
+
+    /// Returns true if `other` is a clone of this component.
+    pub(super) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// Returns the description, which every loaded component has.
+    pub fn description(&self) -> &K::Description {
+        self.0.description.get().expect("a loaded component has a description")
+    }
+
+    /// Returns the resource type that the component implements or is a provider for.
+    pub fn type_name(&self) -> &TypeName {
+        K::type_name(self.description())
+    }
+
+    /// Returns the name used in policy rows and messages. It is `undescribed` until `describe` has
+    /// returned.
+    pub fn module_name(&self) -> TypeName {
+        let undescribed = || "undescribed".parse().expect("a valid name");
+        self.0.description.get().map_or_else(undescribed, K::module_name)
+    }
+
+    /// Returns true if the component imports no clock and no random numbers.
+    pub fn is_repeatable(&self) -> bool {
+        self.0.is_repeatable
+    }
+
+    pub(super) fn wasmtime(&self) -> &wasmtime::Engine {
+        &self.0.wasmtime
+    }
+
+    pub(super) fn definition_deadline(&self) -> Duration {
+        self.0.definition_deadline
+    }
+
+    /// Creates an instance for calls of definition functions.
+    pub(super) fn instantiate_definition(
+        &self,
+        store: &mut Store<DefinitionState>,
+    ) -> wasmtime::Result<(Instance, <K::Definition as Interface>::Guest)> {
+        let instance = self.0.definition.instance.instantiate(&mut *store)?;
+        Ok((instance, self.0.definition.interface.load(store, &instance)?))
+    }
+
+    /// Creates an instance that runs on the node.
+    #[cfg(target_os = "linux")]
+    pub(super) async fn instantiate(
+        &self,
+        store: &mut Store<LifecycleState>,
+    ) -> wasmtime::Result<<K::Lifecycle as Interface>::Guest> {
+        let instance = self.0.lifecycle.instance.instantiate_async(&mut *store).await?;
+        self.0.lifecycle.interface.load(store, &instance)
+    }
+}
+
+/// Returns true if functions of this interface give another answer each time.
+fn is_of_moment(interface: &str) -> bool {
+    interface.starts_with("wasi:clocks/") || interface.starts_with("wasi:random/")
+}
+
+impl<K: Kind> Clone for Component<K> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<K: Kind> fmt::Debug for Component<K> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Component({}, {})", self.module_name(), self.digest())
+    }
+}

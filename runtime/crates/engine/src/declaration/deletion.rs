@@ -1,0 +1,99 @@
+//! Derives the state that deletes an object from the state that declared it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use runtime_model::description::{ABSENT, Attribute, CONFIGURATION, Description};
+use runtime_model::ids::ResourceId;
+use serde_json::Value as Json;
+
+use crate::{Child, DefinitionError, Module, ParameterError, Parameters, Validated};
+
+/// Returns the state with `ensure = "absent"` for the object of `recorded`. Requires a large stack.
+///
+/// It has as few attributes as the type accepts, since many have no meaning for an absent object, and none that destroys
+/// other data.
+///
+/// # Errors
+/// If the type accepts no such state.
+pub fn absent_state(module: &Module, id: &ResourceId, recorded: &Json) -> Result<(Json, Validated), DefinitionError> {
+    let description = module.description();
+    let validated = |state: Json| module.validate(&state).map(|validated| (state, validated));
+    let compiled = |is_given| validated(module.compile(id, Rc::new(Given::absent(recorded, description, is_given)))?.desired);
+    let claims = module.validate(recorded).map(|recorded| recorded.footprint.claims).unwrap_or_default();
+    let is_same_object = |(_, absent): &(Json, Validated)| {
+        claims.is_empty() || absent.footprint.claims.iter().all(|claim| claims.iter().any(|other| other.covers(claim)))
+    };
+    match compiled(Attribute::names_object) {
+        Ok(by_name) if is_same_object(&by_name) => Ok(by_name),
+        // Some objects need more than their name, such as the format of a file, or a path that has a default.
+        by_name => compiled(|attribute| attribute.identity && !attribute.destructive)
+            .or(by_name)
+            .or_else(|error| validated(recorded_as_absent(recorded, description)).map_err(|_| error)),
+    }
+}
+
+/// Returns the state for a type with required attributes.
+fn recorded_as_absent(recorded: &Json, description: &Description) -> Json {
+    let mut fields = recorded.as_object().cloned().unwrap_or_default();
+    for attribute in description.attributes.iter().filter(|attribute| attribute.destructive) {
+        if fields.remove(&attribute.name).is_some_and(|value| value.is_boolean()) {
+            fields.insert(attribute.name.clone(), false.into());
+        }
+    }
+    fields.insert("ensure".to_owned(), ABSENT.into());
+    fields.into()
+}
+
+/// Returns `recorded` with the credentials of the `current` configuration. The recorded one still says where the object is.
+pub fn with_credentials(mut recorded: Json, current: &Json, description: &Description) -> Json {
+    if let (Some(Json::Object(configuration)), Json::Object(current)) = (recorded.get_mut(CONFIGURATION), current) {
+        configuration.retain(|name, _| description.locates(name));
+        configuration.extend(current.clone().into_iter().filter(|(name, _)| !description.locates(name)));
+    }
+    recorded
+}
+
+/// Attributes of a declaration, or of its block `configuration`.
+struct Given {
+    attributes: BTreeMap<String, Json>,
+    known: BTreeSet<String>,
+    configuration: Option<Rc<Given>>,
+}
+
+impl Given {
+    /// Returns the recorded values of the attributes with `is_given`, and `ensure = "absent"`.
+    fn absent(inputs: &Json, description: &Description, is_given: fn(&Attribute) -> bool) -> Self {
+        let given = description.attributes.iter().filter(|attribute| is_given(attribute));
+        let named = given.filter_map(|attribute| Some((attribute.name.clone(), inputs.get(&attribute.name)?.clone())));
+        let mut attributes: BTreeMap<String, Json> = named.collect();
+        attributes.insert("ensure".to_owned(), Json::from(ABSENT));
+        // The declaration's own hold must not stop the deletion.
+        if inputs["hold"] == true && description.attribute("when_held").is_some() {
+            attributes.insert("when_held".to_owned(), "change".into());
+        }
+        let configuration = inputs[CONFIGURATION].as_object().map(|recorded| {
+            let known = names(description.attributes_of(Some(CONFIGURATION)));
+            Rc::new(Self { attributes: recorded.clone().into_iter().collect(), known, configuration: None })
+        });
+        Self { attributes, known: names(&description.attributes), configuration }
+    }
+}
+
+fn names(attributes: &[Attribute]) -> BTreeSet<String> {
+    attributes.iter().map(|attribute| attribute.name.clone()).collect()
+}
+
+impl Parameters for Given {
+    fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
+        match self.attributes.get(name) {
+            None if !self.known.contains(name) => Err(ParameterError::Unknown),
+            value => Ok(value.filter(|value| !value.is_null()).cloned()),
+        }
+    }
+
+    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+        let configuration = self.configuration.iter().filter(|_| block == CONFIGURATION);
+        Ok(configuration.map(|given| Child { label: None, parameters: Rc::clone(given) as Rc<dyn Parameters> }).collect())
+    }
+}

@@ -1,0 +1,239 @@
+//! Edges that modules derive from a whole catalog.
+//!
+//! The controller derives them to add them to the catalog. A node derives them again to check the
+//! catalog, and once more for each resource that it compiles. All three use this module. It checks
+//! derived edges, not those that a manifest declares.
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use host_access::text::escape;
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::catalog::{Edge, EdgeReason, Resource, Source, State};
+use runtime_model::ids::ResourceId;
+use serde_json::Value as Json;
+
+use crate::{DefinitionError, DerivedEdge, Module, Peer, Peers, of_each_on_large_stacks};
+
+/// Error for edges that a module derives.
+#[derive(Debug, thiserror::Error)]
+pub enum RelationError {
+    #[error("cannot derive the order of `{deriving}`")]
+    Definition {
+        /// Resource whose module failed.
+        deriving: ResourceId,
+        #[source]
+        source: DefinitionError,
+    },
+    /// One end of the edge is not in the catalog.
+    #[error("the module of `{deriving}` orders `{prerequisite}` before `{dependent}`, but `{unknown}` does not exist")]
+    UnknownEnd {
+        /// Resource whose module derived the edge.
+        deriving: ResourceId,
+        /// Resource that should be applied first.
+        prerequisite: ResourceId,
+        /// Resource that should be applied afterwards.
+        dependent: ResourceId,
+        /// The end that is not in the catalog.
+        unknown: ResourceId,
+    },
+    /// The edge is for a shared action that the dependent does not declare.
+    #[error(
+        "the module of `{deriving}` orders `{prerequisite}` before `{dependent}` for the action `{}`, which is not in \
+         the `prerequisites` of `{dependent}`",
+        escape(key)
+    )]
+    Action {
+        /// Resource whose module derived the edge.
+        deriving: ResourceId,
+        /// Resource that should be applied first.
+        prerequisite: ResourceId,
+        /// Resource that should be applied afterwards.
+        dependent: ResourceId,
+        /// Key of the shared action.
+        key: String,
+    },
+}
+
+impl RelationError {
+    /// Returns the resource whose module caused the error.
+    pub fn deriving(&self) -> &ResourceId {
+        match self {
+            Self::Definition { deriving, .. } | Self::UnknownEnd { deriving, .. } | Self::Action { deriving, .. } => deriving,
+        }
+    }
+}
+
+/// View of a catalog for modules that derive edges.
+pub struct Relations {
+    members: BTreeMap<ResourceId, Member>,
+    /// Sorted by address, which does not depend on the edges to derive.
+    peers: Arc<Peers>,
+}
+
+/// Data for checking an edge to this resource.
+struct Member {
+    place: Source,
+    /// Shared actions that it may request. `None` if the node compiles the resource.
+    prerequisites: Option<Vec<String>>,
+}
+
+impl Relations {
+    /// Creates the view from all resources of a catalog, in any order.
+    pub fn new<'r>(resources: impl IntoIterator<Item = &'r Resource>) -> Self {
+        let resources: BTreeMap<&ResourceId, &Resource> = resources.into_iter().map(|one| (&one.id, one)).collect();
+        let managed = resources.values().filter(|resource| resource.state != State::Skipped);
+        let peers = Arc::new(Peers::new(managed.map(|resource| peer(resource)).collect()));
+        Self { members: resources.into_iter().map(|(id, resource)| (id.clone(), member(resource))).collect(), peers }
+    }
+
+    /// Derives the edges of all resources. Returns them with the errors of individual modules.
+    /// Runs modules on separate threads.
+    pub fn derive<'m>(&self, module: impl Fn(&ResourceId) -> &'m Module + Sync) -> (Edges, Vec<RelationError>) {
+        let of_peer = |peer: &Peer| {
+            Ok::<_, Infallible>(self.derived_of(
+                &peer.id,
+                module(&peer.id),
+                peer.desired.as_ref().map(CanonicalJson::json).as_ref(),
+            ))
+        };
+        let Ok(derived) = of_each_on_large_stacks(self.peers.iter(), of_peer);
+        let (mut edges, mut errors) = (Edges::default(), Vec::new());
+        for derived in derived {
+            match derived {
+                Ok(derived) => derived.into_iter().for_each(|(edge, way_out)| edges.add_derived(edge, way_out)),
+                Err(error) => errors.push(error),
+            }
+        }
+        (edges, errors)
+    }
+
+    /// Derives the edges of one resource, with `desired` as its desired state.
+    ///
+    /// # Errors
+    /// Returns the first invalid edge.
+    pub fn of(&self, id: &ResourceId, module: &Module, desired: Option<&Json>) -> Result<Vec<Edge>, RelationError> {
+        Ok(self.derived_of(id, module, desired)?.into_iter().map(|(edge, _)| edge).collect())
+    }
+
+    /// Derives the edges of one resource, each with the module's advice for avoiding it.
+    fn derived_of(
+        &self,
+        id: &ResourceId,
+        module: &Module,
+        desired: Option<&Json>,
+    ) -> Result<Vec<(Edge, Option<String>)>, RelationError> {
+        let derived = module.relationships(id, desired, Arc::clone(&self.peers));
+        let derived = derived.map_err(|source| RelationError::Definition { deriving: id.clone(), source })?;
+        let taken = |mut derived: DerivedEdge| {
+            let way_out = derived.way_out.take();
+            Ok((self.taken(id, derived)?, way_out))
+        };
+        derived.into_iter().map(taken).collect()
+    }
+
+    fn taken(&self, deriving: &ResourceId, derived: DerivedEdge) -> Result<Edge, RelationError> {
+        let DerivedEdge { prerequisite, dependent, reason, .. } = derived;
+        let deriving = deriving.clone();
+        let unknown = [&prerequisite, &dependent].into_iter().find(|end| !self.members.contains_key(end)).cloned();
+        if let Some(unknown) = unknown {
+            return Err(RelationError::UnknownEnd { deriving, unknown, prerequisite, dependent });
+        }
+        let known = self.members[&dependent].prerequisites.as_ref();
+        match (reason, known) {
+            (EdgeReason::Action(key), Some(known)) if !known.contains(&key) => {
+                Err(RelationError::Action { deriving, key, prerequisite, dependent })
+            }
+            (reason, _) => {
+                // One end is always the deriving resource: the engine rejects other edges.
+                let source = self.members[&deriving].place.clone();
+                Ok(Edge { prerequisite, dependent, reason, source })
+            }
+        }
+    }
+}
+
+fn member(resource: &Resource) -> Member {
+    let prerequisites = match &resource.state {
+        State::Compiled { semantics, .. } => Some(semantics.prerequisites.clone()),
+        State::Deferred { .. } | State::Skipped => None,
+    };
+    Member { place: resource.source.clone(), prerequisites }
+}
+
+fn peer(resource: &Resource) -> Peer {
+    Peer {
+        id: resource.id.clone(),
+        desired: resource.state.desired().cloned(),
+        claims: joined(&resource.claims, resource.added().map(|added| &added.claims)),
+        effects: joined(&resource.effects, resource.added().map(|added| &added.effects)),
+        affected_paths: joined(&resource.affected_paths, resource.added().map(|added| &added.affected_paths)),
+    }
+}
+
+/// Combines the type's own items with those of all its providers. The provider is not yet selected
+/// when edges are derived.
+fn joined<'r, T: Ord + Clone + 'r>(own: &'r [T], more: impl Iterator<Item = &'r Vec<T>>) -> Vec<T> {
+    let all: BTreeSet<&T> = own.iter().chain(more.flatten()).collect();
+    all.into_iter().cloned().collect()
+}
+
+/// Prerequisite, dependent and reason.
+pub type EdgeKey = (ResourceId, ResourceId, EdgeReason);
+
+/// Advice from modules for avoiding a derived edge. Shown when edges form a cycle.
+pub type WaysOut = BTreeMap<EdgeKey, String>;
+
+/// Collects the edges of a catalog. Equal edges are merged and keep the first source position.
+#[derive(Debug, Default)]
+pub struct Edges {
+    places: BTreeMap<EdgeKey, Source>,
+    ways_out: WaysOut,
+}
+
+impl Edges {
+    /// Adds an edge. Of equal edges, the first source position is kept.
+    pub fn add(&mut self, edge: Edge) {
+        let place = self.places.entry((edge.prerequisite, edge.dependent, edge.reason)).or_insert_with(|| edge.source.clone());
+        if edge.source < *place {
+            *place = edge.source;
+        }
+    }
+
+    fn add_derived(&mut self, edge: Edge, way_out: Option<String>) {
+        if let Some(way_out) = way_out {
+            let key = (edge.prerequisite.clone(), edge.dependent.clone(), edge.reason.clone());
+            self.ways_out.insert(key, way_out);
+        }
+        self.add(edge);
+    }
+
+    pub fn ways_out(&self) -> &WaysOut {
+        &self.ways_out
+    }
+
+    pub fn into_sorted(self) -> Vec<Edge> {
+        let edge = |((prerequisite, dependent, reason), source)| Edge { prerequisite, dependent, reason, source };
+        self.places.into_iter().map(edge).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_edges_keep_first_position() {
+        let edge = |reason, line| Edge {
+            prerequisite: "file.a".parse().unwrap(),
+            dependent: "file.b".parse().unwrap(),
+            reason,
+            source: Source { file: "m".into(), line, column: 1 },
+        };
+        let mut edges = Edges::default();
+        for (reason, line) in [(EdgeReason::Require, 4), (EdgeReason::Reference, 9), (EdgeReason::Reference, 3)] {
+            edges.add(edge(reason, line));
+        }
+        assert_eq!(edges.into_sorted(), [edge(EdgeReason::Require, 4), edge(EdgeReason::Reference, 3)]);
+    }
+}

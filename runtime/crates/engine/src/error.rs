@@ -1,0 +1,159 @@
+//! Errors of loading a component and of calling it.
+
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+
+/// Reason why the engine did not start, or a component cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum EngineError {
+    #[error("cannot start the WebAssembly engine")]
+    Start(#[source] wasmtime::Error),
+    #[error("the component {digest} has {size} bytes, which exceeds the limit of {cap}")]
+    TooLarge { digest: ComponentDigest, size: usize, cap: usize },
+    #[error("the component {digest} is precompiled machine code: only WebAssembly is accepted")]
+    Precompiled { digest: ComponentDigest },
+    #[error("the component {digest} is not a valid WebAssembly component")]
+    Invalid {
+        digest: ComponentDigest,
+        #[source]
+        source: wasmtime::Error,
+    },
+    /// Compiling the component exceeded a limit.
+    #[error(
+        "compiling the component {digest} needs more than {limit}, which is unusual for its size: check its origin, \
+         or split its large functions"
+    )]
+    Costly {
+        digest: ComponentDigest,
+        /// The exceeded limit, such as `600 s of processor time`.
+        limit: String,
+    },
+    /// The compiler process failed.
+    #[error("cannot compile the component {digest}: {doing} failed; try again, with more free memory if necessary")]
+    Compiler {
+        digest: ComponentDigest,
+        /// Step that failed.
+        doing: &'static str,
+        #[source]
+        source: std::io::Error,
+    },
+    /// Its imports or exports differ from the contract.
+    #[error("the component {digest} is incompatible with `runtime:module@0.1.0`")]
+    World {
+        digest: ComponentDigest,
+        #[source]
+        source: wasmtime::Error,
+    },
+    /// The component is a provider, and a resource type is needed.
+    #[error("the component {digest} is not a resource type, but the provider `{provider}` of `{type_name}`")]
+    IsProvider { digest: ComponentDigest, provider: runtime_model::ids::ProviderName, type_name: TypeName },
+    #[error("the component {digest} has the unsupported import `{import}`")]
+    UnknownImport { digest: ComponentDigest, import: String },
+    /// The host cannot use the description of its resource type or provider.
+    #[error("the component {digest} has an invalid description: {reason}")]
+    Description { digest: ComponentDigest, reason: String },
+    /// The call of `describe` failed.
+    #[error("cannot read the description of the component {digest}")]
+    Describe {
+        digest: ComponentDigest,
+        #[source]
+        source: CallError,
+    },
+}
+
+/// A call into a component that returned no valid answer.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("module `{module}` failed in `{function}`: {fault}")]
+pub struct CallError {
+    pub module: String,
+    /// Name of the function in the contract.
+    pub function: &'static str,
+    pub fault: Fault,
+}
+
+/// Reason why a call ended without a valid answer. Text from the guest is escaped and truncated.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Fault {
+    #[error("exceeded the deadline of {limit_ms} ms")]
+    Deadline { limit_ms: u64 },
+    #[error("exceeded the memory limit of {limit} bytes")]
+    Memory { limit: usize },
+    #[error("exceeded the limit of {limit} table elements")]
+    Table { limit: usize },
+    #[error("stack overflow")]
+    Stack,
+    /// A definition function called an import other than the declaration and the catalog.
+    #[error("called `{import}`, but definition functions can read only the declaration and the catalog")]
+    Impure { import: String },
+    #[error("read the attribute `{attribute}`, which is not flagged as identity")]
+    NotIdentity { attribute: String },
+    #[error("{message}")]
+    Trap {
+        /// Description of the trap by wasmtime.
+        message: String,
+    },
+    /// The message of the panic, with file and line.
+    #[error("panicked: {message}")]
+    Panic { message: String },
+    /// The answer violates the contract.
+    #[error("violated the contract: {message}")]
+    Answer { message: String },
+}
+
+impl Fault {
+    /// Returns the exceeded limit as reports name it.
+    pub fn limit(&self) -> Option<String> {
+        match self {
+            Self::Deadline { limit_ms } => Some(format!("deadline {limit_ms}ms")),
+            Self::Memory { limit } => Some(format!("memory {limit}B")),
+            Self::Table { limit } => Some(format!("table elements {limit}")),
+            Self::Stack => Some(format!("stack {}B", super::limits::WASM_STACK_BYTES)),
+            Self::Impure { .. } | Self::NotIdentity { .. } | Self::Trap { .. } | Self::Panic { .. } | Self::Answer { .. } => None,
+        }
+    }
+
+    /// Returns advice for the operator.
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            Self::Deadline { .. } => Some("increase `meta { timeout }` if the work needs more time".into()),
+            Self::Memory { .. } => {
+                Some("increase `limits { memory }` in the module's policy row if the module may use more".into())
+            }
+            Self::Impure { .. } => Some("pass the value as an attribute, or read facts in the manifest".into()),
+            Self::Table { .. }
+            | Self::Stack
+            | Self::NotIdentity { .. }
+            | Self::Trap { .. }
+            | Self::Panic { .. }
+            | Self::Answer { .. } => None,
+        }
+    }
+}
+
+/// Reason why a definition function returned no result.
+#[derive(Debug, thiserror::Error)]
+pub enum DefinitionError {
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// A parameter could not be read. The [`Parameters`](super::Parameters) keeps the reason.
+    #[error("cannot read an attribute")]
+    Parameter,
+    /// The module rejects the declaration.
+    #[error("{}", .0.message)]
+    Invalid(Diagnostic),
+    /// The type does not have this function.
+    #[error("unsupported by `{type_name}`: {message}")]
+    Unsupported { type_name: TypeName, message: String },
+    #[error("{0}")]
+    Other(String),
+}
+
+/// A module's message about an attribute or a whole resource, escaped and truncated.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Diagnostic {
+    /// Attribute that the message refers to.
+    pub attribute: Option<String>,
+    pub message: String,
+    /// Advice on how to fix the problem.
+    pub hint: Option<String>,
+}

@@ -1,0 +1,64 @@
+//! Runs WebAssembly components with wasmtime, within limits of time and memory.
+//!
+//! [`Module`] is the component of a resource type, [`Provider`] that of a provider. Their
+//! definition functions are called directly. On the node, an [`Attempt`] is one instance that
+//! works on one resource. It calls the provider through [`selected_provider`].
+
+#![cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only nodes use it"))]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+
+#[cfg(target_os = "linux")]
+mod attached_code;
+mod bindings;
+mod cache;
+mod clock;
+mod compiler;
+mod component;
+mod contract;
+mod convert;
+pub mod declaration;
+mod definition;
+mod error;
+mod fault;
+mod footprint;
+#[cfg(target_os = "linux")]
+mod lifecycle;
+mod limits;
+mod load;
+mod pool;
+mod provider;
+mod purity;
+mod registration;
+mod resource_type;
+mod start;
+#[cfg(target_os = "linux")]
+mod store;
+#[cfg(target_os = "linux")]
+mod validation_cache;
+mod watch;
+
+#[cfg(target_os = "linux")]
+pub use attached_code::attach_code;
+pub use compiler::{CompileLimits, Compiler, Job, compiler};
+pub use contract::{
+    AssetRequest, AssetSource, Child, Compiled, DerivedEdge, ParameterError, Parameters, Peer, RecordedState, TestedState,
+    Validated,
+};
+pub use convert::canonical_json;
+pub use definition::{DEFINITION_MEMORY_BYTES, OneInstance, Peers, of_each_on_large_stacks, on_large_stack};
+pub use error::{CallError, DefinitionError, Diagnostic, EngineError, Fault};
+#[cfg(target_os = "linux")]
+pub use lifecycle::{
+    Attempt, AttemptError, AttemptLimits, CheckResult, Conflict, ContentChange, GuestChange, Interrupted, LifecycleError, Needed,
+    OperationReason, Outcome, Prior, Reading, Reason, Safety, Validation, Verification, milliseconds_left,
+};
+pub use load::{Loaded, MAX_COMPONENT_BYTES};
+pub use pool::MAX_ATTEMPTS;
+pub use provider::Provider;
+#[cfg(target_os = "linux")]
+pub use provider::{ProviderSetup, selected_provider};
+pub use resource_type::{Module, TypeSession};
+pub use start::{Engine, EngineOptions};
+#[cfg(target_os = "linux")]
+pub use validation_cache::{ValidationKey, this_program};
+pub use watch::{MemoryWatch, watch_memories};

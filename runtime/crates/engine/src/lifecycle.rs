@@ -1,0 +1,381 @@
+//! Work on one resource: an instance that lives from `check` until the result is recorded. It is
+//! dropped earlier if it traps.
+//!
+//! An attempt knows its phase and its deadline. host-functions decides what each phase may do.
+
+mod answers;
+mod outcome;
+mod translate;
+
+use std::time::{Duration, Instant};
+
+pub use answers::{
+    AttemptError, AttemptLimits, CheckResult, Conflict, ContentChange, GuestChange, Interrupted, LifecycleError, Needed,
+    OperationReason, Outcome, Prior, Reading, Reason, Safety, Validation, Verification,
+};
+use host_access::Phase;
+use host_functions::HostContext;
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::ids::ResourceId;
+use wasmtime::Store;
+use wasmtime::component::ResourceAny;
+
+use super::bindings::exports::runtime::module::lifecycle as wit;
+use super::error::{CallError, Fault};
+use super::resource_type::Module;
+use super::store::{LifecycleState, new_store};
+use super::{clock, convert, fault};
+
+/// Maximum number of changes or conflicts in one answer.
+const MAX_LIST: usize = 4_096;
+
+/// Converts the remaining time of an attempt for its module, in milliseconds. Rounds down to whole seconds, so that
+/// equal checks have equal arguments.
+pub fn milliseconds_left(remaining: Duration) -> u64 {
+    let whole = if remaining.as_secs() > 0 { Duration::from_secs(remaining.as_secs()) } else { remaining };
+    u64::try_from(whole.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// An instance of a component that works on one resource.
+pub struct Attempt {
+    module: Module,
+    store: Store<LifecycleState>,
+    guest: wit::Guest,
+    work: Option<ResourceAny>,
+    /// True if `work` deletes the object.
+    deletes: bool,
+    started: Instant,
+    limit: Duration,
+    /// Remaining time in the context of the last call, in milliseconds.
+    last_remaining_ms: u64,
+    over: bool,
+}
+
+impl Attempt {
+    /// Creates an instance of `module`. Its deadline starts now.
+    ///
+    /// # Errors
+    /// If the instance cannot be created within its limits.
+    pub async fn start(module: &Module, host: HostContext, limits: AttemptLimits) -> Result<Self, CallError> {
+        Self::resume(module, host, limits, Instant::now()).await
+    }
+
+    /// Creates an instance for an attempt whose deadline started at `started`. The previous
+    /// instance was dropped after a shared action.
+    ///
+    /// # Errors
+    /// If the instance cannot be created within its limits.
+    pub async fn resume(module: &Module, host: HostContext, limits: AttemptLimits, started: Instant) -> Result<Self, CallError> {
+        let mut store = new_store(module.wasmtime(), host, limits.memory_bytes);
+        clock::hold_to(&mut store, started + limits.deadline);
+        match module.instantiate(&mut store).await {
+            Ok(guest) => {
+                let module = module.clone();
+                Ok(Self {
+                    module,
+                    store,
+                    guest,
+                    work: None,
+                    deletes: false,
+                    started,
+                    limit: limits.deadline,
+                    last_remaining_ms: 0,
+                    over: false,
+                })
+            }
+            Err(error) => {
+                let exceeded = store.data().exceeded();
+                let fault = fault::classify(&error, exceeded, started, limits.deadline);
+                Err(CallError { module: module.module_name().to_string(), function: "instantiate", fault })
+            }
+        }
+    }
+
+    /// Returns the host's state: audit trail, log, denials and text differences.
+    pub fn host(&mut self) -> &mut HostContext {
+        self.store.data_mut().host_mut()
+    }
+
+    /// Returns the memory of the instance, in bytes. Memories never shrink, so this is also the
+    /// peak.
+    pub fn memory_used(&self) -> usize {
+        self.store.data().memory_used()
+    }
+
+    /// Returns the remaining time in the context of the last call, in milliseconds.
+    pub fn last_remaining_ms(&self) -> u64 {
+        self.last_remaining_ms
+    }
+
+    /// Returns the time until the deadline.
+    pub fn remaining(&self) -> Duration {
+        self.limit.saturating_sub(self.started.elapsed())
+    }
+
+    /// Returns the capabilities of the type that this node supports. Empty if the type reports
+    /// none.
+    pub async fn capabilities(&mut self) -> Result<Vec<String>, AttemptError> {
+        const FUNCTION: &str = "capabilities";
+        self.prepare(FUNCTION, Phase::Inspect, None, &Reason::default())?;
+        let answer = self.guest.call_capabilities(&mut self.store).await;
+        let offered = self.answer(FUNCTION, answer.map(Ok))?;
+        if offered.len() > MAX_LIST {
+            return Err(self.broken(FUNCTION, format!("{} capabilities exceed the limit of {MAX_LIST}", offered.len())).into());
+        }
+        Ok(offered.iter().map(|word| convert::message(word)).collect())
+    }
+
+    /// Returns the claims and paths that depend on the node.
+    pub async fn inspect_safety(&mut self, desired: &CanonicalJson, reason: &Reason) -> Result<Safety, AttemptError> {
+        const FUNCTION: &str = "inspect-safety";
+        let (desired, context) = self.prepare(FUNCTION, Phase::Inspect, Some(desired), reason)?;
+        let guest = &self.guest;
+        let answer = guest.call_inspect_safety(&mut self.store, &desired, &context).await;
+        let safety = self.answer(FUNCTION, answer)?;
+        let paths = safety.affected_paths;
+        let claims = convert::footprint(self.module.type_name(), safety.claims, Vec::new(), paths);
+        let footprint = claims.map_err(|message| self.broken(FUNCTION, message))?;
+        Ok(Safety { claims: footprint.claims, affected_paths: footprint.affected_paths })
+    }
+
+    /// Returns the start of the attempt's own deadline. Calls of
+    /// [`composition_conflicts`](Self::composition_conflicts) do not count towards it.
+    pub fn started(&self) -> Instant {
+        self.started
+    }
+
+    /// Returns the conflicts among all resources of this type. The call can take as long as
+    /// `within`. It does not count towards the attempt's own deadline, because it is not about
+    /// this resource alone.
+    pub async fn composition_conflicts(
+        &mut self,
+        group: &[(ResourceId, CanonicalJson)],
+        within: Duration,
+        reason: &Reason,
+    ) -> Result<Vec<Conflict>, AttemptError> {
+        let (own_start, own_limit) = (self.started, self.limit);
+        self.hold_to(Instant::now(), within);
+        let answer = self.ask_for_conflicts(group, reason).await;
+        let asked = self.started.elapsed();
+        self.hold_to(own_start + asked, own_limit);
+        self.host().extend_provider_deadline(asked);
+        answer
+    }
+
+    fn hold_to(&mut self, started: Instant, limit: Duration) {
+        (self.started, self.limit) = (started, limit);
+        clock::hold_to(&mut self.store, started + limit);
+        self.host().set_deadline(started + limit);
+    }
+
+    async fn ask_for_conflicts(
+        &mut self,
+        group: &[(ResourceId, CanonicalJson)],
+        reason: &Reason,
+    ) -> Result<Vec<Conflict>, AttemptError> {
+        const FUNCTION: &str = "composition-conflicts";
+        let (_, context) = self.prepare(FUNCTION, Phase::Inspect, None, reason)?;
+        let mut declared = Vec::with_capacity(group.len());
+        for (id, desired) in group {
+            declared.push(wit::Declared { id: convert::resource_id(id), desired: desired.text().to_owned() });
+        }
+        let guest = &self.guest;
+        let answer = guest.call_composition_conflicts(&mut self.store, &declared, &context).await;
+        let conflicts = self.answer(FUNCTION, answer)?;
+        let conflicts: Result<Vec<Conflict>, String> = conflicts.into_iter().take(MAX_LIST).map(translate::conflict).collect();
+        conflicts.map_err(|message| self.broken(FUNCTION, message).into())
+    }
+
+    /// Compares the desired state with the node. Keeps the returned work for `apply`.
+    pub async fn check(&mut self, desired: &CanonicalJson, reason: &Reason) -> Result<CheckResult, AttemptError> {
+        const FUNCTION: &str = "check";
+        let (desired, context) = self.prepare(FUNCTION, Phase::Check, Some(desired), reason)?;
+        let guest = &self.guest;
+        let answer = guest.call_check(&mut self.store, &desired, &context).await;
+        let (answer, exposed_secret) = (self.answer(FUNCTION, answer)?, self.host().exposed_secret.take());
+        match answer {
+            wit::CheckResult::InSync(_) if let Some(message) = exposed_secret => Err(LifecycleError::exposed(message).into()),
+            wit::CheckResult::InSync(reading) => Ok(CheckResult::InSync(Reading {
+                observed: self.kept(FUNCTION, reading.observed)?,
+                outputs: self.outputs(FUNCTION, reading.outputs)?,
+                refreshable: reading.refreshable,
+                validation: reading.validation.map(translate::validation),
+            })),
+            wit::CheckResult::Skipped(reason) => Ok(CheckResult::Skipped(convert::message(&reason))),
+            wit::CheckResult::CannotPlan(reason) => Ok(CheckResult::CannotPlan(convert::message(&reason))),
+            wit::CheckResult::NeedsApply(needed) => {
+                self.work = Some(needed.work);
+                self.deletes = needed.action == wit::Action::Delete;
+                if needed.planned.len() > MAX_LIST {
+                    return Err(self
+                        .broken(FUNCTION, format!("{} planned objects exceed the limit of {MAX_LIST}", needed.planned.len()))
+                        .into());
+                }
+                let planned: Result<_, String> = needed.planned.into_iter().map(translate::planned_object).collect();
+                Ok(CheckResult::NeedsApply(Needed {
+                    action: translate::action(needed.action),
+                    changes: self.changes(FUNCTION, needed.changes)?,
+                    incomplete_preview: needed.incomplete_preview.map(|text| convert::message(&text)),
+                    prerequisite: needed.prerequisite.map(|text| convert::message(&text)),
+                    handles_refresh: needed.handles_refresh,
+                    planned: planned.map_err(|message| self.broken(FUNCTION, message))?,
+                    validation: needed.validation.map(translate::validation),
+                    stable_id: needed.stable_id.filter(|_| self.module.description().selectors.stable_id.is_some()),
+                }))
+            }
+        }
+    }
+
+    /// Applies the changes that the last check found.
+    ///
+    /// # Errors
+    /// See [`AttemptError`]. If the call does not return, its outcome is unknown.
+    pub async fn apply(&mut self, reason: &Reason) -> Result<Outcome, AttemptError> {
+        const FUNCTION: &str = "work.apply";
+        let work = self.work(FUNCTION)?;
+        let (_, context) = self.prepare(FUNCTION, Phase::Apply, None, reason)?;
+        let guest = &self.guest;
+        let answer = guest.work().call_apply(&mut self.store, work, &context).await;
+        let outcome = self.answer(FUNCTION, answer)?;
+        let puts_out = !self.deletes;
+        self.outcome(FUNCTION, outcome, puts_out)
+    }
+
+    /// Compares the desired state with the node again, after `apply`.
+    pub async fn verify(&mut self, reason: &Reason) -> Result<Verification, AttemptError> {
+        const FUNCTION: &str = "work.verify";
+        let work = self.work(FUNCTION)?;
+        let (_, context) = self.prepare(FUNCTION, Phase::Verify, None, reason)?;
+        let guest = &self.guest;
+        let answer = guest.work().call_verify(&mut self.store, work, &context).await;
+        match self.answer(FUNCTION, answer)? {
+            wit::Verification::Converged(observed) => Ok(Verification::Converged(self.kept(FUNCTION, observed)?)),
+            wit::Verification::NotConverged(changes) => Ok(Verification::NotConverged(self.changes(FUNCTION, changes)?)),
+        }
+    }
+
+    /// Cleans up after an interrupted operation, so that the next one can start.
+    pub async fn recover(
+        &mut self,
+        desired: &CanonicalJson,
+        operation: &Interrupted,
+        reason: &Reason,
+    ) -> Result<(), AttemptError> {
+        const FUNCTION: &str = "recover-interrupted";
+        let (desired, context) = self.prepare(FUNCTION, Phase::Recover, Some(desired), reason)?;
+        let operation = wit::InterruptedOperation {
+            staging_name: operation.staging_name.clone(),
+            reason: translate::operation_reason(operation.reason),
+        };
+        let guest = &self.guest;
+        let answer = guest.call_recover_interrupted(&mut self.store, &desired, &operation, &context).await;
+        self.answer(FUNCTION, answer)
+    }
+
+    /// Reacts to a change of a resource that this one subscribes to.
+    ///
+    /// # Errors
+    /// See [`AttemptError`]. If the call does not return, its outcome is unknown.
+    pub async fn refresh(&mut self, desired: &CanonicalJson, reason: &Reason) -> Result<Outcome, AttemptError> {
+        const FUNCTION: &str = "refresh";
+        let (desired, context) = self.prepare(FUNCTION, Phase::Apply, Some(desired), reason)?;
+        let guest = &self.guest;
+        let answer = guest.call_refresh(&mut self.store, &desired, &context).await;
+        let outcome = self.answer(FUNCTION, answer)?;
+        self.outcome(FUNCTION, outcome, false)
+    }
+
+    /// Runs a shared action that the check requested.
+    pub async fn perform(&mut self, action: &str, desired: &CanonicalJson, reason: &Reason) -> Result<Outcome, AttemptError> {
+        const FUNCTION: &str = "perform";
+        let (desired, context) = self.prepare(FUNCTION, Phase::Perform, Some(desired), reason)?;
+        let guest = &self.guest;
+        let answer = guest.call_perform(&mut self.store, action, &desired, &context).await;
+        let outcome = self.answer(FUNCTION, answer)?;
+        self.outcome(FUNCTION, wit::Outcome { outputs: None, ..outcome }, false)
+    }
+
+    /// Returns the outputs of the object that `prior` describes, or `None` if it no longer exists.
+    pub async fn read(&mut self, prior: &Prior) -> Result<Option<serde_json::Value>, AttemptError> {
+        const FUNCTION: &str = "read";
+        let (_, context) = self.prepare(FUNCTION, Phase::Check, None, &Reason::default())?;
+        let prior = translate::prior(prior).map_err(|message| self.broken(FUNCTION, message))?;
+        let guest = &self.guest;
+        let answer = guest.call_read(&mut self.store, &prior, &context).await;
+        let outputs = self.answer(FUNCTION, answer)?;
+        Ok(self.outputs(FUNCTION, outputs)?)
+    }
+
+    fn work(&self, function: &'static str) -> Result<ResourceAny, CallError> {
+        self.work.ok_or_else(|| CallError {
+            module: self.module.module_name().to_string(),
+            function,
+            fault: Fault::Answer { message: "the last check found nothing to apply".into() },
+        })
+    }
+
+    /// Enters `phase` and converts the arguments of a call.
+    fn prepare(
+        &mut self,
+        function: &'static str,
+        phase: Phase,
+        desired: Option<&CanonicalJson>,
+        reason: &Reason,
+    ) -> Result<(String, wit::Context), CallError> {
+        if self.over {
+            return Err(self.broken(function, "the instance failed before and cannot be used again".into()));
+        }
+        self.last_remaining_ms = milliseconds_left(self.remaining());
+        let context = translate::context(self.last_remaining_ms, reason).map_err(|message| self.broken(function, message))?;
+        self.store.data_mut().host_mut().set_phase(phase);
+        Ok((desired.map(|desired| desired.text().to_owned()).unwrap_or_default(), context))
+    }
+
+    fn answer<R>(
+        &mut self,
+        function: &'static str,
+        answer: wasmtime::Result<Result<R, wit::LifecycleError>>,
+    ) -> Result<R, AttemptError> {
+        match answer {
+            Ok(answer) => answer.map_err(translate::lifecycle_error).map_err(|mut error| {
+                if self.host().has_read_secret() {
+                    let of_host = self.host().last_error.take().filter(|last| error.diagnostic.message.contains(last));
+                    let attribute = error.diagnostic.attribute.as_ref().filter(|_| of_host.is_none() && self.host().adds_secret);
+                    let hint = attribute
+                        .map(|name| format!("it is about `{name}`: the reference of the type says what its values may contain"));
+                    let message = of_host.unwrap_or_else(|| host_functions::log::WITHHELD.to_owned());
+                    (error.diagnostic.message, error.diagnostic.hint) = (message, hint);
+                }
+                error.into()
+            }),
+            Err(error) => {
+                self.over = true;
+                if let Some(of_provider) = error.downcast_ref::<CallError>() {
+                    return Err(of_provider.clone().into());
+                }
+                let exceeded = self.store.data().exceeded();
+                let fault = fault::classify(&error, exceeded, self.started, self.limit);
+                Err(CallError { module: self.module.module_name().to_string(), function, fault }.into())
+            }
+        }
+    }
+
+    /// Ends the attempt like a trap, because an answer violates the contract.
+    fn broken(&mut self, function: &'static str, message: String) -> CallError {
+        self.over = true;
+        CallError { module: self.module.module_name().to_string(), function, fault: Fault::Answer { message } }
+    }
+
+    /// Checks state that the module wants to keep for the next run.
+    fn kept(&mut self, function: &'static str, text: Option<String>) -> Result<Option<CanonicalJson>, CallError> {
+        text.map(convert::kept_json).transpose().map_err(|message| self.broken(function, message))
+    }
+
+    fn changes(&mut self, function: &'static str, from: Vec<wit::Change>) -> Result<Vec<GuestChange>, CallError> {
+        if from.len() > MAX_LIST {
+            return Err(self.broken(function, format!("{} changes exceed the limit of {MAX_LIST}", from.len())));
+        }
+        let changes: Result<Vec<GuestChange>, String> = from.into_iter().map(translate::change).collect();
+        changes.map_err(|message| self.broken(function, message))
+    }
+}

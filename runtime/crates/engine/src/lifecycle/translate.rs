@@ -1,0 +1,136 @@
+//! Converts between the lifecycle types of the contract and ours. Checks texts and lists of guests
+//! like [`crate::convert`].
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::PathBuf;
+
+use host_functions::bindings::runtime::host::files;
+use host_functions::files::Content;
+use host_functions::processes::native::{PlannedKind, PlannedObject};
+use runtime_model::key::Key;
+use runtime_model::report::{Action, EffectClass};
+
+use super::MAX_LIST;
+use super::answers::{Conflict, ContentChange, GuestChange, LifecycleError, OperationReason, Prior, Reason, Validation};
+use crate::bindings::exports::runtime::module::lifecycle as wit;
+use crate::bindings::runtime::module::types as wit_types;
+use crate::convert;
+use crate::error::Diagnostic;
+
+pub(super) fn context(remaining_ms: u64, reason: &Reason) -> Result<wit::Context, String> {
+    Ok(wit::Context {
+        remaining_ms,
+        reason: operation_reason(reason.reason.unwrap_or(OperationReason::Converge)),
+        staging_name: reason.staging_name.clone(),
+        prior: reason.prior.as_ref().map(prior).transpose()?,
+        changed: reason.changed.iter().map(convert::resource_id).collect(),
+        follows_failure: reason.follows_failure,
+    })
+}
+
+pub(super) fn prior(from: &Prior) -> Result<wit::Prior, String> {
+    Ok(wit::Prior {
+        inputs: from.inputs.text().to_owned(),
+        outputs: from.outputs.as_ref().map(convert::canonical).transpose()?,
+        observed: from.observed.as_ref().map(|observed| observed.text().to_owned()),
+    })
+}
+
+pub(super) fn operation_reason(from: OperationReason) -> wit::OperationReason {
+    match from {
+        OperationReason::Converge => wit::OperationReason::Converge,
+        OperationReason::Refresh => wit::OperationReason::Refresh,
+    }
+}
+
+pub(super) fn action(from: wit::Action) -> Action {
+    match from {
+        wit::Action::Create => Action::Create,
+        wit::Action::Update => Action::Update,
+        wit::Action::Replace => Action::Replace,
+        wit::Action::Delete => Action::Delete,
+    }
+}
+
+pub(super) fn change(from: wit::Change) -> Result<GuestChange, String> {
+    let json = |text: Option<String>| text.as_deref().map(convert::parse_json).transpose();
+    let content =
+        from.content.map(|change| Ok::<_, String>(ContentChange { path: Key(change.path), content: content(change.content)? }));
+    Ok(GuestChange {
+        attribute: convert::message(&from.attribute),
+        before: json(from.before)?,
+        after: json(from.after)?,
+        reason: convert::message(&from.reason),
+        content: content.transpose()?,
+    })
+}
+
+fn content(from: files::Content) -> Result<Content, String> {
+    Content::try_from(from).map_err(|error| error.to_string())
+}
+
+pub(super) fn conflict(from: wit::Conflict) -> Result<Conflict, String> {
+    let resources = from.resources.iter().take(MAX_LIST).map(convert::parse_resource_id);
+    Ok(Conflict { resources: resources.collect::<Result<_, _>>()?, message: convert::message(&from.message) })
+}
+
+pub(super) fn effect_class(from: wit::EffectClass) -> EffectClass {
+    match from {
+        wit::EffectClass::BeforeChange => EffectClass::BeforeChange,
+        wit::EffectClass::PartialChange => EffectClass::PartialChange,
+        wit::EffectClass::UnknownOutcome => EffectClass::UnknownOutcome,
+        wit::EffectClass::PartialChangeUnknown => EffectClass::PartialChangeUnknown,
+    }
+}
+
+/// Keeps line breaks, because the text can be the output of a program.
+fn diagnostic(from: wit_types::Diagnostic) -> Diagnostic {
+    let hint = from.hint.as_deref().map(convert::lines);
+    Diagnostic { message: convert::lines(&from.message), hint, attribute: from.attribute.as_deref().map(convert::message) }
+}
+
+pub(super) fn planned_object(from: wit::PlannedObject) -> Result<PlannedObject<Content>, String> {
+    Ok(PlannedObject {
+        path: path(from.path),
+        kind: match from.kind {
+            wit::PlannedKind::Absent => PlannedKind::Absent,
+            wit::PlannedKind::Directory => PlannedKind::Directory,
+            wit::PlannedKind::Symlink(target) => PlannedKind::Symlink(path(target)),
+            wit::PlannedKind::File(new) => PlannedKind::File(new.map(content).transpose()?),
+        },
+        owner: from.owner,
+        group: from.group,
+        mode: from.mode,
+    })
+}
+
+fn path(bytes: Vec<u8>) -> PathBuf {
+    PathBuf::from(OsString::from_vec(bytes))
+}
+
+pub(super) fn validation(from: wit::Validation) -> Validation {
+    Validation { attribute: convert::message(&from.attribute), command: from.command }
+}
+
+pub(super) fn lifecycle_error(from: wit::LifecycleError) -> LifecycleError {
+    let failure = |failure: wit::Failure, denied| LifecycleError {
+        effect: effect_class(failure.effect_class),
+        diagnostic: diagnostic(failure.diagnostic),
+        denied,
+        unsupported: false,
+    };
+    match from {
+        wit::LifecycleError::Denied(denied) => failure(denied, true),
+        wit::LifecycleError::Failed(failed) => failure(failed, false),
+        wit::LifecycleError::Unsupported(text) => {
+            LifecycleError { effect: EffectClass::BeforeChange, diagnostic: diagnostic(text), denied: false, unsupported: true }
+        }
+        wit::LifecycleError::Other(text) => LifecycleError {
+            effect: EffectClass::UnknownOutcome,
+            diagnostic: Diagnostic { attribute: None, message: convert::message(&text), hint: None },
+            denied: false,
+            unsupported: false,
+        },
+    }
+}

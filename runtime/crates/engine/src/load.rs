@@ -1,0 +1,94 @@
+//! Loads components from bytes.
+
+use host_access::text::escape;
+use runtime_model::digest::ComponentDigest;
+use wasmtime::component::Component;
+
+#[cfg(target_os = "linux")]
+use super::attached_code;
+use super::error::EngineError;
+use super::provider::Provider;
+use super::resource_type::Module;
+use super::start::Engine;
+
+/// Maximum size of a component, in bytes. Rust modules have 0.1 MiB, modules with a JavaScript
+/// engine about 10 MiB.
+pub const MAX_COMPONENT_BYTES: usize = 16 << 20;
+
+/// Namespaces from which a component may import. Toolchains add WASI imports even if a module does
+/// not use them.
+const KNOWN_NAMESPACES: [&str; 7] =
+    ["runtime:module/", "runtime:host/", "wasi:cli/", "wasi:clocks/", "wasi:filesystem/", "wasi:io/", "wasi:random/"];
+
+/// Export that only providers have.
+const PROVIDER_EXPORT: &str = "runtime:module/provider-lifecycle@0.1.0";
+
+#[derive(Debug, Clone)]
+pub enum Loaded {
+    /// Component of a resource type.
+    Type(Module),
+    /// Component of a provider.
+    Provider(Provider),
+}
+
+impl Engine {
+    /// Loads the component of a resource type. Compiles it or reads it from the cache, checks it
+    /// against the contract, and calls `describe`. No other function of the component runs.
+    pub fn load(&self, bytes: &[u8]) -> Result<Module, EngineError> {
+        match self.load_any(bytes)? {
+            Loaded::Type(module) => Ok(module),
+            Loaded::Provider(provider) => Err(EngineError::IsProvider {
+                digest: provider.digest(),
+                provider: provider.name().clone(),
+                type_name: provider.type_name().clone(),
+            }),
+        }
+    }
+
+    /// Loads a component of either kind. Its exports determine the kind.
+    pub fn load_any(&self, bytes: &[u8]) -> Result<Loaded, EngineError> {
+        let digest = ComponentDigest::of(bytes);
+        let component = self.compile(digest, bytes)?;
+        check_imports(&component, digest)?;
+        if component.component_type().exports(&self.wasmtime).any(|(name, _)| name == PROVIDER_EXPORT) {
+            return Provider::load(digest, &component, self.definition_deadline, self.is_builtin(digest)).map(Loaded::Provider);
+        }
+        Module::load(digest, &component, self.definition_deadline, self.is_builtin(digest)).map(Loaded::Type)
+    }
+
+    fn is_builtin(&self, digest: ComponentDigest) -> bool {
+        self.builtins().with_digest(&digest).is_some()
+    }
+
+    fn compile(&self, digest: ComponentDigest, bytes: &[u8]) -> Result<Component, EngineError> {
+        if bytes.len() > MAX_COMPONENT_BYTES {
+            return Err(EngineError::TooLarge { digest, size: bytes.len(), cap: MAX_COMPONENT_BYTES });
+        }
+        if wasmtime::Engine::detect_precompiled(bytes).is_some() {
+            return Err(EngineError::Precompiled { digest });
+        }
+        #[cfg(target_os = "linux")]
+        if let Some(component) = attached_code::load(&self.wasmtime, self.builtins(), digest) {
+            return Ok(component);
+        }
+        if let Some(component) = self.cache.as_ref().and_then(|cache| cache.get(&self.wasmtime, digest)) {
+            return Ok(component);
+        }
+        let component = self.compiler.compile(&self.wasmtime, digest, bytes, self.is_builtin(digest))?;
+        if let Some(cache) = &self.cache {
+            cache.put(digest, &component);
+        }
+        Ok(component)
+    }
+}
+
+/// Rejects imports from unknown namespaces, before the component is linked.
+fn check_imports(component: &Component, digest: ComponentDigest) -> Result<(), EngineError> {
+    let ty = component.component_type();
+    let engine = component.engine();
+    let unknown = ty.imports(engine).find(|(name, _)| !KNOWN_NAMESPACES.iter().any(|known| name.starts_with(known)));
+    match unknown {
+        Some((name, _)) => Err(EngineError::UnknownImport { digest, import: escape(name) }),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,186 @@
+//! Provider instance for one attempt at one resource. Host functions of the attempt call it.
+//!
+//! The first call creates the instance, which lives as long as the attempt. A trap or an exceeded
+//! limit ends the whole attempt, and the error names the provider.
+
+use std::pin::Pin;
+use std::time::{Duration, Instant};
+
+use host_functions::HostContext;
+use host_functions::providers::{AttemptState, MAX_STATE_BYTES, ProviderAnswer, ProviderCall, Reply, Selected, SelectedProvider};
+use wasmtime::Store;
+
+use super::{Provider, lifecycle};
+use crate::error::{CallError, Fault};
+use crate::lifecycle::{AttemptLimits, milliseconds_left};
+use crate::store::{LifecycleState, new_store};
+use crate::{clock, fault};
+
+/// A provider with everything it needs for one resource.
+pub struct ProviderSetup {
+    pub provider: Provider,
+    /// Options as canonical JSON.
+    pub options: String,
+    /// Host context for the provider's calls, with its own permissions.
+    pub host: HostContext,
+    /// Memory limit and maximum duration.
+    pub limits: AttemptLimits,
+}
+
+/// Returns the provider for the host functions of an attempt. It does not run before the first
+/// call.
+pub fn selected_provider(setup: ProviderSetup) -> Box<dyn SelectedProvider> {
+    let ProviderSetup { provider, options, host, limits } = setup;
+    Box::new(Work { provider, options, limits, stage: Stage::New(Box::new(host)) })
+}
+
+struct Work {
+    provider: Provider,
+    options: String,
+    limits: AttemptLimits,
+    stage: Stage,
+}
+
+/// State of the provider's instance.
+enum Stage {
+    New(Box<HostContext>),
+    Running(Box<Running>),
+    /// The instance could not be created.
+    Over,
+}
+
+struct Running {
+    store: Store<LifecycleState>,
+    guest: lifecycle::Guest,
+    started: Instant,
+    limit: Duration,
+    over: bool,
+}
+
+impl SelectedProvider for Work {
+    fn selected(&self) -> Selected {
+        let description = self.provider.description();
+        Selected { name: description.name.to_string(), schema_version: description.schema_version }
+    }
+
+    fn call<'a>(
+        &'a mut self,
+        call: ProviderCall,
+        attempt_state: AttemptState,
+    ) -> Pin<Box<dyn Future<Output = ProviderAnswer> + Send + 'a>> {
+        Box::pin(self.answer(call, attempt_state))
+    }
+
+    fn context(&mut self) -> Option<&mut HostContext> {
+        match &mut self.stage {
+            Stage::New(host) => Some(host),
+            Stage::Running(running) => Some(running.store.data_mut().host_mut()),
+            Stage::Over => None,
+        }
+    }
+
+    fn extend_deadline(&mut self, by: Duration) {
+        if let Some(host) = self.context() {
+            host.set_deadline(host.deadline() + by);
+        }
+        if let Stage::Running(running) = &mut self.stage {
+            running.started += by;
+            let deadline = running.store.data_mut().host_mut().deadline();
+            clock::hold_to(&mut running.store, deadline);
+        }
+    }
+}
+
+impl Work {
+    async fn answer(&mut self, call: ProviderCall, attempt_state: AttemptState) -> ProviderAnswer {
+        let function = name(&call);
+        self.start(function, &attempt_state).await?;
+        let Stage::Running(running) = &mut self.stage else { return Err(self.ended(function, gone())) };
+        if running.over {
+            return Err(self.ended(function, gone()));
+        }
+        let left = attempt_state.deadline.saturating_duration_since(Instant::now());
+        let context = lifecycle::Context {
+            remaining_ms: milliseconds_left(left),
+            staging_name: attempt_state.staging.as_ref().map(|name| name.as_str().to_owned()),
+        };
+        running.store.data_mut().host_mut().set_attempt_state(attempt_state);
+        let answer = running.call(call, &self.options, &context).await;
+        let fault = match answer {
+            Ok(Ok(Reply::State(text))) if text.len() > MAX_STATE_BYTES => Fault::Answer {
+                message: format!("the state has {} bytes, which exceeds the limit of {MAX_STATE_BYTES}", text.len()),
+            },
+            Ok(reply) => return Ok(reply),
+            Err(error) => {
+                let exceeded = running.store.data().exceeded();
+                fault::classify(&error, exceeded, running.started, running.limit)
+            }
+        };
+        running.over = true;
+        Err(self.ended(function, fault))
+    }
+
+    /// Creates the instance on the first call.
+    async fn start(&mut self, function: &'static str, attempt_state: &AttemptState) -> wasmtime::Result<()> {
+        if !matches!(self.stage, Stage::New(_)) {
+            return Ok(());
+        }
+        let Stage::New(host) = std::mem::replace(&mut self.stage, Stage::Over) else { return Ok(()) };
+        let (started, limit) = (Instant::now(), self.limits.deadline);
+        let mut store = new_store(self.provider.wasmtime(), *host, self.limits.memory_bytes);
+        clock::hold_to(&mut store, attempt_state.deadline.min(started + limit));
+        match self.provider.instantiate(&mut store).await {
+            Ok(guest) => {
+                self.stage = Stage::Running(Box::new(Running { store, guest, started, limit, over: false }));
+                Ok(())
+            }
+            Err(error) => {
+                let exceeded = store.data().exceeded();
+                let fault = fault::classify(&error, exceeded, started, limit);
+                Err(self.ended(function, fault))
+            }
+        }
+    }
+
+    /// Creates the error that ends the attempt. It passes through the type's guest unchanged and
+    /// names the provider.
+    fn ended(&self, function: &'static str, fault: Fault) -> wasmtime::Error {
+        wasmtime::Error::new(CallError { module: self.provider.module_name().to_string(), function, fault })
+    }
+}
+
+impl Running {
+    async fn call(&mut self, call: ProviderCall, options: &String, context: &lifecycle::Context) -> ProviderAnswer {
+        let Self { store, guest, .. } = self;
+        Ok(match call {
+            ProviderCall::Inspect { desired } => guest.call_inspect(store, &desired, options, context).await?.map(Reply::State),
+            ProviderCall::Read { desired } => guest.call_read(store, &desired, options, context).await?.map(Reply::State),
+            ProviderCall::Apply { desired, current } => {
+                guest.call_apply(store, &desired, options, &current, context).await?.map(Reply::Outcome)
+            }
+            ProviderCall::Refresh { desired } => guest.call_refresh(store, &desired, options, context).await?.map(Reply::Outcome),
+            ProviderCall::Perform { action, desired } => {
+                guest.call_perform(store, &action, &desired, options, context).await?.map(Reply::Outcome)
+            }
+            ProviderCall::Recover { desired, operation } => {
+                guest.call_recover_interrupted(store, &desired, options, &operation, context).await?.map(|()| Reply::Recovered)
+            }
+        })
+    }
+}
+
+/// Returns the function of the contract that handles a call.
+fn name(call: &ProviderCall) -> &'static str {
+    match call {
+        ProviderCall::Inspect { .. } => "inspect",
+        ProviderCall::Read { .. } => "read",
+        ProviderCall::Apply { .. } => "apply",
+        ProviderCall::Refresh { .. } => "refresh",
+        ProviderCall::Perform { .. } => "perform",
+        ProviderCall::Recover { .. } => "recover-interrupted",
+    }
+}
+
+fn gone() -> Fault {
+    Fault::Answer { message: "the instance failed before and cannot be used again".into() }
+}

@@ -1,0 +1,241 @@
+//! Components that implement a resource type, and their definition functions.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use runtime_model::asset::AssetRef;
+use runtime_model::catalog::Footprint;
+use runtime_model::description::Description;
+use runtime_model::ids::{ResourceId, TypeName};
+use serde_json::Value as Json;
+
+use super::bindings::exports::runtime::module::{definition, lifecycle};
+use super::component::{Component, Kind, interface};
+use super::contract::{Compiled, DerivedEdge, Parameters, RecordedState, TestedState, Validated};
+use super::definition::{OneInstance, Peers, Session, is_identity};
+use super::error::{CallError, DefinitionError};
+use super::{convert, registration};
+
+pub type Module = Component<ResourceTypeWorld>;
+
+/// An instance of a resource type's component, for calls of definition functions.
+pub type TypeSession = Session<ResourceTypeWorld>;
+
+/// The world `resource-type` of `wit/`.
+pub enum ResourceTypeWorld {}
+
+interface!(definition);
+interface!(lifecycle);
+
+impl Kind for ResourceTypeWorld {
+    type Description = Description;
+    type Definition = definition::GuestIndices;
+    type Lifecycle = lifecycle::GuestIndices;
+
+    fn type_name(description: &Description) -> &TypeName {
+        &description.type_name
+    }
+
+    fn module_name(description: &Description) -> TypeName {
+        description.type_name.clone()
+    }
+
+    fn describe(session: &mut Session<Self>) -> Result<Result<Description, String>, CallError> {
+        let answer = session.guest.call_describe(&mut session.store);
+        let described = convert::description(session.returned(answer)?);
+        Ok(described.and_then(|description| {
+            registration::check(&description)?;
+            match description.selectors.stable_id.is_some() && session.lacks_read() {
+                true => Err("a type with a stable id must implement `read` (in the SDK: `read_recorded`)".into()),
+                false => Ok(description),
+            }
+        }))
+    }
+}
+
+impl TypeSession {
+    /// Returns true if the lifecycle function `read` answers `unsupported`. One that is implemented traps here, or rejects
+    /// its input.
+    fn lacks_read(&mut self) -> bool {
+        use lifecycle::{Context, LifecycleError, OperationReason, Prior};
+        type Answer = (Result<Option<String>, LifecycleError>,);
+        let interface = self.instance.get_export_index(&mut self.store, None, "runtime:module/lifecycle@0.1.0");
+        let Some(index) = self.instance.get_export_index(&mut self.store, interface.as_ref(), "read") else { return false };
+        let prior = Prior { inputs: "{}".into(), outputs: None, observed: None };
+        let reason = OperationReason::Converge;
+        let context =
+            Context { remaining_ms: 0, reason, staging_name: None, prior: None, changed: Vec::new(), follows_failure: false };
+        let read = self.instance.get_typed_func::<(Prior, Context), Answer>(&mut self.store, index);
+        matches!(read.and_then(|read| read.call(&mut self.store, (prior, context))), Ok((Err(LifecycleError::Unsupported(_)),)))
+    }
+}
+
+impl Module {
+    /// Returns the claims and effects of a declaration, based on its identity attributes.
+    pub fn footprint(&self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Footprint, DefinitionError> {
+        OneInstance::new(self).call("identity", |session| session.footprint(id, parameters))
+    }
+
+    /// Compiles a declaration to its desired state.
+    pub fn compile(&self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError> {
+        OneInstance::new(self).call("compile", |session| session.compile(id, parameters))
+    }
+
+    /// Puts the name of an asset into the desired state.
+    pub fn assign_asset(&self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError> {
+        OneInstance::new(self).call("assign-asset", |session| session.assign_asset(desired, slot, asset))
+    }
+
+    /// Checks a desired state and returns its semantics.
+    pub fn validate(&self, desired: &Json) -> Result<Validated, DefinitionError> {
+        OneInstance::new(self).call("validate", |session| session.validate(desired))
+    }
+
+    /// Returns the orders that the type derives between a resource and its peers.
+    pub fn relationships(
+        &self,
+        id: &ResourceId,
+        desired: Option<&Json>,
+        peers: Arc<Peers>,
+    ) -> Result<Vec<DerivedEdge>, DefinitionError> {
+        OneInstance::new(self).call("relationships", |session| session.relationships(id, desired, peers))
+    }
+
+    /// Returns the value of an exported attribute.
+    pub fn resolve_export(
+        &self,
+        id: &ResourceId,
+        attribute: &str,
+        parameters: Rc<dyn Parameters>,
+    ) -> Result<Json, DefinitionError> {
+        OneInstance::new(self).call("resolve-export", |session| session.resolve_export(id, attribute, parameters))
+    }
+
+    /// Returns a desired state as manifest tests see it.
+    pub fn test_view(&self, desired: &Json) -> Result<TestedState, DefinitionError> {
+        OneInstance::new(self).call("test-view", |session| session.test_view(desired))
+    }
+}
+
+impl TypeSession {
+    /// Returns the claims and effects of a declaration. Reading an attribute that is not flagged
+    /// identity ends the call.
+    pub fn footprint(&mut self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Footprint, DefinitionError> {
+        self.begin("identity");
+        let module = self.component.clone();
+        let readable = move |block: Option<&str>, name: &str| is_identity(module.description().attributes_of(block), name);
+        self.store.data_mut().restrict(Some(Rc::new(readable)));
+        let handle = self.give(parameters)?;
+        let answer = self.guest.call_identity(&mut self.store, &convert::resource_id(id), handle);
+        self.store.data_mut().restrict(None);
+        let footprint = self.answer(answer)?;
+        self.checked(convert::footprint(
+            self.component.type_name(),
+            footprint.claims,
+            footprint.effects,
+            footprint.affected_paths,
+        ))
+    }
+
+    /// Compiles a declaration to its desired state.
+    pub fn compile(&mut self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError> {
+        self.begin("compile");
+        let handle = self.give(parameters)?;
+        let answer = self.guest.call_compile(&mut self.store, &convert::resource_id(id), handle);
+        let compiled = self.answer(answer)?;
+        self.checked(convert::compiled(compiled))
+    }
+
+    /// Puts the name of an asset into the desired state.
+    pub fn assign_asset(&mut self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError> {
+        self.begin("assign-asset");
+        let desired = self.argument(desired)?;
+        let answer = self.guest.call_assign_asset(&mut self.store, &desired, slot, &asset.to_string());
+        let json = self.answer(answer)?;
+        self.checked(convert::parse_json(&json))
+    }
+
+    /// Checks a desired state and returns its semantics.
+    pub fn validate(&mut self, desired: &Json) -> Result<Validated, DefinitionError> {
+        self.begin("validate");
+        let desired = self.argument(desired)?;
+        let answer = self.guest.call_validate(&mut self.store, &desired);
+        let semantics = self.answer(answer)?;
+        self.checked(convert::validated(self.component.type_name(), semantics))
+    }
+
+    /// Returns the orders that the type derives between a resource and its peers.
+    pub fn relationships(
+        &mut self,
+        id: &ResourceId,
+        desired: Option<&Json>,
+        peers: Arc<Peers>,
+    ) -> Result<Vec<DerivedEdge>, DefinitionError> {
+        self.begin("relationships");
+        let desired = desired.map(|desired| self.argument(desired)).transpose()?;
+        let state = self.store.data_mut();
+        state.show_peers(self.component.type_name().clone(), peers);
+        let handle = state.give_view();
+        let handle = handle.map_err(|error| self.broken(error.to_string()))?;
+        let guest = &self.guest;
+        let answer = guest.call_relationships(&mut self.store, &convert::resource_id(id), desired.as_ref(), handle);
+        let edges = self.answer(answer)?;
+        self.checked(convert::derived_edges(id, edges))
+    }
+
+    /// Returns the value of an exported attribute.
+    pub fn resolve_export(
+        &mut self,
+        id: &ResourceId,
+        attribute: &str,
+        parameters: Rc<dyn Parameters>,
+    ) -> Result<Json, DefinitionError> {
+        self.begin("resolve-export");
+        let handle = self.give(parameters)?;
+        let answer = self.guest.call_resolve_export(&mut self.store, &convert::resource_id(id), attribute, handle);
+        let json = self.answer(answer)?;
+        self.checked(convert::parse_json(&json))
+    }
+
+    /// Returns a desired state as manifest tests see it.
+    pub fn test_view(&mut self, desired: &Json) -> Result<TestedState, DefinitionError> {
+        self.begin("test-view");
+        let desired = self.argument(desired)?;
+        let answer = self.guest.call_test_view(&mut self.store, &desired);
+        let view = self.answer(answer)?;
+        self.checked(convert::tested_state(view))
+    }
+
+    /// Converts state recorded under an older schema version to the current one.
+    pub fn migrate(&mut self, from_version: u32, recorded: &RecordedState) -> Result<RecordedState, DefinitionError> {
+        self.begin("migrate");
+        let recorded = self.checked(convert::wit_recorded_state(recorded))?;
+        let answer = self.guest.call_migrate(&mut self.store, from_version, &recorded);
+        let migrated = self.answer(answer)?;
+        self.checked(convert::recorded_state(migrated))
+    }
+
+    /// Returns true if two values of an attribute are equivalent.
+    pub fn equal(&mut self, attribute: &str, left: &Json, right: &Json) -> Result<bool, DefinitionError> {
+        self.begin("equal");
+        let (left, right) = (self.argument(left)?, self.argument(right)?);
+        let answer = self.guest.call_equal(&mut self.store, attribute, &left, &right);
+        self.answer(answer)
+    }
+
+    /// Returns true if changing the attribute replaces the object.
+    pub fn must_replace(&mut self, attribute: &str, prior: &Json, desired: &Json) -> Result<bool, DefinitionError> {
+        self.begin("must-replace");
+        let (prior, desired) = (self.argument(prior)?, self.argument(desired)?);
+        let answer = self.guest.call_must_replace(&mut self.store, attribute, &prior, &desired);
+        self.answer(answer)
+    }
+
+    /// Returns true if drift of the output replaces the object.
+    pub fn must_replace_on_drift(&mut self, output: &str, recorded: &Json, observed: &Json) -> Result<bool, DefinitionError> {
+        self.begin("must-replace-on-drift");
+        let (recorded, observed) = (self.argument(recorded)?, self.argument(observed)?);
+        let answer = self.guest.call_must_replace_on_drift(&mut self.store, output, &recorded, &observed);
+        self.answer(answer)
+    }
+}

@@ -1,0 +1,122 @@
+//! The engine: one configuration of wasmtime for all components.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use runtime_model::builtins::Builtins;
+
+use super::cache::CodeCache;
+use super::compiler::Compiler;
+use super::error::EngineError;
+use super::limits::WASM_STACK_BYTES;
+use super::pool::PutBack;
+use super::{clock, pool, watch};
+
+/// Stack size of a fiber, in bytes. The guest and the host functions that it calls share it.
+const ASYNC_STACK_BYTES: usize = 2 << 20;
+
+#[derive(Debug, Clone)]
+pub struct EngineOptions {
+    /// Trusted components. They are compiled in this process, and their instances are used again.
+    pub builtins: Builtins,
+    /// Directory for compiled code. `None` compiles components each time.
+    pub cache: Option<PathBuf>,
+    /// Maximum duration of a definition call. It ends guests that hang, and never decides a
+    /// result.
+    pub definition_deadline: Duration,
+    /// Compiler of components that are not built in.
+    pub compiler: Compiler,
+    /// Maximum number of concurrent attempts, with those that wait for a package transaction.
+    pub attempts: usize,
+    /// True if the cache records validated bundles. A plan only reads these records.
+    pub writes_validation_cache: bool,
+}
+
+impl Default for EngineOptions {
+    fn default() -> Self {
+        Self {
+            builtins: Builtins::default(),
+            cache: None,
+            definition_deadline: Duration::from_secs(10),
+            compiler: Compiler::default(),
+            attempts: 1,
+            writes_validation_cache: false,
+        }
+    }
+}
+
+#[derive(Clone)]
+pub struct Engine {
+    pub(super) wasmtime: wasmtime::Engine,
+    builtins: Builtins,
+    pub(super) cache: Option<Arc<CodeCache>>,
+    pub(super) writes_validation_cache: bool,
+    pub(super) definition_deadline: Duration,
+    pub(super) compiler: Compiler,
+}
+
+impl Engine {
+    /// Starts the engine and its clock. Ignores a cache directory that other users can write to.
+    ///
+    /// # Errors
+    /// If wasmtime or the thread of the clock does not start.
+    pub fn new(options: EngineOptions) -> Result<Self, EngineError> {
+        let wasmtime = start(options.attempts).map_err(EngineError::Start)?;
+        clock::start_ticking(wasmtime.weak()).map_err(|error| EngineError::Start(error.into()))?;
+        let cache = options.cache.as_deref().and_then(|directory| CodeCache::open(directory, &wasmtime)).map(Arc::new);
+        let EngineOptions { builtins, definition_deadline, compiler, writes_validation_cache, .. } = options;
+        Ok(Self { wasmtime, builtins, cache, writes_validation_cache, definition_deadline, compiler })
+    }
+
+    pub fn builtins(&self) -> Builtins {
+        self.builtins
+    }
+
+    /// Returns true if instances use preallocated slots. Without enough address space they do not,
+    /// which is slower but has no other effect.
+    #[cfg(test)]
+    pub(crate) fn has_slots(&self) -> bool {
+        self.wasmtime.pooling_allocator_metrics().is_some()
+    }
+}
+
+/// Starts wasmtime with preallocated slots, and without them if there is not enough address space.
+/// Uses the fastest method of resetting slots that the kernel supports.
+fn start(attempts: usize) -> wasmtime::Result<wasmtime::Engine> {
+    let mut config = configuration();
+    if watch::apply(&mut config) {
+        return wasmtime::Engine::new(&config);
+    }
+    for put_back in [PutBack::ByHand, PutBack::BySystem] {
+        pool::apply(&mut config, attempts, put_back);
+        match (wasmtime::Engine::new(&config), put_back) {
+            (Ok(engine), _) => return Ok(engine),
+            (Err(error), PutBack::ByHand) => tracing::debug!(%error, "the faster reset of instance slots is unavailable"),
+            (Err(error), PutBack::BySystem) => {
+                tracing::warn!(%error, attempts, "cannot preallocate instance slots: the run is slower, with the same results");
+            }
+        }
+    }
+    wasmtime::Engine::new(&configuration())
+}
+
+/// Returns the configuration for definition and lifecycle calls. With it, definitions return the
+/// same bytes on every machine.
+pub(super) fn configuration() -> wasmtime::Config {
+    let mut config = wasmtime::Config::new();
+    config
+        .epoch_interruption(true)
+        .concurrency_support(false)
+        .cranelift_nan_canonicalization(true)
+        .wasm_relaxed_simd(false)
+        .wasm_memory64(false)
+        .max_wasm_stack(WASM_STACK_BYTES)
+        .async_stack_size(ASYNC_STACK_BYTES)
+        // Only for backtraces and profilers. They would be a sixth of the compiled code.
+        .generate_address_map(false)
+        .debug_symbols(false)
+        // Only for debuggers, but Windows requires it. In a static program, its registration takes quadratic time.
+        .native_unwind_info(cfg!(windows));
+    config
+}

@@ -1,0 +1,495 @@
+//! Evaluates expressions: on the controller from a manifest, and on the node from a catalog.
+//!
+//! The same evaluator does both. For a value that is not known yet, the [`Scope`] returns a
+//! deferred value. Everything computed from it becomes an expression again, with the known parts
+//! filled in. If the scope knows all values, nothing is deferred.
+//!
+//! Evaluating the remaining expression later gives the same value or error as evaluating the whole
+//! expression there. A part that may not be needed must therefore not fail early:
+//!
+//! - A branch with a deferred condition becomes `Kind::Fail` with its error.
+//! - A failed member of a list or object becomes `Data::Failed`. It is an error only where it is
+//!   used.
+//!
+//! Limits, cycles and unreadable files fail at once.
+
+mod calls;
+mod limits;
+mod loops;
+mod operators;
+mod selection;
+
+use std::sync::Arc;
+
+use host_access::text::{escape, truncate};
+use runtime_model::expression::{EachPart, Expression, Kind, SourceSpan};
+use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
+use runtime_model::node_query::NodeQuery;
+use runtime_model::secret::{SECRET_FUNCTION, SecretValue};
+use serde_json::Value as Json;
+
+pub use self::limits::Budget;
+use self::selection::{check_part, selected};
+pub use self::selection::{has_controller_secret, may_drop_secret, selects_file, selects_secret};
+use super::diagnostic::Diagnostic;
+use super::value::{Data, Marks, Taint, Value, ValueError, check_left_over};
+use super::{jinja, suggest};
+
+/// Maximum depth of evaluation, counted through expressions, locals, templates and exports
+/// together.
+pub const MAX_EVALUATION_DEPTH: u32 = 512;
+
+/// Reason why an expression has no value.
+#[derive(Debug, Clone)]
+pub enum Failure {
+    /// The expression is invalid for its values. `try` and `can` catch this.
+    Wrong(Box<Diagnostic>),
+    /// Evaluation cannot continue because of a limit, a cycle or a file.
+    Fatal(Box<Diagnostic>),
+    /// A value that it reads failed, and the error was reported there.
+    Reported,
+}
+
+impl Failure {
+    /// Creates an error that `try` catches.
+    pub fn wrong(span: &SourceSpan, summary: impl Into<String>) -> Self {
+        Self::Wrong(Box::new(Diagnostic::error(span, summary)))
+    }
+
+    /// Creates an error that `try` does not catch.
+    pub fn fatal(span: &SourceSpan, summary: impl Into<String>) -> Self {
+        Self::Fatal(Box::new(Diagnostic::error(span, summary)))
+    }
+
+    fn of_value(span: &SourceSpan, error: ValueError) -> Self {
+        match error {
+            ValueError::Number => Self::wrong(span, error.to_string()),
+            _ => Self::fatal(span, error.to_string()),
+        }
+    }
+
+    /// Applies `change` to the message.
+    #[must_use]
+    pub fn map(self, change: impl FnOnce(Diagnostic) -> Diagnostic) -> Self {
+        match self {
+            Self::Wrong(message) => Self::Wrong(Box::new(change(*message))),
+            Self::Fatal(message) => Self::Fatal(Box::new(change(*message))),
+            Self::Reported => Self::Reported,
+        }
+    }
+
+    fn hint(self, hint: impl Into<String>) -> Self {
+        self.map(|message| message.hint(hint.into()))
+    }
+}
+
+pub type Evaluated = Result<Value, Failure>;
+
+/// Values that expressions can read.
+pub trait Scope {
+    /// Returns the budget that all evaluation in this scope shares.
+    fn budget(&self) -> &Budget;
+
+    /// Returns `facts.PATH`.
+    ///
+    /// # Errors
+    /// If the fact does not exist.
+    fn fact(&self, path: &[String], span: &SourceSpan) -> Evaluated;
+
+    /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any answer of the node.
+    fn taint(&self, path: &[String]) -> Taint {
+        let _ = path;
+        Taint::None
+    }
+
+    /// Checks that a path with this taint may select the file.
+    ///
+    /// # Errors
+    /// If it may not.
+    fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), Failure> {
+        let _ = (path, taint, span);
+        Ok(())
+    }
+
+    /// Renders a Jinja template.
+    ///
+    /// # Errors
+    /// If the template exceeds a limit.
+    fn jinja(&self, request: &jinja::Request, span: &SourceSpan) -> Result<jinja::Rendered, Failure> {
+        let _ = request;
+        Err(Failure::wrong(span, "only the controller can read templates"))
+    }
+
+    /// Returns an attribute of another resource. `depth` is the current depth of evaluation.
+    ///
+    /// # Errors
+    /// If the attribute has no value.
+    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, depth: u32) -> Evaluated;
+
+    /// Returns `secret(NAME)`. Only the node knows its value, so the default implementation defers
+    /// it.
+    ///
+    /// # Errors
+    /// If the node cannot provide the secret.
+    fn secret(&self, name: &SecretName, span: &SourceSpan) -> Evaluated {
+        let name = Expression::new(Kind::Literal(Json::String(name.to_string())), span);
+        let kind = Kind::Call { name: SECRET_FUNCTION.to_owned(), arguments: vec![name], expand: false };
+        let deferred = Value::deferred(Expression::new(kind, span), Marks::sensitive_at(span));
+        deferred.map_err(|error| Failure::of_value(span, error))
+    }
+
+    /// Returns the answer to a question about the node. `None` defers it to the node.
+    ///
+    /// # Errors
+    /// If the node cannot be read.
+    fn query(&self, query: NodeQuery, subject: &str, span: &SourceSpan) -> Result<Option<Json>, Failure> {
+        let _ = (query, subject, span);
+        Ok(None)
+    }
+
+    /// Returns a value from the bundle's secrets layer.
+    ///
+    /// # Errors
+    /// If the slot has no value.
+    fn slot(&self, slot: &SecretSlot, span: &SourceSpan) -> Evaluated {
+        Err(Failure::wrong(span, format!("the sensitive value `{slot}` is not available here")))
+    }
+
+    /// Returns `var.NAME`. `depth` is the current depth of evaluation.
+    ///
+    /// # Errors
+    /// If the variable does not exist.
+    fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
+        let _ = depth;
+        Err(Failure::wrong(span, format!("the variable `{name}` is not available here")))
+    }
+
+    /// Returns `local.NAME`. `depth` is the current depth of evaluation.
+    ///
+    /// # Errors
+    /// If the local cannot be evaluated.
+    fn local(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
+        let _ = depth;
+        Err(Failure::wrong(span, format!("the local `{name}` is not available here")))
+    }
+
+    /// Returns the instances of a resource with `for_each`, by key. `depth` is the current depth
+    /// of evaluation.
+    ///
+    /// # Errors
+    /// If its `for_each` cannot be evaluated.
+    fn group(&self, group: &ResourceId, span: &SourceSpan, depth: u32) -> Evaluated {
+        let _ = depth;
+        Err(Failure::wrong(span, format!("the instances of `{group}` are not available here")))
+    }
+
+    /// Returns `each.key` or `each.value`. `depth` is the current depth of evaluation.
+    ///
+    /// # Errors
+    /// If it cannot be evaluated, or the resource has no `for_each`.
+    fn each(&self, part: EachPart, span: &SourceSpan, depth: u32) -> Evaluated {
+        let _ = (part, depth);
+        Err(Failure::wrong(span, "`each` is not available here"))
+    }
+
+    /// Returns the text of a file below the manifest's directory.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    fn file(&self, path: &str, span: &SourceSpan) -> Result<Arc<str>, Failure> {
+        let _ = path;
+        Err(Failure::wrong(span, "only the controller can read files"))
+    }
+
+    /// Returns the bytes of a file below the manifest's directory.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    fn file_bytes(&self, path: &str, span: &SourceSpan) -> Result<Vec<u8>, Failure> {
+        let _ = path;
+        Err(Failure::wrong(span, "only the controller can read files"))
+    }
+
+    /// Returns true if the file exists below the manifest's directory.
+    ///
+    /// # Errors
+    /// If the path is not allowed.
+    fn file_exists(&self, path: &str, span: &SourceSpan) -> Result<bool, Failure> {
+        let _ = path;
+        Err(Failure::wrong(span, "only the controller can read files"))
+    }
+
+    /// Returns the paths of all files beneath a directory in the manifest's directory, relative to it.
+    ///
+    /// # Errors
+    /// If the directory cannot be read.
+    fn files(&self, directory: &str, span: &SourceSpan) -> Result<Vec<String>, Failure> {
+        let _ = directory;
+        Err(Failure::wrong(span, "only the controller can read files"))
+    }
+
+    /// Returns a template file below the manifest's directory.
+    ///
+    /// # Errors
+    /// If the file cannot be read or is not a template.
+    fn template(&self, path: &str, span: &SourceSpan) -> Result<Arc<Expression>, Failure> {
+        let _ = path;
+        Err(Failure::wrong(span, "only the controller can read files"))
+    }
+
+    /// Returns a template from a string.
+    ///
+    /// # Errors
+    /// If the text is not a template.
+    fn template_string(&self, text: &str, is_sensitive: bool, span: &SourceSpan) -> Result<Arc<Expression>, Failure> {
+        let _ = (text, is_sensitive);
+        Err(Failure::wrong(span, "only the controller can read templates"))
+    }
+}
+
+/// Evaluates an expression. `depth` is the depth of the surrounding evaluation, 0 at the top.
+///
+/// The value can have members that failed: see [`Value::failures`].
+///
+/// # Errors
+/// The first error.
+pub fn evaluate(expression: &Expression, scope: &dyn Scope, depth: u32) -> Evaluated {
+    Evaluator { scope, bound: Vec::new(), in_template: false, in_try: false, depth, binders: 0 }.value(expression)
+}
+
+/// Returns the value if none of its members failed.
+///
+/// # Errors
+/// The error of the first failed member.
+pub fn whole(value: Value) -> Evaluated {
+    match value.failures().first() {
+        Some(error) => Err(Failure::Wrong(Box::new((*error).clone()))),
+        None => Ok(value),
+    }
+}
+
+struct Evaluator<'s> {
+    scope: &'s dyn Scope,
+    /// Names bound by `for` expressions and templates, innermost last.
+    bound: Vec<(String, Value)>,
+    in_template: bool,
+    /// True in an argument of `try` or `can`, which catch a missing file.
+    in_try: bool,
+    depth: u32,
+    /// Number of deferred loops around this point. It is part of their variable names, so that an
+    /// inner loop does not shadow an outer one.
+    binders: u32,
+}
+
+impl Evaluator<'_> {
+    fn value(&mut self, expression: &Expression) -> Evaluated {
+        if self.depth >= MAX_EVALUATION_DEPTH {
+            return Err(Failure::fatal(&expression.span, format!("evaluation exceeds {MAX_EVALUATION_DEPTH} levels")));
+        }
+        self.spend(1, &expression.span)?;
+        self.depth += 1;
+        let value = self.kind(&expression.kind, &expression.span);
+        self.depth -= 1;
+        match value {
+            Ok(value) if matches!(value.data(), Data::Failed(_)) => whole(value),
+            value => value,
+        }
+    }
+
+    /// Evaluates a member of a list or object. A failure is stored in the member, and is an error
+    /// only where the member is used.
+    fn member(&mut self, expression: &Expression) -> Evaluated {
+        match self.value(expression) {
+            Err(Failure::Wrong(message)) => Ok(Value::failed(*message)),
+            value => value,
+        }
+    }
+
+    fn kind(&mut self, kind: &Kind, span: &SourceSpan) -> Evaluated {
+        match kind {
+            Kind::Literal(json) => self.literal(json, span),
+            Kind::Template(parts) => self.template(parts, span),
+            Kind::Variable(name) => self.scope.variable(name, span, self.depth),
+            Kind::Local(name) => self.scope.local(name, span, self.depth),
+            Kind::Fact(path) => self.scope.fact(path, span),
+            Kind::Export { resource, attribute } => self.export(resource, attribute, span),
+            Kind::Address(resource) => Ok(Value::resource(resource)),
+            Kind::Group(group) => self.scope.group(group, span, self.depth),
+            Kind::Each(part) => self.scope.each(*part, span, self.depth),
+            Kind::Iterator(name) => self.iterator(name, span),
+            Kind::Get { of, name } => self.get(of, name, span),
+            Kind::Index { of, key } => self.index(of, key, span),
+            Kind::Splat { of, name, each } => self.splat(of, name, each, span),
+            Kind::Call { name, arguments, expand } => self.call(name, arguments, *expand, span),
+            Kind::If { condition, then, otherwise } => self.choice(condition, then, otherwise, span),
+            Kind::Not(of) => self.not(of, span),
+            Kind::Negate(of) => self.negate(of, span),
+            Kind::Binary { operator, left, right } => self.binary(*operator, left, right, span),
+            Kind::List(items) => self.list(items, span),
+            Kind::Object(members) => self.object(members, span),
+            Kind::For(each) => self.each(each, span),
+            Kind::Hidden(value) => self.hidden(value, span),
+            Kind::Secret(slot) => self.slot(slot, span),
+            Kind::Fail(message) => Err(Failure::wrong(span, message.as_str())),
+            Kind::Hole => Err(Failure::Reported),
+        }
+    }
+
+    fn spend(&self, steps: u64, span: &SourceSpan) -> Result<(), Failure> {
+        self.scope.budget().spend(steps).map_err(|limit| Failure::fatal(span, limit))
+    }
+
+    /// Checks a new value, and charges its size to the budget.
+    fn made(&self, value: Result<Value, ValueError>, span: &SourceSpan) -> Evaluated {
+        let value = value.map_err(|error| Failure::of_value(span, error))?;
+        self.spend(value.weight() / 64, span)?;
+        Ok(value)
+    }
+
+    /// Checks the size of the parts of a deferred expression before they are copied into it.
+    fn check_parts<'v>(&self, parts: impl IntoIterator<Item = &'v Value>, span: &SourceSpan) -> Result<(), Failure> {
+        let weight = parts.into_iter().map(Value::weight).fold(0, u64::saturating_add);
+        check_left_over(weight).map_err(|error| Failure::of_value(span, error))
+    }
+
+    /// Returns a value that the node computes by an expression of `kind`.
+    fn deferred(&self, kind: Kind, span: &SourceSpan, marks: Marks) -> Evaluated {
+        self.made(Value::deferred(Expression::new(kind, span), marks), span)
+    }
+
+    /// Evaluates a part that may not be needed. An error becomes part of the returned expression.
+    fn speculate(&mut self, expression: &Expression, marks: &mut Marks) -> Result<Expression, Failure> {
+        match self.value(expression) {
+            Ok(value) => {
+                marks.join(&value.marks());
+                Ok(value.to_expression(&expression.span))
+            }
+            Err(Failure::Wrong(message)) => {
+                let span = message.span.as_ref().unwrap_or(&expression.span);
+                Ok(Expression::new(Kind::Fail(message.summary.clone()), span))
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    fn literal(&mut self, json: &Json, span: &SourceSpan) -> Evaluated {
+        self.made(Value::from_json(json), span)
+    }
+
+    fn hidden(&mut self, value: &SecretValue, span: &SourceSpan) -> Evaluated {
+        Ok(self.literal(&value.json(), span)?.marked(&Marks::sensitive()))
+    }
+
+    fn slot(&mut self, slot: &SecretSlot, span: &SourceSpan) -> Evaluated {
+        Ok(self.scope.slot(slot, span)?.marked(&Marks::sensitive()))
+    }
+
+    fn export(&mut self, resource: &ResourceId, attribute: &str, span: &SourceSpan) -> Evaluated {
+        let value = self.scope.export(resource, attribute, span, self.depth)?;
+        Ok(value.marked(&Marks::resource(resource)))
+    }
+
+    fn iterator(&mut self, name: &str, span: &SourceSpan) -> Evaluated {
+        if let Some((_, value)) = self.bound.iter().rev().find(|(bound, _)| bound == name) {
+            return Ok(value.clone());
+        }
+        let failure = Failure::wrong(span, format!("unknown name `{name}`"));
+        if !self.in_template {
+            return Err(failure);
+        }
+        let names = self.bound.iter().map(|(bound, _)| bound.as_str());
+        let hint = suggest::one_of(name, names).unwrap_or_else(|| "this template receives no variables".to_owned());
+        Err(failure.map(|message| message.label("not passed to this template").hint(hint)))
+    }
+
+    fn get(&mut self, of: &Expression, name: &str, span: &SourceSpan) -> Evaluated {
+        let of = self.value(of)?;
+        match of.data() {
+            Data::Object(members) => match members.get(name) {
+                Some(member) => Ok(member.clone().marked(of.own_marks())),
+                None => Err(self.no_member(&of, name, span)),
+            },
+            Data::Resource(resource) => Ok(self.export(resource, name, span)?.marked(of.own_marks())),
+            Data::Deferred(_) => {
+                check_part(&of, self.scope.taint(&[]), span)?;
+                let kind = Kind::Get { of: Box::new(of.to_expression(span)), name: name.to_owned() };
+                self.deferred(kind, span, of.marks())
+            }
+            _ => Err(Failure::wrong(span, format!("cannot read `{name}`: {} has no members", of.type_name()))),
+        }
+    }
+
+    fn index(&mut self, written: &Expression, key: &Expression, span: &SourceSpan) -> Evaluated {
+        let (of, at) = (self.value(written)?, self.value(key)?);
+        let mut marks = of.own_marks().clone();
+        marks.join(&at.marks());
+        if of.own_marks().taint() == Taint::None {
+            marks.join(&Marks::picked(at.marks().taint()));
+        }
+        match of.data() {
+            Data::List(_) => check_part(&of, of.own_marks().taint(), span)?,
+            Data::Deferred(_) => check_part(&of, self.scope.taint(&[]), span)?,
+            _ => {}
+        }
+        let found = match (of.data(), at.data()) {
+            (Data::Deferred(_), _) | (_, Data::Deferred(_)) => {
+                marks.join(&of.marks());
+                let kind = Kind::Index { of: Box::new(of.to_expression(span)), key: Box::new(at.to_expression(&key.span)) };
+                selected(of, at.marks().taint(), span)?;
+                return self.deferred(kind, span, marks);
+            }
+            (Data::List(items), Data::Number(number)) => {
+                let position = (number.fract() == 0.0 && *number >= 0.0).then_some(*number as usize);
+                position.and_then(|position| items.get(position)).ok_or("the list has no element at this index")
+            }
+            (Data::Object(members), Data::Text(key)) => members.get(key.as_ref()).ok_or("the object has no member with this key"),
+            (Data::List(_), _) => Err("the index of a list must be a number"),
+            (Data::Object(_), _) => Err("the key of an object must be a string"),
+            _ => return Err(Failure::wrong(span, format!("cannot use an index on {}", of.type_name()))),
+        };
+        match (found, of.data()) {
+            (Ok(value), _) => Ok(selected(value.clone().marked(of.own_marks()), at.marks().taint(), span)?.marked(&marks)),
+            (Err(_), Data::Object(members)) if let Kind::Group(group) = &written.kind => {
+                Err(no_instance(group, members.keys(), &at, &key.span))
+            }
+            (Err(_), Data::Object(_))
+                if let Data::Text(name) = at.data()
+                    && !at.marks().is_sensitive() =>
+            {
+                Err(self.no_member(&of, name, &key.span))
+            }
+            (Err(message), _) => Err(Failure::wrong(&key.span, message)),
+        }
+    }
+
+    /// Returns the error for a missing member. Suggests a similar key, unless the keys are sensitive or nobody sees the error.
+    fn no_member(&self, object: &Value, name: &str, span: &SourceSpan) -> Failure {
+        /// Steps that the comparison with one key costs.
+        const STEPS: u64 = 16;
+        let failure = Failure::wrong(span, format!("the object has no member `{}`", escape(&truncate(name, 200))));
+        if self.in_try || object.own_marks().is_sensitive() {
+            return failure;
+        }
+        let members = object.ordered_members();
+        if let Err(limit) = self.spend(STEPS * members.len() as u64, span) {
+            return limit;
+        }
+        failure.map(|message| message.hint(suggest::did_you_mean(name, members.iter().map(|(key, _)| key.as_str()))))
+    }
+
+    fn list(&mut self, items: &[Expression], span: &SourceSpan) -> Evaluated {
+        let items = items.iter().map(|item| self.member(item)).collect::<Result<_, _>>()?;
+        self.made(Value::list(items), span)
+    }
+}
+
+/// Returns the error for a key without an instance. Suggests similar keys only if the requested
+/// key is not sensitive.
+fn no_instance<'k>(group: &ResourceId, keys: impl Iterator<Item = &'k String> + Clone, at: &Value, span: &SourceSpan) -> Failure {
+    let wanted = match at.data() {
+        Data::Text(key) if !at.marks().is_sensitive() => key,
+        _ => "",
+    };
+    let failure = Failure::wrong(span, format!("`{group}` has no instance with this key"));
+    failure.hint(suggest::one_of(wanted, keys.map(String::as_str)).unwrap_or_else(|| "`for_each` is empty".to_owned()))
+}

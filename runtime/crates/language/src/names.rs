@@ -1,0 +1,147 @@
+//! Names that a manifest declares, for resolving references.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hcl_edit::expr as hcl;
+use runtime_model::expression::SourceSpan;
+use runtime_model::ids::ResourceId;
+use serde_json::{Map, Value as Json};
+
+use super::diagnostic::Diagnostic;
+use super::references::resource_step;
+use super::suggest;
+
+/// Reserved first words of references. They cannot be names of resource types.
+pub const RESERVED: [&str; 12] =
+    ["var", "local", "facts", "path", "self", "each", "hosts", "count", "data", "module", "output", "role"];
+
+/// Members of `host`: the entry of the file of hosts for which a manifest is compiled.
+pub const HOST_MEMBERS: [&str; 4] = ["address", "labels", "name", "variables"];
+
+/// Returns the name of the variable with the value of `host.MEMBER`. No identifier contains a dot.
+pub fn host_member(member: &str) -> String {
+    format!("host.{member}")
+}
+
+/// Returns the name of the local with the value of an output. No identifier contains a dot.
+pub fn output(name: &str) -> String {
+    format!("output.{name}")
+}
+
+/// Returns the name of the local with the value of a role's variable.
+pub fn parameter(name: &str) -> String {
+    format!("var.{name}")
+}
+
+/// Returns the name that a local of a role has in the manifest that uses the role.
+pub fn local_of(role: &ResourceId, name: &str) -> String {
+    format!("{}/{name}", role.name)
+}
+
+/// Splits the name of a role's local into the role and its own name. Reverses [`local_of`].
+pub fn split_local(name: &str) -> Option<(ResourceId, &str)> {
+    let (role, own) = name.rsplit_once('/')?;
+    Some((ResourceId::of_role(role).ok()?, own))
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Names {
+    /// Names of `variable` blocks.
+    pub variables: BTreeSet<String>,
+    /// Members of `locals` blocks.
+    pub locals: BTreeSet<String>,
+    /// Names of `resource` blocks, by type.
+    pub resources: BTreeMap<String, BTreeSet<String>>,
+    /// Names of `role` blocks.
+    pub roles: BTreeSet<String>,
+    /// Resources and roles with `for_each`.
+    pub groups: BTreeSet<ResourceId>,
+    /// Types and names of `resource` blocks with an invalid header. That error is already
+    /// reported, so references to them cause no further errors.
+    pub refused: BTreeSet<(String, String)>,
+    /// Entries of the file of hosts, for `hosts["NAME"]`.
+    pub hosts: Map<String, Json>,
+    /// True for a role from git. It can read neither `host` nor `hosts`.
+    pub is_from_git: bool,
+}
+
+impl Names {
+    /// Returns true if the resource is declared.
+    pub fn has_resource(&self, id: &ResourceId) -> bool {
+        if id.is_role() {
+            return self.roles.contains(id.name.as_str());
+        }
+        self.resources.get(id.type_name.as_str()).is_some_and(|names| names.contains(id.name.as_str()))
+    }
+
+    /// Returns true if the expression begins with the address of a resource with an invalid
+    /// header.
+    pub fn is_refused(&self, expression: &hcl::Expression) -> bool {
+        let hcl::Expression::Traversal(traversal) = expression else { return false };
+        let hcl::Expression::Variable(type_name) = &traversal.expr else { return false };
+        let name = traversal.operators.first().and_then(resource_step);
+        name.is_some_and(|name| self.refused.contains(&(type_name.as_str().to_owned(), name.to_owned())))
+    }
+
+    /// Returns the error for a `var.NAME` that does not exist.
+    pub fn unknown_variable(&self, span: &SourceSpan, name: &str) -> Diagnostic {
+        let names = || self.variables.iter().map(String::as_str);
+        Diagnostic::error(span, format!("unknown variable `{name}`"))
+            .label("not declared in this manifest")
+            .hint(suggest::one_of(name, names()).or_else(|| Some(format!("declare it: `variable \"{name}\" {{}}`"))))
+    }
+
+    /// Returns the error for a `local.NAME` that does not exist.
+    pub fn unknown_local(&self, span: &SourceSpan, name: &str) -> Diagnostic {
+        let names = || self.locals.iter().map(String::as_str);
+        Diagnostic::error(span, format!("unknown local `{name}`"))
+            .label("not defined in a `locals` block")
+            .hint(suggest::one_of(name, names()))
+    }
+
+    /// Returns the error for a `hosts["NAME"]` that does not exist.
+    pub fn unknown_host(&self, span: &SourceSpan, name: &str) -> Diagnostic {
+        let hint = suggest::one_of(name, self.hosts.keys().map(String::as_str));
+        Diagnostic::error(span, format!("unknown host `{name}`"))
+            .label("not in the file of hosts")
+            .hint(hint.or_else(|| Some("describe it in `hosts.hcl`, beside the manifest".to_owned())))
+    }
+
+    /// Returns the error for a resource that does not exist.
+    pub fn unknown_resource(&self, span: &SourceSpan, id: &ResourceId) -> Diagnostic {
+        let message = Diagnostic::error(span, format!("unknown resource `{id}`")).label("not declared in this manifest");
+        let Some(names) = self.resources.get(id.type_name.as_str()) else {
+            let types = self.resources.keys().map(String::as_str);
+            return message.hint(suggest::did_you_mean(id.type_name.as_str(), types));
+        };
+        message.hint(suggest::one_of(id.name.as_str(), names.iter().map(String::as_str)))
+    }
+
+    /// Returns the error for a `role.NAME` that does not exist.
+    pub fn unknown_role(&self, span: &SourceSpan, name: &str) -> Diagnostic {
+        Diagnostic::error(span, format!("unknown role `{name}`"))
+            .label("not declared in this manifest")
+            .hint(suggest::one_of(name, self.roles.iter().map(String::as_str)))
+    }
+
+    /// Returns the error for an unknown first word. `bound` are the names bound by `for`
+    /// expressions.
+    pub fn unknown_root(&self, span: &SourceSpan, name: &str, bound: &[String]) -> Diagnostic {
+        let message = Diagnostic::error(span, format!("unknown name `{name}`"));
+        if name == "each" {
+            let hint = "use `each.key` and `each.value` only in a resource with `for_each`";
+            return message.label("not available here").hint(hint.to_owned());
+        }
+        if self.variables.contains(name) {
+            return message.hint(format!("write `var.{name}` to read the variable"));
+        }
+        if self.locals.contains(name) {
+            return message.hint(format!("write `local.{name}` to read the local"));
+        }
+        let roots = ["var", "local", "facts"];
+        let candidates = bound.iter().map(String::as_str).chain(roots).chain(self.resources.keys().map(String::as_str));
+        message
+            .label("neither a name in a `for` nor the type of a declared resource")
+            .hint(suggest::did_you_mean(name, candidates).or_else(|| Some("write strings in double quotes".to_owned())))
+    }
+}

@@ -1,0 +1,298 @@
+//! References: `var.x`, `local.x`, `facts.a.b`, `TYPE.NAME.ATTRIBUTE` and names bound by `for`,
+//! with the steps after them.
+
+use hcl_edit::expr::{self as hcl, TraversalOperator};
+use hcl_edit::{Decorated, Span};
+use runtime_model::expression::{EachPart, Expression, Kind, SourceSpan};
+use runtime_model::ids::ResourceId;
+use serde_json::{Value as Json, json};
+
+use super::diagnostic::Diagnostic;
+use super::lower::{Lowering, MAX_STEPS};
+use super::names::{HOST_MEMBERS, Names, host_member, local_of, output as output_name};
+use super::number;
+
+/// Name of the element in a splat. No identifier can have this name.
+const ELEMENT: &str = "*";
+
+type Steps<'t> = &'t [Decorated<TraversalOperator>];
+
+impl Lowering<'_> {
+    /// Converts a reference: a first word or another expression, and the steps after it.
+    pub(super) fn reference(&mut self, root: &hcl::Expression, steps: Steps<'_>, span: &SourceSpan) -> Expression {
+        if steps.len() > MAX_STEPS {
+            let error = Diagnostic::error(span, format!("the reference has more than {MAX_STEPS} parts"));
+            return Expression { kind: self.fail(error), span: span.clone() };
+        }
+        let hcl::Expression::Variable(name) = root else {
+            let base = self.expression(root);
+            return self.steps(base, steps);
+        };
+        let name_span = self.span(name.span());
+        match self.root_name(name.as_str(), &name_span, steps, span) {
+            Ok((kind, taken)) => {
+                let end = taken.checked_sub(1).and_then(|last| steps[last].value().span());
+                let base = Expression { kind, span: self.extended(root, end) };
+                self.steps(base, &steps[taken..])
+            }
+            Err(error) => Expression { kind: self.fail(*error), span: span.clone() },
+        }
+    }
+
+    /// Resolves a first word. Returns its expression and the number of steps that belong to it.
+    fn root_name(
+        &mut self,
+        name: &str,
+        at: &SourceSpan,
+        steps: Steps<'_>,
+        whole: &SourceSpan,
+    ) -> Result<(Kind, usize), Box<Diagnostic>> {
+        let Some(names) = self.names else { return Ok((Kind::Iterator(name.to_owned()), 0)) };
+        if self.bound.iter().any(|bound| bound == name) {
+            return Ok((Kind::Iterator(name.to_owned()), 0));
+        }
+        let member = steps.first().and_then(attribute_step);
+        // `host` is also a resource type. A declared resource takes precedence.
+        let is_host = name == "host"
+            && !names.resources.get(name).is_some_and(|declared| member.is_none_or(|member| declared.contains(member)))
+            && (member.is_some_and(|member| HOST_MEMBERS.contains(&member)) || !names.resources.contains_key(name));
+        match (name, member) {
+            _ if names.is_from_git && (is_host || name == "hosts") => {
+                let error = Diagnostic::error(at, format!("a role from git cannot read `{name}`"));
+                Err(Box::new(error.hint("declare a variable, and set it in the `role` block".to_owned())))
+            }
+            (_, Some(member)) if is_host && HOST_MEMBERS.contains(&member) => Ok((Kind::Variable(host_member(member)), 1)),
+            _ if is_host && steps.len() < 2 => {
+                let error = Diagnostic::error(whole, "`host` has the members `name`, `address`, `labels` and `variables`");
+                Err(Box::new(error.hint("write `host.name`".to_owned())))
+            }
+            ("var", Some(member)) if names.variables.contains(member) => Ok((Kind::Variable(member.to_owned()), 1)),
+            ("var", Some(member)) => Err(Box::new(names.unknown_variable(whole, member))),
+            ("local", Some(member)) if names.locals.contains(member) => Ok((Kind::Local(member.to_owned()), 1)),
+            ("local", Some(member)) => Err(Box::new(names.unknown_local(whole, member))),
+            ("var" | "local" | "facts", None) => {
+                let error = Diagnostic::error(whole, format!("`{name}` alone is not a value"));
+                Err(Box::new(error.hint(format!("write `{name}.NAME`"))))
+            }
+            ("each", member) if self.each => each(member, whole).map(|part| (Kind::Each(part), 1)),
+            ("each", _) => Err(Box::new(names.unknown_root(at, name, &self.bound))),
+            // Paths are relative to the manifest or role that contains them.
+            ("path", Some("module")) => Ok((Kind::Literal(Json::String(".".to_owned())), 1)),
+            ("facts", _) => {
+                let path: Vec<String> = steps.iter().map_while(attribute_step).map(str::to_owned).collect();
+                let taken = path.len();
+                Ok((Kind::Fact(path), taken))
+            }
+            ("hosts", _) => match steps.first().and_then(resource_step) {
+                Some(host) => match names.hosts.get(host) {
+                    Some(entry) => Ok((Kind::Literal(entry.clone()), 1)),
+                    None => Err(Box::new(names.unknown_host(whole, host))),
+                },
+                None => Ok((Kind::Literal(names.hosts.clone().into()), 0)),
+            },
+            ("role", _) => role(names, steps, whole),
+            _ if names.resources.contains_key(name) || steps.len() >= 2 => self.export(name, steps, at, whole),
+            _ => Err(Box::new(names.unknown_root(at, name, &self.bound))),
+        }
+    }
+
+    fn export(
+        &mut self,
+        name: &str,
+        steps: Steps<'_>,
+        at: &SourceSpan,
+        whole: &SourceSpan,
+    ) -> Result<(Kind, usize), Box<Diagnostic>> {
+        let Some(names) = self.names else { return Err(Box::new(Diagnostic::error(at, "resources are not available here"))) };
+        let parsed = steps.first().and_then(resource_step).and_then(|step| address(name, step));
+        let known = names.resources.contains_key(name);
+        let Some(id) = parsed.filter(|id| known || names.has_resource(id)) else {
+            if known {
+                let error = Diagnostic::error(whole, format!("`{name}` alone is not a value"));
+                return Err(Box::new(error.hint(format!("write `{name}.NAME.ATTRIBUTE`"))));
+            }
+            return Err(Box::new(names.unknown_root(at, name, &self.bound)));
+        };
+        if !names.has_resource(&id) {
+            return Err(Box::new(names.unknown_resource(whole, &id)));
+        }
+        if names.groups.contains(&id) {
+            return group(id, steps.get(1), whole);
+        }
+        if let Some(TraversalOperator::Index(_)) = steps.get(1).map(Decorated::value) {
+            let error = Diagnostic::error(whole, format!("`{id}` has no instances, because it has no `for_each`"));
+            return Err(Box::new(error.hint(format!("write `{id}.ATTRIBUTE`, without a key"))));
+        }
+        let Some(attribute) = steps.get(1).and_then(attribute_step) else {
+            let error = Diagnostic::error(whole, format!("the resource `{id}` is not a value"));
+            return Err(Box::new(error.hint(super::lower::address_hint(&id))));
+        };
+        if self.here.as_ref() == Some(&id) {
+            let error = Diagnostic::error(whole, format!("`{id}` reads its own attribute `{attribute}`"));
+            return Err(Box::new(error.hint("define the value as a local, and use the local in both attributes".to_owned())));
+        }
+        Ok((Kind::Export { resource: id, attribute: attribute.to_owned() }, 2))
+    }
+
+    /// Returns the address in a traversal that names a declared resource and reads no attribute.
+    pub(super) fn bare_address(&self, traversal: &hcl::Traversal) -> Option<ResourceId> {
+        let hcl::Expression::Variable(type_name) = &traversal.expr else { return None };
+        if type_name.as_str() == "role" {
+            let names = self.names.filter(|_| self.roles)?;
+            let role = role_address(traversal)?;
+            return names
+                .roles
+                .contains(role.split_key().map_or_else(|| role.clone(), |(role, _)| role).name.as_str())
+                .then_some(role);
+        }
+        let [step] = traversal.operators.as_slice() else { return None };
+        let id = address(type_name.as_str(), resource_step(step)?)?;
+        let is_bound = self.bound.iter().any(|bound| bound == type_name.as_str());
+        self.names.filter(|names| !is_bound && names.has_resource(&id) && !names.groups.contains(&id)).map(|_| id)
+    }
+
+    /// Applies the steps to `base`.
+    fn steps(&mut self, mut base: Expression, steps: Steps<'_>) -> Expression {
+        for (index, step) in steps.iter().enumerate() {
+            let span = base.span.clone();
+            let kind = match step.value() {
+                TraversalOperator::GetAttr(name) => Kind::Get { of: Box::new(base), name: name.as_str().to_owned() },
+                TraversalOperator::Index(key) => Kind::Index { of: Box::new(base), key: self.boxed(key) },
+                TraversalOperator::LegacyIndex(position) => self.legacy_index(base, *position.value()),
+                TraversalOperator::FullSplat(_) => return self.splat(base, &steps[index + 1..]),
+                TraversalOperator::AttrSplat(_) => {
+                    let attributes = steps[index + 1..].iter().take_while(|step| attribute_step(step).is_some()).count();
+                    let end = index + 1 + attributes;
+                    let splat = self.splat(base, &steps[index + 1..end]);
+                    return self.steps(splat, &steps[end..]);
+                }
+            };
+            base = Expression { kind, span };
+        }
+        base
+    }
+
+    fn splat(&mut self, base: Expression, each: Steps<'_>) -> Expression {
+        let span = base.span.clone();
+        let element = Expression::new(Kind::Iterator(ELEMENT.to_owned()), &span);
+        let each = Box::new(self.steps(element, each));
+        Expression { kind: Kind::Splat { of: Box::new(base), name: ELEMENT.to_owned(), each }, span }
+    }
+
+    fn legacy_index(&mut self, base: Expression, position: u64) -> Kind {
+        let span = base.span.clone();
+        let key = if position <= number::MAX_WHOLE { json!(position) } else { Json::Null };
+        Kind::Index { of: Box::new(base), key: Box::new(Expression::new(Kind::Literal(key), &span)) }
+    }
+
+    /// Returns the span from the start of `root` to `end`.
+    fn extended(&self, root: &hcl::Expression, end: Option<std::ops::Range<usize>>) -> SourceSpan {
+        let start = root.span().unwrap_or(0..0);
+        let end = end.map_or(start.end, |end| end.end.max(start.end));
+        self.source.span(start.start..end)
+    }
+}
+
+/// Resolves `role.NAME.OUTPUT`. Returns its expression and the number of steps that belong to it.
+fn role(names: &Names, steps: Steps<'_>, whole: &SourceSpan) -> Result<(Kind, usize), Box<Diagnostic>> {
+    let Some(name) = steps.first().and_then(attribute_step) else {
+        let error = Diagnostic::error(whole, "`role` alone is not a value");
+        return Err(Box::new(error.hint("write `role.NAME.OUTPUT`".to_owned())));
+    };
+    let id = ResourceId::of_role(name).ok().filter(|_| names.roles.contains(name));
+    let Some(id) = id else { return Err(Box::new(names.unknown_role(whole, name))) };
+    let next = steps.get(1);
+    if !names.groups.contains(&id) {
+        return match next.and_then(attribute_step) {
+            Some(output) => Ok((Kind::Local(local_of(&id, &output_name(output))), 2)),
+            None => {
+                let error = Diagnostic::error(whole, format!("the role `{id}` is not a value"));
+                let hint = format!("write `{id}.OUTPUT` to read an output, or `meta {{ require = [{id}] }}` to order resources");
+                Err(Box::new(error.hint(hint)))
+            }
+        };
+    }
+    let key =
+        next.and_then(
+            |step| if let TraversalOperator::Index(hcl::Expression::String(key)) = step.value() { Some(key) } else { None },
+        );
+    let instance = key.and_then(|key| id.instance(key.as_str()).ok());
+    match (instance, steps.get(2).and_then(attribute_step)) {
+        (Some(instance), Some(output)) => Ok((Kind::Local(local_of(&instance, &output_name(output))), 3)),
+        _ => {
+            let all = Kind::Local(local_of(&id, &output_name("")));
+            let is_splat = |step: &Decorated<TraversalOperator>| {
+                matches!(step.value(), TraversalOperator::FullSplat(_) | TraversalOperator::AttrSplat(_))
+            };
+            let kind = match next.is_some_and(is_splat) {
+                true => Kind::Call { name: "values".to_owned(), arguments: vec![Expression::new(all, whole)], expand: false },
+                false => all,
+            };
+            Ok((kind, 1))
+        }
+    }
+}
+
+/// Returns the address in `role.NAME` or `role.NAME["KEY"]`.
+pub fn role_address(traversal: &hcl::Traversal) -> Option<ResourceId> {
+    let (name, key) = traversal.operators.split_first()?;
+    let role = ResourceId::of_role(attribute_step(name)?).ok()?;
+    match key {
+        [] => Some(role),
+        [key] if let TraversalOperator::Index(hcl::Expression::String(key)) = key.value() => role.instance(key.as_str()).ok(),
+        _ => None,
+    }
+}
+
+/// Returns the part of `each` that `member` names.
+fn each(member: Option<&str>, whole: &SourceSpan) -> Result<EachPart, Box<Diagnostic>> {
+    let summary = match member {
+        Some("key") => return Ok(EachPart::Key),
+        Some("value") => return Ok(EachPart::Value),
+        Some(other) => format!("`each` has no attribute `{other}`"),
+        None => "`each` alone is not a value".to_owned(),
+    };
+    Err(Box::new(Diagnostic::error(whole, summary).hint("write `each.key` or `each.value`".to_owned())))
+}
+
+/// Resolves a reference to a resource with `for_each`. Returns its expression and the number of
+/// steps that belong to it. `[*]` reads all instances.
+fn group(
+    id: ResourceId,
+    next: Option<&Decorated<TraversalOperator>>,
+    whole: &SourceSpan,
+) -> Result<(Kind, usize), Box<Diagnostic>> {
+    match next.map(Decorated::value) {
+        Some(TraversalOperator::GetAttr(name)) => {
+            let name = name.as_str();
+            let error = Diagnostic::error(whole, format!("`{id}` has `for_each`, so `{name}` needs the key of an instance"));
+            let all = format!("`{id}[*].{name}` for all instances");
+            Err(Box::new(error.hint(format!("write `{id}[\"KEY\"].{name}`, or {all}"))))
+        }
+        Some(TraversalOperator::FullSplat(_) | TraversalOperator::AttrSplat(_)) => {
+            let group = Expression::new(Kind::Group(id), whole);
+            Ok((Kind::Call { name: "values".to_owned(), arguments: vec![group], expand: false }, 1))
+        }
+        _ => Ok((Kind::Group(id), 1)),
+    }
+}
+
+fn address(type_name: &str, name: &str) -> Option<ResourceId> {
+    Some(ResourceId { type_name: type_name.parse().ok()?, name: name.parse().ok()? })
+}
+
+fn attribute_step(step: &Decorated<TraversalOperator>) -> Option<&str> {
+    match step.value() {
+        TraversalOperator::GetAttr(name) => Some(name.as_str()),
+        _ => None,
+    }
+}
+
+/// Returns the name of a resource, from `.motd` or `["a.b"]`.
+pub(super) fn resource_step(step: &Decorated<TraversalOperator>) -> Option<&str> {
+    match step.value() {
+        TraversalOperator::GetAttr(name) => Some(name.as_str()),
+        TraversalOperator::Index(hcl::Expression::String(name)) => Some(name.value()),
+        _ => None,
+    }
+}

@@ -1,0 +1,298 @@
+//! Replaces sensitive values with slots before a module sees them (I7).
+//!
+//! [`conceal`] splits a known value into JSON for a module and sensitive values by slot.
+//! [`reveal`] puts the sensitive values back into the module's answer. Other code stores and
+//! transports them.
+
+use std::collections::BTreeMap;
+
+use runtime_model::attribute_path::AttributePath;
+use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::ids::{NameError, ResourceId, SecretSlot, slot_text};
+use runtime_model::secret;
+use runtime_model::secret::{ReservedKey, SECRET_FUNCTION, SecretReads, Secrets};
+use serde_json::{Map, Value as Json};
+
+use super::value::{Data, Marks, Value, ValueError};
+
+/// Sensitive values by slot.
+pub type SlotValues = BTreeMap<SecretSlot, Value>;
+
+/// Path of a value in a catalog: an attribute of a resource, or a part of one.
+#[derive(Debug, Clone)]
+pub struct SlotPath(String);
+
+impl SlotPath {
+    /// Returns the path of an attribute of a resource or of its child block, such as
+    /// `file.motd/content` or `site.www/vhost/0/page`.
+    pub fn attribute(resource: &ResourceId, path: &AttributePath) -> Self {
+        let own = Self(resource.slot_path());
+        let part = match &path.block {
+            None => own,
+            Some((block, span)) => own.member(block).member(&span.to_string()),
+        };
+        path.name.as_deref().map_or(part.clone(), |name| part.member(name))
+    }
+
+    /// Returns the path of a member. Characters that a slot cannot contain become `:` and two hex
+    /// digits for each byte.
+    #[must_use]
+    pub fn member(&self, name: &str) -> Self {
+        Self(format!("{}/{}", self.0, slot_text(name)))
+    }
+
+    /// Returns the path of a part of the expression that the node evaluates there. `number` starts
+    /// at 0.
+    #[must_use]
+    pub fn part(&self, number: usize) -> Self {
+        Self(format!("{}#{number}", self.0))
+    }
+
+    /// Returns the slot for this path.
+    ///
+    /// # Errors
+    /// If the name is too long.
+    pub fn slot(&self) -> Result<SecretSlot, NameError> {
+        self.0.parse()
+    }
+}
+
+/// Returns `value` as a module can see it, or `None` if a part of it is not known. Adds the
+/// sensitive parts to the given slots.
+///
+/// `sensitive` makes the whole value sensitive, regardless of its marks. A sensitive null stays
+/// null.
+///
+/// # Errors
+/// If the name of a slot is too long.
+pub fn conceal(value: &Value, sensitive: bool, path: &SlotPath, told: &mut SlotValues) -> Result<Option<Json>, NameError> {
+    if !value.is_known() {
+        return Ok(None);
+    }
+    if !sensitive && !value.marks().is_sensitive() {
+        return Ok(value.json());
+    }
+    match value.data() {
+        Data::Null => Ok(Some(Json::Null)),
+        _ if sensitive || value.own_marks().is_sensitive() => {
+            let slot = path.slot()?;
+            let json = secret::placeholder(&slot);
+            told.insert(slot, value.clone().marked(&Marks::sensitive()));
+            Ok(Some(json))
+        }
+        Data::List(items) => {
+            let items = items.iter().enumerate().map(|(at, item)| conceal(item, false, &path.member(&at.to_string()), told));
+            Ok(items.collect::<Result<Option<Vec<_>>, _>>()?.map(Json::Array))
+        }
+        Data::Object(members) => {
+            let mut concealed = Map::new();
+            for (name, member) in members.iter() {
+                let Some(json) = conceal(member, false, &path.member(name), told)? else { return Ok(None) };
+                concealed.insert(name.clone(), json);
+            }
+            Ok(Some(Json::Object(concealed)))
+        }
+        _ => Ok(value.json()),
+    }
+}
+
+/// Returns an expression that gives `value` on the node, with the same sensitive parts.
+/// `sensitive` makes the whole value sensitive.
+///
+/// A mark can come from something that is no longer in the expression, such as a condition. The
+/// expression therefore repeats it.
+pub fn travelling(value: &Value, sensitive: bool, span: &SourceSpan) -> Expression {
+    let sensitive = sensitive || value.own_marks().is_sensitive();
+    match value.data() {
+        _ if value.is_known() => value.residual_within(span, sensitive),
+        _ if sensitive => marked(value.residual_within(span, true), span),
+        Data::List(items) => {
+            let items = items.iter().map(|item| travelling(item, false, span)).collect();
+            Expression::new(Kind::List(items), span)
+        }
+        Data::Object(members) => {
+            let key = |name: &String| Expression::new(Kind::Literal(Json::String(name.clone())), span);
+            let members = members.iter().map(|(name, member)| (key(name), travelling(member, false, span)));
+            Expression::new(Kind::Object(members.collect()), span)
+        }
+        _ => value.residual_within(span, false),
+    }
+}
+
+/// Returns the value of an expression from [`travelling`] with a slot for each sensitive part. `None` if another part is
+/// known only on the node. Claims can follow from such a value, because they depend on no secret.
+pub fn outline(expression: &Expression) -> Option<Json> {
+    let sensitive = || Some(serde_json::json!({ secret::SECRET_KEY: "sensitive" }));
+    match &expression.kind {
+        Kind::Literal(json) => Some(json.clone()),
+        Kind::Hidden(_) | Kind::Secret(_) => sensitive(),
+        Kind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => sensitive(),
+        Kind::List(items) => items.iter().map(outline).collect(),
+        Kind::Object(members) => {
+            let member = |(name, value): &(Expression, Expression)| Some((outline(name)?.as_str()?.to_owned(), outline(value)?));
+            members.iter().map(member).collect::<Option<Map<_, _>>>().map(Json::Object)
+        }
+        _ => None,
+    }
+}
+
+fn marked(expression: Expression, span: &SourceSpan) -> Expression {
+    match &expression.kind {
+        Kind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => expression,
+        _ => {
+            let kind = Kind::Call { name: "sensitive".to_owned(), arguments: vec![expression], expand: false };
+            Expression::new(kind, span)
+        }
+    }
+}
+
+/// Replaces each known sensitive value in `expression` with a slot, and adds the value to
+/// `secrets`.
+///
+/// # Errors
+/// If the name of a slot is too long.
+pub fn extract(expression: Expression, path: &SlotPath, secrets: &mut Secrets) -> Result<Expression, NameError> {
+    let (mut number, mut failed) = (0, None);
+    let extracted = expression.map_leaves(&mut |leaf| match leaf {
+        Kind::Hidden(value) => match path.part(number).slot() {
+            Ok(slot) => {
+                number += 1;
+                secrets.insert(slot.clone(), value);
+                Kind::Secret(slot)
+            }
+            Err(error) => {
+                failed = Some(error);
+                Kind::Hidden(value)
+            }
+        },
+        leaf => leaf,
+    });
+    failed.map_or(Ok(extracted), Err)
+}
+
+/// Returns true if an expression contains a sensitive value or reads a secret.
+pub fn holds_secret(expression: &Expression) -> bool {
+    let mut reads = SecretReads::default();
+    reads.add(expression);
+    let mut hidden = false;
+    expression.walk(&mut |part| hidden |= matches!(part.kind, Kind::Hidden(_)));
+    hidden || !reads.is_empty()
+}
+
+/// Reason why an answer of a module is not a valid value. Quotes no value.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RevealError {
+    /// The module did not receive this slot.
+    #[error("the module uses the slot `{0}`, which it did not receive")]
+    NotTold(SecretSlot),
+    /// Invalid use of the reserved key.
+    #[error(transparent)]
+    Reserved(#[from] ReservedKey),
+    /// The value exceeds a limit.
+    #[error(transparent)]
+    Value(#[from] ValueError),
+}
+
+/// Converts an answer of a module to a value. Replaces the slots that it received with their
+/// sensitive values.
+pub fn reveal(json: &Json, told: &SlotValues) -> Result<Value, RevealError> {
+    if let Some(slot) = secret::slot_of(json)? {
+        return told.get(&slot).cloned().ok_or(RevealError::NotTold(slot));
+    }
+    match json {
+        Json::Array(items) => Ok(Value::list(items.iter().map(|item| reveal(item, told)).collect::<Result<_, _>>()?)?),
+        Json::Object(members) => {
+            let members = members.iter().map(|(name, member)| Ok((name.clone(), reveal(member, told)?)));
+            Ok(Value::object(members.collect::<Result<_, RevealError>>()?)?)
+        }
+        scalar => Ok(Value::from_json(scalar)?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn text(text: &str) -> Value {
+        Value::text(text).unwrap()
+    }
+
+    fn hidden(value: Value) -> Value {
+        value.marked(&Marks::sensitive())
+    }
+
+    fn path() -> SlotPath {
+        SlotPath::attribute(&"file.motd".parse().unwrap(), &"content".parse().unwrap())
+    }
+
+    fn object(members: &[(&str, Value)]) -> Value {
+        Value::object(members.iter().map(|(name, value)| ((*name).to_owned(), value.clone())).collect()).unwrap()
+    }
+
+    #[test]
+    fn sensitive_parts_become_slots() {
+        let value = object(&[
+            ("plain", text("p")),
+            ("a key", hidden(text("hunter2"))),
+            ("null", hidden(Value::null())),
+            ("list", Value::list(vec![text("q"), hidden(object(&[("in", text("hunter3"))]))]).unwrap()),
+        ]);
+        let mut told = SlotValues::new();
+        let json = conceal(&value, false, &path(), &mut told).unwrap().unwrap();
+        let expected = json!({
+            "plain": "p", "a key": {"$secret": "file.motd/content/a:20key"}, "null": null,
+            "list": ["q", {"$secret": "file.motd/content/list/1"}],
+        });
+        assert_eq!(json, expected);
+        assert_eq!(reveal(&json, &told).unwrap().json(), value.json());
+        assert!(reveal(&json, &told).unwrap().marks().is_sensitive());
+        let json = conceal(&text("p"), true, &path(), &mut told).unwrap().unwrap();
+        assert_eq!(json, json!({"$secret": "file.motd/content"}), "a sensitive attribute hides whatever is given");
+        assert_eq!(conceal(&Value::null(), true, &path(), &mut told).unwrap(), Some(Json::Null));
+    }
+
+    #[test]
+    fn module_cannot_use_unknown_slots() {
+        let error = reveal(&json!(["x", {"$secret": "file.other/content"}]), &SlotValues::new()).unwrap_err();
+        assert_eq!(error, RevealError::NotTold("file.other/content".parse().unwrap()));
+        assert!(matches!(reveal(&json!({"$secret": 1}), &SlotValues::new()), Err(RevealError::Reserved(_))));
+    }
+
+    #[test]
+    fn deferred_values_keep_sensitive_marks() {
+        let span = SourceSpan { file: "site.hcl".into(), line: 1, column: 1, length: 1 };
+        let fact = Expression::new(Kind::Fact(vec!["hostname".into()]), &span);
+        let deferred = |marks| Value::deferred(fact.clone(), marks).unwrap();
+        let value = Value::list(vec![deferred(Marks::sensitive()), hidden(text("hunter2")), deferred(Marks::default())]).unwrap();
+        let mut secrets = Secrets::new();
+        let expression = extract(travelling(&value, false, &span), &path(), &mut secrets).unwrap();
+        let expected = json!([
+            "list",
+            "site.hcl:1:1+1",
+            ["call", "1:1+1", "sensitive", ["fact", "1:1+1", "hostname"]],
+            ["secret", "1:1+1", "file.motd/content#0"],
+            ["fact", "1:1+1", "hostname"],
+        ]);
+        assert_eq!(serde_json::to_value(&expression).unwrap(), expected);
+        assert_eq!(secrets[&"file.motd/content#0".parse().unwrap()].json(), json!("hunter2"));
+        let whole = extract(travelling(&value, true, &span), &path(), &mut secrets).unwrap();
+        assert!(matches!(&whole.kind, Kind::Call { name, .. } if name == "sensitive"));
+        let within = hidden(Value::list(vec![text("hunter3"), deferred(Marks::default())]).unwrap());
+        let whole = extract(travelling(&within, false, &span), &path(), &mut secrets).unwrap();
+        assert!(!serde_json::to_string(&whole).unwrap().contains("hunter3"), "what holds it makes it sensitive");
+    }
+
+    #[test]
+    fn block_slot_contains_block_index() {
+        let path = SlotPath::attribute(&"site.www".parse().unwrap(), &"vhost[1].page".parse().unwrap());
+        assert_eq!(path.slot().unwrap().as_str(), "site.www/vhost/1/page");
+    }
+
+    #[test]
+    fn overlong_slot_name_is_refused() {
+        let value = object(&[("k".repeat(600).as_str(), hidden(text("hunter2")))]);
+        assert!(conceal(&value, false, &path(), &mut SlotValues::new()).is_err());
+    }
+}

@@ -1,0 +1,279 @@
+//! Templates in quotes, in heredocs and in files.
+//!
+//! A template is first converted to a flat list of pieces. Strip markers (`~`) and the indentation
+//! of `<<-` heredocs need this, because they work across directives. As in Terraform, both work on
+//! lines: a marker strips to the end of its line, and blank lines do not affect the indentation.
+//! Unlike in Terraform, indentation is removed first, so a line after `~}` loses it too.
+//!
+//! Literal text of heredocs and files comes from the source, because the parser can lose text when
+//! it removes indentation.
+
+use hcl_edit::Span;
+use hcl_edit::parser::parse_expr;
+use hcl_edit::template::{Directive, Element, ForDirective, HeredocTemplate, IfDirective, Strip, Template};
+use runtime_model::expression::{Expression, For, ForForm, Kind, SourceSpan};
+use serde_json::json;
+
+use super::diagnostic::Diagnostic;
+use super::lower::Lowering;
+
+/// One piece of a template. Directives and expressions can strip the text before and after them.
+enum Piece {
+    Text(String, SourceSpan),
+    Value(Expression, Strip),
+    If(Expression, Strip),
+    Else(Strip),
+    EndIf(Strip),
+    For { key: Option<String>, value: String, of: Expression, strip: Strip },
+    EndFor(Strip),
+}
+
+impl Piece {
+    fn strip(&self) -> Strip {
+        match self {
+            Self::Text(..) => Strip::None,
+            Self::Value(_, strip) | Self::If(_, strip) | Self::Else(strip) | Self::EndIf(strip) => *strip,
+            Self::For { strip, .. } | Self::EndFor(strip) => *strip,
+        }
+    }
+}
+
+/// Source of literal text.
+#[derive(Clone, Copy)]
+enum Text {
+    /// In quotes: the text that the parser unescaped.
+    Quoted,
+    /// In a directive in quotes: the source, because the parser leaves its escapes as they are.
+    InQuotedDirective,
+    /// In heredocs and files: the lines of the source.
+    Lines,
+}
+
+impl Lowering<'_> {
+    /// Converts a template in quotes.
+    pub(super) fn string_template(&mut self, template: &Template, span: &SourceSpan) -> Expression {
+        let mut pieces = Vec::new();
+        self.lay_out(template, Text::Quoted, span, &mut pieces);
+        strip(&mut pieces);
+        build(pieces, span)
+    }
+
+    /// Converts a heredoc. `<<-` removes the indentation that its lines share.
+    pub(super) fn heredoc(&mut self, heredoc: &HeredocTemplate, span: &SourceSpan) -> Expression {
+        let mut pieces = Vec::new();
+        self.lay_out(&heredoc.template, Text::Lines, span, &mut pieces);
+        let start = heredoc.span().map_or(0, |range| range.start);
+        if self.source.text().get(start..).is_some_and(|text| text.starts_with("<<-")) {
+            dedent(&mut pieces);
+        }
+        strip(&mut pieces);
+        build(pieces, span)
+    }
+
+    /// Converts a template file to one expression. Its free names are iterators.
+    pub fn template_file(&mut self, template: &Template) -> Expression {
+        let span = self.span(None);
+        let mut pieces = Vec::new();
+        self.lay_out(template, Text::Lines, &span, &mut pieces);
+        strip(&mut pieces);
+        let whole = build(pieces, &span);
+        self.check_depth(whole)
+    }
+
+    fn lay_out(&mut self, template: &Template, text: Text, span: &SourceSpan, pieces: &mut Vec<Piece>) {
+        let nested = if matches!(text, Text::Lines) { text } else { Text::InQuotedDirective };
+        for element in template.iter() {
+            match element {
+                Element::Literal(literal) => match (text, literal.span()) {
+                    (Text::Lines, Some(range)) => self.lines(range, pieces),
+                    (Text::InQuotedDirective, Some(range)) => self.unescape(range, pieces),
+                    (_, range) => {
+                        let span = range.map_or_else(|| span.clone(), |range| self.source.span(range));
+                        pieces.push(Piece::Text(literal.value().clone(), span));
+                    }
+                },
+                Element::Interpolation(inner) => pieces.push(Piece::Value(self.expression(&inner.expr), inner.strip)),
+                Element::Directive(directive) => match directive.as_ref() {
+                    Directive::If(directive) => self.lay_out_if(directive, nested, span, pieces),
+                    Directive::For(directive) => self.lay_out_for(directive, nested, span, pieces),
+                },
+            }
+        }
+    }
+
+    fn lines(&self, range: std::ops::Range<usize>, pieces: &mut Vec<Piece>) {
+        let mut start = range.start;
+        for line in self.source.text()[range].split_inclusive('\n') {
+            let span = self.source.span(start..start + line.len());
+            start += line.len();
+            pieces.push(Piece::Text(line.replace("$${", "${").replace("%%{", "%{"), span));
+        }
+    }
+
+    fn unescape(&mut self, range: std::ops::Range<usize>, pieces: &mut Vec<Piece>) {
+        let span = self.source.span(range.clone());
+        let mut quoted = String::from('"');
+        let mut characters = self.source.text()[range].chars();
+        while let Some(c) = characters.next() {
+            match c {
+                '\\' => quoted.extend([c].into_iter().chain(characters.next())),
+                // The parser accepts these two in a directive.
+                '"' => quoted += "\\\"",
+                '\n' => quoted += "\\n",
+                _ => quoted.push(c),
+            }
+        }
+        match parse_expr(&(quoted + "\"")) {
+            Ok(hcl_edit::expr::Expression::String(text)) => pieces.push(Piece::Text(text.value().clone(), span)),
+            _ => self
+                .errors
+                .push(Diagnostic::error(&span, "invalid escape in a string").hint("write a backslash as `\\\\`".to_owned())),
+        }
+    }
+
+    fn lay_out_if(&mut self, directive: &IfDirective, text: Text, span: &SourceSpan, pieces: &mut Vec<Piece>) {
+        let condition = self.expression(&directive.if_expr.cond_expr);
+        pieces.push(Piece::If(condition, directive.if_expr.strip));
+        self.lay_out(&directive.if_expr.template, text, span, pieces);
+        if let Some(otherwise) = &directive.else_expr {
+            pieces.push(Piece::Else(otherwise.strip));
+            self.lay_out(&otherwise.template, text, span, pieces);
+        }
+        pieces.push(Piece::EndIf(directive.endif_expr.strip));
+    }
+
+    fn lay_out_for(&mut self, directive: &ForDirective, text: Text, span: &SourceSpan, pieces: &mut Vec<Piece>) {
+        let intro = &directive.for_expr;
+        let of = self.expression(&intro.collection_expr);
+        let value = intro.value_var.as_str().to_owned();
+        let key = intro.key_var.as_ref().map(|key| key.as_str().to_owned());
+        let value_span = self.span(intro.value_var.span());
+        let depth = self.bind(key.as_deref(), &value, &value_span);
+        pieces.push(Piece::For { key, value, of, strip: intro.strip });
+        self.lay_out(&intro.template, text, span, pieces);
+        self.bound.truncate(depth);
+        pieces.push(Piece::EndFor(directive.endfor_expr.strip));
+    }
+}
+
+/// Applies strip markers to the text pieces next to them.
+fn strip(pieces: &mut [Piece]) {
+    for index in 0..pieces.len() {
+        let marker = pieces[index].strip();
+        if marker.strip_start()
+            && let Some(Piece::Text(text, _)) = index.checked_sub(1).map(|before| &mut pieces[before])
+        {
+            text.truncate(text.trim_end().len());
+        }
+        if marker.strip_end()
+            && let Some(Piece::Text(text, _)) = pieces.get_mut(index + 1)
+        {
+            *text = text.trim_start().to_owned();
+        }
+    }
+}
+
+/// Removes the whitespace that all lines begin with. Ignores blank lines and leaves them
+/// unchanged.
+fn dedent(pieces: &mut [Piece]) {
+    let mut shared = usize::MAX;
+    let mut starts = Vec::new();
+    let mut at_start = true;
+    for (index, piece) in pieces.iter().enumerate() {
+        let Piece::Text(text, _) = piece else {
+            if at_start {
+                shared = 0;
+            }
+            at_start = false;
+            continue;
+        };
+        let blank = text.trim().is_empty() && text.ends_with('\n');
+        if at_start && !blank {
+            shared = shared.min(text.chars().take_while(|c| c.is_whitespace()).count());
+            starts.push(index);
+        }
+        at_start = text.ends_with('\n');
+    }
+    for index in starts {
+        if let Piece::Text(text, _) = &mut pieces[index] {
+            *text = text.chars().skip(shared).collect();
+        }
+    }
+}
+
+/// A directive that is still open.
+enum Open {
+    If { condition: Expression, then: Option<Vec<Expression>> },
+    For { key: Option<String>, value: String, of: Expression },
+}
+
+/// Converts the pieces to an expression. The parser guarantees that directives are balanced.
+fn build(pieces: Vec<Piece>, span: &SourceSpan) -> Expression {
+    let mut parts: Vec<Expression> = Vec::new();
+    let mut open: Vec<(Open, Vec<Expression>)> = Vec::new();
+    let single = matches!(pieces.as_slice(), [Piece::Value(..)]);
+    for piece in pieces {
+        match piece {
+            Piece::Text(text, span) => push_text(&mut parts, text, &span),
+            Piece::Value(value, _) => parts.push(value),
+            Piece::If(condition, _) => open.push((Open::If { condition, then: None }, std::mem::take(&mut parts))),
+            Piece::For { key, value, of, .. } => open.push((Open::For { key, value, of }, std::mem::take(&mut parts))),
+            Piece::Else(_) => {
+                if let Some((Open::If { then, .. }, _)) = open.last_mut() {
+                    *then = Some(std::mem::take(&mut parts));
+                }
+            }
+            Piece::EndIf(_) | Piece::EndFor(_) => {
+                if let Some((directive, before)) = open.pop() {
+                    let inner = std::mem::replace(&mut parts, before);
+                    parts.push(close(directive, inner));
+                }
+            }
+        }
+    }
+    // A template that is a single interpolation has the value of that interpolation, of any type.
+    match (single, parts.pop()) {
+        (true, Some(value)) => value,
+        (_, last) => {
+            parts.extend(last);
+            text_of(parts, span)
+        }
+    }
+}
+
+fn push_text(parts: &mut Vec<Expression>, text: String, span: &SourceSpan) {
+    if let Some(Expression { kind: Kind::Literal(serde_json::Value::String(before)), .. }) = parts.last_mut() {
+        before.push_str(&text);
+    } else if !text.is_empty() {
+        parts.push(Expression::new(Kind::Literal(json!(text)), span));
+    }
+}
+
+fn close(directive: Open, inner: Vec<Expression>) -> Expression {
+    match directive {
+        Open::If { condition, then } => {
+            let span = condition.span.clone();
+            let (then, otherwise) = match then {
+                Some(then) => (then, inner),
+                None => (inner, Vec::new()),
+            };
+            let (then, otherwise) = (Box::new(text_of(then, &span)), Box::new(text_of(otherwise, &span)));
+            Expression { kind: Kind::If { condition: Box::new(condition), then, otherwise }, span }
+        }
+        Open::For { key, value, of } => {
+            let span = of.span.clone();
+            let body = text_of(inner, &span);
+            Expression { kind: Kind::For(Box::new(For { key, value, of, condition: None, form: ForForm::Text, body })), span }
+        }
+    }
+}
+
+/// Returns one expression that joins the parts to a text.
+fn text_of(mut parts: Vec<Expression>, span: &SourceSpan) -> Expression {
+    let literal = |part: &Expression| matches!(&part.kind, Kind::Literal(serde_json::Value::String(_)));
+    if parts.len() == 1 && literal(&parts[0]) {
+        return parts.remove(0);
+    }
+    let kind = if parts.is_empty() { Kind::Literal(json!("")) } else { Kind::Template(parts) };
+    Expression::new(kind, span)
+}

@@ -1,0 +1,96 @@
+//! Patterns for string attributes. The host checks them, so they also work for sensitive values,
+//! which a module never receives.
+use std::fmt;
+
+use host_access::text::escape;
+use regex::{Regex, RegexBuilder};
+use serde::{Deserialize, Serialize};
+
+use super::attribute_type::TypeError;
+
+/// Maximum length of a pattern, in bytes.
+const MAX_PATTERN: usize = 512;
+
+/// Maximum size of a compiled pattern, in bytes. Patterns come from untrusted modules.
+const MAX_COMPILED: usize = 64 << 10;
+
+/// Maximum length of a form's description, in bytes.
+const MAX_NAME: usize = 120;
+
+/// Pattern that a string must match, with its description.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TextForm {
+    /// Regular expression for the whole text.
+    pub pattern: String,
+    /// Description for messages, for example "a hash as crypt(5) has them".
+    pub is: String,
+}
+
+impl TextForm {
+    /// Returns true if the whole `text` matches the pattern.
+    pub fn matches(&self, text: &str) -> bool {
+        self.regex().is_ok_and(|regex| regex.is_match(text))
+    }
+
+    /// Returns the pattern with anchors at both ends.
+    pub fn anchored(&self) -> String {
+        format!("^(?:{})$", self.pattern)
+    }
+
+    pub(super) fn check(&self) -> Result<(), TypeError> {
+        let refuse = |reason: &str| Err(TypeError { reason: reason.to_owned() });
+        if self.pattern.len() > MAX_PATTERN {
+            return refuse(&format!("the pattern of a text exceeds the limit of {MAX_PATTERN} bytes"));
+        }
+        if self.is.is_empty() || self.is.len() > MAX_NAME || escape(&self.is) != self.is {
+            return refuse(&format!("the description of a text must have 1 to {MAX_NAME} bytes without control characters"));
+        }
+        // The parser's own message quotes the pattern over several lines.
+        self.regex().map(drop).or_else(|_| refuse("the pattern of a text is not a valid regular expression, or is too large"))
+    }
+
+    fn regex(&self) -> Result<Regex, regex::Error> {
+        RegexBuilder::new(&self.anchored()).size_limit(MAX_COMPILED).build()
+    }
+}
+
+impl fmt::Display for TextForm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.is)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn form(pattern: &str, is: &str) -> TextForm {
+        TextForm { pattern: pattern.into(), is: is.into() }
+    }
+
+    #[test]
+    fn pattern_must_match_whole_text() {
+        let either = form("a+|b", "letters");
+        assert!(either.matches("aa") && either.matches("b"));
+        for other in ["", "ab", "xa", "ax", "b\n"] {
+            assert!(!either.matches(other), "{other:?}");
+        }
+    }
+
+    #[test]
+    fn check_rejects_invalid_forms() {
+        form("[a-z]+", "a word").check().unwrap();
+        let bad = [
+            form("(", "a word"),
+            form("[a-z]{1,60}{1,60}{1,60}", "a word"),
+            form(&"a".repeat(MAX_PATTERN + 1), "a word"),
+            form("a", ""),
+            form("a", "a\u{1b}[31m"),
+            form("a", &"a".repeat(MAX_NAME + 1)),
+        ];
+        for bad in bad {
+            assert!(bad.check().is_err(), "{bad:?}");
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! SHA-256 digests, typed by content: a component's digest cannot be used as an asset's.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::str::FromStr;
+
+use host_access::text::truncate;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use sha2::{Digest as _, Sha256};
+
+/// Error for text that is not `sha256:` and 64 lower-case hex digits.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{}` is not a digest: it must be `sha256:` and 64 lower-case hex digits", found.escape_debug())]
+pub struct DigestError {
+    /// The given text, cut to 80 characters.
+    pub found: String,
+}
+
+/// SHA-256 digest of a `K`. Its text form is `sha256:` and 64 lower-case hex digits.
+pub struct Digest<K> {
+    bytes: [u8; 32],
+    kind: PhantomData<fn() -> K>,
+}
+
+/// Type parameter for digests of components.
+pub enum Component {}
+
+/// Type parameter for digests of assets.
+pub enum Asset {}
+
+/// Type parameter for digests of bundles.
+pub enum Bundle {}
+
+/// Type parameter for digests of catalogs.
+pub enum Catalog {}
+
+/// Digest of a component's bytes.
+pub type ComponentDigest = Digest<Component>;
+
+/// Digest of an asset's bytes.
+pub type AssetDigest = Digest<Asset>;
+
+/// Digest of a bundle's OCI manifest, which names everything else in the bundle.
+pub type BundleDigest = Digest<Bundle>;
+
+/// Digest of a catalog's canonical JSON.
+pub type CatalogDigest = Digest<Catalog>;
+
+impl<K> Digest<K> {
+    /// Computes the digest of `content`.
+    pub fn of(content: &[u8]) -> Self {
+        Self::from_bytes(Sha256::digest(content).into())
+    }
+
+    pub const fn from_bytes(bytes: [u8; 32]) -> Self {
+        Self { bytes, kind: PhantomData }
+    }
+
+    pub const fn bytes(&self) -> &[u8; 32] {
+        &self.bytes
+    }
+
+    /// Returns the 64 hex digits, without `sha256:`.
+    pub fn hex(&self) -> String {
+        hex::encode(self.bytes)
+    }
+
+    /// Returns the first 12 hex digits, for display.
+    pub fn short(&self) -> String {
+        self.hex()[..12].to_owned()
+    }
+
+    /// Parses 64 lower-case hex digits, without `sha256:`.
+    ///
+    /// # Errors
+    /// If `text` is anything else.
+    pub fn from_hex(text: &str) -> Result<Self, DigestError> {
+        let error = || DigestError { found: truncate(text, 80) };
+        if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            return Err(error());
+        }
+        let mut bytes = [0; 32];
+        hex::decode_to_slice(text, &mut bytes).map_err(|_| error())?;
+        Ok(Self::from_bytes(bytes))
+    }
+}
+
+impl<K> FromStr for Digest<K> {
+    type Err = DigestError;
+
+    fn from_str(text: &str) -> Result<Self, DigestError> {
+        let hex = text.strip_prefix("sha256:").ok_or_else(|| DigestError { found: truncate(text, 80) })?;
+        Self::from_hex(hex).map_err(|_| DigestError { found: truncate(text, 80) })
+    }
+}
+
+impl<K> fmt::Display for Digest<K> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "sha256:{}", self.hex())
+    }
+}
+
+impl<K> fmt::Debug for Digest<K> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl<K> Clone for Digest<K> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<K> Copy for Digest<K> {}
+
+impl<K> PartialEq for Digest<K> {
+    fn eq(&self, other: &Self) -> bool {
+        self.bytes == other.bytes
+    }
+}
+
+impl<K> Eq for Digest<K> {}
+
+impl<K> PartialOrd for Digest<K> {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl<K> Ord for Digest<K> {
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        self.bytes.cmp(&other.bytes)
+    }
+}
+
+impl<K> std::hash::Hash for Digest<K> {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        self.bytes.hash(state);
+    }
+}
+
+impl<K> Serialize for Digest<K> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de, K> Deserialize<'de> for Digest<K> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn digest_text_round_trips() {
+        let digest = AssetDigest::of(b"hello");
+        assert_eq!(digest.to_string().parse::<AssetDigest>().unwrap(), digest);
+        for bad in ["", "sha256:", "SHA256:00", &digest.hex(), &digest.to_string().to_uppercase(), "sha256:zz"] {
+            assert!(bad.parse::<AssetDigest>().is_err(), "{bad}");
+        }
+    }
+}

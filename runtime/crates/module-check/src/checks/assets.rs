@@ -1,0 +1,142 @@
+//! Rules about the assets that a declaration requests.
+use std::collections::BTreeSet;
+
+use host_access::text::escape;
+use runtime_engine::{AssetRequest, AssetSource};
+use runtime_model::asset::AssetRef;
+use runtime_model::attribute_path::AttributePath;
+use runtime_model::description::Description;
+use serde_json::Value as Json;
+
+use crate::probe::Probe;
+use crate::rule::Rule;
+use crate::sample::Sample;
+use crate::subject::{Subject, asset_for, words};
+use crate::values::NO_NAME;
+
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+    let mut asked = false;
+    for subject in subjects {
+        asked |= !subject.compiled.assets.is_empty();
+        subject.compiled.assets.iter().for_each(|request| named(probe, &subject.sample, request));
+        listed(probe, subject);
+        unknown_slot(probe, subject);
+        sensitive(probe, subject);
+    }
+    if !asked {
+        let reason = "no declaration requests an asset";
+        probe.ledger.not_applicable(Rule::AssetsNamed, reason);
+    }
+}
+
+/// Checks that a request names attributes of `describe`, and has a checksum if it is a URL.
+fn named(probe: &Probe<'_>, sample: &Sample, request: &AssetRequest) {
+    probe.ledger.tried(Rule::AssetsNamed);
+    let slot = escape(&request.slot);
+    let described = |path: &str| path.parse().is_ok_and(|path: AttributePath| is_described(probe.description(), &path));
+    if !described(&request.attribute) {
+        let what = format!("errors about the asset `{slot}` refer to `{}`, which is not an attribute", request.attribute);
+        probe.fail(Rule::AssetsNamed, Some(sample), what);
+    }
+    match &request.source {
+        AssetSource::Parameter(name) if !described(name) => {
+            probe.fail(
+                Rule::AssetsNamed,
+                Some(sample),
+                format!("the content of the asset `{slot}` comes from `{}`, which is not an attribute", escape(name)),
+            );
+        }
+        AssetSource::Url(_) if request.checksum.is_none() => {
+            probe.fail(Rule::AssetsNamed, Some(sample), format!("the asset `{slot}` comes from a URL and has no checksum"));
+        }
+        _ => {}
+    }
+}
+
+/// Returns true if the path leads to an attribute or to a whole block.
+fn is_described(description: &Description, path: &AttributePath) -> bool {
+    let block = path.block.as_ref().map(|(name, _)| name.as_str());
+    let is_block = block.is_none_or(|name| description.block(name).is_some());
+    is_block && path.name.as_ref().is_none_or(|name| description.attributes_of(block).iter().any(|a| a.name == *name))
+}
+
+/// Checks that `validate` lists exactly the assets that were requested and assigned.
+fn listed(probe: &Probe<'_>, subject: &Subject) {
+    let Some(validated) = &subject.validated else { return };
+    if !subject.compiled.assets.is_empty() {
+        probe.ledger.tried(Rule::AssignSlots);
+    }
+    let asked: BTreeSet<AssetRef> = subject.compiled.assets.iter().map(|request| asset_for(&request.slot)).collect();
+    let listed: BTreeSet<AssetRef> = validated.semantics.assets.iter().cloned().collect();
+    if asked != listed {
+        let what = "`validate` lists other assets than `compile` requested";
+        probe.fail(Rule::AssignSlots, Some(&subject.sample), what);
+    }
+}
+
+fn unknown_slot(probe: &Probe<'_>, subject: &Subject) {
+    let Some(answer) = probe.assign(&subject.sample, &subject.compiled.desired, NO_NAME, &asset_for(NO_NAME)) else { return };
+    probe.ledger.tried(Rule::AssignSlots);
+    if answer.is_ok() {
+        probe.fail(Rule::AssignSlots, Some(&subject.sample), "`assign-asset` accepts a slot that `compile` did not request");
+    }
+}
+
+/// Checks assets with sensitive content. Content from an attribute's value can be sensitive, and
+/// the name of the asset is then that of a secret slot.
+fn sensitive(probe: &Probe<'_>, subject: &Subject) {
+    let mut desired = subject.compiled.desired.clone();
+    let (mut assigned, mut names) = (BTreeSet::new(), Vec::new());
+    for (index, request) in subject.compiled.assets.iter().enumerate() {
+        let secret = format!("{}/{}#{index}", subject.sample.name, request.attribute);
+        let asset = match (&request.source, secret.parse()) {
+            (AssetSource::Parameter(_) | AssetSource::Inline(_), Ok(secret)) => AssetRef::Secret(secret),
+            _ => asset_for(&request.slot),
+        };
+        match probe.assign(&subject.sample, &desired, &request.slot, &asset) {
+            Some(Ok(next)) => desired = next,
+            Some(Err(refusal)) => {
+                let what = format!("the slot `{}` rejects a sensitive asset: {}", escape(&request.slot), words(&refusal));
+                return probe.fail(Rule::AssignSlots, Some(&subject.sample), what);
+            }
+            None => return,
+        }
+        names.push((asset.to_string(), asset_for(&request.slot).to_string()));
+        assigned.insert(asset);
+    }
+    // The host compares the state with placeholders to the final state in the same way.
+    if let Some(plain) = &subject.desired
+        && renamed(&desired, &names) != *plain
+    {
+        probe.fail(Rule::AssignSlots, Some(&subject.sample), "`assign-asset` changes more than the name of the asset");
+    }
+    if subject.validated.is_none() || assigned.iter().all(|asset| asset.digest().is_some()) {
+        return;
+    }
+    match probe.validate(&subject.sample, &desired) {
+        Some(Ok(validated)) if validated.semantics.assets.iter().cloned().collect::<BTreeSet<_>>() == assigned => {}
+        Some(Ok(_)) => {
+            probe.fail(Rule::AssignSlots, Some(&subject.sample), "`validate` does not list a sensitive asset by its slot")
+        }
+        Some(Err(refusal)) => {
+            let what = format!("`validate` rejects a state with a sensitive asset: {}", words(&refusal));
+            probe.fail(Rule::AssignSlots, Some(&subject.sample), what);
+        }
+        None => {}
+    }
+}
+
+/// Returns a state with its assets renamed.
+fn renamed(state: &Json, names: &[(String, String)]) -> Json {
+    match state {
+        Json::String(text) => {
+            let other = names.iter().find(|(name, _)| name == text).map_or(text, |(_, other)| other);
+            Json::from(other.as_str())
+        }
+        Json::Array(list) => list.iter().map(|member| renamed(member, names)).collect(),
+        Json::Object(map) => {
+            map.iter().map(|(key, value)| (key.clone(), renamed(value, names))).collect::<serde_json::Map<_, _>>().into()
+        }
+        other => other.clone(),
+    }
+}

@@ -1,0 +1,106 @@
+//! Rules about attributes that are omitted, set to their default, or deferred to the node.
+
+use runtime_model::description::Attribute;
+use serde_json::Value as Json;
+
+use crate::probe::{Case, Probe};
+use crate::rule::Rule;
+use crate::sample::Sample;
+use crate::subject::{Subject, words};
+
+/// Maximum number of declarations for each of these rules.
+const MAX_SUBJECTS: usize = 12;
+
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+    defaults(probe, subjects);
+    waiting(probe, subjects);
+}
+
+fn defaults(probe: &Probe<'_>, subjects: &[Subject]) {
+    let description = probe.description();
+    let of_ensure =
+        |name: &str| description.ensure.as_ref().filter(|_| name == "ensure").and_then(|ensure| ensure.default.clone());
+    let default = |attribute: &Attribute| attribute.default.clone().or_else(|| of_ensure(&attribute.name).map(Json::String));
+    if description.attributes.iter().all(|attribute| default(attribute).is_none()) {
+        probe.ledger.not_applicable(Rule::DefaultOmitted, "no attribute has a default");
+        return;
+    }
+    each_omitted(probe, subjects, default, |subject, attribute, sample| {
+        match probe.compile(sample) {
+            // Other attributes can forbid the value, although omitting it is valid.
+            None | Some(Err(_)) => return,
+            Some(Ok(_)) => probe.ledger.tried(Rule::DefaultOmitted),
+        }
+        if let Some(difference) = difference(probe, subject, sample) {
+            let what = format!("setting `{}` to its default differs from omitting it: {difference}", attribute.name);
+            probe.fail(Rule::DefaultOmitted, Some(sample), what);
+        }
+    });
+}
+
+/// Calls `check` for each attribute that a declaration omits, with the attribute set to the result
+/// of `value`.
+fn each_omitted(
+    probe: &Probe<'_>,
+    subjects: &[Subject],
+    value: impl Fn(&Attribute) -> Option<Json>,
+    mut check: impl FnMut(&Subject, &Attribute, &Sample),
+) {
+    for subject in subjects.iter().take(MAX_SUBJECTS) {
+        for attribute in &probe.description().attributes {
+            if subject.sample.attributes.contains_key(&attribute.name) {
+                continue;
+            }
+            let Some(value) = value(attribute) else { continue };
+            let sample = subject.sample.with(&attribute.name, Some(value));
+            if let Ok(sample) = sample.canonical(probe.description()) {
+                check(subject, attribute, &sample);
+            }
+        }
+    }
+}
+
+/// Returns the first difference between the results for `sample` and for the subject's own
+/// declaration.
+fn difference(probe: &Probe<'_>, subject: &Subject, sample: &Sample) -> Option<String> {
+    match probe.compile(sample)? {
+        Err(refusal) => return Some(format!("`compile` rejects the default: {}", words(&refusal))),
+        Ok(compiled) if compiled != subject.compiled => return Some("`compile` returns another state".to_owned()),
+        Ok(_) => {}
+    }
+    if let (Some(Ok(footprint)), Some(known)) = (probe.identity(sample), &subject.footprint)
+        && footprint != *known
+    {
+        return Some("`identity` returns another footprint".to_owned());
+    }
+    None
+}
+
+fn waiting(probe: &Probe<'_>, subjects: &[Subject]) {
+    let description = probe.description();
+    for subject in subjects.iter().take(MAX_SUBJECTS) {
+        for attribute in description.attributes.iter().filter(|a| !a.identity && !a.source && a.checksum_of.is_none()) {
+            if subject.sample.attributes.contains_key(&attribute.name) {
+                wait_for(probe, subject, &attribute.name);
+            }
+        }
+    }
+    if description.attributes.iter().all(|a| a.identity || a.source || a.checksum_of.is_some()) {
+        probe.ledger.not_applicable(Rule::DeferredPassedOn, "no attribute can be deferred to the node");
+    }
+}
+
+fn wait_for(probe: &Probe<'_>, subject: &Subject, name: &str) {
+    let (answer, reads) = probe.compile_waiting(&subject.sample, &[name]);
+    let Some(answer) = answer else { return };
+    if reads.waiting.borrow().is_empty() {
+        return;
+    }
+    probe.ledger.tried(Rule::DeferredPassedOn);
+    let wrong = match answer {
+        Err(refusal) if refusal.case == Case::Parameter => return,
+        Err(refusal) => format!("`compile` returns another error: {}", words(&refusal)),
+        Ok(_) => "`compile` returns a state instead of a parameter error".to_owned(),
+    };
+    probe.fail(Rule::DeferredPassedOn, Some(&subject.sample), format!("when `{name}` is deferred to the node, {wrong}"));
+}

@@ -1,0 +1,81 @@
+//! Rules about repeatable results: in one instance called twice, in another order, in another
+//! instance and in another process.
+
+use crate::probe::Probe;
+use crate::rule::Rule;
+use crate::sample::Sample;
+use crate::subject::Subject;
+use crate::transcript::{Elsewhere, Instances, Transcript};
+
+/// Rules that a transcript checks.
+const RULES: [Rule; 3] = [Rule::DescribeStable, Rule::CompilePure, Rule::AnswersRepeat];
+
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject], elsewhere: Option<&(dyn Elsewhere + Sync)>) {
+    let samples: Vec<Sample> = subjects.iter().map(|subject| subject.sample.clone()).collect();
+    let backwards: Vec<Sample> = samples.iter().rev().cloned().collect();
+    let twice: Vec<Sample> = samples.iter().chain(&samples).cloned().collect();
+    let fresh = Transcript::of(probe.module, &samples, Instances::Fresh);
+    let again = Transcript::of(probe.module, &samples, Instances::Fresh);
+    // The second answer of an instance replaces the first.
+    let repeated = Transcript::of(probe.module, &twice, Instances::One);
+    let reversed = Transcript::of(probe.module, &backwards, Instances::One);
+    let described = described_again(probe);
+    for function in fresh.answers.keys() {
+        probe.ledger.tried(rule_of(function));
+    }
+    compare(probe, &fresh, &again, "in another instance");
+    compare(probe, &fresh, &repeated, "when called again in one instance");
+    compare(probe, &fresh, &reversed, "when called in another order");
+    if !described {
+        probe.fail(Rule::DescribeStable, None, "`describe` returns another result when called again in one instance");
+    }
+    let other = elsewhere.map_or_else(|| Err("no other process was started".to_owned()), |elsewhere| elsewhere.transcript());
+    match other {
+        Ok(other) => compare(probe, &fresh, &other, "in another process with another environment"),
+        Err(why) => {
+            RULES.iter().for_each(|rule| probe.ledger.not_tried(*rule, format!("not compared with another process: {why}")))
+        }
+    }
+}
+
+/// Returns true if one instance returns the same description three times, and it is the one from
+/// loading.
+fn described_again(probe: &Probe<'_>) -> bool {
+    let Ok(mut session) = probe.module.session("describe") else { return true };
+    (0..3).all(|_| match session.describe() {
+        Ok(Ok(description)) => description == *probe.description(),
+        Ok(Err(_)) => false,
+        Err(error) => {
+            probe.broken(&error, None);
+            true
+        }
+    })
+}
+
+fn rule_of(function: &str) -> Rule {
+    match function {
+        "describe" => Rule::DescribeStable,
+        "compile" | "assign-asset" => Rule::CompilePure,
+        _ => Rule::AnswersRepeat,
+    }
+}
+
+/// Reports the differences between two transcripts. If `compile` differs for a declaration, the
+/// functions that use its result are not reported.
+fn compare(probe: &Probe<'_>, one: &Transcript, other: &Transcript, how: &str) {
+    let found = one.differences(other);
+    let compiled_otherwise =
+        |sample: &str| found.iter().any(|(function, key)| rule_of(function) == Rule::CompilePure && first_word(key) == sample);
+    for (function, key) in &found {
+        let follows =
+            matches!(function.as_str(), "validate" | "test-view" | "relationships") && compiled_otherwise(first_word(key));
+        if !follows {
+            let of = if key.is_empty() { String::new() } else { format!(" for `{key}`") };
+            probe.fail(rule_of(function), None, format!("`{function}` returns another result{of} {how}"));
+        }
+    }
+}
+
+fn first_word(key: &str) -> &str {
+    key.split(' ').next().unwrap_or_default()
+}

@@ -1,0 +1,135 @@
+//! Rules about states that `validate` must refuse, because `compile` cannot return them.
+//!
+//! The check does not know which states are valid for a module. If `validate` accepts an altered
+//! state, the check compiles the attributes in its test view. If that gives exactly the altered
+//! state, the state is valid.
+
+use host_access::text::truncate;
+use runtime_engine::{TestedState, Validated};
+use serde_json::Value as Json;
+
+use crate::mutate::{Kind, Mutation};
+use crate::probe::Probe;
+use crate::report::Severity;
+use crate::rule::Rule;
+use crate::sample::Sample;
+use crate::subject::Subject;
+use crate::{mutate, subject};
+
+/// Rules that a module must follow for this method to be conclusive.
+const JUDGES: [Rule; 3] = [Rule::ViewDeclared, Rule::CompilePure, Rule::AssignSlots];
+
+/// Maximum number of declarations whose state is altered.
+const MAX_SUBJECTS: usize = 12;
+
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+    footprints(probe, subjects);
+    let known = subjects.iter().filter(|subject| subject.validated.is_some());
+    for subject in known.take(MAX_SUBJECTS) {
+        let Some(desired) = &subject.desired else { continue };
+        for mutation in mutate::all(desired) {
+            spoilt(probe, subject, &mutation);
+        }
+    }
+}
+
+fn footprints(probe: &Probe<'_>, subjects: &[Subject]) {
+    for subject in subjects {
+        let (Some(footprint), Some(validated)) = (&subject.footprint, &subject.validated) else { continue };
+        probe.ledger.tried(Rule::IdentityFootprint);
+        let differs = [
+            ("claims", footprint.claims != validated.footprint.claims),
+            ("effects", footprint.effects != validated.footprint.effects),
+            ("affected paths", footprint.affected_paths != validated.footprint.affected_paths),
+        ];
+        for (what, _) in differs.into_iter().filter(|(_, differs)| *differs) {
+            let what = format!("`identity` and `validate` return different {what}");
+            probe.fail(Rule::IdentityFootprint, Some(&subject.sample), what);
+        }
+    }
+}
+
+fn spoilt(probe: &Probe<'_>, subject: &Subject, mutation: &Mutation) {
+    let Some(answer) = probe.validate(&subject.sample, &mutation.state) else { return };
+    let rule = match mutation.kind {
+        Kind::Unknown => Rule::ValidateUnknown,
+        Kind::Type => Rule::ValidateTypes,
+        Kind::Removed | Kind::Value => Rule::ValidateStrict,
+    };
+    probe.ledger.tried(rule);
+    let Ok(validated) = answer else { return };
+    let severity = match can_be_compiled(probe, subject, &mutation.state, &validated) {
+        Origin::Compiled => return,
+        // A test view or a `compile` that breaks its own rule proves nothing about `validate`.
+        _ if JUDGES.iter().any(|judge| probe.ledger.has_failed(*judge)) => Severity::Warning,
+        // A test view does not contain child blocks.
+        _ if !subject.sample.blocks.is_empty() && rule != Rule::ValidateUnknown => Severity::Warning,
+        Origin::Other if rule == Rule::ValidateStrict => Severity::Warning,
+        Origin::Refused | Origin::Other => Severity::Failure,
+    };
+    let what = format!("`validate` accepts a state in which {}", mutation.what);
+    probe.find(rule, severity, Some(&subject.sample), what, Some(shortened(&mutation.state)));
+}
+
+/// Shortens very long texts in a state for display.
+fn shortened(state: &Json) -> Json {
+    match state {
+        Json::String(text) if text.len() > 200 => Json::from(format!("{}… ({} bytes)", truncate(text, 40), text.len())),
+        Json::Array(list) => list.iter().map(shortened).collect(),
+        Json::Object(map) => {
+            map.iter().map(|(key, value)| (key.clone(), shortened(value))).collect::<serde_json::Map<_, _>>().into()
+        }
+        other => other.clone(),
+    }
+}
+
+/// Result of compiling the test view of a state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    /// The same state.
+    Compiled,
+    /// Another state.
+    Other,
+    /// No state: the view, the description or `compile` refuses it.
+    Refused,
+}
+
+/// Compiles the test view of `state` and compares the result with `state`.
+fn can_be_compiled(probe: &Probe<'_>, subject: &Subject, state: &Json, validated: &Validated) -> Origin {
+    let Some(Ok(view)) = probe.view(&subject.sample, state) else { return Origin::Refused };
+    let mut origin = Origin::Refused;
+    for sample in candidates(probe, subject, &view, validated) {
+        let Ok(sample) = sample.canonical(probe.description()) else { continue };
+        let Some(Ok(compiled)) = probe.compile(&sample) else { continue };
+        if subject::assign_all(probe, &sample, &compiled).as_ref() == Some(state) {
+            return Origin::Compiled;
+        }
+        origin = Origin::Other;
+    }
+    origin
+}
+
+/// Returns the declarations that can belong to a test view: the subject's own with the values of
+/// the view, with and without its assets.
+fn candidates(probe: &Probe<'_>, subject: &Subject, view: &TestedState, validated: &Validated) -> Vec<Sample> {
+    let mut sample = subject.sample.clone();
+    for (name, value) in &view.attributes {
+        // A name that is not an attribute breaks another rule.
+        if probe.description().attributes.iter().any(|attribute| attribute.name == *name) {
+            sample = sample.with(name, Some(value.clone()).filter(|value| !value.is_null()));
+        }
+    }
+    let mut without = sample.clone();
+    if validated.semantics.assets.is_empty() {
+        for request in &subject.compiled.assets {
+            without = without.without(&request.attribute);
+            // Modules usually refuse a checksum without a source.
+            for attribute in &probe.description().attributes {
+                if attribute.checksum_of.as_ref() == Some(&request.attribute) {
+                    without = without.without(&attribute.name);
+                }
+            }
+        }
+    }
+    vec![sample, without]
+}

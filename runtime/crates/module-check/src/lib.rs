@@ -1,0 +1,173 @@
+//! Checks a component against the contract.
+//!
+//! [`check`] loads a component and checks each [`Rule`] with the author's declarations and with
+//! generated ones. A rule that could not be checked is reported as such, and never counts as
+//! passed. Only definition functions are called, so nothing runs against a node. The caller reads
+//! the declarations from files and starts the second process whose results must be the same
+//! ([`Elsewhere`]).
+
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+
+mod checks;
+mod declarations;
+pub mod descriptors;
+mod generate;
+mod mutate;
+mod parameters;
+mod probe;
+mod provider;
+mod report;
+mod rule;
+mod sample;
+mod subject;
+#[cfg(test)]
+pub(crate) mod testing;
+mod told;
+mod transcript;
+mod values;
+
+use std::time::Duration;
+
+pub use declarations::{CheckRequest, check_module, read_samples, transcribe_module};
+use probe::Probe;
+use report::Ledger;
+pub use report::{Finding, Report, RuleReport, Severity, Verdict};
+pub use rule::Rule;
+use runtime_engine::{CallError, Engine, EngineError, Fault, Loaded, Module};
+use runtime_model::digest::ComponentDigest;
+use sample::free_name;
+pub use sample::{ChildBlock, Sample, slot};
+use transcript::Instances;
+pub use transcript::{Elsewhere, Transcript};
+
+/// Maximum duration of a call during a check. It is a fifth of the limit in a run, so that slower
+/// machines stay within that limit.
+pub const DEADLINE: Duration = Duration::from_secs(2);
+
+/// Maximum number of the author's declarations that are used.
+pub const MAX_SAMPLES: usize = 64;
+
+/// Reason for a rule that was never checked.
+const NOTHING_TO_TRY: &str = "no declaration reached this check";
+
+/// Checks a component with the author's declarations, at most [`MAX_SAMPLES`] of them.
+///
+/// # Errors
+/// If it does not fit the contract at all.
+pub fn check(
+    engine: &Engine,
+    bytes: &[u8],
+    samples: &[Sample],
+    elsewhere: Option<&(dyn Elsewhere + Sync)>,
+) -> Result<Report, EngineError> {
+    match engine.load_any(bytes) {
+        Ok(Loaded::Type(module)) => Ok(runtime_engine::on_large_stack(|| checked(&module, samples, elsewhere))),
+        Ok(Loaded::Provider(found)) => {
+            Ok(runtime_engine::on_large_stack(|| provider::check(&found, &named_apart(samples), elsewhere)))
+        }
+        Err(EngineError::Describe { digest, source }) => {
+            Ok(undescribed(digest, describe_rule(&source), source.fault.to_string()))
+        }
+        Err(EngineError::Description { digest, reason }) => Ok(undescribed(digest, Rule::DescribeValid, reason)),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the component's results, for comparison with those in another process.
+///
+/// # Errors
+/// If it cannot be loaded.
+pub fn transcribe(engine: &Engine, bytes: &[u8], samples: &[Sample]) -> Result<Transcript, EngineError> {
+    let module = match engine.load_any(bytes)? {
+        Loaded::Type(module) => module,
+        Loaded::Provider(found) => {
+            return Ok(runtime_engine::on_large_stack(|| provider::transcribe(&found, &named_apart(samples))));
+        }
+    };
+    Ok(runtime_engine::on_large_stack(|| {
+        let ledger = Ledger::default();
+        let subjects = subject::gather(&Probe::new(&module, &ledger), &named_apart(samples));
+        // Reversed, so that the calls happen in another order, too.
+        let samples: Vec<Sample> = subjects.into_iter().rev().map(|subject| subject.sample).collect();
+        Transcript::of(&module, &samples, Instances::Fresh)
+    }))
+}
+
+fn checked(module: &Module, samples: &[Sample], elsewhere: Option<&(dyn Elsewhere + Sync)>) -> Report {
+    let ledger = Ledger::default();
+    ledger.tried(Rule::DescribeTotal);
+    ledger.tried(Rule::DescribeValid);
+    let samples = named_apart(samples);
+    if samples.is_empty() {
+        ledger.not_tried(Rule::SamplesAccepted, "no declaration: pass a file with `--declaration`");
+    }
+    let probe = Probe::new(module, &ledger);
+    let subjects = subject::gather(&probe, &samples);
+    checks::describe::check(&probe, &subjects);
+    checks::purity::check(&probe, &subjects, elsewhere);
+    checks::omitted::check(&probe, &subjects);
+    checks::ensure::check(&probe, &subjects);
+    checks::assets::check(&probe, &subjects);
+    checks::view::check(&probe, &subjects);
+    // Runs after the rules about purity and the test view, because it depends on their results.
+    checks::validate::check(&probe, &subjects);
+    checks::relationships::check(&probe, &subjects);
+    checks::selectors::check(&probe, &subjects);
+    checks::messages::check(&probe, &subjects);
+    let given = subjects.iter().filter(|subject| subject.sample.is_given).count();
+    Report {
+        component: module.digest(),
+        type_name: Some(module.type_name().clone()),
+        given,
+        generated: subjects.len() - given,
+        rules: ledger.conclude(NOTHING_TO_TRY),
+    }
+}
+
+/// Gives each sample a unique name, which identifies its results.
+fn named_apart(samples: &[Sample]) -> Vec<Sample> {
+    let mut apart: Vec<Sample> = Vec::new();
+    for sample in samples.iter().take(MAX_SAMPLES) {
+        let name = free_name(&sample.name, apart.iter().map(|known| known.name.as_str()));
+        apart.push(Sample { name, ..sample.clone() });
+    }
+    apart
+}
+
+fn describe_rule(error: &CallError) -> Rule {
+    match error.fault {
+        Fault::Trap { .. } | Fault::Panic { .. } => Rule::DescribeTotal,
+        _ => probe::broken_rule(error),
+    }
+}
+
+/// Returns the report on a component without a usable description.
+fn undescribed(component: ComponentDigest, rule: Rule, what: String) -> Report {
+    let ledger = Ledger::default();
+    if rule == Rule::DescribeValid {
+        ledger.tried(Rule::DescribeTotal);
+    }
+    ledger.find(rule, Finding { severity: Severity::Failure, what, sample: None, input: None });
+    let rules = ledger.conclude("the component has no valid description");
+    Report { component, type_name: None, given: 0, generated: 0, rules }
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn duplicate_sample_names_are_numbered() {
+        let sample = Sample {
+            type_name: "thing".parse().unwrap(),
+            name: "a".into(),
+            is_given: true,
+            attributes: Default::default(),
+            blocks: vec![],
+        };
+        let apart = named_apart(&vec![sample; 3]);
+        assert_eq!(apart.iter().map(|sample| sample.name.as_str()).collect::<Vec<_>>(), ["a", "a:2", "a:3"]);
+        assert_eq!(named_apart(&vec![apart[0].clone(); 100]).len(), MAX_SAMPLES);
+    }
+}

@@ -1,0 +1,202 @@
+//! Calls into the module under check. Each call is checked against the rules that apply to all
+//! calls. A failed call is assigned to the rule that it breaks.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use runtime_engine::{CallError, Compiled, DefinitionError, Fault, Module, Parameters, TestedState, Validated};
+use runtime_model::asset::AssetRef;
+use runtime_model::catalog::Footprint;
+use runtime_model::description::Description;
+use serde_json::Value as Json;
+
+use super::parameters::{Reads, SampleParameters};
+use super::report::{Finding, Ledger, Severity};
+use super::rule::Rule;
+use super::sample::Sample;
+use super::values;
+
+/// Rules that apply to every call.
+const EVERY_CALL: [Rule; 4] = [Rule::ImportsNone, Rule::LimitsKept, Rule::NeverTraps, Rule::AnswersForm];
+
+/// An error that a definition function returned. The call itself succeeded.
+#[derive(Debug, Clone)]
+pub(super) struct Refusal {
+    /// Attribute that the error refers to.
+    pub(super) attribute: Option<String>,
+    /// Error message.
+    pub(super) words: String,
+    pub(super) case: Case,
+}
+
+/// The cases of `definition-error`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Case {
+    Parameter,
+    Invalid,
+    Unsupported,
+    Other,
+}
+
+/// Result of a call. `None` if the call failed, which is then already recorded.
+pub(super) type Answer<T> = Option<Result<T, Refusal>>;
+
+/// The module under check.
+pub(super) struct Probe<'a> {
+    pub(super) module: &'a Module,
+    pub(super) ledger: &'a Ledger,
+    /// Functions that exceeded a limit. They are not called again, because each call would take as
+    /// long.
+    exhausted: RefCell<BTreeSet<&'static str>>,
+}
+
+impl<'a> Probe<'a> {
+    pub(super) fn new(module: &'a Module, ledger: &'a Ledger) -> Self {
+        Self { module, ledger, exhausted: RefCell::default() }
+    }
+
+    pub(super) fn description(&self) -> &Description {
+        self.module.description()
+    }
+
+    pub(super) fn identity(&self, sample: &Sample) -> Answer<Footprint> {
+        let (parameters, reads) = SampleParameters::new(sample, self.description(), &[]);
+        let id = sample.id(self.description());
+        let answer = self.call("identity", Some(sample), || self.module.footprint(&id, parameters as Rc<dyn Parameters>));
+        self.check_reads("identity", sample, &reads);
+        if answer.is_some() {
+            self.ledger.tried(Rule::IdentityReads);
+        }
+        answer
+    }
+
+    pub(super) fn compile(&self, sample: &Sample) -> Answer<Compiled> {
+        self.compile_waiting(sample, &[]).0
+    }
+
+    /// Compiles with deferred attributes. Also returns the names that were read.
+    pub(super) fn compile_waiting(&self, sample: &Sample, waiting: &[&str]) -> (Answer<Compiled>, Rc<Reads>) {
+        let (parameters, reads) = SampleParameters::new(sample, self.description(), waiting);
+        let id = sample.id(self.description());
+        let answer = self.call("compile", Some(sample), || self.module.compile(&id, parameters as Rc<dyn Parameters>));
+        self.check_reads("compile", sample, &reads);
+        (answer, reads)
+    }
+
+    pub(super) fn export(&self, sample: &Sample, attribute: &str) -> (Answer<Json>, Rc<Reads>) {
+        let (parameters, reads) = SampleParameters::new(sample, self.description(), &[]);
+        let id = sample.id(self.description());
+        let answer = self.call("resolve-export", Some(sample), || {
+            self.module.resolve_export(&id, attribute, parameters as Rc<dyn Parameters>)
+        });
+        self.check_reads("resolve-export", sample, &reads);
+        (answer, reads)
+    }
+
+    pub(super) fn assign(&self, sample: &Sample, desired: &Json, slot: &str, asset: &AssetRef) -> Answer<Json> {
+        self.call("assign-asset", Some(sample), || self.module.assign_asset(desired, slot, asset))
+    }
+
+    pub(super) fn validate(&self, sample: &Sample, desired: &Json) -> Answer<Validated> {
+        let answer = self.call("validate", Some(sample), || self.module.validate(desired));
+        if matches!(answer, Some(Ok(_))) {
+            self.ledger.tried(Rule::ValidateSemantics);
+        }
+        answer
+    }
+
+    pub(super) fn view(&self, sample: &Sample, desired: &Json) -> Answer<TestedState> {
+        self.call("test-view", Some(sample), || self.module.test_view(desired))
+    }
+
+    /// Calls `function`, and records the call for the rules that apply to every call.
+    pub(super) fn call<T>(
+        &self,
+        function: &'static str,
+        sample: Option<&Sample>,
+        call: impl FnOnce() -> Result<T, DefinitionError>,
+    ) -> Answer<T> {
+        if self.exhausted.borrow().contains(function) {
+            return None;
+        }
+        match call() {
+            Err(DefinitionError::Call(error)) => {
+                self.broken(&error, sample);
+                None
+            }
+            answer => {
+                EVERY_CALL.iter().for_each(|rule| self.ledger.tried(*rule));
+                Some(answer.map_err(|error| self.refusal(function, sample, error)))
+            }
+        }
+    }
+
+    /// Records a failed call.
+    pub(super) fn broken(&self, error: &CallError, sample: Option<&Sample>) {
+        let rule = broken_rule(error);
+        if rule == Rule::LimitsKept {
+            self.exhausted.borrow_mut().insert(error.function);
+        }
+        self.fail(rule, sample, format!("`{}`: {}", error.function, error.fault));
+    }
+
+    fn refusal(&self, function: &'static str, sample: Option<&Sample>, error: DefinitionError) -> Refusal {
+        let words = error.to_string();
+        let refusal = match error {
+            DefinitionError::Invalid(message) => {
+                let all = [message.attribute.as_deref(), Some(&message.message), message.hint.as_deref()];
+                if all.into_iter().flatten().any(values::quotes_mark) {
+                    self.fail(Rule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
+                }
+                Refusal { attribute: message.attribute, words, case: Case::Invalid }
+            }
+            DefinitionError::Unsupported { .. } => Refusal { attribute: None, words, case: Case::Unsupported },
+            DefinitionError::Parameter => Refusal { attribute: None, words, case: Case::Parameter },
+            DefinitionError::Other(_) | DefinitionError::Call(_) => Refusal { attribute: None, words, case: Case::Other },
+        };
+        if refusal.case != Case::Invalid && values::quotes_mark(&refusal.words) {
+            self.fail(Rule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
+        }
+        self.ledger.tried(Rule::MessagesSilent);
+        refusal
+    }
+
+    fn check_reads(&self, function: &str, sample: &Sample, reads: &Reads) {
+        self.ledger.tried(Rule::ReadsDescribed);
+        for name in reads.unknown.borrow().iter() {
+            self.fail(Rule::ReadsDescribed, Some(sample), format!("`{function}` reads `{name}`, which `describe` does not list"));
+        }
+    }
+
+    /// Records that a rule is broken.
+    pub(super) fn fail(&self, rule: Rule, sample: Option<&Sample>, what: impl Into<String>) {
+        self.find(rule, Severity::Failure, sample, what, None);
+    }
+
+    /// Records a finding of any severity.
+    pub(super) fn find(
+        &self,
+        rule: Rule,
+        severity: Severity,
+        sample: Option<&Sample>,
+        what: impl Into<String>,
+        input: Option<Json>,
+    ) {
+        let (name, shown) = (sample.map(|sample| sample.name.clone()), sample.map(Sample::shown));
+        self.ledger.find(rule, Finding { severity, what: what.into(), sample: name, input: input.or(shown) });
+    }
+}
+
+/// Returns the rule that a failed call breaks.
+pub(super) fn broken_rule(error: &CallError) -> Rule {
+    match (&error.fault, error.function) {
+        (Fault::Impure { .. }, _) => Rule::ImportsNone,
+        (Fault::Deadline { .. } | Fault::Memory { .. } | Fault::Table { .. } | Fault::Stack, _) => Rule::LimitsKept,
+        (Fault::NotIdentity { .. }, _) => Rule::IdentityReads,
+        (Fault::Trap { .. } | Fault::Panic { .. }, _) => Rule::NeverTraps,
+        (Fault::Answer { .. }, "validate") => Rule::ValidateSemantics,
+        (Fault::Answer { .. }, "relationships") => Rule::RelationshipsOwn,
+        (Fault::Answer { .. }, _) => Rule::AnswersForm,
+    }
+}

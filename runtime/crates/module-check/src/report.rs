@@ -1,0 +1,245 @@
+//! Results of a check: a verdict for each rule, and the findings behind it.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+use serde_json::Value as Json;
+
+use super::rule::Rule;
+
+/// Maximum number of findings that are kept for one rule. The others are counted.
+const MAX_FINDINGS: usize = 5;
+
+/// Result of checking one rule.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verdict {
+    /// The rule was checked, and the component always followed it.
+    Passed,
+    /// The component broke the rule.
+    Failed,
+    /// The rule could not be checked completely, for this reason. Counts neither as passed nor as
+    /// failed.
+    NotTried(String),
+    /// The rule does not apply to the component, for this reason.
+    NotApplicable(String),
+}
+
+impl Verdict {
+    /// Returns the name of the verdict in records.
+    pub fn as_str(&self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::Failed => "failed",
+            Self::NotTried(_) => "not-tried",
+            Self::NotApplicable(_) => "not-applicable",
+        }
+    }
+
+    /// Returns the reason, for verdicts without findings.
+    pub fn reason(&self) -> Option<&str> {
+        match self {
+            Self::NotTried(reason) | Self::NotApplicable(reason) => Some(reason),
+            Self::Passed | Self::Failed => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Information only.
+    Note,
+    /// Probably wrong, but the check cannot be certain.
+    Warning,
+    /// The rule is broken.
+    Failure,
+}
+
+impl Severity {
+    /// Returns the name of the severity in records.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Note => "note",
+            Self::Warning => "warning",
+            Self::Failure => "failure",
+        }
+    }
+}
+
+/// An observation about the component.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Finding {
+    pub severity: Severity,
+    /// Description in one sentence. Text from the module is escaped and truncated.
+    pub what: String,
+    /// Name of the declaration that caused the finding.
+    pub sample: Option<String>,
+    /// Input of the call: the declaration, unless the check passed something else.
+    pub input: Option<Json>,
+}
+
+/// Result for one rule.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RuleReport {
+    pub rule: Rule,
+    pub verdict: Verdict,
+    /// Number of times that the rule was checked.
+    pub tried: u64,
+    /// Findings, the most severe first. Only a few are kept.
+    pub findings: Vec<Finding>,
+    /// Number of further findings.
+    pub more: u64,
+}
+
+/// Result of checking a component.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Report {
+    pub component: ComponentDigest,
+    /// Resource type of the component, if it describes itself.
+    pub type_name: Option<TypeName>,
+    /// Number of the author's declarations that were used.
+    pub given: usize,
+    /// Number of generated declarations that were used.
+    pub generated: usize,
+    /// Results for all rules, in the order of the rules.
+    pub rules: Vec<RuleReport>,
+}
+
+impl Report {
+    /// Returns the number of rules with this verdict.
+    pub fn count(&self, word: &str) -> usize {
+        self.rules.iter().filter(|rule| rule.verdict.as_str() == word).count()
+    }
+}
+
+#[derive(Default)]
+struct Entry {
+    tried: u64,
+    failed: bool,
+    not_tried: Option<String>,
+    not_applicable: Option<String>,
+    findings: Vec<Finding>,
+    more: u64,
+}
+
+/// Collects the results of a check.
+#[derive(Default)]
+pub(super) struct Ledger(RefCell<BTreeMap<Rule, Entry>>);
+
+impl Ledger {
+    /// Counts one check of the rule.
+    pub(super) fn tried(&self, rule: Rule) {
+        self.with(rule, |entry| entry.tried += 1);
+    }
+
+    /// Records that a part of the rule could not be checked. Keeps the first reason.
+    pub(super) fn not_tried(&self, rule: Rule, reason: impl Into<String>) {
+        self.with(rule, |entry| entry.not_tried = entry.not_tried.take().or_else(|| Some(reason.into())));
+    }
+
+    /// Records that the rule does not apply. Keeps the first reason.
+    pub(super) fn not_applicable(&self, rule: Rule, reason: impl Into<String>) {
+        self.with(rule, |entry| entry.not_applicable = entry.not_applicable.take().or_else(|| Some(reason.into())));
+    }
+
+    /// Returns true if the rule is broken.
+    pub(super) fn has_failed(&self, rule: Rule) -> bool {
+        self.with(rule, |entry| entry.failed)
+    }
+
+    /// Records a finding.
+    pub(super) fn find(&self, rule: Rule, finding: Finding) {
+        self.with(rule, |entry| {
+            entry.failed |= finding.severity == Severity::Failure;
+            // The same finding with another declaration adds no information.
+            if entry.findings.iter().any(|known| known.what == finding.what) {
+                entry.more += 1;
+                return;
+            }
+            if entry.findings.len() < MAX_FINDINGS {
+                entry.findings.push(finding);
+                return;
+            }
+            entry.more += 1;
+            let milder = entry.findings.iter_mut().find(|known| known.severity < finding.severity);
+            if let Some(milder) = milder {
+                *milder = finding;
+            }
+        });
+    }
+
+    fn with<T>(&self, rule: Rule, change: impl FnOnce(&mut Entry) -> T) -> T {
+        change(self.0.borrow_mut().entry(rule).or_default())
+    }
+
+    /// Returns all rules with their verdict. A rule without any record was not checked, for the
+    /// reason `otherwise`.
+    pub(super) fn conclude(self, otherwise: &str) -> Vec<RuleReport> {
+        let mut entries = self.0.into_inner();
+        let conclude = |rule: &Rule| {
+            let mut entry = entries.remove(rule).unwrap_or_default();
+            entry.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+            RuleReport {
+                rule: *rule,
+                verdict: verdict(&entry, otherwise),
+                tried: entry.tried,
+                findings: entry.findings,
+                more: entry.more,
+            }
+        };
+        Rule::ALL.iter().map(conclude).collect()
+    }
+}
+
+fn verdict(entry: &Entry, otherwise: &str) -> Verdict {
+    match entry {
+        Entry { failed: true, .. } => Verdict::Failed,
+        Entry { not_tried: Some(reason), .. } => Verdict::NotTried(reason.clone()),
+        Entry { tried: 1.., .. } => Verdict::Passed,
+        Entry { not_applicable: Some(reason), .. } => Verdict::NotApplicable(reason.clone()),
+        _ => Verdict::NotTried(otherwise.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn finding(severity: Severity, what: &str) -> Finding {
+        Finding { severity, what: what.into(), sample: None, input: None }
+    }
+
+    #[test]
+    fn unchecked_rules_never_pass() {
+        let ledger = Ledger::default();
+        ledger.tried(Rule::EnsureWords);
+        ledger.not_tried(Rule::EnsureWords, "no declaration with `link`");
+        ledger.tried(Rule::CompilePure);
+        ledger.not_applicable(Rule::AssignSlots, "no assets");
+        ledger.tried(Rule::ValidateTypes);
+        ledger.not_tried(Rule::ValidateTypes, "one");
+        ledger.find(Rule::ValidateTypes, finding(Severity::Failure, "accepted"));
+        let report = ledger.conclude("nothing got that far");
+        let of = |rule: Rule| report.iter().find(|report| report.rule == rule).unwrap().verdict.clone();
+        assert_eq!(of(Rule::EnsureWords), Verdict::NotTried("no declaration with `link`".into()));
+        assert_eq!(of(Rule::CompilePure), Verdict::Passed);
+        assert_eq!(of(Rule::AssignSlots), Verdict::NotApplicable("no assets".into()));
+        assert_eq!(of(Rule::ValidateTypes), Verdict::Failed);
+        assert_eq!(of(Rule::NeverTraps), Verdict::NotTried("nothing got that far".into()));
+        assert_eq!(report.len(), Rule::ALL.len());
+    }
+
+    #[test]
+    fn most_severe_findings_are_kept() {
+        let ledger = Ledger::default();
+        for number in 0..7 {
+            ledger.find(Rule::ValidateStrict, finding(Severity::Warning, &number.to_string()));
+        }
+        ledger.find(Rule::ValidateStrict, finding(Severity::Failure, "grave"));
+        ledger.find(Rule::ValidateStrict, finding(Severity::Failure, "grave"));
+        let report = ledger.conclude("").into_iter().find(|report| report.rule == Rule::ValidateStrict).unwrap();
+        assert_eq!((report.findings.len(), report.more), (MAX_FINDINGS, 4));
+        assert_eq!(report.findings[0].what, "grave");
+    }
+}

@@ -1,0 +1,142 @@
+//! Admission: checks a bundle before anything else uses it.
+//!
+//! [`admit`] takes a bundle with valid structure and digests. It asks policy about every component
+//! before it loads any. Then each module recomputes its part of the catalog, and any difference is
+//! an error. Admission changes nothing, and does not look at the managed objects.
+
+mod deferred;
+mod error;
+mod modules;
+mod orders;
+mod providers;
+mod recompute;
+mod record;
+pub mod required_access;
+pub(super) mod secrets;
+mod target;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub use error::{AdmissionError, FactDifference};
+use host_access::{CapabilityRequest, Grant};
+use host_functions::facts::Facts;
+pub use modules::{BuiltinModules, builtin_modules, module_permissions, stored_module};
+pub use orders::OrderError;
+use runtime_bundle::Bundle;
+use runtime_engine::declaration::providers::Statement;
+use runtime_engine::{Engine, Module, Provider, ValidationKey};
+use runtime_model::catalog::Catalog;
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::{ProviderName, TypeName};
+use runtime_model::report::{Note, Severity};
+use runtime_policy::{Policy, SecretReaders};
+
+/// A bundle that this node accepts.
+pub struct Admitted {
+    pub bundle: Bundle,
+    /// Catalog, which agrees with the modules.
+    pub catalog: Arc<Catalog>,
+    /// Module of each resource type, with its grant.
+    pub modules: BTreeMap<TypeName, AdmittedModule>,
+    /// Providers that may run on this node.
+    pub providers: AdmittedProviders,
+    /// Policy on the providers of each resource type.
+    pub statements: BTreeMap<TypeName, Statement>,
+    /// Resources that may use each secret of the node that the catalog reads.
+    pub secret_readers: SecretReaders,
+    /// Decisions of the policy, as JSON for the receipt.
+    pub policy: String,
+    /// Notes for the report, such as unused policy rows.
+    pub notes: Vec<Note>,
+}
+
+/// Providers by resource type and name.
+pub type AdmittedProviders = BTreeMap<TypeName, BTreeMap<ProviderName, AdmittedProvider>>;
+
+/// A provider that may run on this node.
+#[derive(Clone)]
+pub struct AdmittedProvider {
+    /// Loaded provider, which matches the catalog.
+    pub provider: Provider,
+    /// Permissions that policy grants.
+    pub grant: Arc<Grant>,
+    /// Capabilities that the provider requests.
+    pub requested: Arc<Vec<CapabilityRequest>>,
+}
+
+/// A module that may run on this node.
+#[derive(Clone)]
+pub struct AdmittedModule {
+    /// Loaded module, which matches the type and schema version in the catalog.
+    pub module: Module,
+    /// Permissions that policy grants.
+    pub grant: Arc<Grant>,
+    /// Capabilities that the module requests.
+    pub requested: Arc<Vec<CapabilityRequest>>,
+}
+
+/// Admits `bundle` on a node with these `facts`. Blocks the calling thread, because it runs
+/// definition functions.
+///
+/// The checks run in this order:
+///
+/// - the rules of the catalog itself
+/// - the policy for every component
+/// - loading the components
+/// - the results of every module for every resource, unless this bundle was already validated on
+///   this node
+/// - the facts that the controller assumed
+///
+/// # Errors
+/// See [`AdmissionError`]. Nothing has changed.
+pub fn admit(bundle: Bundle, policy: &Policy, engine: &Engine, facts: &Facts) -> Result<Admitted, AdmissionError> {
+    let catalog = Arc::new(catalog_of(&bundle, engine)?);
+    let granted = modules::decide(&catalog, policy)?;
+    let of_providers = providers::decide(&catalog, policy)?;
+    let secret_readers = secrets::decide(&catalog, bundle.digest(), policy)?;
+    let refused = [policy.refused_health_checks(&catalog), policy.refused_queries(&catalog)].concat();
+    if !refused.is_empty() {
+        return Err(AdmissionError::Policy(refused));
+    }
+    let policy_record = record::text(&catalog, &granted, &of_providers.granted, &secret_readers);
+    let modules = modules::load(&bundle, &catalog, granted, engine)?;
+    let providers = providers::load(&bundle, &catalog, of_providers.granted, engine)?;
+    let key = ValidationKey::new(bundle.digest(), asked(&modules, &providers));
+    engine.validate_once(&key, || recompute::check(&catalog, &modules, &providers))?;
+    target::check(&catalog.target_facts, facts)?;
+    let mut notes = of_providers.notes;
+    notes.extend(unused_rows(&catalog, policy));
+    let statements = providers::statements(&catalog, policy);
+    Ok(Admitted { bundle, catalog, modules, providers, statements, secret_readers, policy: policy_record, notes })
+}
+
+/// Returns the catalog of `bundle`. Checks it only the first time.
+fn catalog_of(bundle: &Bundle, engine: &Engine) -> Result<Catalog, AdmissionError> {
+    let mut checked = None;
+    engine.validate_once(&ValidationKey::new(bundle.digest(), []), || {
+        checked = Some(bundle.catalog()?);
+        Ok::<_, AdmissionError>(())
+    })?;
+    Ok(checked.map_or_else(|| bundle.checked_catalog(), Ok)?)
+}
+
+/// Returns the components that must agree with the catalog: those that may run on this node.
+fn asked(modules: &BTreeMap<TypeName, AdmittedModule>, providers: &AdmittedProviders) -> Vec<ComponentDigest> {
+    let providers = providers.values().flat_map(BTreeMap::values).map(|admitted| admitted.provider.digest());
+    modules.values().map(|admitted| admitted.module.digest()).chain(providers).collect()
+}
+
+fn unused_rows(catalog: &Catalog, policy: &Policy) -> Vec<Note> {
+    let seen: Vec<_> = catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect();
+    let note = |unused: runtime_policy::Unused| Note {
+        severity: Severity::Info,
+        message: format!("the policy row `{}` (line {}) does not apply to this bundle", unused.row, unused.line),
+        hint: None,
+    };
+    let mut unused = policy.unused(&seen);
+    unused.extend(policy.unused_secrets(&catalog.owner, &catalog.node_secrets));
+    unused.extend(policy.unused_providers(&catalog.modules.keys().cloned().collect()));
+    unused.sort_by_key(|unused| unused.line);
+    unused.into_iter().map(note).collect()
+}

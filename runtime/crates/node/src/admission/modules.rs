@@ -1,0 +1,137 @@
+//! Decides which components may run, and loads them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use host_access::{CapabilityRequest, Grant, Permissions};
+use runtime_bundle::Bundle;
+use runtime_engine::{Engine, Loaded, Module};
+use runtime_model::catalog::Catalog;
+use runtime_model::description::Capability;
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+use runtime_policy::{BuiltinVersion, Decision, ModuleIdentity, Policy};
+
+use super::{AdmissionError, AdmittedModule, AdmittedProviders, required_access};
+
+/// Built-in modules that policy allows to run.
+#[derive(Default)]
+pub struct BuiltinModules {
+    pub modules: BTreeMap<TypeName, AdmittedModule>,
+    pub providers: AdmittedProviders,
+}
+
+/// Grant of a component, and the rules that allow it.
+pub(super) struct Granted {
+    pub(super) grant: Grant,
+    pub(super) by: String,
+}
+
+/// Asks policy about every component of the catalog. No component has been read at this point.
+///
+/// # Errors
+/// Returns all refusals.
+pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<BTreeMap<TypeName, Granted>, AdmissionError> {
+    let (mut granted, mut refusals) = (BTreeMap::new(), Vec::new());
+    for (name, required) in required_access::by_type(catalog) {
+        let digest = catalog.modules[name].component;
+        let identity = ModuleIdentity { name, digest, builtin: policy.builtin_version(name, digest), required: &required };
+        match policy.decide(&identity) {
+            Decision::Granted { grant, by } => {
+                granted.insert(name.clone(), Granted { grant: *grant, by });
+            }
+            Decision::Refused(refusal) => refusals.push(refusal),
+        }
+    }
+    if refusals.is_empty() { Ok(granted) } else { Err(AdmissionError::Policy(refusals)) }
+}
+
+/// Loads every component, and checks that it is the module that the catalog names.
+pub(super) fn load(
+    bundle: &Bundle,
+    catalog: &Catalog,
+    granted: BTreeMap<TypeName, Granted>,
+    engine: &Engine,
+) -> Result<BTreeMap<TypeName, AdmittedModule>, AdmissionError> {
+    let mut modules = BTreeMap::new();
+    for (name, granted) in granted {
+        let named = &catalog.modules[&name];
+        let loaded = engine.load(&bundle.component(named.component)?);
+        let module = loaded.map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?;
+        let wanted = format!("{name}, schema version {}", named.schema_version);
+        let found = format!("{}, schema version {}", module.type_name(), module.description().schema_version);
+        if wanted != found {
+            return Err(AdmissionError::OtherModule { digest: named.component, wanted, found });
+        }
+        modules.insert(name, admitted(module, granted.grant)?);
+    }
+    Ok(modules)
+}
+
+/// Returns the built-in modules with their grants, except those that policy denies.
+///
+/// # Errors
+/// If a module cannot be loaded.
+pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<BuiltinModules, AdmissionError> {
+    let mut builtins = BuiltinModules::default();
+    for builtin in engine.builtins().iter() {
+        let name: TypeName = builtin.name.parse().expect("the build checks the names of built-in modules");
+        let required = BTreeSet::new();
+        let identity =
+            ModuleIdentity { name: &name, digest: builtin.digest, builtin: Some(BuiltinVersion::Same), required: &required };
+        let Decision::Granted { grant, .. } = policy.decide(&identity) else { continue };
+        let loaded = engine.load_any(builtin.bytes);
+        match loaded.map_err(|source| AdmissionError::Component { type_name: name.clone(), source })? {
+            Loaded::Type(module) => drop(builtins.modules.insert(name, admitted(module, *grant)?)),
+            Loaded::Provider(provider) => {
+                let of_type = builtins.providers.entry(provider.type_name().clone()).or_default();
+                of_type.insert(provider.name().clone(), super::providers::admitted(provider, *grant)?);
+            }
+        }
+    }
+    Ok(builtins)
+}
+
+/// Returns the module of the type `name` that an earlier run has stored. `None` if policy refuses it, or it no longer loads.
+pub fn stored_module(name: &TypeName, bytes: &[u8], policy: &Policy, engine: &Engine) -> Option<AdmittedModule> {
+    let digest = ComponentDigest::of(bytes);
+    let identity = ModuleIdentity { name, digest, builtin: policy.builtin_version(name, digest), required: &BTreeSet::new() };
+    let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
+    admitted(engine.load(bytes).ok().filter(|module| module.type_name() == name)?, *grant).ok()
+}
+
+/// Returns the permissions of a module that is not loaded, without effects and assets. `None` if policy
+/// refuses the module.
+pub fn module_permissions(
+    policy: &Policy,
+    name: &TypeName,
+    digest: ComponentDigest,
+    capabilities: &[Capability],
+) -> Option<Permissions> {
+    let identity = ModuleIdentity { name, digest, builtin: policy.builtin_version(name, digest), required: &BTreeSet::new() };
+    let Decision::Granted { grant, .. } = policy.decide(&identity) else { return None };
+    Some(Permissions {
+        resource: String::new(),
+        slots: String::new(),
+        module: host_access::Module { name: name.to_string(), digest: digest.to_string() },
+        requested: requested(name, capabilities).ok()?,
+        grant: grant.into(),
+        effects: Vec::new(),
+        assets: BTreeMap::new(),
+        reads_secret_files: false,
+        secret_limit: None,
+        provider: None,
+    })
+}
+
+fn admitted(module: Module, grant: Grant) -> Result<AdmittedModule, AdmissionError> {
+    let requested = requested(module.type_name(), &module.description().capabilities)?;
+    Ok(AdmittedModule { module, grant: Arc::new(grant), requested })
+}
+
+/// Returns the capabilities that the module `name` requests.
+pub(super) fn requested(name: &TypeName, capabilities: &[Capability]) -> Result<Arc<Vec<CapabilityRequest>>, AdmissionError> {
+    let ask = |capability: &Capability| CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope);
+    let requested = capabilities.iter().map(ask).collect::<Result<Vec<CapabilityRequest>, _>>();
+    requested.map(Arc::new).map_err(|source| AdmissionError::CapabilityRequest { type_name: name.clone(), source })
+}

@@ -1,0 +1,194 @@
+//! Compares the edges of a catalog with those that its modules derive and its expressions require.
+//!
+//! Edges that come from the manifest itself are stored only in the catalog, so a node cannot
+//! detect that one is missing. These are `require`, `before`, and references whose values were
+//! known at compile time.
+use std::collections::{BTreeMap, BTreeSet};
+
+use host_access::text::escape;
+use runtime_engine::declaration::relations::{RelationError, Relations};
+use runtime_model::catalog::{Catalog, Edge, EdgeReason, Resource, State};
+use runtime_model::expression::{Expression, Kind};
+use runtime_model::ids::{ResourceId, TypeName};
+
+use super::{AdmissionError, AdmittedModule};
+
+/// An error in the edges of a catalog. The message names both resources.
+#[derive(Debug, thiserror::Error)]
+pub enum OrderError {
+    /// A module derives the edge, but the catalog does not have it.
+    #[error("a module orders `{}` before `{}`, but the catalog does not: {} ({})", .0.prerequisite, .0.dependent, .0.reason, .0.source)]
+    Missing(Box<Edge>),
+    /// The catalog lists the edge as derived, but no module derives it.
+    #[error("the catalog orders `{}` before `{}`, but no module does: {} ({})", .0.prerequisite, .0.dependent, .0.reason, .0.source)]
+    Fabricated(Box<Edge>),
+    /// The catalog and the module give different reasons for the edge.
+    #[error(
+        "the catalog and a module give different reasons to order `{}` before `{}`: {} ({}), and {} ({})",
+        said.prerequisite, said.dependent, said.reason, said.source, derived.reason, derived.source
+    )]
+    Changed {
+        /// Edge in the catalog.
+        said: Box<Edge>,
+        /// Edge that the module derives.
+        derived: Box<Edge>,
+    },
+    /// A resource reads another one on the node, but the catalog has no edge between them.
+    #[error(
+        "the catalog does not order `{prerequisite}` before `{dependent}`, which reads `{prerequisite}.{}` on the node",
+        escape(name)
+    )]
+    Unordered {
+        /// Resource that is read.
+        prerequisite: ResourceId,
+        /// Resource that reads it.
+        dependent: ResourceId,
+        /// Attribute or output that is read.
+        name: String,
+    },
+    /// The subscriber does not support refreshes.
+    #[error("the catalog refreshes `{subscriber}` after `{prerequisite}`, but `{subscriber}` does not support refreshes")]
+    NoRefresh {
+        /// Resource whose change causes the refresh.
+        prerequisite: ResourceId,
+        subscriber: ResourceId,
+    },
+    /// A module derives an edge that is not allowed.
+    #[error(transparent)]
+    Relation(RelationError),
+}
+
+type Modules = BTreeMap<TypeName, AdmittedModule>;
+
+/// Compares the edges that modules derive with those of the catalog.
+///
+/// # Errors
+/// Returns the first difference.
+pub(super) fn check_derived(catalog: &Catalog, modules: &Modules) -> Result<(), AdmissionError> {
+    let (edges, errors) = Relations::new(&catalog.resources).derive(|id| &modules[&id.type_name].module);
+    if let Some(error) = errors.into_iter().next() {
+        return Err(match error {
+            RelationError::Definition { deriving, source } => AdmissionError::Definition { resource: deriving, source },
+            error => AdmissionError::Order(OrderError::Relation(error)),
+        });
+    }
+    let derived: BTreeSet<Edge> = edges.into_sorted().into_iter().collect();
+    let said: BTreeSet<Edge> = catalog.edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
+    match difference(&derived, &said) {
+        Some(error) => Err(AdmissionError::Order(error)),
+        None => Ok(()),
+    }
+}
+
+/// Returns the first difference between the derived edges and those of the catalog.
+fn difference(derived: &BTreeSet<Edge>, said: &BTreeSet<Edge>) -> Option<OrderError> {
+    let same_ends = |edge: &Edge, other: &&Edge| (&edge.prerequisite, &edge.dependent) == (&other.prerequisite, &other.dependent);
+    let boxed = |edge: &Edge| Box::new(edge.clone());
+    let missing = derived.difference(said).next();
+    if let Some(missing) = missing {
+        let instead = said.difference(derived).find(|other| same_ends(missing, other));
+        return Some(match instead {
+            Some(said) => OrderError::Changed { said: boxed(said), derived: boxed(missing) },
+            None => OrderError::Missing(boxed(missing)),
+        });
+    }
+    said.difference(derived).next().map(|extra| OrderError::Fabricated(boxed(extra)))
+}
+
+/// Checks that every subscriber supports refreshes. Resources that are compiled on the node are
+/// checked during the run.
+///
+/// # Errors
+/// Returns the first subscriber that does not.
+pub(super) fn check_subscriptions(catalog: &Catalog) -> Result<(), AdmissionError> {
+    let is_deaf = |state: &State| matches!(state, State::Compiled { semantics, .. } if !semantics.accepts_refresh);
+    let deaf: BTreeSet<&ResourceId> =
+        catalog.resources.iter().filter(|resource| is_deaf(&resource.state)).map(|resource| &resource.id).collect();
+    let wrong = catalog.edges.iter().find(|edge| edge.reason.is_subscription() && deaf.contains(&edge.dependent));
+    match wrong {
+        Some(Edge { prerequisite, dependent, .. }) => {
+            let (prerequisite, subscriber) = (prerequisite.clone(), dependent.clone());
+            Err(AdmissionError::Order(OrderError::NoRefresh { prerequisite, subscriber }))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Checks the references that expressions read on the node. Each must name an existing export or
+/// output, and the catalog must order its resource first.
+///
+/// # Errors
+/// Returns the first problem.
+pub(super) fn check_reads(catalog: &Catalog, modules: &Modules) -> Result<(), AdmissionError> {
+    let references = catalog.edges.iter().filter(|edge| edge.reason == EdgeReason::Reference);
+    let references: BTreeSet<(&ResourceId, &ResourceId)> = references.map(|edge| (&edge.prerequisite, &edge.dependent)).collect();
+    for resource in &catalog.resources {
+        for (attribute, expression) in expressions(resource) {
+            for (read, name) in reads(expression) {
+                let description = modules[&read.type_name].module.description();
+                let exported = description.attribute(name).is_some_and(|found| found.exported);
+                if !exported && description.output(name).is_none() {
+                    let reason = format!("`{read}.{}` is neither an export nor an output", escape(name));
+                    return Err(AdmissionError::Deferred { resource: resource.id.clone(), attribute: escape(attribute), reason });
+                }
+                if !references.contains(&(read, &resource.id)) {
+                    let (prerequisite, dependent) = (read.clone(), resource.id.clone());
+                    return Err(AdmissionError::Order(OrderError::Unordered { prerequisite, dependent, name: name.to_owned() }));
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the expressions of a resource that are evaluated on the node, each with the name of its
+/// attribute.
+fn expressions(resource: &Resource) -> Vec<(&str, &Expression)> {
+    let mut all = Vec::new();
+    if let Some(control) = &resource.control {
+        all.extend(control.if_.iter().map(|condition| ("control.if", condition)));
+        all.extend(control.unless.iter().map(|condition| ("control.unless", condition)));
+    }
+    all.extend(resource.deferred());
+    all
+}
+
+fn reads(expression: &Expression) -> Vec<(&ResourceId, &str)> {
+    let mut found = Vec::new();
+    expression.walk(&mut |part| {
+        if let Kind::Export { resource, attribute } = &part.kind {
+            found.push((resource, attribute.as_str()));
+        }
+    });
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use runtime_model::catalog::Source;
+
+    use super::*;
+
+    fn edge(dependent: &str, reason: EdgeReason, line: u32) -> Edge {
+        let source = Source { file: "site.hcl".into(), line, column: 1 };
+        Edge { prerequisite: "file.a".parse().unwrap(), dependent: dependent.parse().unwrap(), reason, source }
+    }
+
+    fn told(derived: &[Edge], said: &[Edge]) -> String {
+        let set = |edges: &[Edge]| edges.iter().cloned().collect();
+        difference(&set(derived), &set(said)).map(|error| error.to_string()).unwrap_or_default()
+    }
+
+    #[test]
+    fn difference_names_both_resources() {
+        let order = |words: &str| edge("file.b", EdgeReason::Derived(words.into()), 3);
+        let action = edge("file.b", EdgeReason::Action("reload".into()), 3);
+        insta::assert_snapshot!(told(&[order("x")], &[]), @"a module orders `file.a` before `file.b`, but the catalog does not: x (site.hcl:3:1)");
+        insta::assert_snapshot!(told(&[], std::slice::from_ref(&action)), @"the catalog orders `file.a` before `file.b`, but no module does: the action `reload` runs in between (site.hcl:3:1)");
+        insta::assert_snapshot!(told(&[order("x")], std::slice::from_ref(&action)), @"the catalog and a module give different reasons to order `file.a` before `file.b`: the action `reload` runs in between (site.hcl:3:1), and x (site.hcl:3:1)");
+        let elsewhere = edge("file.b", EdgeReason::Derived("x".into()), 4);
+        insta::assert_snapshot!(told(&[order("x")], &[elsewhere]), @"the catalog and a module give different reasons to order `file.a` before `file.b`: x (site.hcl:4:1), and x (site.hcl:3:1)");
+        assert_eq!(told(&[order("x"), action.clone()], &[action, order("x")]), "");
+        assert!(!told(&[], &[order("\u{1b}c")]).contains('\u{1b}'));
+    }
+}

@@ -1,0 +1,192 @@
+//! Decides which providers may run, loads them, and compares their results with the catalog.
+//!
+//! A provider that policy refuses is not used on this node, and a note reports this. The bundle is
+//! refused only if the manifest selects such a provider.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use host_access::Grant;
+use runtime_bundle::Bundle;
+use runtime_engine::declaration::providers::{NoOptions, Statement, missing_option};
+use runtime_engine::{DefinitionError, Engine, Loaded, Provider};
+use runtime_model::catalog::{Catalog, Footprint, ProviderOptions, Resource};
+use runtime_model::ids::{ProviderName, TypeName};
+use runtime_model::provider::module_name;
+use runtime_model::report::{Note, Severity};
+use runtime_policy::{Decision, ModuleIdentity, Policy};
+
+use super::deferred::{OptionLiterals, check_options};
+use super::modules::{Granted, requested};
+use super::{AdmissionError, AdmittedProvider, AdmittedProviders, required_access};
+
+/// Providers that policy allows to run, by resource type and name.
+pub(super) type GrantedProviders = BTreeMap<TypeName, BTreeMap<ProviderName, Granted>>;
+
+/// Decisions of the policy on the providers of a catalog.
+pub(super) struct Decided {
+    pub(super) granted: GrantedProviders,
+    /// Notes about the providers that may not run.
+    pub(super) notes: Vec<Note>,
+}
+
+/// Asks policy about every provider of the catalog. No component has been read at this point.
+///
+/// # Errors
+/// Returns all refusals of providers that the manifest selects.
+pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<Decided, AdmissionError> {
+    let mut decided = Decided { granted: GrantedProviders::new(), notes: Vec::new() };
+    let mut refusals = Vec::new();
+    let wanted: BTreeSet<(&TypeName, &ProviderName)> = catalog.resources.iter().filter_map(forced).collect();
+    for (type_name, known) in &catalog.providers {
+        for (name, named) in known {
+            let Ok(module) = module_name(type_name, name) else { continue };
+            let required = required_access::of_provider(catalog, type_name, name);
+            let builtin = policy.builtin_version(&module, named.component);
+            let identity = ModuleIdentity { name: &module, digest: named.component, builtin, required: &required };
+            match policy.decide(&identity) {
+                Decision::Granted { grant, by } => {
+                    let of_type = decided.granted.entry(type_name.clone()).or_default();
+                    of_type.insert(name.clone(), Granted { grant: *grant, by });
+                }
+                Decision::Refused(refusal) if wanted.contains(&(type_name, name)) => refusals.push(refusal),
+                Decision::Refused(refusal) => decided.notes.push(Note {
+                    severity: Severity::Info,
+                    message: format!("the provider `{name}` of `{type_name}` is not used on this node: {refusal}"),
+                    hint: refusal.hint(),
+                }),
+            }
+        }
+    }
+    if refusals.is_empty() { Ok(decided) } else { Err(AdmissionError::Policy(refusals)) }
+}
+
+fn forced(resource: &Resource) -> Option<(&TypeName, &ProviderName)> {
+    Some((&resource.id.type_name, resource.providers.as_ref()?.forced.as_ref()?))
+}
+
+/// Returns the policy on the providers of each type.
+pub(super) fn statements(catalog: &Catalog, policy: &Policy) -> BTreeMap<TypeName, Statement> {
+    let statement = |type_name: &TypeName| Statement {
+        forced: None,
+        used: policy.used_provider(type_name).cloned(),
+        forbidden: policy.forbidden_providers(type_name),
+    };
+    catalog.modules.keys().map(|type_name| (type_name.clone(), statement(type_name))).collect()
+}
+
+/// Loads every provider that may run, and checks that it is the one that the catalog names.
+pub(super) fn load(
+    bundle: &Bundle,
+    catalog: &Catalog,
+    granted: GrantedProviders,
+    engine: &Engine,
+) -> Result<AdmittedProviders, AdmissionError> {
+    let mut providers = AdmittedProviders::new();
+    for (type_name, of_type) in granted {
+        for (name, granted) in of_type {
+            let named = &catalog.providers[&type_name][&name];
+            let loaded = engine.load_any(&bundle.component(named.component)?);
+            let loaded = loaded.map_err(|source| AdmissionError::Component { type_name: type_name.clone(), source })?;
+            let wanted = format!("the provider {name} of {type_name}, schema version {}", named.schema_version);
+            let other = |found| AdmissionError::OtherModule { digest: named.component, wanted: wanted.clone(), found };
+            let provider = match loaded {
+                Loaded::Provider(provider) => provider,
+                Loaded::Type(module) => return Err(other(format!("the resource type {}", module.type_name()))),
+            };
+            let version = provider.description().schema_version;
+            let found = format!("the provider {} of {}, schema version {version}", provider.name(), provider.type_name());
+            if wanted != found {
+                return Err(other(found));
+            }
+            let of_type = providers.entry(type_name.clone()).or_default();
+            of_type.insert(name, admitted(provider, granted.grant)?);
+        }
+    }
+    Ok(providers)
+}
+
+pub(super) fn admitted(provider: Provider, grant: Grant) -> Result<AdmittedProvider, AdmissionError> {
+    let requested = requested(&provider.module_name(), &provider.description().capabilities)?;
+    Ok(AdmittedProvider { provider, grant: Arc::new(grant), requested })
+}
+
+/// Compares the results of every provider that may run with the catalog, for one resource.
+/// Requires a large stack.
+///
+/// # Errors
+/// Returns the first difference.
+pub(super) fn check(resource: &Resource, providers: &AdmittedProviders) -> Result<(), AdmissionError> {
+    let Some(candidates) = resource.providers.as_ref().map(|providers| &providers.candidates) else { return Ok(()) };
+    let Some(known) = providers.get(&resource.id.type_name) else { return Ok(()) };
+    let base = resource.footprint();
+    for (name, candidate) in candidates {
+        if let Some(admitted) = known.get(name) {
+            check_candidate(resource, &admitted.provider, &base, candidate)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_candidate(
+    resource: &Resource,
+    provider: &Provider,
+    base: &Footprint,
+    candidate: &ProviderOptions,
+) -> Result<(), AdmissionError> {
+    let failed = |source| AdmissionError::Definition { resource: resource.id.clone(), source };
+    let disagrees = |what| Err(AdmissionError::Disagrees { resource: resource.id.clone(), what });
+    let desired = resource.state.desired().map(|desired| desired.json());
+    let desired = desired.as_ref();
+    match candidate {
+        ProviderOptions::Compiled { options, semantics, added } => {
+            let validated = provider.validate(options, base, desired).map_err(failed)?;
+            if validated.footprint != *added {
+                return disagrees("provider claims, effects or affected paths");
+            }
+            if validated.semantics == *semantics { Ok(()) } else { disagrees("provider options") }
+        }
+        ProviderOptions::Deferred { attributes, added, .. } => {
+            check_options(resource, provider.description(), attributes)?;
+            let literals = Rc::new(OptionLiterals::new(attributes.clone(), provider.description().options.clone()));
+            let said = provider.footprint(&resource.id, base, literals).map_err(failed)?;
+            if said == *added { Ok(()) } else { disagrees("provider claims, effects or affected paths") }
+        }
+        ProviderOptions::Refused { message, hint } => match refusal(resource, provider, base, desired) {
+            Refusal::Told(told) if (&told.0, &told.1) == (message, hint) => Ok(()),
+            Refusal::Told(_) | Refusal::None => disagrees("provider refusal"),
+            Refusal::Unknown => Ok(()),
+            Refusal::Failed(source) => Err(failed(source)),
+        },
+    }
+}
+
+/// Answer of a provider to a declaration that sets none of its options.
+enum Refusal {
+    Told((String, Option<String>)),
+    /// The provider accepts the declaration.
+    None,
+    /// The answer depends on the content of assets, which is unknown here.
+    Unknown,
+    Failed(DefinitionError),
+}
+
+fn refusal(resource: &Resource, provider: &Provider, base: &Footprint, desired: Option<&serde_json::Value>) -> Refusal {
+    if let Some(missing) = missing_option(provider) {
+        return Refusal::Told((missing.message, missing.hint));
+    }
+    let none = || Rc::new(NoOptions(provider.clone()));
+    let compiled = provider.footprint(&resource.id, base, none()).and_then(|_| provider.compile_options(&resource.id, none()));
+    let said = match compiled {
+        Ok(compiled) if !compiled.assets.is_empty() => return Refusal::Unknown,
+        Ok(compiled) => provider.validate(&compiled.desired, base, desired).map(drop),
+        Err(error) => Err(error),
+    };
+    match said {
+        Ok(()) => Refusal::None,
+        Err(DefinitionError::Invalid(diagnostic)) => Refusal::Told((diagnostic.message, diagnostic.hint)),
+        Err(DefinitionError::Unsupported { message, .. }) => Refusal::Told((message, None)),
+        Err(error) => Refusal::Failed(error),
+    }
+}

@@ -1,0 +1,70 @@
+//! Repeats the modules' part of the compilation on this node, and compares the results with the
+//! catalog.
+//!
+//! For resources that are compiled on the node, only the footprint is compared here. `resolve`
+//! compares the rest.
+
+use std::collections::BTreeMap;
+
+use runtime_engine::{Validated, of_each_on_large_stacks};
+use runtime_model::catalog::{Catalog, Resource, Semantics, State};
+use runtime_model::ids::TypeName;
+
+use super::{AdmissionError, AdmittedModule, AdmittedProviders, deferred, orders, providers};
+
+type Modules = BTreeMap<TypeName, AdmittedModule>;
+
+/// Checks that every module and provider agrees with the catalog.
+///
+/// # Errors
+/// Returns a difference between a module and the catalog.
+pub(super) fn check(catalog: &Catalog, modules: &Modules, of_types: &AdmittedProviders) -> Result<(), AdmissionError> {
+    let check_one = |resource: &Resource| {
+        check_state(resource, modules)?;
+        providers::check(resource, of_types)
+    };
+    of_each_on_large_stacks(&catalog.resources, check_one)?;
+    orders::check_subscriptions(catalog)?;
+    orders::check_reads(catalog, modules)?;
+    orders::check_derived(catalog, modules)
+}
+
+fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionError> {
+    deferred::check_gate(resource)?;
+    let module = &modules[&resource.id.type_name].module;
+    if resource.state != State::Skipped && module.description().has_providers != resource.providers.is_some() {
+        return Err(AdmissionError::Disagrees { resource: resource.id.clone(), what: "providers" });
+    }
+    let (desired, semantics) = match &resource.state {
+        State::Compiled { desired, semantics } => (desired, semantics),
+        State::Deferred { .. } => return deferred::check(resource, module),
+        State::Skipped => return Ok(()),
+    };
+    let validated = module.validate(&desired.json());
+    let validated = validated.map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
+    match difference(resource, semantics, &validated) {
+        Some(what) => Err(AdmissionError::Disagrees { resource: resource.id.clone(), what }),
+        None => Ok(()),
+    }
+}
+
+/// Returns the first part in which the module differs from the catalog. The pattern names every
+/// field, so that a new one cannot be forgotten.
+fn difference(resource: &Resource, semantics: &Semantics, validated: &Validated) -> Option<&'static str> {
+    let Semantics { capabilities, assets, sensitive, accepts_refresh, timeout_ms, prerequisites, programs } =
+        &validated.semantics;
+    let footprint = &validated.footprint;
+    let same = [
+        ("claims", footprint.claims == resource.claims),
+        ("effects", footprint.effects == resource.effects),
+        ("affected paths", footprint.affected_paths == resource.affected_paths),
+        ("capabilities", *capabilities == semantics.capabilities),
+        ("assets", *assets == semantics.assets),
+        ("sensitivity", *sensitive == semantics.sensitive),
+        ("refresh support", *accepts_refresh == semantics.accepts_refresh),
+        ("timeout", *timeout_ms == semantics.timeout_ms),
+        ("prerequisites", *prerequisites == semantics.prerequisites),
+        ("programs", *programs == semantics.programs),
+    ];
+    same.into_iter().find(|(_, same)| !same).map(|(what, _)| what)
+}

@@ -1,0 +1,93 @@
+//! Writes the decisions of the policy for the receipt. The record is for people and audits. No run
+//! reads it.
+//!
+//! It is a JSON object with one member for each resource type, and one for each provider as
+//! `TYPE_PROVIDER`. Each member has these fields:
+//!
+//! - `component`: digest of the component
+//! - `by`: rules that allow it
+//! - `files`: `read`, `write`, `deny`, `setuid`, `chown`, `links` and `code`
+//! - `objects`: permissions for packages, units, accounts and programs, as `everything`, `rows`,
+//!   `maintenance`, `commands`, `unconfined_queries` and `deny`
+//! - `accounts` and `facts`: true if they may be read
+//! - `secrets`: names of the node's secrets that it may use
+//! - `limits`: `memory` in bytes, and `deadline_ms`
+
+use std::collections::BTreeMap;
+
+use host_access::{ArgumentsPattern, FileGrant, Grant, Limits, NamePattern, ObjectGrant, ObjectRow, PathPattern};
+use runtime_model::catalog::Catalog;
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::{ProviderName, SecretName, TypeName};
+use runtime_model::provider::module_name;
+use runtime_policy::SecretReaders;
+use serde_json::{Value as Json, json};
+
+use super::modules::Granted;
+use super::providers::GrantedProviders;
+
+/// Returns the record as JSON text.
+pub(super) fn text(
+    catalog: &Catalog,
+    granted: &BTreeMap<TypeName, Granted>,
+    providers: &GrantedProviders,
+    readers: &SecretReaders,
+) -> String {
+    let module = |(name, granted): (&TypeName, &Granted)| {
+        let secrets: Vec<&SecretName> =
+            readers.iter().filter(|(_, users)| users.keys().any(|id| id.type_name == *name)).map(|(secret, _)| secret).collect();
+        (name.to_string(), of_module(catalog.modules[name].component, granted, &secrets))
+    };
+    let of_provider = |(type_name, name, granted): (&TypeName, &ProviderName, &Granted)| {
+        let module = module_name(type_name, name).ok()?;
+        Some((module.to_string(), of_module(catalog.providers[type_name][name].component, granted, &[])))
+    };
+    let providers =
+        providers.iter().flat_map(|(type_name, known)| known.iter().map(move |(name, granted)| (type_name, name, granted)));
+    Json::Object(granted.iter().map(module).chain(providers.filter_map(of_provider)).collect()).to_string()
+}
+
+fn of_module(component: ComponentDigest, granted: &Granted, secrets: &[&SecretName]) -> Json {
+    let Grant { builtin: _, files, accounts, objects: granted_objects, facts, limits } = &granted.grant;
+    let FileGrant { read, write, deny, secrets: secret_files, setuid, chown, links, code } = files;
+    let Limits { memory, deadline } = limits;
+    json!({
+        "component": component,
+        "by": granted.by,
+        "files": {
+            "read": patterns(read),
+            "write": patterns(write),
+            "deny": patterns(deny),
+            "secrets": patterns(secret_files),
+            "setuid": setuid,
+            "chown": chown,
+            "links": links,
+            "code": code,
+        },
+        "accounts": accounts,
+        "objects": objects(granted_objects),
+        "facts": facts,
+        "secrets": secrets,
+        "limits": { "memory": memory, "deadline_ms": deadline.map(|deadline| deadline.as_millis() as u64) },
+    })
+}
+
+fn objects(grant: &ObjectGrant) -> Json {
+    let ObjectGrant { everything, rows, maintenance, commands, unconfined_queries, deny } = grant;
+    let names = |names: &[NamePattern]| names.iter().map(|name| name.as_str().to_owned()).collect::<Vec<_>>();
+    let row = |row: &ObjectRow| json!({ "domain": row.domain.as_str(), "names": names(&row.names), "verbs": row.verbs });
+    let lines =
+        |patterns: &Vec<ArgumentsPattern>| patterns.iter().map(ArgumentsPattern::texts).map(Json::from).collect::<Vec<_>>();
+    json!({
+        "everything": everything.iter().map(|interface| interface.as_str()).collect::<Vec<_>>(),
+        "rows": rows.iter().map(row).collect::<Vec<_>>(),
+        "maintenance": maintenance.iter().map(|(interface, verb)| format!("{}.{verb}", interface.as_str())).collect::<Vec<_>>(),
+        "commands": commands.iter().map(|(verb, patterns)| ((*verb).to_owned(), lines(patterns).into())).collect::<serde_json::Map<_, _>>(),
+        "unconfined_queries": unconfined_queries,
+        "deny": deny.iter().map(|(domain, patterns)| (domain.as_str().to_owned(), names(patterns).into())).collect::<serde_json::Map<_, _>>(),
+    })
+}
+
+fn patterns(patterns: &[PathPattern]) -> Vec<&str> {
+    patterns.iter().map(PathPattern::as_str).collect()
+}

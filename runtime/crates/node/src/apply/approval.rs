@@ -1,0 +1,76 @@
+//! Limits an apply to the changes of a saved plan.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use host_functions::Node;
+use host_functions::retire::Retirement;
+use runtime_model::digest::AssetDigest;
+use runtime_model::ids::ResourceId;
+use runtime_model::key::Key;
+use runtime_model::report::ResourceReport;
+use runtime_model::saved_plan::{SavedPlan, difference};
+
+use crate::resolve::ResolvedResource;
+
+/// Returns a text that differs once the file at `path` has changed, or anything in the directory there.
+pub(super) fn stamp(node: &Arc<Node>, path: &Key) -> Option<String> {
+    node.file_stamp(&path.0).or_else(|| {
+        let (reader, mut paths, mut listed) = (Retirement::new(node, "", &[]), vec![path.0.clone()], 0);
+        while let Some(directory) = paths.get(listed) {
+            paths.extend(reader.entries(directory));
+            listed += 1;
+        }
+        paths.sort();
+        let stamped: Vec<Vec<u8>> =
+            paths.iter().flat_map(|path| [path.clone(), node.file_stamp(path).unwrap_or_default().into_bytes()]).collect();
+        (paths.len() > 1).then(|| AssetDigest::of(&stamped.join(&0)).hex())
+    })
+}
+
+/// A saved plan on the node as it is at the start of the run.
+pub struct Approval {
+    plan: Arc<SavedPlan>,
+    /// Position in the plan's report of each resource that would change.
+    positions: BTreeMap<ResourceId, usize>,
+    /// A file of the resource that has changed since the plan.
+    changed_files: BTreeMap<ResourceId, Key>,
+}
+
+impl Approval {
+    /// Looks at the files before any resource runs, since several may edit the same one.
+    pub fn new(plan: &Arc<SavedPlan>, node: &Arc<Node>) -> Self {
+        let changing = plan.report.resources.iter().enumerate().filter(|(_, planned)| planned.is_planned());
+        let changed_files = plan.premises.iter().filter_map(|(id, premises)| {
+            let (path, _) = premises.files.iter().find(|(path, planned)| stamp(node, path) != *planned)?;
+            Some((id.clone(), path.clone()))
+        });
+        Self {
+            plan: Arc::clone(plan),
+            positions: changing.map(|(position, planned)| (planned.id.clone(), position)).collect(),
+            changed_files: changed_files.collect(),
+        }
+    }
+
+    /// Returns the reason why the plan does not permit the `needed` change of the object with this stable id.
+    pub(super) fn forbids(&self, ready: &ResolvedResource, needed: &ResourceReport, stable_id: Option<&str>) -> Option<String> {
+        let Some(position) = self.positions.get(ready.id()) else {
+            return Some("the saved plan has no change of this resource".to_owned());
+        };
+        if let Some(reason) = difference(&self.plan.report.resources[*position], needed, &ready.module().description().selectors)
+        {
+            return Some(reason);
+        }
+        let premises = self.plan.premises.get(ready.id())?;
+        let mut inputs = ready.inputs.iter().flat_map(|inputs| &inputs.digests);
+        if let Some((name, _)) =
+            inputs.find(|(name, digest)| premises.inputs.get(*name).is_some_and(|planned| planned != *digest))
+        {
+            return Some(format!("`{name}` has another value than in the saved plan"));
+        }
+        if premises.stable_id.is_some() && premises.stable_id.as_deref() != stable_id {
+            return Some("the saved plan was made for another object with this name".to_owned());
+        }
+        self.changed_files.get(ready.id()).map(|path| format!("`{path}` has changed since the plan was saved"))
+    }
+}

@@ -1,0 +1,55 @@
+//! Converges the node: checks each resource in graph order, and writes an intent to disk before
+//! each change.
+//!
+//! A dry run (noop) takes the same path but stops after the check of each resource. The desired
+//! state comes from `resolve`, and `report` formats the result.
+
+mod approval;
+mod denials;
+mod gate;
+mod group;
+mod health;
+mod preview;
+mod recover;
+mod resource;
+mod run;
+mod schedule;
+mod secret_fingerprints;
+mod shared_actions;
+mod subscriptions;
+mod verdict;
+mod walk;
+
+pub use approval::Approval;
+pub use preview::Preview;
+pub use recover::{Modules, Recovery, Unresolved, recover};
+pub use run::Run;
+use runtime_model::ids::ResourceId;
+use runtime_model::report::{Action, ResourceReport};
+pub use subscriptions::Subscriptions;
+pub use walk::{Pace, walk};
+
+pub use crate::apply::secret_fingerprints::SecretFingerprints;
+pub use crate::apply::shared_actions::SharedActions;
+
+/// Receives the progress of a run, in the order of events.
+pub trait Observer: Send + Sync {
+    /// Called before the first resource, with the number of resources.
+    fn begun(&self, total: usize);
+
+    /// Called when a resource starts. A resource that ends without starting gets no such call.
+    fn started(&self, _: &ResourceId) {}
+
+    /// Called when a resource has ended.
+    fn resource(&self, report: &ResourceReport);
+}
+
+fn journal_action(action: Action) -> runtime_state::journal::Action {
+    use runtime_state::journal::Action as Journal;
+    match action {
+        Action::Create => Journal::Create,
+        Action::Replace => Journal::Replace,
+        Action::Delete => Journal::Delete,
+        Action::Update | Action::Unchanged | Action::Skip => Journal::Update,
+    }
+}

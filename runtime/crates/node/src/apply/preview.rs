@@ -1,0 +1,104 @@
+//! Files that the run will write, for programs that validate them before anything is written.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+use host_access::Domain;
+use host_functions::HostContext;
+use host_functions::files::Content;
+use host_functions::processes::native::PlannedObject;
+use runtime_engine::{Attempt, CheckResult, Reason};
+use runtime_model::catalog::{Catalog, Effect};
+use runtime_model::ids::ResourceId;
+use tokio::runtime::Handle;
+
+use super::resource::repeated_check;
+use super::run::Run;
+use crate::resolve::{NodeResource, ResolvedCatalog, ResolvedResource};
+
+/// Maximum total size of the planned files, in bytes.
+pub(super) const MAX_CONTENT: usize = 24 << 20;
+
+/// Planned objects of the resources that have not ended yet.
+#[derive(Default)]
+pub struct Preview(Mutex<BTreeMap<ResourceId, Known>>);
+
+/// Planned objects of one resource. `None` if they are too large, or depend on values or steps of
+/// the run itself.
+type Known = Option<Vec<PlannedObject>>;
+
+impl Preview {
+    /// Checks each resource that writes files, to get its planned content. Does nothing if no
+    /// resource of the run validates files with a program.
+    pub fn new(run: &Run, catalog: &Catalog, plan: &ResolvedCatalog, runtime: &Handle) -> Self {
+        let validates = |effects: &[Effect]| writes_files(effects) && effects.iter().any(is_query);
+        if !catalog.resources.iter().any(|resource| validates(&resource.effects)) {
+            return Self::default();
+        }
+        let mut room = MAX_CONTENT;
+        let mut resources = BTreeMap::new();
+        for (planned, resource) in plan.resources.iter().zip(&catalog.resources) {
+            let known = match planned {
+                _ if !writes_files(&resource.effects) => continue,
+                NodeResource::Ended(_) => continue,
+                NodeResource::Deferred(_) => None,
+                NodeResource::Resolved(ready) => runtime.block_on(objects(run, ready, &mut room)),
+            };
+            resources.insert(resource.id.clone(), known);
+        }
+        Self(Mutex::new(resources))
+    }
+
+    /// Removes a resource that has ended: its objects are now on the node.
+    pub(super) fn forget(&self, id: &ResourceId) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
+    }
+
+    /// Returns the planned objects of all resources except `own`, and the resources whose objects
+    /// are unknown.
+    pub(super) fn others(&self, own: &ResourceId) -> (Vec<PlannedObject>, Vec<ResourceId>) {
+        let resources = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (mut objects, mut unknown) = (Vec::new(), Vec::new());
+        for (id, known) in resources.iter().filter(|(id, _)| *id != own) {
+            match known {
+                Some(known) => objects.extend(known.iter().cloned()),
+                None => unknown.push(id.clone()),
+            }
+        }
+        (objects, unknown)
+    }
+}
+
+/// Loads the content of planned objects and subtracts its size from `room`, in bytes. Returns
+/// `None` if it does not fit.
+pub(super) fn load(host: &HostContext, planned: Vec<PlannedObject<Content>>, room: &mut usize) -> Known {
+    let mut objects = Vec::with_capacity(planned.len());
+    for object in planned {
+        let object = host.load_planned(object, *room)?;
+        *room -= object.content().map_or(0, |content| content.bytes.len());
+        objects.push(object);
+    }
+    Some(objects)
+}
+
+async fn objects(run: &Run, ready: &ResolvedResource, room: &mut usize) -> Known {
+    if repeated_check(run, ready, Instant::now()).is_some() {
+        return Some(Vec::new());
+    }
+    let host = run.host(ready, Instant::now());
+    let mut attempt = Attempt::start(ready.module(), host, ready.limits()).await.ok()?;
+    match attempt.check(&ready.desired, &Reason::default()).await.ok()? {
+        CheckResult::InSync(_) | CheckResult::Skipped(_) => Some(Vec::new()),
+        CheckResult::CannotPlan(_) => None,
+        CheckResult::NeedsApply(needed) => load(attempt.host(), needed.planned, room),
+    }
+}
+
+fn writes_files(effects: &[Effect]) -> bool {
+    effects.iter().any(|effect| effect.domain == "path" && effect.actions.iter().any(|action| action == "write"))
+}
+
+fn is_query(effect: &Effect) -> bool {
+    effect.domain == Domain::Process.as_str() && effect.actions.iter().any(|action| action == "query")
+}

@@ -1,0 +1,224 @@
+//! Recovery: settles the changes that earlier runs left open. Each module makes its object safe to
+//! check and apply again.
+//!
+//! This does not mean that the old operation succeeded: the resource is checked like any other
+//! afterwards. If the module cannot do it, a change of a lost run stays open and blocks its
+//! resource. A change that failed in a completed run blocks only if the module says that a check would miss what
+//! it left. Only the node's journal decides what is open, never a clock.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use host_access::terminal::line;
+use host_functions::assets::{AssetSource, NoAssets};
+use host_functions::{HostContext, Node};
+use runtime_engine::{
+    Attempt, AttemptError, AttemptLimits, Interrupted, OperationReason, Reason, Validated, canonical_json, on_large_stack,
+};
+use runtime_model::desired_state::{DesiredState, RecordedProvider};
+use runtime_model::ids::{ResourceId, TypeName};
+use runtime_model::report::{EffectClass, Phase};
+use runtime_state::OpenIntent;
+use runtime_state::journal::{JournalError, JournalHandle, Operation, Resolution};
+use serde_json::Value as Json;
+
+use super::gate::open_gate;
+use super::{denials, group, verdict};
+use crate::admission::{AdmittedModule, AdmittedProviders};
+use crate::resolve::{SelectedProvider, permissions};
+
+/// Hint for the operator if neither the module nor the host has a better one.
+const WHAT_TO_DO: &str = "check the object on the node, and run again; if recovery still fails, pass a bundle with a fixed \
+                          version of the module to `runtime recover`";
+
+/// Reason why an operation stays open.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unresolved {
+    pub reason: String,
+    /// Advice for the operator.
+    pub hint: Option<String>,
+    /// True if the module has found a part of the change that it can neither complete nor remove.
+    pub has_leftover: bool,
+}
+
+/// Modules that recovery can use.
+#[derive(Clone, Copy)]
+pub struct Modules<'m> {
+    pub types: &'m BTreeMap<TypeName, AdmittedModule>,
+    pub providers: &'m AdmittedProviders,
+}
+
+/// Result of a recovery.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Recovery {
+    /// Resources whose operation was settled.
+    pub recovered: Vec<ResourceId>,
+    /// Resources whose operation is still open.
+    pub unresolved: BTreeMap<ResourceId, Unresolved>,
+    /// Time that recovery used of each resource's deadline.
+    pub spent: BTreeMap<ResourceId, Duration>,
+}
+
+/// Settles the intents in `open` with `modules`, one at a time and in the given order.
+///
+/// # Errors
+/// If the journal cannot be written.
+pub async fn recover(
+    open: &[OpenIntent],
+    modules: &Modules<'_>,
+    node: &Arc<Node>,
+    journal: &JournalHandle,
+) -> Result<Recovery, JournalError> {
+    let mut recovery = Recovery::default();
+    for intent in open {
+        let began = Instant::now();
+        let recovered = recover_one(intent, modules, node, journal).await?;
+        *recovery.spent.entry(intent.resource.clone()).or_default() += began.elapsed();
+        match recovered {
+            Ok(()) => recovery.recovered.push(intent.resource.clone()),
+            Err(unresolved) if intent.status.is_lost() || unresolved.has_leftover => {
+                drop(recovery.unresolved.insert(intent.resource.clone(), unresolved))
+            }
+            Err(Unresolved { reason, .. }) => {
+                journal.resolve(journal.adopt(intent), Resolution::Abandoned, Some(reason))?;
+                recovery.recovered.push(intent.resource.clone());
+            }
+        }
+    }
+    journal.flush().await?;
+    Ok(recovery)
+}
+
+async fn recover_one(
+    intent: &OpenIntent,
+    modules: &Modules<'_>,
+    node: &Arc<Node>,
+    journal: &JournalHandle,
+) -> Result<Result<(), Unresolved>, JournalError> {
+    if let Some(path) = &intent.cgroup
+        && let Err(why) = group::end(path)
+    {
+        let reason = format!("cannot end the processes of the change: {why}");
+        return Ok(Err(Unresolved { reason, hint: Some("end these processes, and run again".into()), has_leftover: false }));
+    }
+    if let Operation::Perform(_) = intent.operation {
+        // A shared action has no object to repair. The next check finds out if it is still needed.
+        journal.resolve(journal.adopt(intent), Resolution::Recovered, None)?;
+        return Ok(Ok(()));
+    }
+    let admitted = match usable_module(intent, modules.types) {
+        Ok(admitted) => admitted,
+        Err(unresolved) => return Ok(Err(unresolved)),
+    };
+    let token = journal.adopt(intent);
+    match make_safe(intent, (admitted, modules.providers), node, &token).await {
+        Ok(()) => {
+            journal.resolve(token, Resolution::Recovered, None)?;
+            Ok(Ok(()))
+        }
+        Err(unresolved) => Ok(Err(unresolved)),
+    }
+}
+
+/// Returns a module that can recover the operation: the same component, or one with the same
+/// schema version.
+fn usable_module<'a>(
+    intent: &OpenIntent,
+    modules: &'a BTreeMap<TypeName, AdmittedModule>,
+) -> Result<&'a AdmittedModule, Unresolved> {
+    let type_name = &intent.resource.type_name;
+    let found = modules.get(type_name).filter(|admitted| {
+        admitted.module.digest() == intent.component || admitted.module.description().schema_version == intent.schema_version
+    });
+    found.ok_or_else(|| Unresolved {
+        reason: format!("no available module can recover the change that `{type_name}` {} started", intent.component.short()),
+        hint: Some(format!("pass a bundle with the component {} to `runtime recover`", intent.component)),
+        has_leftover: false,
+    })
+}
+
+async fn make_safe(
+    intent: &OpenIntent,
+    (admitted, providers): (&AdmittedModule, &AdmittedProviders),
+    node: &Arc<Node>,
+    token: &runtime_state::journal::IntentToken,
+) -> Result<(), Unresolved> {
+    let unresolved = |reason: String| Unresolved { reason, hint: None, has_leftover: false };
+    let recorded: Json = serde_json::from_str(&intent.desired).map_err(|error| unresolved(error.to_string()))?;
+    let managed = DesiredState::read(recorded, admitted.module.description().has_providers).map_err(unresolved)?;
+    let desired = &managed.desired;
+    let validated = on_large_stack(|| admitted.module.validate(desired)).map_err(|error| unresolved(error.to_string()))?;
+    let limits = permissions::limits_for(admitted, validated.semantics.timeout_ms);
+    let mut permissions =
+        permissions::for_effects(admitted, &intent.resource, &validated.footprint.effects, &validated.semantics);
+    let provider = match &managed.provider {
+        None => None,
+        Some(recorded) => Some(provider(intent, recorded, desired, &validated, providers, limits)?),
+    };
+    permissions.provider = provider.as_ref().map(|provider| provider.name().to_string());
+    let assets: Arc<dyn AssetSource> = Arc::new(NoAssets);
+    let mut host = HostContext::new(Arc::clone(node), permissions, Arc::clone(&assets), Instant::now() + limits.deadline);
+    if let Some(provider) = &provider {
+        provider.attach(&mut host, node, &assets);
+    }
+    open_gate(&mut host, token);
+    let mut attempt = Attempt::start(&admitted.module, host, limits).await.map_err(|error| unresolved(error.to_string()))?;
+    let staging_name = token.staging_name().to_string();
+    let operation = Interrupted { staging_name: staging_name.clone(), reason: operation_reason(&intent.operation) };
+    let reason = Reason { staging_name: Some(staging_name), ..Reason::default() };
+    let desired = canonical_json(desired).map_err(unresolved)?;
+    let ended = attempt.recover(&desired, &operation, &reason).await;
+    let seen = denials::of(&mut attempt);
+    let module = intent.resource.type_name.as_str();
+    let has_leftover = matches!(&ended, Err(AttemptError::Module(error)) if error.effect == EffectClass::PartialChange);
+    let verdict = match ended {
+        Ok(()) if attempt.host().denied_change().is_none() => {
+            attempt.host().discard_left_over();
+            return Ok(());
+        }
+        Ok(()) => verdict::of_denial(module, Phase::Recover, &seen),
+        Err(error) => verdict::of_error(module, Phase::Recover, error, &seen),
+    };
+    let hint = verdict.failure.hint.as_deref().map_or_else(|| WHAT_TO_DO.into(), line);
+    Err(Unresolved { reason: line(&verdict.failure.message), hint: Some(hint), has_leftover })
+}
+
+/// Returns a provider that can recover its part: the same component, or one with the same schema
+/// version.
+fn provider(
+    intent: &OpenIntent,
+    recorded: &RecordedProvider,
+    desired: &Json,
+    validated: &Validated,
+    providers: &AdmittedProviders,
+    limits: AttemptLimits,
+) -> Result<SelectedProvider, Unresolved> {
+    let type_name = &intent.resource.type_name;
+    let found = providers.get(type_name).and_then(|known| known.get(&recorded.provider)).filter(|admitted| {
+        let provider = &admitted.provider;
+        provider.digest() == recorded.component || provider.description().schema_version == recorded.schema_version
+    });
+    let admitted = found.ok_or_else(|| Unresolved {
+        reason: format!(
+            "no available module can recover the change that the provider `{}` of `{type_name}` {} started",
+            recorded.provider,
+            recorded.component.short()
+        ),
+        hint: Some(format!("pass a bundle with the component {} to `runtime recover`", recorded.component)),
+        has_leftover: false,
+    })?;
+    let said = on_large_stack(|| admitted.provider.validate(&recorded.options, &validated.footprint, Some(desired)));
+    let said = said.map_err(|error| Unresolved { reason: error.to_string(), hint: None, has_leftover: false })?;
+    let effects: Vec<_> = validated.footprint.effects.iter().chain(&said.footprint.effects).cloned().collect();
+    let resource = (&intent.resource, &validated.semantics);
+    SelectedProvider::new(admitted, resource, &effects, (recorded.options.clone(), &said.semantics), limits)
+        .map_err(|reason| Unresolved { reason, hint: None, has_leftover: false })
+}
+
+fn operation_reason(operation: &Operation) -> OperationReason {
+    match operation {
+        Operation::Converge(_) | Operation::Perform(_) => OperationReason::Converge,
+        Operation::Refresh => OperationReason::Refresh,
+    }
+}

@@ -1,0 +1,233 @@
+//! Distinguishes the recorded object from another one with its name, for types with stable ids.
+
+use std::borrow::Cow;
+
+use runtime_engine::declaration::comparison::Comparison;
+use runtime_engine::declaration::deletion::with_credentials;
+use runtime_engine::{Attempt, AttemptError, CallError, CheckResult, Fault, Prior, Reading, Reason, canonical_json};
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::description::{CONFIGURATION, Selectors};
+use runtime_model::report::{Action, Phase, RunMode};
+use runtime_state::journal::{JournalError, Recorded};
+use serde_json::Value as Json;
+
+use super::Turn;
+use crate::apply::verdict;
+use crate::apply::verdict::{Seen, Verdict};
+use crate::resolve::is_of_configuration;
+
+/// The object that a record describes, as it is now.
+pub(super) enum RecordedObject {
+    /// There is no record, or the type has no stable ids.
+    Unknown,
+    /// It no longer exists.
+    Gone,
+    /// It exists, with these outputs.
+    Same(Json),
+    /// Another object has its name.
+    Other,
+}
+
+/// Hint for an object that a run may not change, because none has created it.
+pub(super) const ADOPT: &str = "delete or rename that object by hand, or let runs manage it with `meta { adopt = true }`";
+
+/// Reason for leaving an object alone that is not the recorded one.
+pub(super) fn other_object(selectors: &Selectors) -> String {
+    let proof = selectors.stable_id.as_ref().map(|id| format!(": its `{id}` is not the recorded one"));
+    format!("another object has the same name{}", proof.unwrap_or_default())
+}
+
+impl Turn<'_> {
+    pub(super) fn selectors(&self) -> &Selectors {
+        &self.ready.module().description().selectors
+    }
+
+    /// Finds out if the recorded object still exists.
+    ///
+    /// # Errors
+    /// If the module cannot read it.
+    pub(super) async fn recorded_object(&self, attempt: &mut Attempt) -> Result<RecordedObject, Verdict> {
+        let Some(prior) = self.prior().filter(|_| self.recorded_id().is_some()) else { return Ok(RecordedObject::Unknown) };
+        if self.would_misdirect_credentials() {
+            return Ok(RecordedObject::Unknown);
+        }
+        let prior = Prior { inputs: self.with_current_credentials(prior.inputs), observed: None, outputs: prior.outputs };
+        let read = if prior.inputs == self.ready.desired || self.ready.is_removal() {
+            attempt.read(&prior).await
+        } else {
+            self.read_recorded(&prior).await
+        };
+        Ok(match read.map_err(|error| verdict::of_error(self.module(), Phase::Check, error, &Seen::default()))? {
+            Some(observed) if self.id_in(&observed) == self.recorded_id() => RecordedObject::Same(observed),
+            Some(_) => RecordedObject::Other,
+            None => RecordedObject::Gone,
+        })
+    }
+
+    /// Reads the recorded object with the effects that it had. Its resource may name another one now.
+    async fn read_recorded(&self, prior: &Prior) -> Result<Option<Json>, AttemptError> {
+        let removal = self.recorded().and_then(|recorded| self.ready.removal(recorded).ok());
+        let ready = removal.as_ref().unwrap_or(self.ready);
+        Turn::new(self.run, ready, self.started).attempt().await?.read(prior).await
+    }
+
+    /// Returns the stable id of the object that a check has found.
+    pub(super) fn id_found_by(&self, result: &Result<CheckResult, AttemptError>) -> Option<String> {
+        match result {
+            Ok(CheckResult::InSync(reading)) => self.id_in(reading.outputs.as_ref()?).map(str::to_owned),
+            Ok(CheckResult::NeedsApply(needed)) => needed.stable_id.clone(),
+            _ => None,
+        }
+    }
+
+    /// Returns true if a check has found another object than the recorded one under its name. A type that looks objects
+    /// up by their id shows that only in the check.
+    pub(super) fn finds_other(&self, object: &RecordedObject, result: &Result<CheckResult, AttemptError>) -> bool {
+        let finds_object = match result {
+            Ok(CheckResult::InSync(reading)) => reading.outputs.is_some(),
+            Ok(CheckResult::NeedsApply(needed)) => needed.action != Action::Create,
+            _ => false,
+        };
+        let expected = self.adopted_id.as_deref().or(self.recorded_id());
+        let has_other_id = self.id_found_by(result).zip(expected).is_some_and(|(found, expected)| found != expected);
+        let is_other = has_other_id || (finds_object && matches!(object, RecordedObject::Gone | RecordedObject::Other));
+        is_other && (self.ready.is_removal() || self.has_recorded_name())
+    }
+
+    /// Returns true if the attribute that names the object is as recorded. Others, such as the path of a certificate's key,
+    /// may change without another object.
+    pub(super) fn has_recorded_name(&self) -> bool {
+        let Some(recorded) = self.recorded() else { return false };
+        let (recorded, desired) = (self.desired_of(recorded).json(), self.ready.desired.json());
+        let first = self.ready.module().description().naming_attributes().next().map(|attribute| &attribute.name);
+        first.is_none_or(|name| recorded[name] == desired[name])
+            || Comparison(self.ready.module()).has_same_name(&recorded, &desired)
+    }
+
+    fn id_in<'o>(&self, outputs: &'o Json) -> Option<&'o str> {
+        outputs[self.selectors().stable_id.as_ref()?].as_str()
+    }
+
+    pub(super) fn recorded_id(&self) -> Option<&str> {
+        self.id_in(self.recorded()?.outputs.as_ref()?)
+    }
+
+    pub(super) fn has_rules(&self) -> bool {
+        *self.selectors() != Selectors::default()
+    }
+
+    /// Records the object of a creation during which a run was killed.
+    pub(super) async fn recover_record(&mut self) -> Result<(), JournalError> {
+        let version = self.ready.module().description().schema_version;
+        let is_open = self.has_rules() && !self.is_replacement && !self.recorded().is_some_and(|recorded| recorded.converged);
+        let intended = self
+            .run
+            .interrupted_creations
+            .get(self.ready.id())
+            .filter(|it| is_open && it.is_lost && it.schema_version == version);
+        let Some(intended) = intended else { return Ok(()) };
+        self.record_if_created(intended.desired.clone()).await
+    }
+
+    /// Records the object of a creation that has not ended well, if there is one exactly as `intended`. Any other may be
+    /// somebody else's.
+    pub(super) async fn record_if_created(&mut self, intended: CanonicalJson) -> Result<(), JournalError> {
+        let mut record = Recorded { inputs: intended, ..self.record(None, None) };
+        match self.check_intended(&record).await {
+            Some(Reading { outputs, observed, .. })
+                if outputs.as_ref().and_then(|it| self.id_in(it)).is_none_or(|id| Some(id) != self.recorded_id()) =>
+            {
+                record = Recorded { inputs: record.inputs, ..self.record(outputs, observed) };
+                record.removal.is_created = true;
+                self.report.log.push(
+                    "warning: the object counts as created by a run, since it is as an unfinished creation intended it"
+                        .to_owned(),
+                );
+                if self.run.mode == RunMode::Apply {
+                    self.run.journal().keep(&self.run.owner, self.ready.id(), record.clone())?;
+                }
+                self.recorded = Some(Cow::Owned(record));
+            }
+            // The recorded object was gone before that creation, and no id tells it from another.
+            None if self.selectors().stable_id.is_none() => self.recorded = None,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the object that matches the state of `intended`, if there is one.
+    async fn check_intended(&self, intended: &Recorded) -> Option<Reading> {
+        let removal = self.ready.removal(intended).ok().filter(|_| intended.inputs != self.ready.managed);
+        let mut attempt = Turn::new(self.run, removal.as_ref().unwrap_or(self.ready), self.started).attempt().await.ok()?;
+        let desired = self.with_current_credentials(self.desired_of(intended));
+        match attempt.check(&desired, &Reason { prior: self.prior(), ..Reason::default() }).await {
+            Ok(CheckResult::InSync(reading)) => Some(reading),
+            _ => None,
+        }
+    }
+
+    /// Returns true if the recorded object is on another server, which has never seen the current credentials.
+    pub(super) fn would_misdirect_credentials(&self) -> bool {
+        let Some(recorded) = self.recorded().filter(|_| self.ready.secrets.iter().any(is_of_configuration)) else { return false };
+        let (last, desired, description) =
+            (self.desired_of(recorded).json(), self.ready.desired.json(), self.ready.module().description());
+        let mut locating =
+            description.attributes_of(Some(CONFIGURATION)).iter().map(|it| &it.name).filter(|name| description.locates(name));
+        locating.any(|name| last[CONFIGURATION][name] != desired[CONFIGURATION][name])
+            && recorded.secrets != self.run.fingerprints.of(self.ready)
+    }
+
+    pub(super) fn with_current_credentials(&self, recorded: CanonicalJson) -> CanonicalJson {
+        let current = &self.ready.desired.json()[CONFIGURATION];
+        canonical_json(&with_credentials(recorded.json(), current, self.ready.module().description())).unwrap_or(recorded)
+    }
+
+    /// Returns the record, if it describes the object that the resource names now.
+    pub(super) fn own_record(&self) -> Option<&Recorded> {
+        self.recorded().filter(|recorded| !self.is_adopted && self.names_object_of(recorded))
+    }
+
+    /// Returns true if a run may replace the object that the check has found.
+    pub(super) fn owns_object(&self) -> bool {
+        let is_created = !self.is_adopted && self.recorded().is_some_and(|recorded| recorded.removal.is_created);
+        self.ready.resource().adopts || (is_created && (self.has_recorded_name() || self.has_recorded_id()))
+    }
+
+    pub(super) fn has_recorded_id(&self) -> bool {
+        self.found_id.is_some() && self.found_id.as_deref() == self.recorded_id()
+    }
+
+    /// Says early that an object in its desired state will not be replaced, such as a certificate that expires.
+    pub(super) fn warn_of_foreign_object(&mut self) {
+        if self.is_adopted {
+            self.report
+                .log
+                .push("warning: another object has taken the place of the recorded one; it has the declared attributes, as far as they can be read".to_owned());
+        }
+        if self.found_id.is_some() && !self.owns_object() && !self.ready.resource().forbids_replacement {
+            let choice = "set `adopt = true` or `replace = false` in its `meta` block";
+            self.report
+                .log
+                .push(format!("warning: no run of this node created the object, so none replaces or renews it; {choice}"));
+        }
+    }
+
+    /// Fails if an update has changed the stable id of the object.
+    pub(super) fn check_id(&self, outputs: Option<&Json>) -> Result<(), CallError> {
+        let recorded = self.recorded_id().filter(|_| self.own_record().is_some());
+        let before = self.found_id.as_deref().or(recorded).filter(|_| self.report.action == Action::Update);
+        if before.is_none() || before == outputs.and_then(|outputs| self.id_in(outputs)) {
+            return Ok(());
+        }
+        let message =
+            format!("an update must not change the stable id `{}`", self.selectors().stable_id.as_deref().unwrap_or_default());
+        Err(CallError { module: self.module().to_owned(), function: "work.apply", fault: Fault::Answer { message } })
+    }
+
+    /// Returns the outputs that stay the same although the resource would change.
+    pub(super) fn lasting_outputs(&self) -> Option<Json> {
+        let id = self.found_id.as_deref().or(self.recorded_id().filter(|_| self.own_record().is_some()));
+        let id = id.filter(|_| matches!(self.report.action, Action::Update | Action::Unchanged))?;
+        Some(serde_json::json!({ self.selectors().stable_id.as_ref()?: id }))
+    }
+}

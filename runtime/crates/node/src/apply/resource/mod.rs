@@ -1,0 +1,442 @@
+//! Processes one resource: check, prerequisite, intend, apply, verify, settle, refresh.
+//!
+//! This code is the same for every resource type. A dry run (noop) ends after the check, and the
+//! host's gate stays closed (invariant I6). One deadline covers everything from the first check to
+//! the last settlement, including the extra instances that a shared action requires.
+
+mod approval;
+mod change;
+mod identity;
+mod irreversible;
+mod parts;
+mod pending;
+mod prerequisite;
+mod record;
+mod refresh;
+mod removal;
+mod replace;
+mod trace;
+mod validate;
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Instant;
+
+use host_access::PATH;
+use host_functions::processes::native::ControlGroup;
+use runtime_engine::{Attempt, AttemptError, CallError, CheckResult, GuestChange, Needed, Reading, Reason};
+use runtime_model::catalog::{Claim, REST};
+use runtime_model::health::{HealthReport, HealthStatus};
+use runtime_model::key::Key;
+use runtime_model::report::{Action, Change, Outcome, Phase, ResourceReport, RunMode};
+use runtime_policy::Refusal;
+use runtime_state::journal::{JournalError, Recorded};
+use serde_json::Value as Json;
+pub(super) use trace::repeated_check;
+
+use super::run::Run;
+use super::verdict::Verdict;
+use super::{denials, group, health, verdict};
+use crate::resolve::{DeferredResource, ResolvedResource};
+
+/// Processes `ready` and returns the result.
+///
+/// # Errors
+/// If the journal cannot be written. The run then ends, and unsettled changes stay open.
+pub(super) async fn take(run: &Arc<Run>, ready: &ResolvedResource) -> Result<Ended, JournalError> {
+    let started = Instant::now();
+    let mut turn = Turn::new(run, ready, run.started(ready.id()));
+    turn.go().await?;
+    turn.trace_next_check().await;
+    turn.note_replacement();
+    turn.check_health();
+    turn.save_premises();
+    if turn.report.outcome == Outcome::WouldChange {
+        turn.outputs = turn.lasting_outputs();
+    }
+    turn.report.duration_us = microseconds(started);
+    Ok(Ended { report: turn.report, outputs: turn.outputs, has_obstacle: turn.has_obstacle })
+}
+
+/// Resolves a deferred resource, then processes it.
+///
+/// # Errors
+/// Same as [`take`].
+pub(super) async fn take_deferred(run: &Arc<Run>, deferred: &DeferredResource) -> Result<Ended, JournalError> {
+    let started = Instant::now();
+    // An unsettled change blocks the resource, regardless of its new desired state.
+    let resolved = match run.unresolved_report(&deferred.id) {
+        Some(report) => Err(report),
+        None => deferred.resolve().await,
+    };
+    let mut ended = match resolved {
+        Ok(ready) => take(run, &ready).await?,
+        Err(report) if report.outcome == Outcome::CannotPlan => pending::compare_known_inputs(run, deferred, *report).await,
+        Err(report) => Ended { report: *report, outputs: None, has_obstacle: false },
+    };
+    ended.report.duration_us = microseconds(started);
+    Ok(ended)
+}
+
+/// Fails the `report` of the last editor of a file if one of the `earlier` ones needs a change again.
+pub(super) async fn check_again(run: &Arc<Run>, earlier: &[Arc<ResolvedResource>], report: &mut ResourceReport) {
+    for ready in earlier.iter().filter(|ready| !ready.is_removal()) {
+        let turn = Turn::new(run, ready, Instant::now());
+        let Ok(mut attempt) = turn.attempt().await else { continue };
+        let reason = Reason { prior: turn.prior(), ..Reason::default() };
+        if let Ok(CheckResult::NeedsApply(_)) = attempt.check(&ready.desired, &reason).await {
+            report.outcome = Outcome::Failed;
+            report.reason =
+                Some(format!("`{}` no longer holds: the resources that edit this file contradict each other", ready.id()));
+            return;
+        }
+    }
+}
+
+/// Result of processing one resource. Its outputs may be sensitive, so this type has no `Debug`.
+pub(super) struct Ended {
+    pub(super) report: ResourceReport,
+    pub(super) outputs: Option<Json>,
+    /// True if nothing was changed because of an obstacle that other resources may still remove.
+    /// The resource is then retried after them.
+    pub(super) has_obstacle: bool,
+}
+
+fn microseconds(since: Instant) -> u64 {
+    u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
+}
+
+struct Turn<'a> {
+    run: &'a Arc<Run>,
+    ready: &'a ResolvedResource,
+    /// State that an earlier run has left.
+    recorded: Option<Cow<'a, Recorded>>,
+    /// Start of the deadline.
+    started: Instant,
+    /// Time just before the last check, on the clock of `SharedActions`.
+    checked: u64,
+    /// Shared actions that this resource has already requested.
+    delivered: Vec<String>,
+    /// Control group for the programs of the resource.
+    group: Option<ControlGroup>,
+    report: ResourceReport,
+    outputs: Option<Json>,
+    has_obstacle: bool,
+    /// True if this turn deletes the object that another one replaces.
+    is_replacement: bool,
+    /// True if another object than the recorded one has its name, and the resource manages that from now on.
+    is_adopted: bool,
+    /// True if the recorded object gives way to one with another name, or in another place.
+    is_relocation: bool,
+    /// Stable id of the object that the last check has found.
+    found_id: Option<String>,
+    /// Stable id of the adopted object that this turn deletes for a replacement.
+    adopted_id: Option<String>,
+    /// Files whose content the planned change replaces or deletes.
+    written_files: Vec<Key>,
+    /// Changes for which the old object was deleted.
+    replaced: Option<Vec<Change>>,
+    /// True if the calls of the last check could be repeated, but its arguments or answers are outdated.
+    needs_trace: bool,
+    /// State that this turn has recorded.
+    new_record: Option<Recorded>,
+    /// Claims on the listed parts of a file that were missing before the change.
+    missing_parts: Vec<Claim>,
+    /// Id of the group that had the name of a new user already.
+    earlier_group: Option<u32>,
+    /// Paths that this turn has created.
+    created_paths: std::collections::BTreeSet<Vec<u8>>,
+}
+
+/// Next step after a check.
+enum Next {
+    /// The resource has ended.
+    Over,
+    /// A shared action was performed first. A new instance checks the resource again.
+    CheckAgain,
+}
+
+impl<'a> Turn<'a> {
+    fn new(run: &'a Arc<Run>, ready: &'a ResolvedResource, started: Instant) -> Self {
+        Self {
+            run,
+            ready,
+            recorded: run.recorded.get(ready.id()).map(Cow::Borrowed),
+            started,
+            checked: 0,
+            delivered: Vec::new(),
+            group: group::of(ready),
+            report: ready.report(),
+            outputs: None,
+            has_obstacle: false,
+            is_replacement: false,
+            is_adopted: false,
+            is_relocation: false,
+            found_id: None,
+            adopted_id: None,
+            written_files: Vec::new(),
+            replaced: None,
+            needs_trace: false,
+            new_record: None,
+            missing_parts: Vec::new(),
+            earlier_group: None,
+            created_paths: [].into(),
+        }
+    }
+
+    async fn go(&mut self) -> Result<(), JournalError> {
+        if let Some(report) = self.run.unresolved_report(self.ready.id()) {
+            self.report = *report;
+            return Ok(());
+        }
+        if self.run.health_only {
+            self.report.outcome = Outcome::Unchanged;
+            return Ok(());
+        }
+        self.report.limits = Some(self.ready.reported_limits());
+        if let Some(why) = self.run.incompatible.get(self.ready.id()) {
+            self.fail(verdict::refused(self.module(), Phase::Check, why.clone(), None, &verdict::Seen::default()));
+            return Ok(());
+        }
+        self.recover_record().await?;
+        if self.keeps_object().await {
+            return Ok(());
+        }
+        let leaver = self.leaver();
+        if !self.run.failed.contains(self.ready.id()) && self.repeat_check().await? {
+            return self.note_what_is_still_owed().await;
+        }
+        loop {
+            let mut attempt = match self.attempt().await {
+                Ok(attempt) => attempt,
+                Err(error) => {
+                    let seen = verdict::Seen::default();
+                    self.fail(verdict::of_error(self.module(), Phase::Check, error.into(), &seen));
+                    break;
+                }
+            };
+            let next = self.check(&mut attempt).await;
+            self.note_memory(attempt.memory_used());
+            self.report.log.extend(attempt.host().take_log());
+            if let Next::Over = next? {
+                break;
+            }
+        }
+        self.finish_deletion(leaver);
+        self.note_what_is_still_owed().await
+    }
+
+    /// Creates an instance of the module for the resource.
+    async fn attempt(&self) -> Result<Attempt, CallError> {
+        let mut host = self.run.host(self.ready, self.started);
+        if let Some(group) = &self.group {
+            host.set_control_group(group.clone());
+        }
+        Attempt::resume(self.ready.module(), host, self.ready.limits(), self.started).await
+    }
+
+    /// Updates the peak memory use, since a shared action requires more than one instance.
+    fn note_memory(&mut self, used: usize) {
+        if let Some(limits) = &mut self.report.limits {
+            limits.memory_used_bytes = limits.memory_used_bytes.max(used as u64);
+        }
+    }
+
+    /// Runs the health checks, if the resource is in its desired state. A dry run (noop) only reports them as pending.
+    fn check_health(&mut self) {
+        if self.ready.health().is_empty() {
+            return;
+        }
+        match (self.report.outcome, self.run.mode) {
+            (Outcome::Unchanged | Outcome::WouldChange, RunMode::Noop) if !self.run.health_only => {
+                self.report.health = Some(HealthReport { status: HealthStatus::Pending, tries: 0, message: None });
+            }
+            (Outcome::Unchanged | Outcome::Changed, _) => {
+                let Some(found) = health::check_all(&self.run.node, self.ready.health()) else { return };
+                if !found.status.is_well() {
+                    self.report.outcome = Outcome::Failed;
+                    self.report.reason = Some(format!("the health check is {}", found.status.as_str()));
+                }
+                self.report.health = Some(found);
+            }
+            _ => {}
+        }
+    }
+
+    async fn check(&mut self, attempt: &mut Attempt) -> Result<Next, JournalError> {
+        self.checked = self.run.shared_actions.now();
+        let object = match self.recorded_object(attempt).await {
+            Ok(object) => object,
+            Err(verdict) => {
+                self.fail(verdict);
+                return Ok(Next::Over);
+            }
+        };
+        let follows_failure = self.run.failed.contains(self.ready.id());
+        let reason = Reason { prior: self.prior(), follows_failure, ..Reason::default() };
+        if self.run.mode == RunMode::Apply && trace::is_traceable(self.ready) {
+            attempt.host().start_trace();
+        }
+        let result = attempt.check(&self.ready.desired, &reason).await;
+        let (calls, remaining_ms) = (attempt.host().take_trace(), attempt.last_remaining_ms());
+        self.needs_trace = calls.is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms));
+        if let Some(verdict) = denials::wrote_in_check(self.module(), attempt) {
+            self.fail(verdict);
+            return Ok(Next::Over);
+        }
+        match self.replacing_changes(object, &result) {
+            Ok(changes) if changes.is_empty() => {}
+            Ok(changes) => return self.replace(attempt, changes, &result).await,
+            Err(verdict) => {
+                self.fail(verdict);
+                return Ok(Next::Over);
+            }
+        }
+        match result {
+            Err(error) => {
+                self.fail_call(Phase::Check, error, attempt);
+                self.note_obstacle();
+            }
+            Ok(CheckResult::InSync(reading)) => self.in_sync(attempt, reading, reason).await?,
+            Ok(CheckResult::Skipped(reason)) => self.end(Outcome::Skipped, Action::Skip, reason),
+            Ok(CheckResult::CannotPlan(reason)) => {
+                self.end(Outcome::CannotPlan, Action::Skip, reason);
+                self.note_obstacle();
+            }
+            Ok(CheckResult::NeedsApply(needed)) => return self.needs_apply(attempt, needed, reason).await,
+        }
+        Ok(Next::Over)
+    }
+
+    /// Requests another attempt once other resources have changed the node, after a failure that has
+    /// changed nothing. A missing file or program may come from a package of the same manifest.
+    fn note_obstacle(&mut self) {
+        let may_succeed = matches!(self.report.outcome, Outcome::Failed | Outcome::CannotPlan);
+        self.has_obstacle = may_succeed && self.run.mode == RunMode::Apply;
+    }
+
+    async fn in_sync(&mut self, attempt: &mut Attempt, reading: Reading, reason: Reason) -> Result<(), JournalError> {
+        // An earlier check found differences, but a shared action has removed them.
+        self.report.changes.clear();
+        (self.report.action, self.report.incomplete_preview, self.report.drift) = (Action::Unchanged, None, false);
+        self.report.outcome = Outcome::Unchanged;
+        self.outputs.clone_from(&reading.outputs);
+        self.warn_of_foreign_object();
+        self.warn_of_earlier_command();
+        let refreshable = reading.refreshable;
+        self.keep_unchanged(reading)?;
+        self.refresh_in_sync(attempt, refreshable, reason).await
+    }
+
+    async fn needs_apply(&mut self, attempt: &mut Attempt, needed: Needed, reason: Reason) -> Result<Next, JournalError> {
+        self.note_needed(&needed, attempt);
+        if let Some(verdict) = self.not_approved() {
+            self.fail(verdict);
+            return Ok(Next::Over);
+        }
+        if let Some(validation) = &needed.validation
+            && let Err(verdict) = self.validate(attempt, validation, &needed.planned)
+        {
+            self.fail(verdict);
+            self.note_obstacle();
+            return Ok(Next::Over);
+        }
+        self.report.prerequisites.extend(self.units_to_stop().iter().map(|unit| format!("stop and disable {unit}")));
+        match (needed.prerequisite, self.run.mode) {
+            (Some(action), mode) => self.prerequisite(attempt, action, mode, reason).await,
+            (None, RunMode::Noop) => {
+                self.report.outcome = Outcome::WouldChange;
+                self.would_refresh(needed.handles_refresh);
+                Ok(Next::Over)
+            }
+            (None, RunMode::Apply) => {
+                self.change(attempt, reason).await?;
+                Ok(Next::Over)
+            }
+        }
+    }
+
+    fn note_needed(&mut self, needed: &Needed, attempt: &mut Attempt) {
+        self.report.action = needed.action;
+        self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
+        self.report.irreversible = self.irreversible(needed).filter(|_| self.run.mode == RunMode::Noop);
+        let show = self.run.mode == RunMode::Noop || needed.action != Action::Create;
+        self.report.changes = needed.changes.iter().map(|change| reported(change, show, attempt)).collect();
+        self.written_files = needed.changes.iter().filter_map(|change| Some(change.content.as_ref()?.path.clone())).collect();
+        // A resource with such claims deletes only its own files of a directory, or none.
+        let is_selective = self.ready.claims().any(|claim| claim.qualifier == REST || claim.is_on_part_of_file());
+        if matches!(needed.action, Action::Delete | Action::Replace) && !is_selective {
+            let paths = self.ready.claims().filter(|claim| claim.domain == PATH && !claim.key.0.ends_with(b"/**"));
+            self.written_files.extend(paths.map(|claim| claim.key.clone()));
+        }
+        self.warn_of_earlier_command();
+        let (desired, component) = (&self.ready.managed, self.ready.module().digest());
+        let fingerprint = self.run.fingerprints.of(self.ready);
+        let is_drift = |recorded: &Recorded| recorded.difference_is_drift(desired, &component, fingerprint.as_deref());
+        self.report.drift = self.recorded().is_some_and(is_drift);
+    }
+
+    /// Returns true if the resource may be changed now. Repeats the safety checks that depend on
+    /// the node, as it may have changed since the plan. Adds new claims, unless policy or another
+    /// resource prevents it.
+    async fn may_change(&mut self, attempt: &mut Attempt, reason: &Reason) -> Result<bool, JournalError> {
+        let found = self.run.inspect_again(attempt, self.ready, reason).await;
+        self.started = attempt.started();
+        let seen = denials::of(attempt);
+        let refused = |refusal: Refusal| {
+            let hint = refusal.hint();
+            verdict::refused(self.module(), Phase::Inspect, refusal.reason, hint, &seen)
+        };
+        let verdict = match found {
+            Ok(_) if attempt.host().denied_change().is_some() => verdict::of_denial(self.module(), Phase::Inspect, &seen),
+            Ok((_, Some(reason))) => refused(Refusal { reason, row: None }),
+            Ok((claims, None)) => match self.run.add_claims(self.ready, claims).await? {
+                Some(refusal) => refused(refusal),
+                None => return Ok(true),
+            },
+            Err(error) => verdict::of_error(self.module(), Phase::Inspect, error, &seen),
+        };
+        self.fail(verdict);
+        Ok(false)
+    }
+
+    /// Returns the verdict on a change that the host does not make.
+    fn refusal(&self, message: String, hint: &str) -> Verdict {
+        verdict::refused(self.module(), Phase::Check, message, Some(hint.to_owned()), &verdict::Seen::default())
+    }
+
+    fn module(&self) -> &str {
+        self.ready.id().type_name.as_str()
+    }
+
+    fn end(&mut self, outcome: Outcome, action: Action, reason: String) {
+        self.report.outcome = outcome;
+        self.report.action = action;
+        self.report.reason = Some(reason);
+    }
+
+    fn fail_call(&mut self, phase: Phase, error: AttemptError, attempt: &mut Attempt) {
+        let seen = denials::of(attempt);
+        self.fail(verdict::of_error(self.module(), phase, error, &seen));
+    }
+
+    fn fail(&mut self, verdict: Verdict) {
+        self.report.outcome = verdict.outcome;
+        self.report.failure = Some(verdict.failure);
+    }
+}
+
+/// Converts a change for the report. If `show` is set, includes the text difference of its
+/// content.
+fn reported(change: &GuestChange, show: bool, attempt: &mut Attempt) -> Change {
+    let diff = change.content.as_ref().filter(|_| show).and_then(|content| denials::text_diff(attempt, content));
+    // Values from a file are as private as its difference.
+    let is_hidden = change.content.is_some() && !diff.as_ref().is_some_and(|diff| diff.starts_with("@@"));
+    Change {
+        attribute: change.attribute.clone(),
+        before: change.before.clone().filter(|before| !(is_hidden && before.is_object())),
+        after: change.after.clone(),
+        reason: change.reason.clone(),
+        diff,
+    }
+}

@@ -1,0 +1,58 @@
+//! Finds out which items of a list a run has added to a file, such as SSH keys. Only those are deleted
+//! once they leave the list.
+
+use std::collections::BTreeSet;
+
+use runtime_engine::{CheckResult, Reason};
+use runtime_model::catalog::Claim;
+use runtime_model::description::ABSENT;
+use runtime_model::report::Action;
+
+use super::Turn;
+use crate::resolve::listed_parts;
+
+impl Turn<'_> {
+    /// Returns true if the resource declares a list of parts that must exist.
+    fn lists_parts(&self) -> bool {
+        let has_only_parts = self.ready.claims().next().is_some() && self.ready.claims().all(Claim::is_on_part_of_file);
+        has_only_parts && self.ready.provider.is_none() && {
+            let desired = self.ready.desired.json();
+            let mut names = self.ready.module().description().naming_attributes();
+            desired["ensure"] != ABSENT
+                && names.any(|attribute| desired[&attribute.name].is_array() || desired[&attribute.name].is_object())
+        }
+    }
+
+    /// Checks each part alone before an update, which finds some parts and adds others.
+    pub(super) async fn note_missing_parts(&mut self) {
+        if self.report.action != Action::Update || !self.lists_parts() {
+            return;
+        }
+        for (desired, claims) in listed_parts(self.ready.module(), &self.ready.desired) {
+            let Ok(mut attempt) = self.attempt().await else { return };
+            if let Ok(CheckResult::NeedsApply(needed)) = attempt.check(&desired, &Reason::default()).await
+                && needed.action == Action::Create
+            {
+                self.missing_parts.extend(claims);
+            }
+        }
+    }
+
+    /// Returns the claims on the parts that this run or an earlier one has added. With `is_created`,
+    /// those are all.
+    pub(super) fn created_parts(&self, is_created: bool) -> BTreeSet<Claim> {
+        if !self.lists_parts() {
+            return BTreeSet::new();
+        }
+        let gives_access = self.ready.claims().any(Claim::gives_access);
+        // All parts of such a resource have the same claim, so they can only go together.
+        self.ready
+            .claims()
+            .filter(|claim| claim.qualifier != "*")
+            .filter(|claim| {
+                is_created || gives_access || self.missing_parts.contains(claim) || self.run.created_parts.contains(claim)
+            })
+            .cloned()
+            .collect()
+    }
+}

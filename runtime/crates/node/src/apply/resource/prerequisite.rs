@@ -1,0 +1,78 @@
+//! Shared actions that must precede a change, such as an update of the package index. Each is
+//! performed once for all resources that request it, with an intent on disk first.
+//!
+//! Recovery does not repair a shared action: it has no object and can be repeated. The next check
+//! finds out if it is still needed.
+
+use runtime_engine::{Attempt, Reason};
+use runtime_model::report::{Outcome, Phase, RunMode};
+use runtime_state::journal::{Ending, JournalError, Operation, Settlement};
+
+use super::{Next, Turn};
+use crate::apply::gate::open_gate;
+use crate::apply::{denials, verdict};
+
+/// Maximum number of times that one resource can request the same action.
+const MAX_TIMES: usize = 3;
+
+impl Turn<'_> {
+    pub(super) async fn prerequisite(
+        &mut self,
+        attempt: &mut Attempt,
+        action: String,
+        mode: RunMode,
+        reason: Reason,
+    ) -> Result<Next, JournalError> {
+        if let Some(why) = self.may_not_ask(&action) {
+            self.fail(verdict::no_such_action(self.module(), &action, why));
+            return Ok(Next::Over);
+        }
+        self.report.prerequisites.push(action.clone());
+        if mode == RunMode::Noop {
+            self.report.outcome = Outcome::WouldChange;
+            self.would_refresh(false);
+            return Ok(Next::Over);
+        }
+        self.delivered.push(action.clone());
+        let run = self.run;
+        let Some(mut delivery) = run.shared_actions.take(&action, self.checked).await else {
+            return Ok(Next::CheckAgain);
+        };
+        if !self.may_change(attempt, &reason).await? {
+            return Ok(Next::Over);
+        }
+        let token = run.journal().intend(self.intention(Operation::Perform(action.clone()))).await?;
+        delivery.begin();
+        open_gate(attempt.host(), &token);
+        let performed = attempt.perform(&action, &self.ready.desired, &reason).await;
+        let denied = attempt.host().denied_change().is_some();
+        let settlement = match performed {
+            Ok(outcome) if !denied => {
+                self.report.log.extend(outcome.output);
+                Settlement { ending: Ending::Done, record: None, detail: None, closes: Vec::new() }
+            }
+            Ok(_) => {
+                let seen = denials::of(attempt);
+                self.fail(verdict::of_denial(self.module(), Phase::Perform, &seen));
+                self.failed_settlement()
+            }
+            Err(error) => {
+                self.fail_call(Phase::Perform, error, attempt);
+                self.failed_settlement()
+            }
+        };
+        run.journal().settle(token, settlement)?;
+        Ok(if self.report.failure.is_some() { Next::Over } else { Next::CheckAgain })
+    }
+
+    /// Returns the reason why the resource must not request `action`, or `None` if it may.
+    fn may_not_ask(&self, action: &str) -> Option<&'static str> {
+        if !self.ready.prerequisites().iter().any(|declared| declared == action) {
+            return Some("which its `validate` does not list as a prerequisite");
+        }
+        // Repeats are allowed, because another resource may make the action necessary again. For
+        // example, a new repository requires another update of the package index.
+        let times = self.delivered.iter().filter(|delivered| *delivered == action).count();
+        (times >= MAX_TIMES).then_some("which has already run for this resource")
+    }
+}

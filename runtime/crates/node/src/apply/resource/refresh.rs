@@ -1,0 +1,202 @@
+//! Refreshes a resource after a change of something that it subscribes to.
+//!
+//! The transaction that writes an intent also records the refreshes that it may cause. The
+//! transaction that settles a refresh also closes its obligations. Neither a failure nor a crash
+//! can lose a refresh.
+
+use std::collections::BTreeSet;
+
+use runtime_engine::{Attempt, AttemptError, CheckResult, GuestChange, OperationReason, Reading, Reason};
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::ids::ResourceId;
+use runtime_model::report::{Outcome, Phase, Refresh, RefreshEnding, RunMode};
+use runtime_state::journal::{Closing, Ending, JournalError, OpenObligation, Operation, Settlement};
+use serde_json::Value as Json;
+
+use super::Turn;
+use crate::apply::gate::open_gate;
+use crate::apply::{denials, verdict};
+
+/// Result of a refresh.
+enum Refreshed {
+    /// The refresh ran, and the object is still in its desired state. `outputs` is `None` if the
+    /// module returned none.
+    Done {
+        /// True if nothing had to change on the node.
+        unchanged: bool,
+        output: Option<String>,
+        outputs: Option<Json>,
+        observed: Option<CanonicalJson>,
+    },
+    /// There was nothing to refresh.
+    Idle,
+    /// The refresh ran, and the object is no longer in its desired state.
+    NotAsDesired(Vec<GuestChange>),
+    Denied(Phase),
+    Failed(Phase, AttemptError),
+}
+
+impl Turn<'_> {
+    /// Returns the refreshes that the resource owes, oldest first.
+    pub(super) async fn owed(&self) -> Result<Vec<OpenObligation>, JournalError> {
+        if self.is_replacement || !self.run.subscriptions.may_owe(self.ready.id()) {
+            return Ok(Vec::new());
+        }
+        self.run.journal().owed(&self.run.owner, self.ready.id()).await
+    }
+
+    /// Refreshes a resource that is already in its desired state.
+    pub(super) async fn refresh_in_sync(
+        &mut self,
+        attempt: &mut Attempt,
+        refreshable: bool,
+        reason: Reason,
+    ) -> Result<(), JournalError> {
+        if self.run.mode == RunMode::Noop {
+            let because_of = self.run.subscriptions.would_owe(self.ready.id());
+            if !because_of.is_empty() {
+                let ending = if refreshable { RefreshEnding::Would } else { RefreshEnding::Suppressed };
+                self.report.outcome = if refreshable { Outcome::WouldChange } else { Outcome::Unchanged };
+                self.report.refresh = Some(Refresh { because_of, ending });
+            }
+            return Ok(());
+        }
+        let owed = self.owed().await?;
+        match (owed.is_empty(), self.ready.accepts_refresh() && refreshable) {
+            (true, _) => Ok(()),
+            (false, true) => self.refresh(attempt, owed, reason).await,
+            (false, false) => self.lapse(&owed),
+        }
+    }
+
+    /// Refreshes a resource after a change that did not have the effect of a refresh.
+    pub(super) async fn refresh_after_change(
+        &mut self,
+        attempt: &mut Attempt,
+        owed: Vec<OpenObligation>,
+        reason: Reason,
+    ) -> Result<(), JournalError> {
+        match attempt.check(&self.ready.desired, &reason).await {
+            Ok(CheckResult::InSync(reading)) if self.ready.accepts_refresh() && reading.refreshable => {
+                self.refresh(attempt, owed, reason).await
+            }
+            Ok(CheckResult::InSync(_)) => self.lapse(&owed),
+            // The change was just verified, so something else modified the object. The next run
+            // reports it.
+            Ok(_) => Ok(()),
+            Err(error) => {
+                self.fail_call(Phase::Refresh, error, attempt);
+                Ok(())
+            }
+        }
+    }
+
+    /// Closes obligations that require no refresh of this resource.
+    fn lapse(&mut self, owed: &[OpenObligation]) -> Result<(), JournalError> {
+        let closing = if self.ready.accepts_refresh() { Closing::Suppressed } else { Closing::Orphaned };
+        owed.iter().try_for_each(|owed| self.run.journal().close(owed.obligation, closing, None))?;
+        self.note_refresh(owed, RefreshEnding::Suppressed);
+        Ok(())
+    }
+
+    async fn refresh(
+        &mut self,
+        attempt: &mut Attempt,
+        owed: Vec<OpenObligation>,
+        mut reason: Reason,
+    ) -> Result<(), JournalError> {
+        if !self.may_change(attempt, &reason).await? {
+            return Ok(());
+        }
+        reason.reason = Some(OperationReason::Refresh);
+        reason.changed = owed.iter().map(|owed| owed.because_of.clone()).collect();
+        let token = self.run.journal().intend(self.intention(Operation::Refresh)).await?;
+        reason.staging_name = Some(token.staging_name().to_string());
+        open_gate(attempt.host(), &token);
+        attempt.host().is_refreshing = true;
+        let refreshed = self.refresh_and_check(attempt, &reason).await;
+        self.created_paths.extend(attempt.host().end_change());
+        let closed = |closing| owed.iter().map(|owed| (owed.obligation, closing)).collect();
+        let settlement = match refreshed {
+            Refreshed::Done { unchanged, output, outputs, observed } => {
+                let ending = self.end_well(unchanged);
+                self.report.log.extend(output);
+                self.note_refresh(&owed, RefreshEnding::Refreshed);
+                self.outputs = outputs.or(self.outputs.take()).or_else(|| self.recorded()?.outputs.clone());
+                let record = Some(self.record(self.outputs.clone(), observed));
+                Settlement { ending, record, detail: None, closes: closed(Closing::Refreshed) }
+            }
+            Refreshed::Idle => {
+                self.note_refresh(&owed, RefreshEnding::Suppressed);
+                Settlement { ending: Ending::NotStarted, record: None, detail: None, closes: closed(Closing::Suppressed) }
+            }
+            Refreshed::NotAsDesired(changes) => {
+                self.fail(verdict::not_as_desired(self.module(), &changes));
+                self.failed_settlement()
+            }
+            Refreshed::Denied(phase) => {
+                let seen = denials::of(attempt);
+                self.fail(verdict::of_denial(self.module(), phase, &seen));
+                self.failed_settlement()
+            }
+            Refreshed::Failed(phase, error) => {
+                self.fail_call(phase, error, attempt);
+                self.failed_settlement()
+            }
+        };
+        self.run.journal().settle(token, settlement)
+    }
+
+    async fn refresh_and_check(&mut self, attempt: &mut Attempt, reason: &Reason) -> Refreshed {
+        let outcome = match attempt.refresh(&self.ready.desired, reason).await {
+            Ok(outcome) => outcome,
+            Err(error) => return Refreshed::Failed(Phase::Refresh, error),
+        };
+        if attempt.host().denied_change().is_some() {
+            return Refreshed::Denied(Phase::Refresh);
+        }
+        if !outcome.executed && !attempt.host().may_have_changed() {
+            return Refreshed::Idle;
+        }
+        let (unchanged, output) = (outcome.unchanged, outcome.output);
+        match attempt.check(&self.ready.desired, reason).await {
+            Ok(_) if attempt.host().denied_change().is_some() => Refreshed::Denied(Phase::Verify),
+            Ok(CheckResult::NeedsApply(needed)) => Refreshed::NotAsDesired(needed.changes),
+            Ok(CheckResult::InSync(Reading { outputs, observed, .. })) => {
+                Refreshed::Done { unchanged, output, outputs: outputs.or(outcome.outputs), observed }
+            }
+            Ok(_) => Refreshed::Done { unchanged, output, outputs: outcome.outputs, observed: None },
+            Err(error) => Refreshed::Failed(Phase::Verify, error),
+        }
+    }
+
+    /// In a dry run (noop), reports the refresh that would follow the change.
+    pub(super) fn would_refresh(&mut self, handled: bool) {
+        let because_of = self.run.subscriptions.would_owe(self.ready.id());
+        if !because_of.is_empty() {
+            let ending = if handled { RefreshEnding::Handled } else { RefreshEnding::Would };
+            self.report.refresh = Some(Refresh { because_of, ending });
+        }
+    }
+
+    pub(super) fn note_handled(&mut self, owed: &[OpenObligation]) {
+        self.note_refresh(owed, RefreshEnding::Handled);
+    }
+
+    fn note_refresh(&mut self, owed: &[OpenObligation], ending: RefreshEnding) {
+        let because_of: BTreeSet<&ResourceId> = owed.iter().map(|owed| &owed.because_of).collect();
+        self.report.refresh = Some(Refresh { because_of: because_of.into_iter().cloned().collect(), ending });
+    }
+
+    /// Reports the obligations that stay open because the resource ended before its refresh.
+    pub(super) async fn note_what_is_still_owed(&mut self) -> Result<(), JournalError> {
+        if self.report.refresh.is_some() || self.run.mode == RunMode::Noop {
+            return Ok(());
+        }
+        let owed = self.owed().await?;
+        if !owed.is_empty() {
+            self.note_refresh(&owed, RefreshEnding::Owed);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,304 @@
+//! Deletes the object of a resource that is no longer declared: decides if it may go, and ends what depends on it.
+
+use std::collections::BTreeSet;
+
+use host_access::{Domain, PATH};
+use host_functions::accounts::User;
+use host_functions::retire::{Retirement, unit_at};
+use runtime_engine::{CheckResult, Reason};
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::catalog::{Claim, Control, Program, REST};
+use runtime_model::conventions::refers_to;
+use runtime_model::ids::ResourceId;
+use runtime_model::key::Key;
+use runtime_model::report::{Action, EffectClass, Outcome, ResourceReport, RunMode};
+use runtime_state::journal::Removal;
+
+use super::Turn;
+use super::identity::other_object;
+use crate::resolve::is_of_configuration;
+
+/// Directories in which a file with the name of a user has that user's mail or jobs.
+const SPOOLS: [&str; 4] = ["/var/mail", "/var/spool/mail", "/var/spool/cron/crontabs", "/var/spool/cron"];
+
+impl Turn<'_> {
+    fn is_undeclared(&self) -> bool {
+        self.ready.is_removal() && !self.is_replacement
+    }
+
+    fn retirement(&self) -> Retirement {
+        Retirement::new(&self.run.node, &self.ready.id().to_string(), &self.ready.permissions().grant.files.deny)
+    }
+
+    /// Returns the user that this resource manages. It also has claims on the memberships.
+    fn user_name(&self) -> Option<String> {
+        let is_account = |claim: &&Claim| claim.domain == Domain::User.as_str() && claim.qualifier.is_empty();
+        self.ready.claims().find(is_account).map(|claim| claim.key.to_string())
+    }
+
+    /// Returns the user that this turn deletes.
+    fn account(&self) -> Option<String> {
+        self.user_name().filter(|_| self.is_undeclared())
+    }
+
+    /// Notes the group that a new user will share its name with.
+    pub(super) fn note_earlier_group(&mut self) {
+        let name = self.user_name().filter(|_| self.report.action == Action::Create);
+        self.earlier_group = name.and_then(|name| Some(self.run.node.group(&name).ok()??.id));
+    }
+
+    /// Completes the record of a user. Its home is not among the paths that a deletion removes.
+    pub(super) fn add_account(&self, removal: &mut Removal) {
+        let Some(name) = self.user_name() else { return };
+        let earlier = self.recorded().map(|recorded| &recorded.removal).filter(|_| self.report.action != Action::Create);
+        removal.user_id = self.run.node.user(&name).ok().flatten().map(|user| user.id);
+        removal.earlier_group = earlier.map_or(self.earlier_group, |earlier| earlier.earlier_group);
+        removal.created_paths.clear();
+        let changes_id = self.report.changes.iter().any(|change| change.after == removal.user_id.map(Into::into));
+        removal.is_created &=
+            self.ready.resource().adopts || changes_id || earlier.is_none_or(|earlier| earlier.user_id == removal.user_id);
+    }
+
+    /// Ends the turn and returns true if the object stays.
+    pub(super) async fn keeps_object(&mut self) -> bool {
+        if !self.is_undeclared() {
+            return false;
+        }
+        if let Some(entry) = self.foreign_entry() {
+            self.end(Outcome::Skipped, Action::Skip, format!("no longer declared, kept because it holds `{}`", Key(entry)));
+            return true;
+        }
+        let recorded_id = self.recorded().and_then(|recorded| recorded.removal.user_id);
+        if self.leaver().zip(recorded_id).is_some_and(|(user, id)| user.id != id) {
+            self.end(Outcome::Skipped, Action::Skip, "no longer declared, kept because another account has its name".to_owned());
+            return true;
+        }
+        if let Some(other) = self.dependent() {
+            self.keep(&format!("`{other}` still names it"));
+            return true;
+        }
+        if self.lacks_secret() {
+            self.keep("its deletion needs a sensitive value, which no run records; declare it with `ensure = \"absent\"`");
+            return true;
+        }
+        let reason = self.reason_to_keep().await;
+        reason.map(|reason| self.keep(&reason)).is_some()
+    }
+
+    /// Returns a declared resource that needs the object of this deletion.
+    fn dependent(&self) -> Option<ResourceId> {
+        let mut whole =
+            self.ready.claims().filter(|claim| claim.qualifier.is_empty() && !claim.gives_access() && self.exists(claim));
+        whole.find_map(|claim| {
+            let name = claim.key.to_string();
+            let needs_it = |state: &CanonicalJson| state.text().contains(&name) && refers_to(&state.json(), claim);
+            let mut ungated =
+                self.ready.other_resources().filter(|other| other.control.as_deref().is_none_or(Control::is_constant));
+            ungated.find(|other| other.state.desired().is_some_and(needs_it)).map(|other| other.id.clone())
+        })
+    }
+
+    fn exists(&self, claim: &Claim) -> bool {
+        let (node, name) = (&self.run.node, claim.key.to_string());
+        match claim.domain.as_str() {
+            PATH => node.path_exists(&claim.key.0).unwrap_or(true),
+            domain if domain == Domain::User.as_str() => !matches!(node.user(&name), Ok(None)),
+            _ => !matches!(node.group(&name), Ok(None)),
+        }
+    }
+
+    /// Says that no run will take back what a command has done, if the resource declares another one in its place.
+    pub(super) fn warn_of_earlier_command(&mut self) {
+        let Some(last) = self.recorded().filter(|it| self.is_command() && it.removal.is_created) else { return };
+        if !last.inputs.json()["undo"].is_null() && !self.is_absent() && !self.names_object_of(last) {
+            self.report.log.push("warning: what the earlier command has done stays: this one has another effect, so no removal runs the earlier `undo`".to_owned());
+        }
+    }
+
+    /// Returns true if the configuration or a program of the deletion has a sensitive value that this run does not know.
+    fn lacks_secret(&self) -> bool {
+        let has_secret =
+            |program: &Program| program.line.iter().chain(program.environment.iter().map(|(_, it)| it)).any(Option::is_none);
+        let is_passed = self.ready.semantics().programs.iter().any(has_secret);
+        self.ready
+            .secrets
+            .iter()
+            .any(|slot| (is_passed || is_of_configuration(slot)) && self.run.fingerprints.secrets.slot(slot).is_none())
+    }
+
+    /// Reports an object that should have gone. An account is locked instead.
+    fn keep(&mut self, why: &str) {
+        let lock = self.account().map(|name| match self.run.mode {
+            RunMode::Noop => "an apply locks the account, unless it is root or the login of that run".to_owned(),
+            RunMode::Apply => match self.retirement().lock_account(&name) {
+                Ok(true) => "the account is locked".to_owned(),
+                Ok(false) => "warning: the account is not locked, because it is root or the login of this run".to_owned(),
+                Err(error) => format!("warning: the account cannot be locked: {error}"),
+            },
+        });
+        let claim = self.ready.claims().find(|claim| claim.qualifier.is_empty()).or(self.ready.claims().next());
+        let log = lock.into_iter().chain(std::mem::take(&mut self.report.log)).collect();
+        self.report = ResourceReport { log, ..ResourceReport::undeleted(self.ready.id().clone(), why, &self.run.owner, claim) };
+    }
+
+    /// Returns an entry of the resource's directory that no resource of this run deletes.
+    fn foreign_entry(&self) -> Option<Vec<u8>> {
+        let is_whole = |claim: &&Claim| claim.domain == PATH && claim.qualifier.is_empty();
+        let retirement = self.retirement();
+        // A resource with other claims, such as a user, fills its directory itself or leaves it alone.
+        let only_paths = self.ready.claims().all(|claim| claim.domain == PATH && claim.qualifier != REST);
+        let mut pending: Vec<Vec<u8>> =
+            self.ready.claims().filter(|claim| only_paths && is_whole(claim)).map(|claim| claim.key.0.clone()).collect();
+        let unmounts = self.ready.claims().any(|claim| claim.key.0 == b"/etc/fstab");
+        let affected = self.ready.resource().affected_paths.iter().map(|path| path.0.clone());
+        pending.extend(affected.filter(|path| unmounts && retirement.is_tmpfs(path)));
+        while let Some(directory) = pending.pop() {
+            for entry in retirement.entries(&directory) {
+                // In an apply, those resources have had their turn. Only empty directories are left of them.
+                let leaves = self.run.removed_paths.contains(&entry);
+                if !leaves
+                    || (self.run.mode == RunMode::Apply && self.run.node.size_and_time(&entry).is_some_and(|(size, _)| size > 0))
+                {
+                    return Some(entry);
+                }
+                pending.push(entry);
+            }
+        }
+        None
+    }
+
+    /// Returns the units that lose their file with this deletion, and that no resource controls.
+    pub(super) fn units_to_stop(&self) -> Vec<String> {
+        if !self.is_undeclared() {
+            return Vec::new();
+        }
+        let created = self.recorded().into_iter().flat_map(|recorded| &recorded.removal.created_paths);
+        let whole = self.ready.claims().filter(|claim| claim.qualifier.is_empty()).map(|claim| &claim.key);
+        let paths: BTreeSet<&Key> =
+            whole.chain(created.filter(|_| self.ready.claims().any(|claim| claim.qualifier == REST))).collect();
+        let retirement = self.retirement();
+        let units = paths.into_iter().flat_map(|path| retirement.units_of(&path.0));
+        units.filter(|unit| !self.run.controlled_units.contains(unit)).collect()
+    }
+
+    /// Stops and disables [`units_to_stop`](Self::units_to_stop), and removes the empty directories that would keep one from going.
+    /// Returns false if a unit runs on.
+    pub(super) fn prepare_deletion(&mut self) -> bool {
+        if !self.is_undeclared() {
+            return true;
+        }
+        let mut retirement = self.retirement();
+        let units = self.units_to_stop();
+        // A socket or timer that goes too would start its service again.
+        let starts_one = |starter: &&str| {
+            let stem = starter.rsplit_once('.').map(|(stem, _)| stem);
+            units.iter().any(|unit| unit.strip_suffix(".service") == stem)
+        };
+        let starters = self
+            .run
+            .removed_paths
+            .iter()
+            .filter_map(|path| unit_at(path))
+            .filter(|unit| !unit.ends_with(".service") && !unit.contains("@."));
+        let starters: Vec<String> = starters.filter(starts_one).map(str::to_owned).collect();
+        for unit in starters.into_iter().chain(units) {
+            if let Err(error) = retirement.stop_unit(&unit) {
+                self.keep(&format!("`{unit}` cannot be stopped: {error}"));
+                return false;
+            }
+        }
+        let directories: Vec<Vec<u8>> = self.ready.claims().map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
+        let inner =
+            self.run.removed_paths.iter().rev().filter(|path| directories.iter().any(|directory| path.starts_with(directory)));
+        // If one stays, the module says so.
+        inner.for_each(|path| drop(retirement.remove_if_empty(path)));
+        true
+    }
+
+    /// Returns the id and the home of the account that this turn deletes.
+    pub(super) fn leaver(&self) -> Option<User> {
+        self.run.node.user(&self.account()?).ok()?
+    }
+
+    /// Completes a deletion, or reports that the object stays. `leaver` is the account as it was before.
+    pub(super) fn finish_deletion(&mut self, leaver: Option<User>) {
+        if !self.is_undeclared() {
+            return;
+        }
+        let failure = self.report.failure.as_ref();
+        let has_changed_nothing =
+            failure.is_some_and(|failure| failure.effect == EffectClass::BeforeChange) && self.run.approval.is_none();
+        let mut retirement = self.retirement();
+        match (self.report.outcome, leaver) {
+            (Outcome::Changed, Some(user)) => {
+                let name = self.account().unwrap_or_default();
+                let is_own_group = |claim: &Claim| claim.domain == Domain::Group.as_str() && claim.key.0 == name.as_bytes();
+                let declared_group = self.ready.declared_by_others().any(is_own_group).then_some(user.group);
+                if let Some(id) = self.recorded().and_then(|recorded| recorded.removal.earlier_group).or(declared_group) {
+                    let error = retirement.keep_group(&name, id).err();
+                    self.report
+                        .log
+                        .extend(error.map(|error| format!("warning: the group {name} is gone with the user: {error}")));
+                }
+                let home = Key::from(user.home.as_str());
+                if self.ready.declared_by_others().any(|claim| claim.domain == PATH && claim.key == home) {
+                    self.report
+                        .log
+                        .push(format!("warning: `{home}` passes to no other user; give it to the new one with `permissions`"));
+                }
+                let spooled = SPOOLS.map(|directory| format!("{directory}/{name}").into_bytes());
+                for path in self.run.removed_paths.iter().chain(&spooled).chain([&home.0]) {
+                    let error = retirement.give_to_root(path, user.id).err();
+                    self.report
+                        .log
+                        .extend(error.map(|error| format!("warning: a later user with this id gets its files: {error}")));
+                }
+            }
+            (Outcome::Failed | Outcome::Refused, leaver)
+                if has_changed_nothing || (leaver.is_some() && self.report.outcome == Outcome::Failed) =>
+            {
+                self.keep(&failure.map(|failure| failure.message.clone()).unwrap_or_default());
+                self.report.action = if self.run.mode == RunMode::Apply { Action::Delete } else { Action::Skip };
+                self.has_obstacle &= leaver.is_none();
+            }
+            (Outcome::WouldChange, _) if let Some(reason) = self.run.failed_deletions.get(self.ready.id()) => {
+                (self.report.outcome, self.report.reason) = (Outcome::Kept, Some(reason.clone()));
+                self.report.log.push("the last apply has found that; the next one tries again".to_owned());
+            }
+            (Outcome::CannotPlan, None) if self.run.mode == RunMode::Apply => {
+                self.keep(&self.report.reason.clone().unwrap_or_default())
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the reason to keep the object of a resource that is no longer declared, if the object
+    /// differs from what the last run recorded.
+    async fn reason_to_keep(&self) -> Option<String> {
+        // Access always ends, and a command has no state to compare.
+        let recorded = self.recorded().filter(|_| !self.is_command() && !self.ready.claims().any(Claim::gives_access))?;
+        // Sensitive values are not recorded, so an object with such values cannot be compared. Credentials are not part of it.
+        let has_only_credentials = !self.ready.secrets.is_empty() && self.ready.secrets.iter().all(is_of_configuration);
+        let is_comparable = recorded.secrets.is_none() || has_only_credentials;
+        if !is_comparable && self.selectors().stable_id.is_none() {
+            return None;
+        }
+        let last =
+            if is_comparable { self.with_current_credentials(self.desired_of(recorded)) } else { self.ready.desired.clone() };
+        let mut attempt = self.attempt().await.ok()?;
+        let object = self.recorded_object(&mut attempt).await;
+        let found = attempt.check(&last, &Reason { prior: self.prior(), ..Reason::default() }).await;
+        match (object.map(|object| self.finds_other(&object, &found)), found) {
+            (Err(verdict), _) => Some(verdict.failure.message),
+            (Ok(true), _) => Some(other_object(self.selectors())),
+            (_, Err(_)) if recorded.secrets.is_some() => None,
+            _ if !is_comparable => None,
+            (_, Ok(CheckResult::NeedsApply(needed))) if needed.action != Action::Create => {
+                let attributes: Vec<&str> = needed.changes.iter().map(|change| change.attribute.as_str()).collect();
+                Some(format!("somebody has changed it since the last run ({})", attributes.join(", ")))
+            }
+            (_, Err(error)) => Some(format!("it cannot be compared with the last run: {error}")),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Runs the program that a resource declares with `validate`. It must accept the planned files
+//! before anything is written.
+
+use host_access::NodePath;
+use host_access::terminal::line;
+use host_functions::error::CallError;
+use host_functions::files::Content;
+use host_functions::processes::native::{Ended, PlannedObject};
+use host_functions::processes::{Command, Text, Validated};
+use runtime_engine::{Attempt, Validation};
+use runtime_model::ids::ResourceId;
+use runtime_model::report::{EffectClass, Failure, Outcome, Phase, RunMode};
+
+use super::Turn;
+use crate::apply::verdict::Verdict;
+use crate::apply::{preview, verdict};
+
+/// `PATH` of the validation program.
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Maximum number of output lines in an error.
+const MAX_LINES: usize = 40;
+
+impl Turn<'_> {
+    /// Runs the program on a private copy of the node that has all planned files.
+    pub(super) fn validate(
+        &mut self,
+        attempt: &mut Attempt,
+        validation: &Validation,
+        planned: &[PlannedObject<Content>],
+    ) -> Result<(), Verdict> {
+        let (mut objects, unknown) = self.run.preview.others(self.ready.id());
+        let host = attempt.host();
+        let own = preview::load(host, planned.to_vec(), &mut { preview::MAX_CONTENT });
+        let Some(own) = own else {
+            return Err(self.invalid(
+                validation,
+                format!("cannot load the planned files (limit: {} MiB)", preview::MAX_CONTENT >> 20),
+                None,
+            ));
+        };
+        objects.extend(own);
+        let command = command(validation).map_err(|error| self.invalid(validation, error.to_string(), None))?;
+        let is_plan = self.run.mode == RunMode::Noop;
+        match host.validate(&command, objects) {
+            Ok(Validated { ended: Ended::Exited(0), .. }) => {
+                if is_plan && !unknown.is_empty() {
+                    self.report.log.push(format!("`{}` succeeded {}", validation.attribute, without(&unknown)));
+                }
+                Ok(())
+            }
+            Ok(refused) if is_plan && !unknown.is_empty() => {
+                let words = format!("`{}` failed {}: {}", validation.attribute, without(&unknown), words(&refused));
+                self.report.log.push(words);
+                Ok(())
+            }
+            Ok(refused) => Err(self.invalid(validation, words(&refused), hint(&refused, &unknown))),
+            Err(CallError::NotFound) if is_plan => {
+                let program = line(validation.command.first().map(String::as_str).unwrap_or_default());
+                self.report.log.push(format!("`{}` runs during apply: `{program}` does not exist yet", validation.attribute));
+                Ok(())
+            }
+            Err(CallError::Denied(denial)) => {
+                let seen = verdict::Seen::default();
+                Err(verdict::refused(self.module(), Phase::Check, denial.to_string(), denial.hint(), &seen))
+            }
+            Err(error) => Err(self.invalid(validation, format!("cannot run the program: {error}"), None)),
+        }
+    }
+
+    fn invalid(&self, validation: &Validation, why: String, hint: Option<String>) -> Verdict {
+        let failure = Failure {
+            module: self.module().into(),
+            phase: Phase::Check,
+            effect: EffectClass::BeforeChange,
+            attribute: Some(validation.attribute.clone()),
+            message: format!("`{}` failed: {why}", validation.attribute),
+            hint,
+            limit: None,
+        };
+        Verdict { outcome: Outcome::Failed, failure }
+    }
+}
+
+fn command(validation: &Validation) -> Result<Command, CallError> {
+    let mut words = validation.command.iter().cloned();
+    let program = NodePath::parse(words.next().unwrap_or_default().into_bytes())?;
+    let environment = vec![("PATH".to_owned(), Text::Plain(PATH.to_owned()))];
+    Ok(Command { environment, ..Command::new(program, words.map(Text::Plain).collect()) })
+}
+
+/// Returns the exit status of the program and its last lines of output.
+fn words(refused: &Validated) -> String {
+    let ended = match refused.ended {
+        Ended::Exited(code) => format!("the program exited with code {code}"),
+        Ended::Killed(signal) => format!("the program was killed by signal {signal}"),
+        Ended::TimedOut => "the program timed out".to_owned(),
+    };
+    let Some(output) = &refused.output else { return format!("{ended}; its output is hidden because it may be sensitive") };
+    let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
+    let last = &lines[lines.len().saturating_sub(MAX_LINES)..];
+    [&[ended.as_str()], last].concat().join("\n")
+}
+
+fn hint(refused: &Validated, unknown: &[ResourceId]) -> Option<String> {
+    if !unknown.is_empty() {
+        return Some(format!(
+            "the program ran {}; if it needs any of them, add their resources to `meta {{ require }}`",
+            without(unknown)
+        ));
+    }
+    (!refused.blocked.is_empty())
+        .then(|| format!("the program cannot connect to {} during a validation", refused.blocked.join(", ")))
+}
+
+fn without(unknown: &[ResourceId]) -> String {
+    let names: Vec<String> = unknown.iter().take(5).map(|id| format!("`{id}`")).collect();
+    let more = unknown.len().saturating_sub(names.len());
+    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    format!("without the files of {}{more}, which are not known yet", names.join(", "))
+}

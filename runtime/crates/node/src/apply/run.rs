@@ -1,0 +1,163 @@
+//! State that all resources of one run share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use host_functions::assets::AssetSource;
+use host_functions::{HostContext, Node};
+use runtime_engine::{Attempt, AttemptError, Reason};
+use runtime_model::catalog::Claim;
+use runtime_model::ids::{OwnerName, ResourceId};
+use runtime_model::report::{Action, Outcome, ResourceReport, RunMode};
+use runtime_model::saved_plan::Premises;
+use runtime_policy::Refusal;
+use runtime_state::journal::{IntendedState, JournalError, JournalHandle, Recorded};
+use serde_json::Value as Json;
+
+use super::approval::Approval;
+use super::preview::Preview;
+use super::recover::Unresolved;
+use super::resource::Ended;
+use super::secret_fingerprints::SecretFingerprints;
+use super::shared_actions::SharedActions;
+use super::subscriptions::Subscriptions;
+use crate::resolve::{Available, Groups, Outputs, ResolvedResource};
+use crate::traces::Traces;
+
+pub struct Run {
+    pub mode: RunMode,
+    /// True if the run only performs health checks.
+    pub health_only: bool,
+    /// Owner of the bundle.
+    pub owner: OwnerName,
+    pub node: Arc<Node>,
+    /// Content of the assets that resources name.
+    pub assets: Arc<dyn AssetSource>,
+    /// Detects secrets that changed since the last run.
+    pub fingerprints: SecretFingerprints,
+    /// Journal for the intents; `None` in a dry run (noop).
+    pub journal: Option<JournalHandle>,
+    /// State that earlier runs recorded.
+    pub recorded: BTreeMap<ResourceId, Recorded>,
+    /// Parts of files that any resource of the owner has added, such as SSH keys. Empty in a dry run.
+    pub created_parts: BTreeSet<Claim>,
+    /// Resources whose interrupted change is not recovered yet, and the reason.
+    pub unresolved: BTreeMap<ResourceId, Unresolved>,
+    /// Resources whose last change failed, and is not recovered yet. Empty in an apply, which recovers them first.
+    pub failed: BTreeSet<ResourceId>,
+    /// Paths of the resources that are no longer declared, with those that runs have created for them.
+    pub removed_paths: BTreeSet<Vec<u8>>,
+    /// Resources whose object the last apply has failed to delete, with the reason. Empty in an apply.
+    pub failed_deletions: BTreeMap<ResourceId, String>,
+    /// Units that a resource starts or stops itself.
+    pub controlled_units: BTreeSet<String>,
+    /// Resources whose record this version of their module cannot read, and the reason.
+    pub incompatible: BTreeMap<ResourceId, String>,
+    /// Resources whose last creation was interrupted. Their objects may exist without a record.
+    pub interrupted_creations: BTreeMap<ResourceId, IntendedState>,
+    /// Resources by type, to find conflicts within a type.
+    pub groups: Groups,
+    /// Outputs of resources, for the resources that read them.
+    pub outputs: Outputs,
+    /// Planned files of the resources that have not ended yet.
+    pub preview: Preview,
+    pub subscriptions: Subscriptions,
+    /// Resources that each resource requires, for those whose object is deleted once they are no
+    /// longer declared.
+    pub requirements: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
+    /// Shared actions that the run has performed.
+    pub shared_actions: SharedActions,
+    /// Saved plan that limits the run to its changes.
+    pub approval: Option<Approval>,
+    /// Premises of the changes so far. `None` unless the plan is saved.
+    pub premises: Option<Mutex<BTreeMap<ResourceId, Premises>>>,
+    /// Claims of other manifests. Empty unless a type of the run replaces objects by rules.
+    pub claims_of_others: Vec<Claim>,
+    /// Makes the node take the run back, unless it is confirmed within this time after its end. The error is a message.
+    pub await_confirmation: Box<dyn Fn(Duration) -> Result<(), String> + Send + Sync>,
+    /// Checks that earlier runs made.
+    pub traces: Arc<Traces>,
+    /// True if files are read even if they have not changed since the last run.
+    pub full: bool,
+    /// Time that recovery used of each resource's deadline.
+    pub spent: BTreeMap<ResourceId, Duration>,
+}
+
+impl Run {
+    /// Returns the report of a resource that an interrupted change blocks, or `None` if there is no
+    /// such change.
+    pub(super) fn unresolved_report(&self, id: &ResourceId) -> Option<Box<ResourceReport>> {
+        let reason = format!("an interrupted change is not recovered yet: {}", self.unresolved.get(id)?.reason);
+        let report = ResourceReport::untouched(id.clone());
+        Some(Box::new(ResourceReport { outcome: Outcome::Unresolved, action: Action::Skip, reason: Some(reason), ..report }))
+    }
+
+    /// Publishes the outputs of an ended resource: those of this run, or else the recorded ones. A
+    /// failed resource publishes nothing, because the resources that read it never start. Returns
+    /// the report without known secrets.
+    pub(super) fn note_outputs(&self, ended: Ended) -> ResourceReport {
+        let Ended { mut report, outputs, .. } = ended;
+        let secrets = self.node.known_secrets();
+        if !secrets.is_empty() {
+            report.edit_texts(&mut |text| secrets.mask(text));
+        }
+        if self.mode == RunMode::Apply {
+            self.preview.forget(&report.id);
+        }
+        let recorded = || self.recorded.get(&report.id).and_then(|recorded| recorded.outputs.clone());
+        let known = |outputs: Option<Json>, without| outputs.map_or(without, Available::Known);
+        let available = match report.outcome {
+            Outcome::Changed => known(outputs, Available::Silent),
+            Outcome::Unchanged => known(outputs.or_else(recorded), Available::Silent),
+            Outcome::Skipped => known(recorded(), Available::Skipped),
+            Outcome::WouldChange => Available::WouldChange { lasting: outputs, recorded: recorded() },
+            _ => return report,
+        };
+        self.outputs.note(report.id.clone(), available);
+        report
+    }
+
+    /// Returns the time from which the resource's deadline counts: now, less the time that recovery
+    /// used.
+    pub(super) fn started(&self, id: &ResourceId) -> Instant {
+        let now = Instant::now();
+        self.spent.get(id).and_then(|spent| now.checked_sub(*spent)).unwrap_or(now)
+    }
+
+    /// Returns the host context of a new instance, for an attempt that began at `started`.
+    pub(super) fn host(&self, ready: &ResolvedResource, started: Instant) -> HostContext {
+        ready.host(&self.node, &self.assets, started)
+    }
+
+    /// Returns the journal. Panics in a dry run (noop), which has none.
+    pub(super) fn journal(&self) -> &JournalHandle {
+        self.journal.as_ref().expect("a dry run ends before it needs the journal")
+    }
+
+    /// Repeats `inspect-safety` and `composition-conflicts`. Returns the claims that `ready` does
+    /// not hold yet, and a message if it conflicts with another resource of its type.
+    pub(super) async fn inspect_again(
+        &self,
+        attempt: &mut Attempt,
+        ready: &ResolvedResource,
+        reason: &Reason,
+    ) -> Result<(Vec<Claim>, Option<String>), AttemptError> {
+        let safety = self.groups.safety(attempt, ready, reason).await?.unwrap_or_default();
+        let conflicts = self.groups.conflicts(attempt, &ready.id().type_name, reason).await?;
+        let own = conflicts.into_iter().find(|conflict| conflict.resources.contains(ready.id()));
+        Ok((ready.not_held(safety.claims), own.map(|conflict| conflict.message)))
+    }
+
+    /// Adds claims to `ready`, or returns the reason why it cannot have them.
+    pub(super) async fn add_claims(&self, ready: &ResolvedResource, claims: Vec<Claim>) -> Result<Option<Refusal>, JournalError> {
+        if claims.is_empty() {
+            return Ok(None);
+        }
+        if let Some(refusal) = ready.refused_claims(&claims) {
+            return Ok(Some(refusal));
+        }
+        let conflicts = self.journal().add_claims(&self.owner, ready.id(), claims).await?;
+        Ok(conflicts.list.first().map(|conflict| Refusal { reason: conflict.to_string(), row: None }))
+    }
+}

@@ -1,0 +1,33 @@
+//! Detects secrets that changed since the last run, without recording their values.
+
+use std::sync::Arc;
+
+use runtime_model::ids::SecretSlot;
+use runtime_state::FingerprintKey;
+
+use crate::resolve::{ResolvedResource, RunSecrets};
+
+pub struct SecretFingerprints {
+    /// `None` in a dry run (noop) on a node without a key: every secret then counts as changed.
+    pub key: Option<FingerprintKey>,
+    pub secrets: Arc<RunSecrets>,
+}
+
+impl SecretFingerprints {
+    /// Returns the fingerprint of the secrets that `ready` uses, or `None` if it uses none.
+    pub(super) fn of(&self, ready: &ResolvedResource) -> Option<String> {
+        if ready.secrets.is_empty() {
+            return None;
+        }
+        let values = ready.secrets.iter().map(|slot| (slot, self.secrets.slot(slot)));
+        // Without a key, the fingerprint is empty and matches no record.
+        Some(self.key.as_ref().map(|key| key.fingerprint(values)).unwrap_or_default())
+    }
+
+    /// Returns the fingerprint of the value in `slot`, or `None` without a key. Equal values have
+    /// equal fingerprints in all manifests.
+    pub fn of_value(&self, slot: &SecretSlot) -> Option<String> {
+        let any = "value".parse().expect("`value` is a valid slot name");
+        self.key.as_ref().map(|key| key.fingerprint(std::iter::once((&any, self.secrets.slot(slot)))))
+    }
+}

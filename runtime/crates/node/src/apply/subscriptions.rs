@@ -1,0 +1,109 @@
+//! Subscriptions between resources, and the refreshes that they cause.
+//!
+//! In an apply run, only the journal decides which refreshes are owed. A dry run (noop) writes
+//! nothing, so this module collects the changes that it predicts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
+
+use runtime_model::catalog::Edge;
+use runtime_model::ids::ResourceId;
+use runtime_state::journal::OpenObligation;
+
+#[derive(Debug, Default)]
+pub struct Subscriptions {
+    subscribers: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
+    sources: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
+    /// Open obligations of earlier runs: for each subscriber, the resources that changed.
+    left: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
+    would_change: Mutex<BTreeSet<ResourceId>>,
+}
+
+impl Subscriptions {
+    /// Creates the subscriptions from a catalog's edges and the obligations that are open before
+    /// the run.
+    pub fn new(edges: &[Edge], open: &[OpenObligation]) -> Self {
+        let mut subscriptions = Self::default();
+        for edge in edges.iter().filter(|edge| edge.reason.is_subscription()) {
+            let (source, subscriber) = (edge.prerequisite.clone(), edge.dependent.clone());
+            subscriptions.subscribers.entry(source.clone()).or_default().insert(subscriber.clone());
+            subscriptions.sources.entry(subscriber).or_default().insert(source);
+        }
+        for obligation in open {
+            let left = subscriptions.left.entry(obligation.subscriber.clone()).or_default();
+            left.insert(obligation.because_of.clone());
+        }
+        subscriptions
+    }
+
+    /// Returns the resources that owe a refresh if `source` changes.
+    pub(super) fn subscribers(&self, source: &ResourceId) -> Vec<ResourceId> {
+        self.subscribers.get(source).into_iter().flatten().cloned().collect()
+    }
+
+    /// Returns true if `subscriber` may owe a refresh.
+    pub(super) fn may_owe(&self, subscriber: &ResourceId) -> bool {
+        self.sources.contains_key(subscriber) || self.left.contains_key(subscriber)
+    }
+
+    /// Notes in a dry run (noop) that `source` would change.
+    pub(super) fn note_would_change(&self, source: &ResourceId) {
+        if self.subscribers.contains_key(source) {
+            self.would_change.lock().unwrap_or_else(PoisonError::into_inner).insert(source.clone());
+        }
+    }
+
+    /// Returns the resources whose changes would refresh `subscriber`, sorted. For a dry run
+    /// (noop) only.
+    pub(super) fn would_owe(&self, subscriber: &ResourceId) -> Vec<ResourceId> {
+        let would_change = self.would_change.lock().unwrap_or_else(PoisonError::into_inner);
+        let sources = self.sources.get(subscriber).into_iter().flatten().filter(|source| would_change.contains(source));
+        let all: BTreeSet<&ResourceId> = self.left.get(subscriber).into_iter().flatten().chain(sources).collect();
+        all.into_iter().cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use runtime_model::catalog::{EdgeReason, Source};
+    use runtime_state::journal::ObligationStatus;
+
+    use super::*;
+
+    fn id(text: &str) -> ResourceId {
+        text.parse().unwrap()
+    }
+
+    fn edge(from: &str, to: &str, reason: EdgeReason) -> Edge {
+        let source = Source { file: "m".into(), line: 1, column: 1 };
+        Edge { prerequisite: id(from), dependent: id(to), reason, source }
+    }
+
+    #[test]
+    fn subscribe_and_notify_are_one_subscription() {
+        let edges = [
+            edge("file.a", "service.w", EdgeReason::Subscribe),
+            edge("file.a", "service.w", EdgeReason::Notify),
+            edge("file.b", "service.w", EdgeReason::Require),
+        ];
+        let subscriptions = Subscriptions::new(&edges, &[]);
+        assert_eq!(subscriptions.subscribers(&id("file.a")), [id("service.w")]);
+        assert_eq!(subscriptions.subscribers(&id("file.b")), []);
+        assert!(subscriptions.may_owe(&id("service.w")) && !subscriptions.may_owe(&id("file.a")));
+    }
+
+    #[test]
+    fn would_owe_includes_open_obligations() {
+        let left = OpenObligation {
+            obligation: 1,
+            because_of: id("file.z"),
+            subscriber: id("service.w"),
+            status: ObligationStatus::Owed,
+        };
+        let subscriptions = Subscriptions::new(&[edge("file.a", "service.w", EdgeReason::Notify)], &[left]);
+        assert_eq!(subscriptions.would_owe(&id("service.w")), [id("file.z")]);
+        subscriptions.note_would_change(&id("file.other"));
+        subscriptions.note_would_change(&id("file.a"));
+        assert_eq!(subscriptions.would_owe(&id("service.w")), [id("file.a"), id("file.z")]);
+    }
+}

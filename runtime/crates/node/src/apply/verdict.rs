@@ -1,0 +1,201 @@
+//! Converts a failed call to the outcome of its resource and its intent. Has no side effects.
+//!
+//! A module reports what its failure left behind, but may be wrong or lie. The host knows if it
+//! allowed any change, and corrects the report.
+
+use runtime_engine::{AttemptError, CallError, GuestChange, LifecycleError};
+use runtime_model::report::{EffectClass, Failure, Outcome, Phase};
+
+/// Outcome of a resource after a failure.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Verdict {
+    /// [`Outcome::Failed`] or [`Outcome::Refused`].
+    pub(super) outcome: Outcome,
+    pub(super) failure: Failure,
+}
+
+/// Changes and denials that the host observed in an attempt.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct Seen {
+    /// True if the host allowed a call that changes the node.
+    pub(super) changed: bool,
+    /// Last denied call.
+    pub(super) denial: Option<Denial>,
+}
+
+/// A denied host call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Denial {
+    /// The denied call, and the rule that denied it.
+    pub(super) message: String,
+    /// Advice on how to allow the call.
+    pub(super) hint: Option<String>,
+}
+
+/// Returns the verdict on a failed call.
+pub(super) fn of_error(module: &str, phase: Phase, error: AttemptError, seen: &Seen) -> Verdict {
+    match error {
+        AttemptError::Call(error) => of_call(module, phase, error, seen),
+        AttemptError::Module(error) => of_module(module, phase, error, seen),
+    }
+}
+
+/// Returns the verdict on an attempt whose module ignored the denial of a change. Later answers of
+/// the module are not trusted.
+pub(super) fn of_denial(module: &str, phase: Phase, seen: &Seen) -> Verdict {
+    with_denial(refused(module, phase, "a host call that changes the node was denied".into(), None, seen), seen)
+}
+
+/// Returns the verdict on an attempt that broke a rule but reported no error.
+pub(super) fn refused(module: &str, phase: Phase, message: String, hint: Option<String>, seen: &Seen) -> Verdict {
+    let effect = effect(EffectClass::BeforeChange, seen.changed);
+    let failure = Failure { module: module.into(), phase, effect, attribute: None, message, hint, limit: None };
+    Verdict { outcome: Outcome::Refused, failure }
+}
+
+/// Returns the verdict on a check that requests a shared action without permission. Continuing
+/// without the action would make a change that the module did not plan.
+pub(super) fn no_such_action(module: &str, action: &str, why: &str) -> Verdict {
+    let failure = Failure {
+        module: module.into(),
+        phase: Phase::Check,
+        effect: EffectClass::BeforeChange,
+        attribute: None,
+        message: format!("the module requested the shared action `{action}`, {why}"),
+        hint: Some("this is a bug in the module".into()),
+        limit: None,
+    };
+    Verdict { outcome: Outcome::Failed, failure }
+}
+
+/// Returns the verdict on a refresh that moved the object out of its desired state.
+pub(super) fn not_as_desired(module: &str, changes: &[GuestChange]) -> Verdict {
+    let mut verdict = not_converged(module, changes);
+    let reasons: Vec<&str> = changes.iter().map(|change| change.reason.as_str()).collect();
+    verdict.failure.message = format!("no longer in the desired state after the refresh: {}", reasons.join("; "));
+    verdict
+}
+
+/// Returns the verdict on a change after which the object still differs.
+pub(super) fn not_converged(module: &str, changes: &[GuestChange]) -> Verdict {
+    let attributes: Vec<&str> = changes.iter().map(|change| change.attribute.as_str()).collect();
+    let reasons: Vec<&str> = changes.iter().map(|change| change.reason.as_str()).collect();
+    let failure = Failure {
+        module: module.into(),
+        phase: Phase::Verify,
+        effect: EffectClass::PartialChange,
+        attribute: attributes.first().map(ToString::to_string),
+        message: format!(
+            "still differs from the desired state after the change ({}): {}",
+            attributes.join(", "),
+            reasons.join("; ")
+        ),
+        hint: Some(
+            "the change does not produce the desired state, or another program reverted it; the next run tries again".into(),
+        ),
+        limit: None,
+    };
+    Verdict { outcome: Outcome::Failed, failure }
+}
+
+fn of_call(module: &str, phase: Phase, error: CallError, seen: &Seen) -> Verdict {
+    let failure = Failure {
+        module: module.into(),
+        phase,
+        effect: effect(EffectClass::UnknownOutcome, seen.changed),
+        attribute: None,
+        message: error.to_string(),
+        hint: error.fault.hint(),
+        limit: error.fault.limit(),
+    };
+    with_denial(Verdict { outcome: Outcome::Failed, failure }, seen)
+}
+
+fn of_module(module: &str, phase: Phase, error: LifecycleError, seen: &Seen) -> Verdict {
+    let failure = Failure {
+        module: module.into(),
+        phase,
+        effect: effect(error.effect, seen.changed),
+        attribute: error.diagnostic.attribute,
+        message: error.diagnostic.message,
+        hint: error.diagnostic.hint,
+        limit: None,
+    };
+    let verdict = Verdict { outcome: Outcome::Failed, failure };
+    if error.denied { with_denial(verdict, seen) } else { verdict }
+}
+
+/// Turns a failure after a denial into a refusal with the host's message.
+fn with_denial(mut verdict: Verdict, seen: &Seen) -> Verdict {
+    if let Some(denial) = &seen.denial {
+        verdict.outcome = Outcome::Refused;
+        verdict.failure.message.clone_from(&denial.message);
+        verdict.failure.hint.clone_from(&denial.hint);
+    }
+    verdict
+}
+
+/// Corrects the effect that a module reported. Without an allowed change it is always
+/// `BeforeChange`, and with one it never is.
+fn effect(said: EffectClass, changed: bool) -> EffectClass {
+    match (changed, said) {
+        (false, _) => EffectClass::BeforeChange,
+        (true, EffectClass::BeforeChange) => EffectClass::PartialChangeUnknown,
+        (true, said) => said,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use runtime_engine::{Diagnostic, Fault};
+
+    use super::*;
+
+    fn module_error(effect: EffectClass, denied: bool) -> AttemptError {
+        let diagnostic = Diagnostic { attribute: Some("mode".into()), message: "no".into(), hint: None };
+        AttemptError::Module(LifecycleError { effect, diagnostic, denied, unsupported: false })
+    }
+
+    #[test]
+    fn host_corrects_reported_effect() {
+        let verdict = |said, changed| {
+            let seen = Seen { changed, denial: None };
+            of_error("file", Phase::Apply, module_error(said, false), &seen).failure.effect
+        };
+        assert_eq!(verdict(EffectClass::BeforeChange, true), EffectClass::PartialChangeUnknown);
+        assert_eq!(verdict(EffectClass::PartialChange, true), EffectClass::PartialChange);
+        assert_eq!(verdict(EffectClass::UnknownOutcome, false), EffectClass::BeforeChange);
+    }
+
+    #[test]
+    fn denial_turns_failure_into_refusal() {
+        let denial = Denial { message: "denied".into(), hint: Some("row".into()) };
+        let seen = Seen { changed: false, denial: Some(denial) };
+        let verdict = of_error("file", Phase::Apply, module_error(EffectClass::BeforeChange, true), &seen);
+        assert_eq!((verdict.outcome, verdict.failure.hint.as_deref()), (Outcome::Refused, Some("row")));
+        let trap = CallError { module: "file".into(), function: "check", fault: Fault::Stack };
+        let verdict = of_error("file", Phase::Check, AttemptError::Call(trap), &seen);
+        assert_eq!(verdict.outcome, Outcome::Refused);
+    }
+
+    #[test]
+    fn not_converged_hint_blames_change_first() {
+        let reason = "the command ran, but `/a` does not exist".to_owned();
+        let change = GuestChange { attribute: "creates".into(), before: None, after: None, reason, content: None };
+        let failure = not_converged("exec", &[change]).failure;
+        assert_eq!(
+            failure.message,
+            "still differs from the desired state after the change (creates): the command ran, but `/a` does not exist"
+        );
+        assert!(failure.hint.unwrap().starts_with("the change does not produce the desired state, or"));
+    }
+
+    #[test]
+    fn exceeded_limit_is_reported() {
+        let fault = Fault::Deadline { limit_ms: 50 };
+        let error = AttemptError::Call(CallError { module: "file".into(), function: "check", fault });
+        let verdict = of_error("file", Phase::Check, error, &Seen::default());
+        assert_eq!(verdict.failure.limit.as_deref(), Some("deadline 50ms"));
+        assert_eq!(verdict.outcome, Outcome::Failed);
+    }
+}

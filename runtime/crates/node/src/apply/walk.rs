@@ -1,0 +1,473 @@
+//! Walks the graph: starts each resource when its prerequisites have ended, several at a time, and
+//! collects the results.
+//!
+//! Guests and host functions block, so each worker thread completes one resource before it takes
+//! the next. One lock protects the shared state. No thread holds it while it processes a resource.
+//! Further threads take the places of resources that wait for a package transaction.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread;
+
+use host_access::{Domain, PATH};
+use runtime_model::catalog::{Catalog, Claim, DIRECTORY, Effect, PERMISSIONS, Resource};
+use runtime_model::key::Key;
+use runtime_model::properties::Properties;
+use runtime_model::report::{Action, Outcome, ResourceReport, RunMode};
+use runtime_state::journal::JournalError;
+use tokio::runtime::Handle;
+
+use super::resource::Ended;
+use super::run::Run;
+use super::schedule::{Schedule, Unmet};
+use super::{Observer, resource};
+use crate::resolve::{DeferredResource, NodeResource, ResolvedCatalog, ResolvedResource};
+
+/// Settings of a walk.
+#[derive(Debug, Clone, Copy)]
+pub struct Pace {
+    /// Maximum number of resources that are processed at the same time.
+    pub parallelism: usize,
+    /// True if the first failure ends the walk.
+    pub fail_fast: bool,
+}
+
+/// Processes every resource of `plan` on worker threads that use `runtime`. Returns one report for
+/// each resource, in catalog order.
+///
+/// # Errors
+/// If the journal cannot be written. Resources in progress finish first.
+///
+/// # Panics
+/// If a worker thread panics. The other resources in progress finish first. An open intent of the
+/// panicked resource stays on disk, as after a crash.
+pub fn walk(
+    run: &Arc<Run>,
+    catalog: &Catalog,
+    plan: ResolvedCatalog,
+    pace: Pace,
+    observer: &dyn Observer,
+    runtime: &Handle,
+) -> Result<Vec<ResourceReport>, JournalError> {
+    let count = plan.resources.len();
+    declare(run, catalog, &plan);
+    let editors = editors(catalog, &plan);
+    let walk = Walk {
+        run,
+        schedule: Schedule::new(catalog),
+        planned: plan.resources.into_iter().map(Some).collect(),
+        reports: vec![None; count],
+        at_work: 0,
+        edited: BTreeSet::new(),
+        editors,
+        runs_command: false,
+        missing_directories: BTreeMap::new(),
+        changed: 0,
+        postponed: VecDeque::new(),
+        broken: None,
+        stopping: false,
+        fail_fast: pace.fail_fast,
+        observer,
+        catalog,
+    };
+    let shared = Shared { walk: Mutex::new(walk), moved: Condvar::new() };
+    let places = pace.parallelism.max(1);
+    run.node.places().add(places);
+    let waiters = if run.mode == RunMode::Apply { run.node.package_waiters() } else { 0 };
+    thread::scope(|scope| {
+        for _ in 0..(places + waiters).min(count.max(1)) {
+            let worker = thread::Builder::new().name("resource".into());
+            worker.spawn_scoped(scope, || shared.work(run, runtime)).expect("the system can start a thread");
+        }
+    });
+    shared.walk.into_inner().unwrap_or_else(PoisonError::into_inner).over()
+}
+
+/// Registers with the host what resources with providers may change, because a package manager can
+/// change several of them at once.
+fn declare(run: &Run, catalog: &Catalog, plan: &ResolvedCatalog) {
+    let ready = plan.resources.iter().filter_map(|planned| match planned {
+        NodeResource::Resolved(ready) => Some((ready.id(), ready.provider.as_ref()?)),
+        NodeResource::Ended(_) | NodeResource::Deferred(_) => None,
+    });
+    let providers: BTreeMap<_, _> = ready.collect();
+    let mut requires: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for edge in catalog.edges.iter().filter(|edge| providers.contains_key(&edge.dependent)) {
+        requires.entry(&edge.dependent).or_default().push(edge.prerequisite.to_string());
+    }
+    for (id, provider) in providers {
+        run.node.declare(provider.permissions().clone(), requires.remove(id).unwrap_or_default());
+    }
+}
+
+/// State that the worker threads share.
+struct Shared<'a> {
+    walk: Mutex<Walk<'a>>,
+    /// Signals that a resource has ended. Others may start now, or the walk is over.
+    moved: Condvar,
+}
+
+impl<'a> Shared<'a> {
+    /// Processes resources on one thread until none are left.
+    fn work(&self, run: &Arc<Run>, runtime: &Handle) {
+        loop {
+            let _place = run.node.places().take();
+            let Some(job) = self.next() else { return };
+            let mut at_work = AtWork { shared: self, job, ended: None };
+            at_work.ended = Some(runtime.block_on(async {
+                let mut ended = match &at_work.job.task {
+                    Task::Resolved(ready) => resource::take(run, ready).await,
+                    Task::Deferred(deferred) => resource::take_deferred(run, deferred).await,
+                }?;
+                let earlier = self.lock().earlier_editors(&at_work.job, ended.report.outcome);
+                resource::check_again(run, &earlier, &mut ended.report).await;
+                Ok(ended)
+            }));
+        }
+    }
+
+    /// Waits for the next resource that may start. Returns `None` if there will be no more.
+    fn next(&self) -> Option<Job> {
+        let mut walk = self.lock();
+        loop {
+            if let Some(next) = walk.next() {
+                return Some(next);
+            }
+            if walk.at_work == 0 {
+                self.moved.notify_all();
+                return None;
+            }
+            walk = self.moved.wait(walk).unwrap_or_else(PoisonError::into_inner);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Walk<'a>> {
+        self.walk.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A resource in progress. Dropping this value marks the resource as ended, even after a panic.
+struct AtWork<'s, 'a> {
+    shared: &'s Shared<'a>,
+    job: Job,
+    ended: Option<Result<Ended, JournalError>>,
+}
+
+impl Drop for AtWork<'_, '_> {
+    fn drop(&mut self) {
+        let mut walk = self.shared.lock();
+        walk.at_work -= 1;
+        let catalog = walk.catalog;
+        walk.runs_command &= !walk.is_serial(self.job.index);
+        for file in edited_files(catalog, self.job.index) {
+            walk.edited.remove(file);
+        }
+        match self.ended.take() {
+            Some(Ok(ended)) if (ended.has_obstacle || walk.is_unknown(&ended)) && !walk.fail_fast => {
+                walk.postponed.push_back((self.job.clone(), ended));
+            }
+            Some(ended) => walk.ended(self.job.index, ended),
+            None => walk.stop(),
+        }
+        self.shared.moved.notify_all();
+    }
+}
+
+/// A resource to process.
+#[derive(Clone)]
+struct Job {
+    /// Index in the catalog.
+    index: usize,
+    task: Task,
+    /// Number of changes before its start. It may have missed any later one.
+    changed: usize,
+}
+
+#[derive(Clone)]
+enum Task {
+    Resolved(Arc<ResolvedResource>),
+    Deferred(Arc<DeferredResource>),
+}
+
+/// Returns the files of which a resource changes only a part. Others may change another part, but not at
+/// the same time.
+fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
+    let claims = catalog.resources[index].claims.iter();
+    claims.filter(|claim| claim.is_on_part_of_file() || claim.qualifier == DIRECTORY).map(|claim| &claim.key)
+}
+
+/// Progress of the resources that change parts of one file.
+#[derive(Default)]
+struct Editors {
+    /// Number of editors that have not converged yet.
+    open: usize,
+    converged: Vec<Arc<ResolvedResource>>,
+    /// Number of editors in `converged` that ended before the last change of the file.
+    outdated: usize,
+}
+
+/// Returns the files of which a resource declares a part.
+fn files_with_parts(resource: &Resource) -> BTreeSet<&Key> {
+    let claims = resource.claims.iter().filter(|claim| claim.is_on_part_of_file() && claim.qualifier != PERMISSIONS);
+    claims.map(|claim| &claim.key).collect()
+}
+
+fn editors<'c>(catalog: &'c Catalog, plan: &ResolvedCatalog) -> BTreeMap<&'c Key, Editors> {
+    let runs = catalog.resources.iter().zip(&plan.resources).filter(|(_, planned)| !matches!(planned, NodeResource::Ended(_)));
+    let mut editors = BTreeMap::<_, Editors>::new();
+    runs.flat_map(|(resource, _)| files_with_parts(resource)).for_each(|file| editors.entry(file).or_default().open += 1);
+    editors
+}
+
+/// Returns true if a resource may run any program, and does not say that others may run at the same time.
+fn runs_alone(resource: &Resource) -> bool {
+    resource.any_program("run").is_some_and(|effect| effect.qualifier.as_deref() != Some("parallel"))
+}
+
+fn changes(effect: &Effect) -> bool {
+    effect.actions.iter().any(|action| !matches!(action.as_str(), "read" | "query" | "connect"))
+}
+
+/// Returns true if the resource may put a link above `directory`.
+fn is_link_above(resource: &Resource, directory: &[u8]) -> bool {
+    let is_above = resource.affected_paths.iter().any(|path| directory.starts_with(&path.0));
+    is_above && Properties::of(resource).declares("target")
+}
+
+struct Walk<'a> {
+    run: &'a Arc<Run>,
+    catalog: &'a Catalog,
+    schedule: Schedule,
+    planned: Vec<Option<NodeResource>>,
+    reports: Vec<Option<ResourceReport>>,
+    /// Number of resources in progress.
+    at_work: usize,
+    /// Files of which resources in progress change a part.
+    edited: BTreeSet<&'a Key>,
+    editors: BTreeMap<&'a Key, Editors>,
+    /// True while a [serial](Self::is_serial) resource is in progress.
+    runs_command: bool,
+    /// Directories of new objects in a plan. True for one that nothing creates.
+    missing_directories: BTreeMap<Vec<u8>, bool>,
+    /// Number of resources that have changed the node.
+    changed: usize,
+    /// Resources that an obstacle stopped, with their result. They
+    /// are retried once all others have ended, if there were further changes.
+    postponed: VecDeque<(Job, Ended)>,
+    broken: Option<JournalError>,
+    stopping: bool,
+    fail_fast: bool,
+    observer: &'a dyn Observer,
+}
+
+impl Walk<'_> {
+    /// Returns the next resource that may start now. Also reports the resources that ended before
+    /// they could start.
+    fn next(&mut self) -> Option<Job> {
+        if self.run.node.interrupt().is_requested() {
+            self.stop();
+        }
+        while !self.stopping {
+            let (catalog, edited, runs_command) = (self.catalog, &self.edited, self.runs_command);
+            let is_free = |index| {
+                edited_files(catalog, index).all(|file| !edited.contains(file))
+                    && !(runs_command && runs_alone(&catalog.resources[index]))
+            };
+            let Some(index) = self.schedule.next(is_free) else { return self.next_postponed() };
+            let task = match self.planned[index].take().expect("each resource starts once") {
+                NodeResource::Ended(report) => {
+                    // An unsettled operation takes precedence over the result of the resolution.
+                    let report = self.run.unresolved_report(&report.id).unwrap_or(report);
+                    self.ended(index, Ok(Ended { report: *report, outputs: None, has_obstacle: false }));
+                    continue;
+                }
+                NodeResource::Resolved(ready) => Task::Resolved(ready.into()),
+                NodeResource::Deferred(deferred) => Task::Deferred(deferred.into()),
+            };
+            self.observer.started(&self.catalog.resources[index].id);
+            self.at_work += 1;
+            self.runs_command |= self.is_serial(index);
+            self.edited.extend(edited_files(self.catalog, index));
+            return Some(Job { index, task, changed: self.changed });
+        }
+        None
+    }
+
+    /// Notes the end of an editor. For the last one of a file, returns those whose parts a later one may have undone.
+    fn earlier_editors(&mut self, job: &Job, outcome: Outcome) -> Vec<Arc<ResolvedResource>> {
+        let mut earlier = BTreeMap::new();
+        let has_converged = self.run.mode == RunMode::Apply && matches!(outcome, Outcome::Changed | Outcome::Unchanged);
+        for file in files_with_parts(&self.catalog.resources[job.index]).into_iter().filter(|_| has_converged) {
+            let Some(editors) = self.editors.get_mut(file) else { continue };
+            editors.open -= 1;
+            if outcome == Outcome::Changed {
+                editors.outdated = editors.converged.len();
+            }
+            if let Task::Resolved(ready) = &job.task {
+                editors.converged.push(Arc::clone(ready));
+            }
+            if editors.open == 0 {
+                earlier.extend(editors.converged.drain(..editors.outdated).map(|ready| (ready.id().clone(), ready)));
+            }
+        }
+        earlier.into_values().collect()
+    }
+
+    /// Returns true if the resource must not run beside another such one. Two commands may change the same thing unseen.
+    fn is_serial(&self, index: usize) -> bool {
+        self.run.mode == RunMode::Apply && runs_alone(&self.catalog.resources[index])
+    }
+
+    /// Starts no further resource.
+    fn stop(&mut self) {
+        self.stopping = true;
+        self.run.node.stop();
+    }
+
+    fn next_postponed(&mut self) -> Option<Job> {
+        while self.at_work == 0 {
+            let (job, ended) = self.postponed.pop_front()?;
+            if job.changed < self.changed {
+                self.at_work += 1;
+                return Some(Job { changed: self.changed, ..job });
+            }
+            self.ended(job.index, Ok(ended));
+        }
+        None
+    }
+
+    /// Returns all reports. Call this once no resource is in progress.
+    fn over(mut self) -> Result<Vec<ResourceReport>, JournalError> {
+        for (job, ended) in std::mem::take(&mut self.postponed) {
+            self.ended(job.index, Ok(ended));
+        }
+        for index in self.schedule.abandon() {
+            let report = self.unstarted(index, Outcome::NotReached, "the run stopped early".into());
+            self.keep(index, report);
+        }
+        match self.broken {
+            Some(error) => Err(error),
+            None => Ok(self.reports.into_iter().map(|report| report.expect("every resource has ended")).collect()),
+        }
+    }
+
+    fn ended(&mut self, index: usize, ended: Result<Ended, JournalError>) {
+        match ended {
+            Ok(mut ended) => {
+                if self.is_unknown(&ended) && self.is_provided(index, ended.report.reason.as_deref().unwrap_or_default()) {
+                    (ended.report.outcome, ended.report.incomplete_preview) = (Outcome::WouldChange, ended.report.reason.take());
+                }
+                if self.run.mode == RunMode::Noop {
+                    self.mark_outdated_query(index, &mut ended);
+                    self.check_directory(index, &mut ended.report);
+                }
+                let report = self.run.note_outputs(ended);
+                let outcome = report.outcome;
+                self.changed += usize::from(outcome == Outcome::Changed);
+                if outcome == Outcome::WouldChange {
+                    self.run.subscriptions.note_would_change(&report.id);
+                }
+                if self.fail_fast && matches!(outcome, Outcome::Failed | Outcome::Refused) {
+                    self.stop();
+                }
+                self.keep(index, report);
+                for unmet in self.schedule.end(index, outcome) {
+                    self.unmet(&unmet);
+                }
+            }
+            Err(error) => {
+                self.stop();
+                self.broken.get_or_insert(error);
+            }
+        }
+    }
+
+    /// Hides the outputs of a resource that only reads and comes after a change of this plan, because the apply may get another one.
+    fn mark_outdated_query(&self, index: usize, ended: &mut Ended) {
+        let only_reads = self.catalog.resources[index].all_claims().next().is_none()
+            && !self.catalog.resources[index].effects.iter().any(changes);
+        if !only_reads || ended.outputs.is_none() || ended.report.outcome != Outcome::Unchanged {
+            return;
+        }
+        let mut required = self.schedule.required_by(index).into_iter().filter_map(|other| self.reports[other].as_ref());
+        if let Some(changing) = required.find(|report| report.outcome == Outcome::WouldChange) {
+            ended.report.incomplete_preview = Some(format!("the answer is known only after the change of `{}`", changing.id));
+            (ended.report.outcome, ended.outputs) = (Outcome::WouldChange, None);
+        }
+    }
+
+    /// Reports a new object whose directory neither exists nor can come from the manifest.
+    fn check_directory(&mut self, index: usize, report: &mut ResourceReport) {
+        let (resources, node) = (&self.catalog.resources, &self.run.node);
+        let is_new = report.outcome == Outcome::WouldChange && report.action == Action::Create;
+        let [path] = resources[index].affected_paths.as_slice() else { return };
+        let is_file = resources[index].claims.iter().any(|claim| claim.key == *path);
+        let Some(slash) = path.0.iter().rposition(|byte| *byte == b'/').filter(|slash| is_new && is_file && *slash > 0) else {
+            return;
+        };
+        let directory = &path.0[..slash];
+        let real = LazyCell::new(|| node.real_directory(directory).unwrap_or_default());
+        let may_create = |effect: &Effect| match effect.domain.as_str() {
+            PATH => {
+                let tree = effect.key.0.strip_suffix(b"**").filter(|tree| directory.starts_with(tree));
+                changes(effect) && (effect.key.0 == directory || effect.key.0 == *real || tree.is_some())
+            }
+            _ => changes(effect),
+        };
+        let is_missing = self.missing_directories.entry(directory.to_vec()).or_insert_with(|| {
+            matches!(node.path_exists(directory), Ok(false))
+                && !resources.iter().any(|resource| {
+                    resource.providers.is_some() || resource.effects.iter().any(may_create) || is_link_above(resource, directory)
+                })
+        });
+        if *is_missing {
+            let directory = Key(directory.to_vec());
+            report.reason = Some(format!("the directory `{directory}` does not exist; declare it as well"));
+            (report.outcome, report.action, report.changes) = (Outcome::CannotPlan, Action::Skip, Vec::new());
+        }
+    }
+
+    /// Returns true if a plan cannot tell what the resource needs.
+    fn is_unknown(&self, ended: &Ended) -> bool {
+        self.run.mode == RunMode::Noop && ended.report.outcome == Outcome::CannotPlan
+    }
+
+    /// Returns true if a change of this plan may bring what the resource at `index` lacks for this `reason`: the change of
+    /// a resource that it requires, that claims the missing object, or that installs a package.
+    fn is_provided(&self, index: usize, reason: &str) -> bool {
+        let lacks_file = reason.contains("`/") && reason.contains("does not exist");
+        let provides = |claim: &Claim| {
+            reason.contains(&format!("`{}`", claim.key)) || (lacks_file && claim.domain == Domain::Package.as_str())
+        };
+        let required = self.schedule.required_by(index);
+        let would_change =
+            |other: &usize| self.reports[*other].as_ref().is_some_and(|report| report.outcome == Outcome::WouldChange);
+        let is_provider = |other: usize| {
+            let is_own = |claim: &Claim| {
+                claim.is_on_part_of_file() && self.catalog.resources[index].claims.iter().any(|own| own.key == claim.key)
+            };
+            required.contains(&other)
+                || self.catalog.resources[other].claims.iter().any(|claim| provides(claim) && !is_own(claim))
+        };
+        (0..self.reports.len()).filter(would_change).any(is_provider)
+    }
+
+    fn unmet(&mut self, unmet: &Unmet) {
+        let prerequisite = &self.catalog.resources[unmet.prerequisite].id;
+        let reason = format!("requires `{prerequisite}` ({})", unmet.outcome.as_str().replace('-', " "));
+        let report = self.unstarted(unmet.index, Outcome::Unmet, reason);
+        self.keep(unmet.index, report);
+    }
+
+    fn unstarted(&self, index: usize, outcome: Outcome, reason: String) -> ResourceReport {
+        let id = self.catalog.resources[index].id.clone();
+        ResourceReport { outcome, action: Action::Skip, reason: Some(reason), ..ResourceReport::untouched(id) }
+    }
+
+    fn keep(&mut self, index: usize, report: ResourceReport) {
+        self.run.node.end(&report.id.to_string(), report.outcome.meets_requirement());
+        self.observer.resource(&report);
+        self.reports[index] = Some(report);
+    }
+}

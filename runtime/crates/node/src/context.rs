@@ -1,0 +1,132 @@
+//! Parts that a run opens before it reads the catalog: node, engine, policy and bundle.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use host_access::digest::Digest;
+use host_functions::Node;
+use host_functions::error::CallError;
+use host_functions::files::{self, Inspected, KnownContent};
+use host_functions::packages::MAX_WAITING;
+use host_functions::processes::native::Runner;
+use runtime_bundle::{Bundle, BundleFile};
+use runtime_engine::{Engine, EngineOptions};
+use runtime_model::report::RunMode;
+use runtime_policy::Policy;
+use runtime_state::{RunRecord, StoreError, View, secret_files};
+
+use crate::admission::Admitted;
+use crate::error::NodeError;
+use crate::request::NodeRequest;
+use crate::{admission, secrets};
+
+/// Default places of policy, secrets, facts, state and compiled code, below a root.
+const USUAL_PLACES: [&str; 5] =
+    ["etc/runtime/policy.hcl", "etc/runtime/secrets", "etc/runtime/facts.d", "var/lib/runtime", "var/cache/runtime"];
+
+/// Node, engine, policy and async runtime of a run.
+pub(crate) struct RunContext {
+    pub(crate) node: Arc<Node>,
+    pub(crate) engine: Engine,
+    pub(crate) policy: Policy,
+    pub(crate) runtime: tokio::runtime::Runtime,
+}
+
+impl RunContext {
+    pub(crate) fn open(request: &NodeRequest) -> Result<Self, NodeError> {
+        let policy = match &request.policy {
+            Some(path) => Policy::load(path, request.builtins)?,
+            None => Policy::without_file(request.builtins),
+        };
+        let context = Self::with_policy(request, policy)?;
+        let marked = context.node.secret_files().add(secret_files::read(&request.state_dir)?);
+        marked.expect("nothing saves marks yet");
+        Ok(context)
+    }
+
+    /// Returns an object of the node for the operator. Refuses what no module may read, and files that hold a secret.
+    pub(crate) fn inspect(&self, request: &NodeRequest, path: &[u8]) -> Result<Option<Inspected>, CallError> {
+        self.node.known_secrets().add(secrets::texts(&request.secrets_dir));
+        files::inspect(&self.node, self.policy.denied_files(), path)
+    }
+
+    pub(crate) fn with_policy(request: &NodeRequest, policy: Policy) -> Result<Self, NodeError> {
+        // No resource can access these paths. The bundle is among them because it can contain
+        // secrets.
+        let bundle = request.bundle.as_ref().and_then(BundleFile::path);
+        let own = [request.program.as_deref(), request.policy.as_deref(), request.cache.as_deref(), bundle];
+        let own = own.into_iter().chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
+        // A later run on the root itself uses these, whatever this run was told to use.
+        let usual: Vec<PathBuf> = USUAL_PLACES.iter().map(|place| request.root.join(place)).collect();
+        let protected: Vec<&Path> = own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
+        let options = EngineOptions {
+            builtins: request.builtins,
+            cache: request.cache.clone(),
+            attempts: request.parallelism + MAX_WAITING,
+            writes_validation_cache: request.mode == RunMode::Apply,
+            ..EngineOptions::default()
+        };
+        let runner = Runner::this_program().with_interrupt(Arc::clone(&request.interrupt));
+        let node = Node::open_with(&request.root, &protected, runner)?;
+        // Programs of manifests may run this program, but read none of its files.
+        let readable = request.program.as_deref();
+        let hidden = protected.iter().filter(|path| Some(**path) != readable);
+        let root = real_path(&request.root);
+        node.hide(hidden.filter_map(|path| Some(Path::new("/").join(real_path(path).strip_prefix(&root).ok()?))).collect());
+        Ok(Self { node: Arc::new(node), engine: Engine::new(options)?, policy, runtime: tokio_runtime()? })
+    }
+
+    pub(crate) fn admit(&self, bundle: Bundle) -> Result<Admitted, NodeError> {
+        Ok(admission::admit(bundle, &self.policy, &self.engine, self.node.facts())?)
+    }
+}
+
+/// Returns the absolute path, without symbolic links if the object exists.
+#[expect(clippy::disallowed_methods, reason = "resolves the program's own paths")]
+fn real_path(path: &Path) -> PathBuf {
+    std::fs::canonicalize(path).or_else(|_| std::path::absolute(path)).unwrap_or_else(|_| path.to_owned())
+}
+
+/// A bundle with valid structure and digests.
+pub(crate) struct VerifiedBundle {
+    pub(crate) bundle: Bundle,
+    /// `None` if a later change of its file might not be seen.
+    pub(crate) content: Option<KnownContent>,
+}
+
+impl VerifiedBundle {
+    pub(crate) fn open(request: &NodeRequest) -> Result<Self, NodeError> {
+        let begun = SystemTime::now();
+        let bundle = request.open_bundle()?;
+        let digest = Digest(*bundle.digest().bytes());
+        let content = bundle.file().and_then(|file| KnownContent::new(file, &rustix::fs::fstat(file).ok()?, digest, begun));
+        Ok(Self { bundle, content })
+    }
+}
+
+/// Parts that were opened to repeat the last run. If that fails, the complete run takes them over.
+#[derive(Default)]
+pub(crate) struct Opened {
+    pub(crate) bundle: Option<Result<VerifiedBundle, NodeError>>,
+    pub(crate) context: Option<Result<RunContext, NodeError>>,
+    /// Newest run of any manifest when `context` was opened.
+    pub(crate) newest: Vec<RunRecord>,
+}
+
+impl Opened {
+    /// Drops the context if another run has had the lock since. Its facts and caches are then outdated.
+    pub(crate) fn drop_outdated_context(&mut self, view: &View) -> Result<(), StoreError> {
+        if self.context.is_some() && view.runs(None, 1)? != self.newest {
+            self.context = None;
+        }
+        Ok(())
+    }
+}
+
+/// Creates the async runtime in which attempts wait. They run on the threads of `walk`.
+fn tokio_runtime() -> Result<tokio::runtime::Runtime, NodeError> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(1).enable_time();
+    builder.build().map_err(NodeError::Thread)
+}

@@ -1,0 +1,281 @@
+//! Errors of commands on the node.
+
+use std::path::PathBuf;
+use std::{fmt, io};
+
+use host_access::text::escape;
+use runtime_engine::Conflict;
+use runtime_language::suggest;
+use runtime_model::catalog::{Claim, Object};
+use runtime_model::error_kind::ErrorKind;
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_model::report::REPORT_VERSION;
+use runtime_policy::PolicyError;
+use runtime_state::journal::JournalError;
+use runtime_state::{Conflicts, Holding, StoreError};
+
+use crate::admission::AdmissionError;
+use crate::queries::export::ExportError;
+use crate::secrets::SecretError;
+
+/// Reason why a command on the node returned no result.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeError {
+    #[error("no run has changes that can be taken back")]
+    NothingToUndo,
+    /// The run has changed nothing, or its log has expired. `known` are the runs with a log.
+    #[error("no run with recorded changes starts with `{run}`")]
+    NoLog { run: String, known: Vec<RunId> },
+    #[error("the undo of run {run} was interrupted, so the node is partly in its earlier state")]
+    UndoInterrupted { run: RunId },
+    #[error("the policy keeps no runs for an undo")]
+    UndoDisabled,
+    #[error("this release of `{owner}` is held back, because an undo has taken it back")]
+    HeldBack { owner: OwnerName, notes: Vec<String> },
+    #[error("run {run} awaits its confirmation")]
+    AwaitsConfirmation { run: RunId },
+    #[error("the time to confirm run {run} is over, so the node takes it back")]
+    TooLateToConfirm { run: RunId },
+    #[error("this node cannot take a run back by itself: {0}")]
+    CannotAwait(String),
+    #[error("a bundle is required")]
+    NoBundle,
+    #[error(transparent)]
+    Bundle(#[from] runtime_bundle::BundleError),
+    #[error(transparent)]
+    Engine(#[from] runtime_engine::EngineError),
+    #[error("cannot read `{}`", path.display())]
+    ReadPlan {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    #[error("`{}` exceeds the limit of {cap} bytes", path.display())]
+    PlanTooLarge { path: PathBuf, cap: u64 },
+    #[error(transparent)]
+    Export(#[from] ExportError),
+    #[error(transparent)]
+    Policy(#[from] PolicyError),
+    #[error(transparent)]
+    Admission(#[from] AdmissionError),
+    #[error(transparent)]
+    Secret(#[from] SecretError),
+    #[error(transparent)]
+    Open(#[from] host_functions::node::NodeError),
+    #[error(transparent)]
+    Store(StoreError),
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+    /// Earlier runs had a policy file, and this one has none.
+    #[error("the policy file of earlier runs is missing")]
+    PolicyMissing,
+    #[error("cannot write the plan `{}`", path.display())]
+    SavePlan {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    /// The file for `--plan` is not a saved plan.
+    #[error("`{}` is not a plan that this version of `runtime` has saved", path.display())]
+    NoPlan {
+        path: PathBuf,
+        #[source]
+        source: Option<serde_json::Error>,
+    },
+    /// The saved plan does not fit the bundle, the node or its state.
+    #[error("the saved plan cannot be applied: {reason}")]
+    StalePlan { reason: String },
+    /// Too many objects would be deleted for a change that nobody confirmed.
+    #[error("{removals} of the {objects} objects of `{owner}` are no longer declared and would be deleted")]
+    ManyRemovals { owner: OwnerName, removals: usize, objects: usize },
+    #[error("`{resource}` cannot be deleted: another resource declares one of its files, and `{rest}` would stay")]
+    PartlyDeclared { owner: OwnerName, resource: ResourceId, rest: String },
+    /// The node has already accepted a newer release of the manifest.
+    #[error("`{owner}` has the serial {serial}, but this node has already accepted {newest}")]
+    OlderSerial { owner: OwnerName, serial: u64, newest: u64 },
+    /// The manifest is for other nodes.
+    #[error("the manifest is for {}, and this node {}", listed(audience), named(names))]
+    OtherAudience { audience: Vec<String>, names: Vec<String> },
+    /// Another manifest or resource holds some of the objects.
+    #[error("{0}")]
+    Claims(Conflicts),
+    /// Resources of one type cannot be managed together on this node.
+    #[error("{}", conflicts(.0))]
+    Conflicts(Vec<Conflict>),
+    #[error("no run id starts with `{wanted}`")]
+    NoRun {
+        /// Requested beginning of the run's id.
+        wanted: String,
+    },
+    #[error("several run ids start with `{wanted}`: {}", listed(runs))]
+    SeveralRuns {
+        /// Requested beginning of the run's id.
+        wanted: String,
+        /// The newest runs that match.
+        runs: Vec<RunId>,
+    },
+    /// Another version of this program wrote the report.
+    #[error("the report of run `{run}` has version {version}, but this program reads only version {REPORT_VERSION}")]
+    OtherReport {
+        run: RunId,
+        /// Version of the report.
+        version: u32,
+    },
+    #[error("cannot read the report of run `{run}`")]
+    UnreadableReport {
+        run: RunId,
+        #[source]
+        source: serde_json::Error,
+    },
+    /// The node has no record of the owner.
+    #[error("unknown owner `{owner}`")]
+    UnknownOwner {
+        owner: OwnerName,
+        /// Owners on record.
+        known: Vec<OwnerName>,
+    },
+    /// The owner does not hold the object, and has not released it before.
+    #[error("`{owner}` has no claim on the {} `{}`{}", escape(&object.domain), object.key, held(held_by))]
+    UnknownObject {
+        owner: OwnerName,
+        /// Object that was to be released.
+        object: Object,
+        /// Claims of the owner.
+        holds: Vec<Claim>,
+        /// Other holders of the object.
+        held_by: Vec<Holding>,
+    },
+    #[error("cannot start a thread")]
+    Thread(#[source] io::Error),
+}
+
+impl From<StoreError> for NodeError {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Conflicts(conflicts) => Self::Claims(conflicts),
+            error => Self::Store(error),
+        }
+    }
+}
+
+fn conflicts(found: &[Conflict]) -> String {
+    let told = found.iter().map(|conflict| {
+        let names: Vec<String> = conflict.resources.iter().map(|id| format!("`{id}`")).collect();
+        format!("{} cannot be managed together: {}", names.join(" and "), conflict.message)
+    });
+    told.collect::<Vec<_>>().join("\n")
+}
+
+fn held(by: &[Holding]) -> String {
+    let holders = by.iter().map(|holding| format!("`{}` of `{}`", holding.held.resource, holding.owner));
+    let holders = holders.collect::<Vec<_>>().join(", ");
+    if holders.is_empty() { holders } else { format!(", which is claimed by {holders}") }
+}
+
+/// Returns the objects of claims in the notation of the command line.
+fn objects(claims: &[Claim]) -> Vec<String> {
+    let mut objects: Vec<String> = claims.iter().map(|claim| format!("{}:{}", escape(&claim.domain), claim.key)).collect();
+    objects.dedup();
+    objects
+}
+
+fn named(names: &[String]) -> String {
+    if names.is_empty() { "has no hostname".to_owned() } else { format!("is {}", listed(names)) }
+}
+
+fn listed(names: &[impl fmt::Display]) -> String {
+    names.iter().map(|name| format!("`{}`", escape(&name.to_string()))).collect::<Vec<_>>().join(", ")
+}
+
+impl NodeError {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::UndoInterrupted { .. } => ErrorKind::Unresolved,
+            Self::HeldBack { .. } => ErrorKind::NotConverged,
+            Self::AwaitsConfirmation { .. } => ErrorKind::Locked,
+            Self::UndoDisabled | Self::TooLateToConfirm { .. } | Self::CannotAwait(_) => ErrorKind::Refused,
+            Self::NoBundle
+            | Self::NothingToUndo
+            | Self::NoLog { .. }
+            | Self::NoRun { .. }
+            | Self::SeveralRuns { .. }
+            | Self::UnknownOwner { .. }
+            | Self::UnknownObject { .. } => ErrorKind::Usage,
+            Self::Export(error) if error.is_about_object() => ErrorKind::Usage,
+            Self::Export(_) | Self::Policy(PolicyError::Io { .. }) => ErrorKind::Io,
+            Self::Bundle(error) if error.is_io() => ErrorKind::Io,
+            Self::Bundle(_) | Self::Engine(_) | Self::PlanTooLarge { .. } | Self::NoPlan { .. } | Self::Policy(_) => {
+                ErrorKind::BadData
+            }
+            Self::Admission(error) if error.is_refusal() => ErrorKind::Refused,
+            Self::Admission(error) if error.is_io() => ErrorKind::Io,
+            Self::Admission(_) => ErrorKind::BadData,
+            Self::Store(error) if error.is_locked() => ErrorKind::Locked,
+            Self::Store(StoreError::Blocked { .. }) => ErrorKind::Unresolved,
+            Self::Open(_)
+            | Self::Store(_)
+            | Self::ReadPlan { .. }
+            | Self::SavePlan { .. }
+            | Self::OtherReport { .. }
+            | Self::UnreadableReport { .. }
+            | Self::Journal(_)
+            | Self::Thread(_) => ErrorKind::Io,
+            Self::PolicyMissing
+            | Self::StalePlan { .. }
+            | Self::ManyRemovals { .. }
+            | Self::PartlyDeclared { .. }
+            | Self::OlderSerial { .. }
+            | Self::OtherAudience { .. }
+            | Self::Claims(_)
+            | Self::Conflicts(_)
+            | Self::Secret(_) => ErrorKind::Refused,
+        }
+    }
+
+    /// Returns advice on how to fix the problem.
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            Self::Bundle(error) => error.hint(),
+            Self::Export(error) => error.hint(),
+            Self::Admission(error) => error.hint(),
+            Self::Policy(error) => error.hint(),
+            Self::Secret(error) => error.hint(),
+            Self::Store(error) => error.hint(),
+            Self::Journal(error) => error.hint(),
+            Self::Claims(conflicts) if conflicts.list.iter().all(|conflict| conflict.owner == conflict.holder) => {
+                Some("both are the same object on this node, for example through a symbolic link: declare it once".into())
+            }
+            Self::Claims(_) => Some(
+                "declare the object in only one manifest or identically in both, or release it with `runtime release`".into(),
+            ),
+            Self::NoRun { .. } => Some("`runtime history` lists the runs".into()),
+            Self::SeveralRuns { .. } => Some("pass more characters of the id".into()),
+            Self::OtherReport { .. } => Some("use the version of `runtime` that wrote the report".into()),
+            Self::UnknownOwner { owner, known } => suggest::one_of(owner.as_str(), known.iter().map(OwnerName::as_str)),
+            Self::UnknownObject { object, holds, .. } => {
+                let (wanted, holds) = (format!("{}:{}", object.domain, object.key), objects(holds));
+                suggest::one_of_addresses(&wanted, ':', holds.iter().map(String::as_str))
+                    .or_else(|| Some("the owner has no claims on this node".into()))
+            }
+            Self::PolicyMissing => Some("restore it, or pass `--without-policy` once to run without a policy from now on".into()),
+            Self::StalePlan { .. } | Self::NoPlan { .. } => Some("plan again: `runtime plan SITE.hcl --out FILE`".into()),
+            Self::ManyRemovals { .. } => Some("check the plan, and then pass `--allow-removals`".into()),
+            Self::PartlyDeclared { owner, rest, .. } => {
+                Some(format!("apply once without the new resource, or keep the file with `runtime release {owner} path:{rest}`"))
+            }
+            Self::OlderSerial { .. } => Some("to go back to the older release, pass `--allow-older`".into()),
+            Self::OtherAudience { .. } => Some("add a name of this node to `audience` in the `manifest` block".into()),
+            Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be taken back: {}", listed(known))),
+            Self::NothingToUndo => Some("`runtime history` lists the runs; `runtime undo RUN` also takes back an undo".into()),
+            Self::UndoInterrupted { .. } => Some("run `runtime undo` to complete it".into()),
+            Self::UndoDisabled => Some("raise `runs` in the row `undo` of the policy".into()),
+            Self::HeldBack { notes, .. } => {
+                let way_on = "change the manifest, its files or its variables, or pass `--again`";
+                Some(notes.iter().map(String::as_str).chain([way_on]).collect::<Vec<_>>().join("\n"))
+            }
+            Self::AwaitsConfirmation { run } => Some(format!("keep it with `runtime confirm {run}`, or wait for its undo")),
+            Self::NoBundle => Some("pass the path of a bundle".into()),
+            _ => None,
+        }
+    }
+}

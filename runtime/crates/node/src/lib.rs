@@ -1,0 +1,104 @@
+//! Brings a Linux node to the state that a bundle declares, and answers questions about earlier runs.
+//!
+//! Read `run.rs` first: it lists the steps of a run. A refused run ends before anything changes. Once
+//! resources are processed, all their outcomes are in the [`Report`]. This crate never reads manifests.
+
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+
+pub mod admission;
+mod apply;
+mod claims;
+mod context;
+mod error;
+mod last_run;
+mod migration;
+mod queries;
+mod recovery;
+mod removals;
+mod repeat;
+mod request;
+mod resolve;
+mod run;
+mod saved_plans;
+pub mod secrets;
+mod stored_report;
+mod time;
+mod traces;
+mod undo;
+
+use std::path::Path;
+use std::sync::Arc;
+
+pub use error::NodeError;
+use host_functions::facts::Facts;
+pub use queries::accept::{Observed, observe};
+pub use queries::export::{ExportRequest, ExportedObject, export};
+pub use queries::on_record::{History, ReleaseRequest, ReleaseSummary, RunOnRecord, StateRequest, history, release, show};
+pub use queries::policy_needs::PolicyNeeds;
+pub use queries::why::{Managed, why};
+pub use recovery::Recovery;
+pub use request::NodeRequest;
+use runtime_model::report::{Report, RunMode};
+use runtime_policy::Policy;
+pub use saved_plans::read as read_plan;
+pub use time::of_milliseconds;
+pub use undo::confirm::{confirm_run, undo_unconfirmed};
+pub use undo::{UndoRequest, forget_old_contents, undo_run};
+
+pub use crate::apply::{Observer, Unresolved};
+
+/// Applies a bundle. With [`RunMode::Noop`], only plans it and writes nothing.
+///
+/// The thread that writes the journal calls `journal_observer` with every entry. Tests stop the
+/// process there.
+///
+/// # Errors
+/// If the run is refused or cannot start, in which case nothing has changed. Also if the journal
+/// can no longer be written.
+pub fn apply(
+    request: &NodeRequest,
+    observer: &dyn Observer,
+    mut journal_observer: Option<runtime_state::journal::Observer>,
+) -> Result<Report, NodeError> {
+    let mut opened = context::Opened::default();
+    if let Some(report) = repeat::last_run(request, &mut opened, observer, &mut journal_observer)? {
+        return Ok(report);
+    }
+    match request.mode {
+        RunMode::Noop => run::plan(request, opened, observer),
+        RunMode::Apply => run::apply(request, opened, observer, journal_observer),
+    }
+}
+
+/// Returns a policy that allows what the bundle of `request` needs, and little else.
+///
+/// # Errors
+/// If the bundle is not valid for this node.
+pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
+    queries::suggest_policy::suggest(request)
+}
+
+/// Returns what the policy at `path` allows, as text.
+///
+/// # Errors
+/// If the policy cannot be used.
+pub fn explain_policy(path: &Path, builtins: runtime_model::builtins::Builtins) -> Result<String, NodeError> {
+    Ok(Policy::load(path, builtins)?.explain())
+}
+
+/// Settles the open changes of interrupted runs. Uses the modules of this program and those of the
+/// request's bundle, if it has one. The objects of `accepted` resources stay as they are if recovery fails.
+///
+/// # Errors
+/// If the state or the bundle cannot be used.
+pub fn recover(request: &NodeRequest, accepted: &[runtime_model::ids::ResourceId]) -> Result<Recovery, NodeError> {
+    recovery::recover(request, accepted)
+}
+
+/// Returns the facts of the node whose `/` is `root`. Most facts are gathered on first use.
+///
+/// # Errors
+/// If a fact that is gathered at once cannot be read.
+pub fn facts(root: &Path) -> Result<Arc<Facts>, NodeError> {
+    Ok(Arc::clone(host_functions::Node::open(root, &[])?.facts()))
+}

@@ -1,0 +1,71 @@
+//! Reads the records of earlier runs, in the schema versions of the bundle's modules.
+
+use std::collections::BTreeMap;
+
+use runtime_engine::{DefinitionError, Module, RecordedState, canonical_json, on_large_stack};
+use runtime_model::description::Selectors;
+use runtime_model::desired_state::DesiredState;
+use runtime_model::ids::ResourceId;
+use runtime_state::View;
+use runtime_state::journal::Recorded;
+
+use crate::admission::Admitted;
+use crate::error::NodeError;
+
+/// Records of a manifest's resources.
+pub(crate) struct Records {
+    pub(crate) recorded: BTreeMap<ResourceId, Recorded>,
+    /// Resources whose record the module cannot read, and the reason.
+    pub(crate) incompatible: BTreeMap<ResourceId, String>,
+}
+
+/// Reads all records of the manifest, and migrates those that an older version of their module wrote.
+/// The state keeps the old form until the next change of the resource.
+///
+/// # Errors
+/// If the state cannot be read.
+pub(crate) fn records(view: &View, admitted: &Admitted) -> Result<Records, NodeError> {
+    let mut recorded = view.recorded_of(&admitted.catalog.owner)?;
+    let mut incompatible = BTreeMap::new();
+    for (id, record) in &mut recorded {
+        let Some(admitted) = admitted.modules.get(&id.type_name) else { continue };
+        if let Err(why) = migrate(&admitted.module, record) {
+            incompatible.insert(id.clone(), why);
+        }
+    }
+    Ok(Records { recorded, incompatible })
+}
+
+/// Converts a record to the schema version of `module`. A type without rules for its objects does
+/// not need the record, so it may stay in an unknown version.
+fn migrate(module: &Module, record: &mut Recorded) -> Result<(), String> {
+    let description = module.description();
+    let (from, to) = (record.schema_version, description.schema_version);
+    if from == to {
+        return Ok(());
+    }
+    match migrated(module, record) {
+        Ok(migrated) => {
+            *record = migrated;
+            Ok(())
+        }
+        Err(_) if description.selectors == Selectors::default() => Ok(()),
+        Err(why) => Err(format!(
+            "schema version {from} of `{}` is on record, and this module has version {to}: {why}",
+            description.type_name
+        )),
+    }
+}
+
+fn migrated(module: &Module, record: &Recorded) -> Result<Recorded, String> {
+    let to = module.description().schema_version;
+    if record.schema_version > to {
+        return Err("use a bundle with the newer module".to_owned());
+    }
+    let managed = DesiredState::read(record.inputs.json(), module.description().has_providers)?;
+    let state = RecordedState { inputs: managed.desired, outputs: record.outputs.clone() };
+    let migrate = || module.session("migrate")?.migrate(record.schema_version, &state);
+    let state = on_large_stack(migrate).map_err(|error: DefinitionError| error.to_string())?;
+    let inputs = canonical_json(&DesiredState { desired: state.inputs, provider: managed.provider }.json())?;
+    Ok(Recorded { schema_version: to, inputs, outputs: state.outputs, observed: None, ..record.clone() })
+}

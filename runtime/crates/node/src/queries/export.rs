@@ -1,0 +1,274 @@
+//! Writes a manifest of what a node already has.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::str::FromStr;
+use std::time::{Duration, Instant};
+
+use host_functions::Node;
+use host_functions::error::CallError;
+use host_functions::files::{Inspected, Kind};
+use host_functions::systemd::{SystemdError, UnitName};
+use runtime_language::edit::expression;
+use serde_json::{Value as Json, json};
+
+use crate::context::RunContext;
+use crate::error::NodeError;
+use crate::request::NodeRequest;
+
+/// Maximum size of a file whose content a manifest can contain, in bytes.
+const MAX_CONTENT: usize = 256 << 10;
+
+/// Time limit for package managers and systemd.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Kinds of objects that can be exported: resource types whose attributes the node knows.
+const TYPES: [&str; 5] = ["file", "user", "group", "package", "service"];
+
+/// Object to export, written as `TYPE:NAME`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExportedObject {
+    type_name: &'static str,
+    name: String,
+}
+
+impl FromStr for ExportedObject {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (type_name, name) = text.split_once(':').unwrap_or((text, ""));
+        let type_name = TYPES.into_iter().find(|known| *known == type_name);
+        match type_name {
+            Some(type_name) if !name.is_empty() => Ok(Self { type_name, name: name.to_owned() }),
+            _ => Err(format!("write `TYPE:NAME`, where the type is one of {}", TYPES.join(", "))),
+        }
+    }
+}
+
+/// Objects to export from a node.
+#[derive(Debug, Clone)]
+pub struct ExportRequest {
+    pub node: NodeRequest,
+    pub objects: Vec<ExportedObject>,
+    /// True to add all packages that are no dependency of others.
+    pub manual_packages: bool,
+    /// True to add all services that start at boot.
+    pub enabled_services: bool,
+}
+
+/// Reason why an object cannot be exported.
+#[derive(Debug, thiserror::Error)]
+pub enum ExportError {
+    #[error("the node has no {type_name} `{name}`")]
+    Missing { type_name: &'static str, name: String },
+    #[error("`{0}` is not text, or larger than 256 KiB")]
+    NoText(String),
+    #[error("`{0}` is neither a file, a directory nor a symbolic link")]
+    Special(String),
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error(transparent)]
+    Systemd(#[from] SystemdError),
+}
+
+impl ExportError {
+    /// Returns true if the object does not exist, or a manifest cannot contain it.
+    pub fn is_about_object(&self) -> bool {
+        matches!(self, Self::Missing { .. } | Self::NoText(_) | Self::Special(_))
+            || matches!(self, Self::Call(CallError::Denied(_) | CallError::UnsafePath(_) | CallError::InvalidArgument(_)))
+    }
+
+    /// Returns advice for the user.
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            Self::NoText(path) => {
+                Some(format!("copy it beside the manifest, and write `source` instead of exporting `file:{path}`"))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Returns the text of a manifest that declares the objects as they are.
+///
+/// # Errors
+/// If an object does not exist, or cannot be read.
+pub fn export(request: &ExportRequest) -> Result<String, NodeError> {
+    manifest(&RunContext::open(&request.node)?, request).map_err(NodeError::from)
+}
+
+fn manifest(context: &RunContext, request: &ExportRequest) -> Result<String, ExportError> {
+    let (node, deadline) = (&context.node, Instant::now() + TIMEOUT);
+    let mut manifest = Manifest::default();
+    for object in &request.objects {
+        add(&mut manifest, context, &request.node, object, deadline)?;
+    }
+    if request.manual_packages {
+        let packages = node.installed_packages(deadline)?;
+        let names: BTreeSet<String> =
+            packages.into_iter().filter(|package| !package.automatic).map(|package| package.name).collect();
+        names.iter().for_each(|name| manifest.add("package", name, vec![("name", json!(name))]));
+    }
+    if request.enabled_services {
+        for name in node.systemd().enabled_services(deadline)? {
+            add(&mut manifest, context, &request.node, &ExportedObject { type_name: "service", name }, deadline)?;
+        }
+    }
+    Ok(manifest.text)
+}
+
+fn add(
+    manifest: &mut Manifest,
+    context: &RunContext,
+    request: &NodeRequest,
+    object: &ExportedObject,
+    deadline: Instant,
+) -> Result<(), ExportError> {
+    let (node, ExportedObject { type_name, name }) = (&context.node, object);
+    let missing = || ExportError::Missing { type_name, name: name.clone() };
+    let attributes = match *type_name {
+        "file" => file(node, name, context.inspect(request, name.as_bytes())?.ok_or_else(missing)?)?,
+        "user" => user(node, name)?.ok_or_else(missing)?,
+        "group" => {
+            let group = node.group(name)?.ok_or_else(missing)?;
+            vec![("name", json!(name)), ("gid", json!(group.id))]
+        }
+        "package" => {
+            let packages = node.installed_packages(deadline)?;
+            let package = packages.iter().find(|package| package.name == *name).ok_or_else(missing)?;
+            vec![("name", json!(name)), ("hold", if package.held { json!(true) } else { Json::Null })]
+        }
+        _ => service(node, name, deadline)?.ok_or_else(missing)?,
+    };
+    manifest.add(type_name, name, attributes);
+    Ok(())
+}
+
+type Attributes = Vec<(&'static str, Json)>;
+
+fn user(node: &Node, name: &str) -> Result<Option<Attributes>, ExportError> {
+    let Some(user) = node.user(name)? else { return Ok(None) };
+    let groups = if user.groups.is_empty() { Json::Null } else { json!(user.groups) };
+    let comment = if user.comment.is_empty() { Json::Null } else { json!(user.comment) };
+    // The superuser's id cannot be declared.
+    let uid = if user.id == 0 { Json::Null } else { json!(user.id) };
+    let group = user.group_name.map_or_else(|| json!(user.group), Json::from);
+    Ok(Some(vec![
+        ("name", json!(name)),
+        ("uid", uid),
+        ("group", group),
+        ("groups", groups),
+        ("comment", comment),
+        ("home", json!(user.home)),
+        ("shell", json!(user.shell)),
+    ]))
+}
+
+fn service(node: &Node, name: &str, deadline: Instant) -> Result<Option<Attributes>, ExportError> {
+    let unit = if name.contains('.') { name.to_owned() } else { format!("{name}.service") };
+    let Ok(unit) = UnitName::parse(&unit) else { return Ok(None) };
+    let state = node.systemd().unit(&unit, deadline)?;
+    if state.load_state == "not-found" {
+        return Ok(None);
+    }
+    let short = name.strip_suffix(".service").unwrap_or(name);
+    let is_enabled = match state.file_state.as_deref() {
+        Some("enabled") => json!(true),
+        Some("disabled") => json!(false),
+        _ => Json::Null,
+    };
+    // A service that has done its work does not run, and must not be started again.
+    let is_running = state.active_state == "active" && state.sub_state == "running";
+    let ensure = if is_running { json!("running") } else { Json::Null };
+    Ok(Some(vec![("name", json!(short)), ("ensure", ensure), ("enabled", is_enabled)]))
+}
+
+fn file(node: &Node, path: &str, Inspected { observation: found, content }: Inspected) -> Result<Attributes, ExportError> {
+    let (owner, group) = node.owner_names(found.owner, found.group)?;
+    let owner = owner.map_or_else(|| json!(found.owner), Json::from);
+    let group = group.map_or_else(|| json!(found.group), Json::from);
+    let text = |bytes: Option<Vec<u8>>| {
+        let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+        let text = text.filter(|text| text.len() <= MAX_CONTENT && !text.contains('\0'));
+        text.map(Json::from).ok_or_else(|| ExportError::NoText(path.to_owned()))
+    };
+    let mode = ("mode", json!(format!("{:04o}", found.mode)));
+    let (ensure, rest) = match found.kind {
+        Kind::Symlink => (json!("symlink"), vec![("target", text(found.target)?)]),
+        Kind::Directory => (json!("directory"), vec![mode]),
+        Kind::File => (Json::Null, vec![mode, ("content", text(content)?)]),
+        _ => return Err(ExportError::Special(path.to_owned())),
+    };
+    Ok([vec![("path", json!(path)), ("ensure", ensure), ("owner", owner), ("group", group)], rest].concat())
+}
+
+/// Text of a manifest, with the names of its resources.
+#[derive(Default)]
+struct Manifest {
+    text: String,
+    names: BTreeSet<(&'static str, String)>,
+    objects: BTreeSet<(&'static str, String)>,
+}
+
+impl Manifest {
+    /// Adds a resource, once for each object. Omits attributes that are null.
+    fn add(&mut self, type_name: &'static str, object: &str, attributes: Attributes) {
+        if !self.objects.insert((type_name, object.to_owned())) {
+            return;
+        }
+        let attributes: Attributes = attributes.into_iter().filter(|(_, value)| !value.is_null()).collect();
+        let width = attributes.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
+        let start = if self.text.is_empty() { "" } else { "\n" };
+        let name = self.name(type_name, object);
+        let _ = writeln!(self.text, "{start}resource \"{type_name}\" \"{name}\" {{");
+        for (name, value) in attributes {
+            let _ = writeln!(self.text, "  {name:width$} = {}", expression(&value, "  "));
+        }
+        self.text += "}\n";
+    }
+
+    /// Returns a new name for the resource: the end of the object's own name, without special characters.
+    fn name(&mut self, type_name: &'static str, object: &str) -> String {
+        let last = object.trim_end_matches('/').rsplit('/').next().unwrap_or_default();
+        let plain = |c: char| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' };
+        let mut name: String = last.strip_suffix(".service").unwrap_or(last).chars().map(plain).collect();
+        if !name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_') {
+            name.insert(0, '_');
+        }
+        let numbered = (2..).map(|number| format!("{name}_{number}"));
+        let free = [name.clone()].into_iter().chain(numbered).find(|name| !self.names.contains(&(type_name, name.clone())));
+        let free = free.unwrap_or(name);
+        self.names.insert((type_name, free.clone()));
+        free
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn object_is_written_once() {
+        let mut manifest = Manifest::default();
+        (0..2).for_each(|_| manifest.add("package", "nginx", vec![("name", json!("nginx"))]));
+        assert_eq!(manifest.text, "resource \"package\" \"nginx\" {\n  name = \"nginx\"\n}\n");
+    }
+
+    #[test]
+    fn objects_have_type_and_name() {
+        assert_eq!("file:/etc/a:b".parse(), Ok(ExportedObject { type_name: "file", name: "/etc/a:b".into() }));
+        for text in ["nginx", "file:", "exec:x", ""] {
+            assert!(text.parse::<ExportedObject>().is_err(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn resources_have_different_names() {
+        let mut manifest = Manifest::default();
+        manifest.add("file", "/etc/nginx/sites-enabled/a.conf", vec![("path", json!("/a")), ("ensure", Json::Null)]);
+        manifest.add("file", "/srv/a.conf", vec![("content", json!("one\ntwo ${x}\n"))]);
+        let expected = "resource \"file\" \"a_conf\" {\n  path = \"/a\"\n}\n\n\
+                        resource \"file\" \"a_conf_2\" {\n  content = <<-EOT\n    one\n    two $${x}\n  EOT\n}\n";
+        assert_eq!(manifest.text, expected);
+    }
+}

@@ -1,0 +1,179 @@
+//! Reads the recorded runs of a node, and releases the claims of an owner.
+//!
+//! These functions open no bundle, run no module and do not touch the managed node. They read the
+//! state, and only `release` writes to it.
+
+use std::path::PathBuf;
+
+use runtime_model::catalog::Object;
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_model::report::{Outcome, Report};
+use runtime_state::journal::{Entry, random_run_id};
+use runtime_state::{Holding, Location, OpenIntent, Release, Released, RunRecord, Snapshot, Store, View};
+
+use crate::error::NodeError;
+use crate::stored_report;
+use crate::time::milliseconds;
+
+/// Request to read the state of a node.
+#[derive(Debug, Clone)]
+pub struct StateRequest {
+    /// Directory that is the node's `/`.
+    pub root: PathBuf,
+    /// Directory of the state.
+    pub state_dir: PathBuf,
+    /// Directory for a private copy of the state, which is needed to read it after a crash.
+    pub scratch: PathBuf,
+}
+
+impl StateRequest {
+    fn location(&self) -> Location {
+        Location { directory: self.state_dir.clone(), root: self.root.clone() }
+    }
+
+    pub(crate) fn look(&self) -> Result<Snapshot, NodeError> {
+        Ok(Snapshot::open(&self.location(), &self.scratch)?)
+    }
+}
+
+/// Recorded runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct History {
+    /// Runs in the order in which they started, the newest last.
+    pub runs: Vec<RunRecord>,
+    /// True if there are older runs.
+    pub has_older: bool,
+}
+
+/// A recorded run with all its details.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RunOnRecord {
+    pub record: RunRecord,
+    /// Report of the run. `None` if the run ended too early, or its kind has no report.
+    pub report: Option<Report>,
+    /// Journal entries, in order.
+    pub entries: Vec<Entry>,
+    /// Resources with an interrupted change that is not recovered.
+    pub open: Vec<ResourceId>,
+}
+
+/// Request to release claims.
+#[derive(Debug, Clone)]
+pub struct ReleaseRequest {
+    pub state: StateRequest,
+    /// Owner of the claims.
+    pub owner: OwnerName,
+    /// Object to release. `None` releases everything that the owner holds.
+    pub object: Option<Object>,
+    /// True to report the claims without releasing them.
+    pub noop: bool,
+}
+
+/// Result of a release, or of its preview.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReleaseSummary {
+    /// Run that recorded the release. `None` in noop mode, or if there was nothing to release.
+    pub run: Option<RunId>,
+    pub released: Released,
+    /// Other holders of the object, if the owner does not hold it.
+    pub held_by: Vec<Holding>,
+}
+
+/// Returns the newest `limit` runs, of `owner` or of all owners.
+///
+/// # Errors
+/// If the state cannot be used.
+pub fn history(request: &StateRequest, owner: Option<&OwnerName>, limit: u32) -> Result<History, NodeError> {
+    let mut runs = request.look()?.view().runs(owner, limit.saturating_add(1))?;
+    let has_older = runs.len() > limit as usize;
+    runs.truncate(limit as usize);
+    runs.reverse();
+    Ok(History { runs, has_older })
+}
+
+/// Returns the run whose id begins with `wanted`. Without `wanted`, returns the newest run, or
+/// `None` if there is no run.
+///
+/// # Errors
+/// [`NodeError::NoRun`] or [`NodeError::SeveralRuns`]. Also if the state or the report cannot be
+/// used.
+pub fn show(request: &StateRequest, wanted: Option<&str>) -> Result<Option<RunOnRecord>, NodeError> {
+    let snapshot = request.look()?;
+    let view = snapshot.view();
+    let Some(record) = find(view, wanted)? else { return Ok(None) };
+    let report = view.report(&record.run)?.map(|text| stored_report::decode(&record.run, &text)).transpose()?;
+    let entries = view.entries(&record.run)?;
+    let of_run = |open: OpenIntent| (open.run == record.run && open.status.is_lost()).then_some(open.resource);
+    let open = view.open_intents(None)?.into_iter().filter_map(of_run).collect();
+    Ok(Some(RunOnRecord { record, report, entries, open }))
+}
+
+fn find(view: &View, wanted: Option<&str>) -> Result<Option<RunRecord>, NodeError> {
+    let Some(wanted) = wanted else { return Ok(view.runs(None, 1)?.pop()) };
+    // The error message lists no more runs than this.
+    let mut found = view.runs_called(wanted, 4)?;
+    if found.len() > 1 {
+        let runs = found.into_iter().map(|record| record.run).collect();
+        return Err(NodeError::SeveralRuns { wanted: wanted.to_owned(), runs });
+    }
+    match found.pop() {
+        Some(record) => Ok(Some(record)),
+        None => Err(NodeError::NoRun { wanted: wanted.to_owned() }),
+    }
+}
+
+/// Releases claims of an owner. In noop mode, only returns what would be released.
+///
+/// # Errors
+/// - Another run holds the lock.
+/// - A change of a resource to be released is still open.
+/// - The owner is unknown.
+/// - The owner does not hold the object, and has not released it before.
+/// - The state cannot be used.
+pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
+    let ReleaseRequest { state, owner, object, noop } = request;
+    let run = random_run_id();
+    let asked = |view: &View| {
+        let kept = crate::removals::last_report(view, owner)?.into_iter().filter(|report| report.outcome == Outcome::Kept);
+        let undeleted = kept.map(|report| report.id).collect();
+        Ok::<_, NodeError>(Release {
+            run: run.clone(),
+            owner: owner.clone(),
+            object: object.clone(),
+            undeleted,
+            at: milliseconds(),
+        })
+    };
+    if *noop {
+        let snapshot = state.look()?;
+        let released = snapshot.view().releasable(&asked(snapshot.view())?)?;
+        return summary(snapshot.view(), request, None, released);
+    }
+    let Some(mut store) = Store::open_existing(&state.location())? else {
+        return Err(NodeError::UnknownOwner { owner: owner.clone(), known: Vec::new() });
+    };
+    let asked = asked(store.view())?;
+    let released = store.release(&asked)?;
+    let run = (!released.is_empty()).then_some(run);
+    summary(store.view(), request, run, released)
+}
+
+/// Returns the summary of a release. If nothing was released, checks that the owner and the object
+/// are known.
+fn summary(view: &View, request: &ReleaseRequest, run: Option<RunId>, released: Released) -> Result<ReleaseSummary, NodeError> {
+    if !released.is_empty() {
+        return Ok(ReleaseSummary { run, released, held_by: Vec::new() });
+    }
+    let known = view.owners()?;
+    if !known.contains(&request.owner) {
+        return Err(NodeError::UnknownOwner { owner: request.owner.clone(), known });
+    }
+    let Some(object) = &request.object else { return Ok(ReleaseSummary { run, released, held_by: Vec::new() }) };
+    let held_by = view.holdings(None, Some(object))?;
+    if !view.has_released(&request.owner, object)? {
+        let (owner, object) = (request.owner.clone(), object.clone());
+        let holds = view.holdings(Some(&owner), None)?.into_iter().map(|holding| holding.held.claim).collect();
+        return Err(NodeError::UnknownObject { owner, object, holds, held_by });
+    }
+    Ok(ReleaseSummary { run, released, held_by })
+}

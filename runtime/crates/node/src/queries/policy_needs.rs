@@ -1,0 +1,70 @@
+//! Collects what a bundle needs from a policy.
+
+use std::collections::BTreeMap;
+
+use runtime_model::builtins::Builtins;
+use runtime_model::catalog::Catalog;
+use runtime_model::ids::{ResourceId, TypeName};
+use runtime_model::provider::module_name;
+use runtime_policy::{FileAttributes, ModuleNeeds, suggest};
+
+use crate::admission::{required_access, secrets};
+use crate::resolve::ResolvedResource;
+
+/// Access that the modules of a catalog need.
+pub struct PolicyNeeds<'c> {
+    builtins: Builtins,
+    catalog: &'c Catalog,
+    modules: BTreeMap<TypeName, ModuleNeeds<'c>>,
+    compiled: FileAttributes,
+    /// Resources whose programs are known only during the run.
+    unknown: Vec<ResourceId>,
+}
+
+impl<'c> PolicyNeeds<'c> {
+    pub fn of(catalog: &'c Catalog, builtins: Builtins) -> Self {
+        let resources =
+            |name: &TypeName| catalog.resources.iter().map(|resource| &resource.id).filter(|id| id.type_name == *name).collect();
+        let types = required_access::by_type(catalog).into_iter().map(|(name, required)| {
+            (name.clone(), ModuleNeeds { digest: catalog.modules[name].component, required, resources: resources(name) })
+        });
+        let mut modules: BTreeMap<TypeName, ModuleNeeds<'c>> = types.collect();
+        let providers = catalog
+            .providers
+            .iter()
+            .flat_map(|(type_name, providers)| providers.iter().map(move |(name, provider)| (type_name, name, provider)));
+        let providers = providers.filter_map(|(type_name, name, provider)| {
+            let mut required = required_access::of_provider(catalog, type_name, name);
+            // A built-in provider also has the rows of its type.
+            if builtins.with_digest(&provider.component).is_some() {
+                required.retain(|access| !modules[type_name].required.contains(access));
+            }
+            Some((
+                module_name(type_name, name).ok()?,
+                ModuleNeeds { digest: provider.component, required, resources: resources(type_name) },
+            ))
+        });
+        modules.extend(providers.collect::<Vec<_>>());
+        Self { builtins, catalog, modules, compiled: BTreeMap::new(), unknown: Vec::new() }
+    }
+
+    /// Adds the needs of a resource whose desired state is known on this node.
+    pub fn add_resolved(&mut self, resolved: &ResolvedResource) {
+        if let Some(needs) = self.modules.get_mut(&resolved.id().type_name) {
+            needs.required.extend(required_access::of_state(resolved.resource(), resolved.semantics()));
+        }
+        if !resolved.secrets.is_empty() {
+            self.compiled.insert(resolved.id().clone(), resolved.desired.json());
+        }
+    }
+
+    /// Adds a resource that reads outputs of others, so that its programs are not known yet.
+    pub fn add_unknown(&mut self, id: &ResourceId) {
+        self.unknown.push(id.clone());
+    }
+
+    /// Returns the text of the policy.
+    pub fn policy(&self) -> String {
+        suggest(self.builtins, self.catalog, &self.modules, &secrets::uses(self.catalog), &self.compiled, &self.unknown)
+    }
+}

@@ -1,0 +1,44 @@
+//! Suggests a policy for a bundle.
+
+use std::sync::Arc;
+
+use runtime_model::catalog::State;
+use runtime_model::secret::SecretValue;
+use runtime_policy::Policy;
+use serde_json::json;
+
+use crate::context::RunContext;
+use crate::error::NodeError;
+use crate::queries::policy_needs::PolicyNeeds;
+use crate::request::NodeRequest;
+use crate::resolve::{NodeResource, RunSecrets, resolve};
+
+/// Returns the text of a policy that allows what the bundle of `request` needs, and little else.
+/// Reads no secret.
+///
+/// # Errors
+/// If the bundle is not valid for this node.
+pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
+    let bundle = request.open_bundle()?;
+    let catalog = bundle.catalog()?;
+    let mut needs = PolicyNeeds::of(&catalog, request.builtins);
+    if catalog.resources.iter().all(|resource| !matches!(resource.state, State::Deferred { .. })) {
+        return Ok(needs.policy());
+    }
+    // Programs of deferred resources are known only after these are compiled here. Sensitive values
+    // make no difference.
+    let context = RunContext::with_policy(request, Policy::trusting(&needs.policy(), request.builtins))?;
+    let admitted = context.admit(bundle)?;
+    let unread = SecretValue::of(&json!("unread"));
+    let secrets = catalog.node_secrets.iter().map(|name| (name.clone(), unread.clone())).collect();
+    let secrets = RunSecrets::new(&admitted, secrets, Arc::clone(context.node.known_secrets()));
+    let resolved = resolve(&admitted, secrets, &context.node, request.parallelism, context.runtime.handle());
+    for resource in &resolved.resources {
+        match resource {
+            NodeResource::Resolved(resolved) => needs.add_resolved(resolved),
+            NodeResource::Deferred(deferred) => needs.add_unknown(&deferred.id),
+            NodeResource::Ended(_) => {}
+        }
+    }
+    Ok(needs.policy())
+}

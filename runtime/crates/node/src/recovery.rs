@@ -1,0 +1,119 @@
+//! Settles the changes that earlier runs left open. Used by `runtime recover`, and by each apply
+//! before it resolves the catalog.
+
+use std::collections::BTreeMap;
+
+use runtime_bundle::BundleFile;
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_state::journal::{Journal, Resolution, random_run_id};
+use runtime_state::{OpenIntent, RunEnding, RunKind, RunStart, Store};
+
+use crate::admission::{Admitted, BuiltinModules};
+use crate::apply::Unresolved;
+use crate::context::RunContext;
+use crate::error::NodeError;
+use crate::request::NodeRequest;
+use crate::run::{location, require_policy};
+use crate::time::milliseconds;
+use crate::{admission, apply};
+
+/// Result of a recovery.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use = "an unresolved change blocks its resource"]
+pub struct Recovery {
+    /// Resources whose interrupted change was settled.
+    pub recovered: Vec<ResourceId>,
+    /// Resources whose change is still open, with the reason.
+    pub unresolved: BTreeMap<ResourceId, Unresolved>,
+}
+
+/// Settles the open changes of all owners, with the modules of this program and of the request's
+/// bundle. Those of the `accepted` resources are settled even if their module cannot do it.
+pub(crate) fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recovery, NodeError> {
+    let bundle = request.bundle.as_ref().map(BundleFile::open).transpose()?;
+    let store = Store::open(&location(request))?;
+    require_policy(store.view(), request)?;
+    let context = RunContext::open(request)?;
+    context.node.protect(&request.state_dir)?;
+    let (mut store, _) = crate::undo::complete_interrupted(store, &context, request)?;
+    let admitted = bundle.map(|bundle| context.admit(bundle)).transpose()?;
+    let id = random_run_id();
+    store.begin_run(&RunStart { run: id.clone(), kind: RunKind::Recover, owner: None, at: milliseconds() })?;
+    let (mut store, mut recovery) = settle_open(store, &id, None, admitted.as_ref(), &context)?;
+    for intent in store.view().open_intents(None)?.into_iter().filter(|intent| accepted.contains(&intent.resource)) {
+        store.resolve(&id, intent.intent, Resolution::Abandoned, Some("accepted by the operator"))?;
+        recovery.unresolved.remove(&intent.resource);
+        recovery.recovered.push(intent.resource);
+    }
+    let ending = if recovery.unresolved.is_empty() { RunEnding::Converged } else { RunEnding::Unresolved };
+    store.end_run(&id, ending, milliseconds(), still_open(&recovery.unresolved).as_deref())?;
+    Ok(Recovery { recovered: recovery.recovered, unresolved: recovery.unresolved })
+}
+
+/// Returns a line for each resource that could not be recovered, for the record of the run.
+fn still_open(unresolved: &BTreeMap<ResourceId, Unresolved>) -> Option<String> {
+    let lines: Vec<String> = unresolved.iter().map(|(id, open)| format!("`{id}` is unresolved: {}", open.reason)).collect();
+    (!lines.is_empty()).then(|| lines.join("\n"))
+}
+
+/// Settles the open changes of `owner`, or of all owners.
+pub(crate) fn settle_open(
+    mut store: Store,
+    id: &RunId,
+    owner: Option<&OwnerName>,
+    admitted: Option<&Admitted>,
+    context: &RunContext,
+) -> Result<(Store, apply::Recovery), NodeError> {
+    let open = store.view().open_intents(owner)?;
+    if open.is_empty() {
+        return Ok((store, apply::Recovery::default()));
+    }
+    let known = modules_for(&open, admitted, context).map_err(|error| end_early(&mut store, id, error))?;
+    let modules = apply::Modules { types: &known.modules, providers: &known.providers };
+    let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
+    let recovery = context.runtime.block_on(apply::recover(&open, &modules, &context.node, &journal.handle()));
+    let mut store = journal.finish()?;
+    match recovery {
+        Ok(recovery) => Ok((store, recovery)),
+        Err(error) => Err(end_early(&mut store, id, error.into())),
+    }
+}
+
+/// Records that the run ended before it reached any resource, and returns `error`, the reason.
+pub(crate) fn end_early(store: &mut Store, id: &RunId, error: NodeError) -> NodeError {
+    let ending = match error {
+        NodeError::Claims(_) | NodeError::Conflicts(_) => RunEnding::Refused,
+        _ => RunEnding::Failed,
+    };
+    // If the record cannot be written either, `error` is still the one to report.
+    let _ = store.end_run(id, ending, milliseconds(), Some(&error.to_string()));
+    error
+}
+
+/// Returns the modules of the bundle, and the built-in ones if the bundle lacks a type. A resource
+/// with an open change may no longer be declared.
+fn modules_for(open: &[OpenIntent], admitted: Option<&Admitted>, context: &RunContext) -> Result<BuiltinModules, NodeError> {
+    let has_type = |admitted: &Admitted| open.iter().all(|intent| admitted.modules.contains_key(&intent.resource.type_name));
+    let mut known = match admitted {
+        Some(admitted) if has_type(admitted) => BuiltinModules::default(),
+        _ => admission::builtin_modules(&context.policy, &context.engine)?,
+    };
+    if let Some(admitted) = admitted {
+        known.modules.extend(admitted.modules.clone());
+        for (type_name, of_type) in admitted.providers.clone() {
+            known.providers.entry(type_name).or_default().extend(of_type);
+        }
+    }
+    Ok(known)
+}
+
+/// Returns the resources whose change was interrupted. A plan does not recover them, so they are
+/// blocked in it.
+pub(crate) fn lost(open: &[OpenIntent]) -> BTreeMap<ResourceId, Unresolved> {
+    let unresolved = |intent: &OpenIntent| Unresolved {
+        reason: format!("run {} did not finish the change", intent.run),
+        hint: Some("apply the bundle again, or run `runtime recover`".into()),
+        has_leftover: false,
+    };
+    open.iter().filter(|intent| intent.status.is_lost()).map(|intent| (intent.resource.clone(), unresolved(intent))).collect()
+}

@@ -1,0 +1,73 @@
+//! Keeps a module on the node as long as its records. A bundle without a resource of a type has no module for it, but the last
+//! objects must still be deleted.
+#![expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write as _;
+use std::path::Path;
+
+use runtime_model::catalog::Removed;
+use runtime_model::digest::ComponentDigest;
+use runtime_state::View;
+use runtime_state::undo_logs::failed;
+
+use crate::admission;
+use crate::admission::{AdmissionError, Admitted};
+use crate::context::RunContext;
+use crate::error::NodeError;
+
+/// Directory in the state directory. Each file has the digest of its component as name.
+const DIRECTORY: &str = "modules";
+
+/// Adds the stored modules of the types that the bundle no longer has, as far as the policy allows them.
+pub(crate) fn load(admitted: &mut Admitted, view: &View, context: &RunContext, state: &Path) -> Result<(), NodeError> {
+    if !state.join(DIRECTORY).exists() {
+        return Ok(());
+    }
+    for (id, digest) in view.deleting_components(&admitted.catalog.owner)? {
+        if !admitted.modules.contains_key(&id.type_name)
+            && let Ok(bytes) = fs::read(state.join(DIRECTORY).join(digest.hex()))
+            && ComponentDigest::of(&bytes) == digest
+            && let Some(module) = admission::stored_module(&id.type_name, &bytes, &context.policy, &context.engine)
+        {
+            admitted.modules.insert(id.type_name, module);
+        }
+    }
+    Ok(())
+}
+
+/// Stores the modules of the resources whose objects a later run may have to delete, except the built-in ones.
+pub(crate) fn store(admitted: &Admitted, builtins: runtime_model::builtins::Builtins, state: &Path) -> Result<(), NodeError> {
+    let catalog = &admitted.catalog;
+    let deleting = catalog.resources.iter().filter(|resource| resource.removed == Removed::Delete && !resource.is_removal);
+    let digests: BTreeSet<ComponentDigest> = deleting.map(|resource| catalog.modules[&resource.id.type_name].component).collect();
+    let directory = state.join(DIRECTORY);
+    for digest in digests.into_iter().filter(|digest| builtins.with_digest(digest).is_none()) {
+        let path = directory.join(digest.hex());
+        if path.exists() {
+            continue;
+        }
+        let bytes = admitted.bundle.component(digest).map_err(AdmissionError::from)?;
+        let write = || {
+            private_directory::create_private(&directory).map_err(std::io::Error::other)?;
+            let mut staged = tempfile::NamedTempFile::new_in(&directory)?;
+            staged.write_all(&bytes)?;
+            staged.as_file().sync_all()?;
+            staged.persist(&path)?;
+            fs::File::open(&directory)?.sync_all()
+        };
+        write().map_err(failed("write", &path))?;
+    }
+    Ok(())
+}
+
+/// Removes the modules that no record names.
+pub(crate) fn prune(view: &View, state: &Path) -> Result<(), NodeError> {
+    for entry in fs::read_dir(state.join(DIRECTORY)).into_iter().flatten().flatten() {
+        if !view.names_component(&entry.file_name().to_string_lossy())? {
+            fs::remove_file(entry.path()).map_err(failed("remove", &entry.path()))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,73 @@
+//! Assets of one run: those in the bundle, those that were compiled on this node from deferred
+//! values, and sensitive ones.
+
+use std::collections::BTreeMap;
+use std::io::{self, Cursor, Read};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use host_access::digest::Digest;
+use host_functions::assets::AssetSource;
+use runtime_bundle::Bundle;
+use runtime_model::digest::AssetDigest;
+use zeroize::Zeroizing;
+
+use super::secrets::RunSecrets;
+
+/// Source of assets for host functions.
+pub struct RunAssets {
+    bundle: Bundle,
+    made: RwLock<Made>,
+    secrets: Arc<RunSecrets>,
+}
+
+/// Assets that were compiled on this node, by digest.
+pub(super) type Made = BTreeMap<AssetDigest, Arc<[u8]>>;
+
+impl RunAssets {
+    pub(super) fn new(bundle: Bundle, made: Made, secrets: Arc<RunSecrets>) -> Self {
+        Self { bundle, made: RwLock::new(made), secrets }
+    }
+
+    /// Adds the assets of a resource that was resolved during the run.
+    pub(super) fn add(&self, made: Made) {
+        self.made.write().unwrap_or_else(PoisonError::into_inner).extend(made);
+    }
+
+    /// Returns the sensitive values of the run.
+    pub fn secrets(&self) -> &Arc<RunSecrets> {
+        &self.secrets
+    }
+
+    fn made(&self, digest: AssetDigest) -> Option<Arc<[u8]>> {
+        self.made.read().unwrap_or_else(PoisonError::into_inner).get(&digest).cloned()
+    }
+}
+
+fn asset(digest: &Digest) -> AssetDigest {
+    AssetDigest::from_bytes(digest.0)
+}
+
+impl AssetSource for RunAssets {
+    fn size(&self, digest: &Digest) -> Option<u64> {
+        match self.made(asset(digest)) {
+            Some(bytes) => Some(bytes.len() as u64),
+            None => self.bundle.asset_size(asset(digest)).ok(),
+        }
+    }
+
+    fn secret(&self, slot: &str) -> Option<Zeroizing<Vec<u8>>> {
+        self.secrets.content(slot)
+    }
+
+    fn has_secrets(&self) -> bool {
+        !self.secrets.is_empty()
+    }
+
+    fn open(&self, digest: &Digest) -> io::Result<Box<dyn Read + Send>> {
+        if let Some(bytes) = self.made(asset(digest)) {
+            return Ok(Box::new(Cursor::new(bytes)));
+        }
+        let reader = self.bundle.asset_reader(asset(digest)).map_err(|error| io::Error::new(io::ErrorKind::NotFound, error))?;
+        Ok(Box::new(reader))
+    }
+}

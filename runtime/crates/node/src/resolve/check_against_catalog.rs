@@ -1,0 +1,66 @@
+//! Compares what was compiled on this node with the catalog. A resource is refused if its
+//! component gives another result here than on the controller.
+use host_access::text::{error_chain, escape};
+use runtime_engine::declaration::compile::CompiledState;
+use runtime_model::catalog::{Edge, EdgeReason, Footprint, Resource, Semantics};
+use serde_json::Value as Json;
+
+use super::sources::Sources;
+
+/// Compares a desired state with its resource in the catalog.
+///
+/// # Errors
+/// Returns a message about the first difference.
+pub(super) fn check_state(sources: &Sources, resource: &Resource, compiled: &CompiledState<Semantics>) -> Result<(), String> {
+    check_footprint("module", &compiled.validated.footprint, &resource.footprint())?;
+    actions(sources, resource, &compiled.validated.semantics.prerequisites)?;
+    derived(sources, resource, &compiled.desired)
+}
+
+/// Compares claims, effects and affected paths. `who` is the source that messages name: the module
+/// or the provider.
+///
+/// # Errors
+/// Returns a message about the first difference.
+pub(super) fn check_footprint(who: &str, found: &Footprint, expected: &Footprint) -> Result<(), String> {
+    let same = [
+        ("claims", found.claims == expected.claims),
+        ("effects", found.effects == expected.effects),
+        ("affected paths", found.affected_paths == expected.affected_paths),
+    ];
+    match same.into_iter().find(|(_, same)| !same) {
+        Some((what, _)) => Err(format!("the {what} that the {who} returns on this node differ from those in the bundle")),
+        None => Ok(()),
+    }
+}
+
+/// Checks that the prerequisites, which are known only now, include each shared action for which
+/// the catalog orders the resource.
+fn actions(sources: &Sources, resource: &Resource, prerequisites: &[String]) -> Result<(), String> {
+    for edge in sources.actions_of(&resource.id) {
+        if let EdgeReason::Action(key) = &edge.reason
+            && !prerequisites.contains(key)
+        {
+            let (before, key) = (&edge.prerequisite, escape(key));
+            return Err(format!(
+                "the bundle orders this resource after `{before}` for the action `{key}`, which it does not need on this node"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that the module derives no order that is missing in the catalog, now that the desired
+/// state is known. An order that is only in the catalog does no harm.
+fn derived(sources: &Sources, resource: &Resource, desired: &Json) -> Result<(), String> {
+    let module = &sources.module(&resource.id).module;
+    let derived = sources.relations().of(&resource.id, module, Some(desired)).map_err(|error| error_chain(&error))?;
+    let edges = &sources.catalog.edges;
+    let is_known = |edge: &Edge| edges.binary_search_by(|known| known.key().cmp(&edge.key())).is_ok();
+    match derived.into_iter().find(|edge| !is_known(edge)) {
+        Some(Edge { prerequisite, dependent, reason, .. }) => Err(format!(
+            "on this node, the module orders `{prerequisite}` before `{dependent}`, but the bundle does not: {reason}"
+        )),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,207 @@
+//! Claims on paths that symbolic links on the node lead to.
+//!
+//! Manifests are compared by the text of their paths. But `/etc/nginx/a` and `/srv/nginx/a` can be
+//! the same file, which only the node knows. The plan considers the links that exist. Each
+//! resource is checked again when it runs, for the links that the run has created.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use host_functions::Node;
+use host_functions::tree::{Holder, PathClaims};
+use runtime_model::catalog::{Catalog, Claim, DIRECTORY, PERMISSIONS, REST};
+use runtime_model::ids::TypeName;
+use runtime_model::key::Key;
+use runtime_model::properties::{OWNERSHIP, Properties};
+use runtime_model::report::Outcome;
+use serde::{Deserialize, Serialize};
+
+use super::NodeResource;
+use crate::admission::{Admitted, AdmittedModule};
+
+/// Suffix of a claim on a tree.
+const TREE: &[u8] = b"/**";
+
+/// Directories of claims, each with its real path if symbolic links lead elsewhere.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct RealDirectories(BTreeMap<Vec<u8>, Option<Vec<u8>>>);
+
+impl RealDirectories {
+    /// Adds claims on the real paths to the claims of a resource.
+    pub fn add_claims(&mut self, node: &Node, claims: &mut Vec<Claim>) {
+        let mut real_claim = |claim: &Claim| {
+            let (directory, rest) = split(claim, claims)?;
+            let real = self.0.entry(directory.to_vec()).or_insert_with(|| linked(node, directory)).as_deref()?;
+            let key = Key([real.strip_suffix(b"/").unwrap_or(real), rest].concat());
+            Some(Claim { key, ..claim.clone() }).filter(|real| real.key != claim.key)
+        };
+        let real: Vec<Claim> = claims.iter().filter_map(&mut real_claim).filter(|real| !claims.contains(real)).collect();
+        claims.extend(real);
+    }
+
+    /// Returns true if each directory still has the same real path.
+    pub fn are_current(&self, node: &Node) -> bool {
+        self.0.iter().all(|(directory, real)| linked(node, directory) == *real)
+    }
+}
+
+/// Returns the real path of a directory, if it is another one.
+fn linked(node: &Node, directory: &[u8]) -> Option<Vec<u8>> {
+    node.real_directory(if directory.is_empty() { b"/" } else { directory }).filter(|real| real != directory)
+}
+
+/// Splits the path of a claim into the directory whose links are resolved, and the rest: a name,
+/// or the suffix of a tree. A link at the top of a tree is not resolved if `claims` contains the
+/// link itself.
+fn split<'c>(claim: &'c Claim, claims: &[Claim]) -> Option<(&'c [u8], &'c [u8])> {
+    let path = claim.key.0.as_slice();
+    let is_claimed = |top: &&[u8]| claims.iter().any(|other| other.domain == "path" && other.key.0 == *top);
+    let object = path.strip_suffix(TREE).filter(is_claimed).unwrap_or(path);
+    let slash = object.iter().rposition(|byte| *byte == b'/').filter(|_| claim.domain == "path")?;
+    Some(path.split_at(slash))
+}
+
+/// Finds the resource of a catalog that claims a path. The index is built on the first lookup,
+/// which happens only if there is a link.
+#[derive(Debug)]
+pub(super) struct CatalogClaims {
+    catalog: Arc<Catalog>,
+    /// True for each resource that takes its claims, in the order of the catalog.
+    takes: Vec<bool>,
+    by_path: OnceLock<BTreeMap<Vec<u8>, Vec<Entry>>>,
+    properties: Vec<OnceLock<Properties>>,
+    /// For owner, group and mode, whether a type has that attribute.
+    attributes: BTreeMap<TypeName, [bool; 3]>,
+}
+
+/// A claim of the resource at `index`, or a file of its `tree`.
+#[derive(Debug)]
+struct Entry {
+    index: usize,
+    qualifier: String,
+}
+
+impl CatalogClaims {
+    pub(super) fn new(admitted: &Admitted, resources: &[NodeResource]) -> Self {
+        let takes = |planned: &NodeResource| match planned {
+            NodeResource::Ended(report) => !matches!(report.outcome, Outcome::Skipped | Outcome::NoProvider),
+            NodeResource::Resolved(_) | NodeResource::Deferred(_) => true,
+        };
+        let (takes, properties) = resources.iter().map(|resource| (takes(resource), OnceLock::new())).unzip();
+        let has =
+            |module: &AdmittedModule, name| module.module.description().attributes.iter().any(|attribute| attribute.name == name);
+        let attributes =
+            admitted.modules.iter().map(|(type_name, module)| (type_name.clone(), OWNERSHIP.map(|name| has(module, name))));
+        Self {
+            catalog: Arc::clone(&admitted.catalog),
+            takes,
+            by_path: OnceLock::new(),
+            properties,
+            attributes: attributes.collect(),
+        }
+    }
+
+    fn properties(&self, index: usize) -> &Properties {
+        self.properties[index].get_or_init(|| Properties::of(&self.catalog.resources[index]))
+    }
+
+    fn by_path(&self) -> &BTreeMap<Vec<u8>, Vec<Entry>> {
+        self.by_path.get_or_init(|| {
+            let mut by_path = BTreeMap::<_, Vec<Entry>>::new();
+            for (index, resource) in self.catalog.resources.iter().enumerate().filter(|(index, _)| self.takes[*index]) {
+                for Claim { key, qualifier, .. } in resource.all_claims().filter(|claim| claim.domain == "path") {
+                    by_path.entry(key.0.clone()).or_default().push(Entry { index, qualifier: qualifier.clone() });
+                    let Some(directory) = key.0.strip_suffix(b"**").filter(|_| qualifier == REST) else { continue };
+                    for name in self.properties(index).files.iter().flatten() {
+                        let entry = Entry { index, qualifier: String::new() };
+                        by_path.entry([directory, name.as_bytes()].concat()).or_default().push(entry);
+                    }
+                }
+            }
+            by_path
+        })
+    }
+
+    /// Returns the entries on `path` and then those on the trees around it, nearest first, each with its key.
+    fn around<'c>(&'c self, path: &'c [u8]) -> impl Iterator<Item = (&'c [u8], &'c Entry)> {
+        let slashes = path.iter().enumerate().rev().filter(|(_, byte)| **byte == b'/');
+        let keys = std::iter::once(path.to_vec()).chain(slashes.map(|(slash, _)| [&path[..slash], TREE].concat()));
+        let found = keys.filter_map(|key| self.by_path().get_key_value(&key));
+        found.flat_map(|(key, entries)| entries.iter().map(move |entry| (key.as_slice(), entry)))
+    }
+
+    fn address(&self, entry: &Entry) -> String {
+        self.catalog.resources[entry.index].id.to_string()
+    }
+}
+
+impl PathClaims for CatalogClaims {
+    fn other_holder(&self, path: &[u8], resource: &str) -> Option<Holder> {
+        let holders = self.around(path).filter(|(_, entry)| entry.qualifier != PERMISSIONS);
+        holders
+            .map(|(key, entry)| Holder { resource: self.address(entry), path: key.to_vec() })
+            .find(|holder| holder.resource != resource)
+    }
+
+    fn declared_by_others(&self, directory: &[u8], path: &[u8], resource: &str) -> Option<[bool; 3]> {
+        let own = self.by_path().get(&[directory, TREE].concat())?.iter().find(|entry| self.address(entry) == resource)?;
+        let mut declared = None;
+        for (key, entry) in self.around(path).filter(|(_, entry)| entry.index != own.index) {
+            let (theirs, is_tree) = (self.properties(entry.index), key.ends_with(TREE));
+            let is_nearer = key.strip_suffix(TREE).unwrap_or(key).len() > directory.len();
+            // An archive leaves to `permissions` what it does not declare itself.
+            let fills_in = is_tree && entry.qualifier == PERMISSIONS && own.qualifier != PERMISSIONS;
+            let is_specific = match entry.qualifier.as_str() {
+                DIRECTORY => false,
+                REST => is_nearer && theirs.files.is_none(),
+                PERMISSIONS => is_nearer,
+                _ => true,
+            };
+            if is_specific || fills_in {
+                let described =
+                    self.attributes.get(&self.catalog.resources[entry.index].id.type_name).copied().unwrap_or_default();
+                for ((flag, name), is_described) in declared.get_or_insert([false; 3]).iter_mut().zip(OWNERSHIP).zip(described) {
+                    // A type without the attribute has its own idea of it.
+                    *flag |= !is_tree && !is_described;
+                    *flag |= theirs.declares(name) && (is_specific || !self.properties(own.index).declares(name));
+                }
+            }
+        }
+        declared
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn on_path(key: &str) -> Claim {
+        Claim { domain: "path".into(), key: key.into(), qualifier: String::new() }
+    }
+
+    #[test]
+    fn claims_follow_links_of_parents() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(root.path().join("srv/nginx")).unwrap();
+        std::fs::create_dir(root.path().join("etc")).unwrap();
+        std::os::unix::fs::symlink("/srv/nginx", root.path().join("etc/nginx")).unwrap();
+        std::os::unix::fs::symlink("/", root.path().join("top")).unwrap();
+        let node = Node::open(root.path(), &[]).unwrap();
+        let add = |claims: &mut Vec<Claim>| RealDirectories::default().add_claims(&node, claims);
+        let added = |key: &str| {
+            let mut claims = vec![on_path(key)];
+            add(&mut claims);
+            claims.split_off(1).into_iter().map(|claim| claim.key.display()).collect::<Vec<_>>()
+        };
+        assert_eq!(added("/etc/nginx/a"), ["/srv/nginx/a"]);
+        assert_eq!(added("/etc/nginx/new/a"), ["/srv/nginx/new/a"]);
+        assert_eq!(added("/etc/nginx/**"), ["/srv/nginx/**"]);
+        assert_eq!(added("/top/a"), ["/a"]);
+        let mut with_link = vec![on_path("/etc/nginx"), on_path("/etc/nginx/**")];
+        RealDirectories::default().add_claims(&node, &mut with_link);
+        assert_eq!(with_link.len(), 2, "the link is removed, not its target");
+        for plain in ["/etc/nginx", "/srv/nginx/a", "/a", "/"] {
+            assert_eq!(added(plain), [""; 0], "{plain}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Resources that read outputs of others. Each is resolved during the run, once those resources
+//! have ended.
+
+use std::sync::Arc;
+
+use host_functions::Node;
+use runtime_engine::on_large_stack;
+use runtime_model::ids::ResourceId;
+use runtime_model::report::ResourceReport;
+
+use super::assets::{Made, RunAssets};
+use super::attributes::NodeValues;
+use super::groups::Groups;
+use super::inspect::Inspection;
+use super::resolved::ResolvedResource;
+use super::resource::{Unresolved, resolve};
+use super::sources::Sources;
+
+/// A resource that waits for outputs. Its claims, effects and order come from the catalog.
+pub struct DeferredResource {
+    pub id: ResourceId,
+    index: usize,
+    resolver: Arc<Resolver>,
+}
+
+/// Data for resolving the deferred resources of a run.
+pub(super) struct Resolver {
+    pub(super) sources: Arc<Sources>,
+    pub(super) node: Arc<Node>,
+    pub(super) assets: Arc<RunAssets>,
+    pub(super) groups: Groups,
+}
+
+impl DeferredResource {
+    pub(super) fn new(resolver: &Arc<Resolver>, index: usize) -> Self {
+        Self { id: resolver.sources.catalog.resources[index].id.clone(), index, resolver: Arc::clone(resolver) }
+    }
+
+    /// Resolves the resource with the outputs that are known now. Blocks, because it runs
+    /// definitions and an inspection.
+    ///
+    /// # Errors
+    /// Returns the report of a resource that cannot be resolved.
+    pub async fn resolve(&self) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
+        let Resolver { sources, node, assets, groups } = &*self.resolver;
+        let mut made = Made::new();
+        let resolved = on_large_stack(|| resolve(NodeValues::new(sources), self.index, &mut made));
+        let mut resolved = resolved.map_err(|unresolved| match unresolved {
+            Unresolved::Ended(report) => report,
+            Unresolved::Deferred(unread) => {
+                let selectors = &sources.module(&self.id).module.description().selectors;
+                unread.report(&sources.catalog.resources[self.index], selectors)
+            }
+        })?;
+        assets.add(made);
+        Inspection::new(node, assets, groups).late(&mut resolved).await?;
+        Ok(resolved)
+    }
+
+    /// Resolves the resource for a plan, with assumed values for the outputs that may change. `None` if its module rejects them.
+    pub fn assume(&self) -> Option<Box<ResolvedResource>> {
+        let (Resolver { sources, assets, .. }, mut made) = (&*self.resolver, Made::new());
+        let resolved = on_large_stack(|| resolve(NodeValues::assuming(sources), self.index, &mut made)).ok()?;
+        assets.add(made);
+        Some(resolved)
+    }
+}

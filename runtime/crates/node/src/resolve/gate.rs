@@ -1,0 +1,51 @@
+//! Evaluates `control { if, unless }`, which decides if a resource is managed on this node.
+
+use std::rc::Rc;
+
+use runtime_language::{Settled, evaluate_on_node};
+use runtime_model::catalog::Resource;
+use runtime_model::expression::Expression;
+use runtime_model::report::{Action, Outcome, ResourceReport};
+use serde_json::Value as Json;
+
+use super::attributes::{NodeValues, Scope};
+
+/// Returns the reason why the gate of `resource` is closed, or `None` if it is open.
+///
+/// # Errors
+/// Returns a message if a condition cannot be evaluated, is sensitive, or is not a boolean.
+pub(super) fn closed(resource: &Resource, node: &Rc<NodeValues>) -> Result<Option<String>, String> {
+    let Some(control) = &resource.control else { return Ok(None) };
+    if let Some(condition) = &control.if_
+        && !holds("if", condition, node)?
+    {
+        return Ok(Some("`control { if }` is false on this node".into()));
+    }
+    if let Some(condition) = &control.unless
+        && holds("unless", condition, node)?
+    {
+        return Ok(Some("`control { unless }` is true on this node".into()));
+    }
+    Ok(None)
+}
+
+/// Returns the report of a resource whose gate is closed.
+pub(super) fn skipped(resource: &Resource, reason: String) -> Box<ResourceReport> {
+    Box::new(ResourceReport {
+        outcome: Outcome::Skipped,
+        action: Action::Skip,
+        reason: Some(reason),
+        ..ResourceReport::untouched(resource.id.clone())
+    })
+}
+
+fn holds(word: &str, condition: &Expression, node: &Rc<NodeValues>) -> Result<bool, String> {
+    match evaluate_on_node(condition, &Scope(Rc::clone(node))) {
+        Ok(settled) if settled.sensitive => {
+            Err(format!("`control {{ {word} }}` cannot depend on a sensitive value ({})", condition.span))
+        }
+        Ok(Settled { json: Json::Bool(holds), .. }) => Ok(holds),
+        Ok(_) => Err(format!("`control {{ {word} }}` must be true or false ({})", condition.span)),
+        Err(error) => Err(format!("cannot evaluate `control {{ {word} }}`: {error}")),
+    }
+}

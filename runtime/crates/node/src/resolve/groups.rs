@@ -1,0 +1,179 @@
+//! Asks modules for what a single desired state does not show: claims that depend on the node, and
+//! conflicts within a type. This happens before the first check, and again before each change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use runtime_engine::{Attempt, AttemptError, Conflict, LifecycleError, Reason, Safety};
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::ids::{ResourceId, TypeName};
+
+use super::ResolvedResource;
+
+/// Managed resources of each type, and answers of modules that need not be repeated.
+#[derive(Clone, Default)]
+pub struct Groups {
+    /// Resources with a known desired state. A deferred resource is added once it is resolved.
+    members: Arc<Mutex<BTreeMap<TypeName, Group>>>,
+    /// Types whose module does not support `inspect-safety`, and those that do not support
+    /// `composition-conflicts`.
+    silent: Arc<Mutex<(BTreeSet<TypeName>, BTreeSet<TypeName>)>>,
+    /// Capabilities that the node offers to each type, requested once.
+    offered: Arc<Mutex<BTreeMap<TypeName, Arc<Vec<String>>>>>,
+}
+
+/// Shared with calls in progress.
+type Group = Arc<Members>;
+
+#[derive(Clone, Default)]
+struct Members {
+    /// Desired states, sorted by address.
+    declared: Vec<(ResourceId, CanonicalJson)>,
+    deadlines: BTreeMap<ResourceId, Duration>,
+}
+
+impl Members {
+    fn add(&mut self, id: &ResourceId, desired: &CanonicalJson, deadline: Duration) {
+        let index = self.declared.partition_point(|(member, _)| member < id);
+        self.declared.insert(index, (id.clone(), desired.clone()));
+        self.deadlines.insert(id.clone(), deadline);
+    }
+
+    fn remove(&mut self, id: &ResourceId) {
+        self.declared.retain(|(member, _)| member != id);
+        self.deadlines.remove(id);
+    }
+
+    /// Returns the longest deadline of all members.
+    fn longest(&self) -> Duration {
+        self.deadlines.values().max().copied().unwrap_or_default()
+    }
+}
+
+impl Groups {
+    /// Replaces the groups with all resources that were resolved before the walk.
+    pub(super) fn fill<'a>(&self, ready: impl Iterator<Item = &'a ResolvedResource>) {
+        let mut members: BTreeMap<TypeName, Members> = BTreeMap::new();
+        for ready in ready {
+            let group = members.entry(ready.id().type_name.clone()).or_default();
+            group.declared.push((ready.id().clone(), ready.desired.clone()));
+            group.deadlines.insert(ready.id().clone(), ready.limits().deadline);
+        }
+        members.values_mut().for_each(|group| group.declared.sort_by(|left, right| left.0.cmp(&right.0)));
+        *self.members() = members.into_iter().map(|(name, group)| (name, Arc::new(group))).collect();
+    }
+
+    /// Adds a resource whose desired state has become known.
+    pub(super) fn add(&self, ready: &ResolvedResource) {
+        let mut groups = self.members();
+        let group = Arc::make_mut(groups.entry(ready.id().type_name.clone()).or_default());
+        group.add(ready.id(), &ready.desired, ready.limits().deadline);
+    }
+
+    /// Removes a resource that will not be managed after all.
+    pub(super) fn remove(&self, id: &ResourceId) {
+        if let Some(group) = self.members().get_mut(&id.type_name) {
+            Arc::make_mut(group).remove(id);
+        }
+    }
+
+    /// Returns the types that have managed resources.
+    pub(super) fn types(&self) -> Vec<TypeName> {
+        self.members().keys().cloned().collect()
+    }
+
+    /// Returns true if the module has reported that its claims never depend on the node.
+    pub(super) fn has_no_safety(&self, type_name: &TypeName) -> bool {
+        self.silent().0.contains(type_name)
+    }
+
+    /// Returns the capabilities that the node offers to the type, if they were requested before.
+    pub(super) fn offered(&self, type_name: &TypeName) -> Option<Arc<Vec<String>>> {
+        self.offered.lock().unwrap_or_else(PoisonError::into_inner).get(type_name).cloned()
+    }
+
+    /// Stores the capabilities that the node offers to the type.
+    pub(super) fn note_offered(&self, type_name: &TypeName, offered: Vec<String>) -> Arc<Vec<String>> {
+        let offered = Arc::new(offered);
+        self.offered.lock().unwrap_or_else(PoisonError::into_inner).insert(type_name.clone(), Arc::clone(&offered));
+        offered
+    }
+
+    /// Returns the claims and paths of `ready` that depend on the node, or `None` if its type
+    /// never has any.
+    ///
+    /// # Errors
+    /// If the module fails.
+    pub async fn safety(
+        &self,
+        attempt: &mut Attempt,
+        ready: &ResolvedResource,
+        reason: &Reason,
+    ) -> Result<Option<Safety>, AttemptError> {
+        let type_name = &ready.id().type_name;
+        if self.silent().0.contains(type_name) {
+            return Ok(None);
+        }
+        match attempt.inspect_safety(&ready.desired, reason).await {
+            Ok(safety) => Ok(Some(safety)),
+            Err(AttemptError::Module(LifecycleError { unsupported: true, .. })) => {
+                self.silent().0.insert(type_name.clone());
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the conflicts among all managed resources of a type. The time limit is the longest
+    /// deadline among them.
+    ///
+    /// # Errors
+    /// If the module fails.
+    pub async fn conflicts(
+        &self,
+        attempt: &mut Attempt,
+        type_name: &TypeName,
+        reason: &Reason,
+    ) -> Result<Vec<Conflict>, AttemptError> {
+        let Some(group) = self.members().get(type_name).cloned() else { return Ok(Vec::new()) };
+        if self.silent().1.contains(type_name) {
+            return Ok(Vec::new());
+        }
+        match attempt.composition_conflicts(&group.declared, group.longest(), reason).await {
+            Err(AttemptError::Module(LifecycleError { unsupported: true, .. })) => {
+                self.silent().1.insert(type_name.clone());
+                Ok(Vec::new())
+            }
+            answer => answer,
+        }
+    }
+
+    fn members(&self) -> std::sync::MutexGuard<'_, BTreeMap<TypeName, Group>> {
+        self.members.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn silent(&self) -> std::sync::MutexGuard<'_, (BTreeSet<TypeName>, BTreeSet<TypeName>)> {
+        self.silent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_keep_order_and_longest_deadline() {
+        let id = |name: &str| format!("thing.{name}").parse::<ResourceId>().unwrap();
+        let mut members = Members::default();
+        assert_eq!(members.longest(), Duration::ZERO);
+        for (name, seconds) in [("c", 3), ("a", 9), ("b", 5)] {
+            members.add(&id(name), &CanonicalJson::new(&serde_json::Value::Null).unwrap(), Duration::from_secs(seconds));
+        }
+        assert_eq!(members.longest(), Duration::from_secs(9));
+        members.remove(&id("a"));
+        assert_eq!(members.longest(), Duration::from_secs(5));
+        let left: Vec<_> = members.declared.iter().map(|(id, _)| id.to_string()).collect();
+        assert_eq!(left, ["thing.b", "thing.c"]);
+    }
+}

@@ -1,0 +1,195 @@
+//! Outputs of ended resources, for the resources that wait for them.
+//!
+//! Values may be sensitive. They stay in memory until the run ends, and the types that hold them
+//! have no `Debug`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use runtime_language::value::{Marks, Value};
+use runtime_model::catalog::Resource;
+use runtime_model::description::{Output, Selectors};
+use runtime_model::expression::{Expression, Kind};
+use runtime_model::ids::ResourceId;
+use runtime_model::report::{Action, Outcome, ResourceReport};
+use serde_json::{Value as Json, json};
+
+use super::error::ResolveError;
+
+/// Outputs of a resource that has ended successfully.
+pub enum Available {
+    /// Outputs as a JSON object.
+    Known(Json),
+    /// A dry run (noop) would change the resource. Only the `lasting` outputs stay the same.
+    WouldChange { lasting: Option<Json>, recorded: Option<Json> },
+    /// The resource was skipped, and no earlier run recorded its outputs.
+    Skipped,
+    /// The module returned no outputs, and no earlier run recorded any.
+    Silent,
+}
+
+/// Outputs of one run, as they become known. Clones share the same data.
+#[derive(Clone, Default)]
+pub struct Outputs(Arc<RwLock<BTreeMap<ResourceId, Arc<Available>>>>);
+
+impl Outputs {
+    /// Publishes the outputs of a resource.
+    pub fn note(&self, id: ResourceId, available: Available) {
+        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(id, Arc::new(available));
+    }
+
+    /// Returns a value for an output that may change: the recorded one, or else any of its type. With it, a plan can compare
+    /// the other attributes of a resource that reads the output.
+    pub(super) fn assume(&self, id: &ResourceId, output: &Output) -> Option<Value> {
+        let available = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()?;
+        let Available::WouldChange { recorded, .. } = &*available else { return None };
+        let any = [json!("not-known-yet"), json!(0), json!(false), json!([]), json!({})];
+        let mut values = recorded.iter().filter_map(|recorded| recorded.get(&output.name)).chain(&any);
+        let value = Value::from_json(values.find(|value| output.output_type.accepts(value))?).ok()?;
+        Some(if output.sensitive { value.marked(&Marks::sensitive()) } else { value })
+    }
+
+    /// Returns the value of an output.
+    ///
+    /// # Errors
+    /// If the value is not known.
+    pub(super) fn read(&self, id: &ResourceId, output: &Output) -> Result<Value, Unread> {
+        let available = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned();
+        let unread = |why| Unread { resource: id.clone(), output: output.name.clone(), why };
+        let json = match available.as_deref() {
+            None => return Err(unread(Why::NotYet)),
+            Some(Available::WouldChange { lasting, .. }) => {
+                lasting.as_ref().and_then(|lasting| lasting.get(&output.name)).ok_or_else(|| unread(Why::WouldChange))?
+            }
+            Some(Available::Skipped) => return Err(unread(Why::Skipped)),
+            Some(Available::Silent) => return Err(unread(Why::Silent)),
+            Some(Available::Known(outputs)) => outputs.get(&output.name).ok_or_else(|| unread(Why::NotRecorded))?,
+        };
+        // Outputs of this run have been checked. Recorded ones may come from another version of
+        // the module.
+        if !output.output_type.accepts(json) {
+            return Err(unread(Why::OtherType));
+        }
+        let value = Value::from_json(json).map_err(|_| unread(Why::OtherType))?;
+        Ok(if output.sensitive { value.marked(&Marks::sensitive()) } else { value })
+    }
+}
+
+/// An output that cannot be read, and the reason.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Unread {
+    resource: ResourceId,
+    output: String,
+    why: Why,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Why {
+    NotYet,
+    WouldChange,
+    Skipped,
+    Silent,
+    NotRecorded,
+    OtherType,
+}
+
+impl Unread {
+    /// Returns the error message for the expression that reads the output.
+    pub(super) fn words(&self) -> String {
+        format!("`{}.{}` is not known yet", self.resource, self.output)
+    }
+
+    /// Returns the report of `resource`, which cannot be resolved without the output. `selectors` are
+    /// those of its type.
+    pub(super) fn report(&self, resource: &Resource, selectors: &Selectors) -> Box<ResourceReport> {
+        let Self { resource: read, output, why } = self;
+        let name = format!("`{read}.{output}`");
+        let ended = |outcome, reason: String| {
+            let report = ResourceReport::untouched(resource.id.clone());
+            Box::new(ResourceReport { outcome, action: Action::Skip, reason: Some(reason), ..report })
+        };
+        let failed = |outcome, message: String, hint: &str| ResolveError::failed(message).with(outcome, hint).report(resource);
+        let again = "the outputs are recorded when the module changes the object";
+        match why {
+            Why::WouldChange => {
+                let may_replace = waiting(resource, selectors);
+                let mut reason = format!("reads {name}, which is known only after the change of `{read}`");
+                if !may_replace.is_empty() {
+                    let names: Vec<String> = may_replace.iter().map(|name| format!("`{name}`")).collect();
+                    reason += &format!("; another value of {} replaces the object", names.join(" or "));
+                }
+                let report = ended(Outcome::CannotPlan, reason);
+                Box::new(ResourceReport { may_replace, ..*report })
+            }
+            Why::Skipped => {
+                let reason = format!("reads {name}, but `{read}` is skipped, and no earlier run recorded its outputs");
+                ended(Outcome::Unmet, reason)
+            }
+            Why::NotYet => failed(
+                Outcome::Refused,
+                format!("reads {name}, but the bundle does not order `{read}` first"),
+                "compile the manifest again",
+            ),
+            Why::Silent => failed(
+                Outcome::Failed,
+                format!("reads {name}, but `{read}` returned no outputs, and no earlier run recorded any"),
+                again,
+            ),
+            Why::NotRecorded => failed(
+                Outcome::Failed,
+                format!("reads {name}, which no earlier run recorded"),
+                "sensitive outputs are never recorded; another version of the module may have recorded fewer outputs",
+            ),
+            Why::OtherType => failed(
+                Outcome::Failed,
+                format!("reads {name}, but the value that an earlier run recorded has the wrong type"),
+                "another version of the module recorded the value",
+            ),
+        }
+    }
+}
+
+/// Returns the attributes that wait for another resource, and may then replace the object.
+fn waiting(resource: &Resource, selectors: &Selectors) -> BTreeSet<String> {
+    let reads = |value: &Expression| {
+        let mut reads = false;
+        value.walk(&mut |part| reads |= matches!(part.kind, Kind::Export { .. }));
+        reads
+    };
+    let mut names = BTreeSet::new();
+    for (block, attributes) in resource.state.deferred_parts() {
+        let prefix = block.map(|block| format!("{}.", block.name)).unwrap_or_default();
+        let waiting = attributes.iter().filter(|(_, value)| reads(value)).map(|(name, _)| format!("{prefix}{name}"));
+        names.extend(waiting.filter(|name| selectors.replaces(name)));
+    }
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use runtime_model::description::AttributeType;
+
+    use super::*;
+
+    #[test]
+    fn read_requires_known_output_and_type() {
+        let output = |name: &str, sensitive| Output {
+            name: name.into(),
+            output_type: AttributeType::String,
+            sensitive,
+            doc: String::new(),
+        };
+        let id = |name: &str| format!("exec.{name}").parse::<ResourceId>().unwrap();
+        let outputs = Outputs::default();
+        outputs.note(id("a"), Available::Known(json!({"id": "x", "token": "t", "size": 1})));
+        outputs.note(id("b"), Available::Silent);
+        let read = |name: &str, output: &Output| outputs.clone().read(&id(name), output);
+        assert_eq!(read("a", &output("id", false)), Ok(Value::text("x").unwrap()));
+        assert!(read("a", &output("token", true)).unwrap().marks().is_sensitive());
+        assert_eq!(read("a", &output("size", false)).unwrap_err().why, Why::OtherType);
+        assert_eq!(read("a", &output("more", false)).unwrap_err().why, Why::NotRecorded);
+        assert_eq!(read("b", &output("id", false)).unwrap_err().why, Why::Silent);
+        let early = read("c", &output("id", false)).unwrap_err();
+        assert!(early.why == Why::NotYet && early.words().contains("`exec.c.id`"));
+    }
+}

@@ -1,0 +1,190 @@
+//! Resources that delete an object: the attributes that name it, with `ensure = "absent"`.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use runtime_engine::declaration::deletion::{absent_state, with_credentials};
+use runtime_engine::declaration::providers::NoOptions;
+use runtime_engine::{DefinitionError, Module, Provider, Validated, canonical_json, on_large_stack};
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::catalog::{Claim, Effect, Footprint, ProviderOptions, Providers, Removed, Resource, Source, State};
+use runtime_model::description::CONFIGURATION;
+use runtime_model::desired_state::DesiredState;
+use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
+use runtime_model::secret::slot_of;
+use runtime_state::journal::Recorded;
+use serde_json::Value as Json;
+
+use super::resolved::ResolvedResource;
+use super::resource::Unresolved;
+use super::secrets::RunSecrets;
+use crate::admission::{AdmittedModule, AdmittedProvider, required_access};
+
+/// Modules that serve a resource type.
+#[derive(Clone, Copy)]
+pub struct TypeModules<'m> {
+    pub module: &'m AdmittedModule,
+    pub providers: Option<&'m BTreeMap<ProviderName, AdmittedProvider>>,
+}
+
+/// Returns the resource that deletes the object of `recorded`, or the reason why it cannot be
+/// deleted.
+pub fn removal(id: &ResourceId, recorded: &Recorded, modules: TypeModules<'_>) -> Result<Resource, String> {
+    let module = &modules.module.module;
+    let description = module.description();
+    if !description.can_delete() {
+        return Err(format!("`{}` resources cannot be deleted", id.type_name));
+    }
+    if description.schema_version != recorded.schema_version {
+        return Err(format!("another version of `{}` managed it", id.type_name));
+    }
+    let managed = DesiredState::read(recorded.inputs.json(), description.has_providers)?;
+    let failed = |error: DefinitionError| error.to_string();
+    let (desired, validated, providers, recorded) = on_large_stack(|| {
+        let recorded = module.validate(&managed.desired).map(|recorded| recorded.footprint).unwrap_or_default();
+        let (desired, validated) = absent_state(module, id, &managed.desired).map_err(failed)?;
+        let provider = managed.provider.as_ref().map(|recorded| {
+            let known = modules.providers.and_then(|providers| providers.get(&recorded.provider));
+            let admitted = known.ok_or_else(|| format!("the provider `{}` is not available", recorded.provider))?;
+            with_provider(id, &admitted.provider, &validated.footprint, &desired).map_err(failed)
+        });
+        Ok::<_, String>((desired, validated, provider.transpose()?, recorded))
+    })?;
+    let mut footprint = validated.footprint;
+    footprint.effects.extend(reads(recorded.effects, &footprint.effects));
+    Ok(Resource {
+        id: id.clone(),
+        source: Source { file: String::new(), line: 1, column: 1 },
+        claims: footprint.claims,
+        effects: footprint.effects,
+        affected_paths: footprint.affected_paths,
+        timeout_ms: None,
+        control: None,
+        health: Vec::new(),
+        forbids_replacement: false,
+        adopts: false,
+        state: State::Compiled { desired: canonical_json(&desired)?, semantics: validated.semantics },
+        providers: providers.map(Box::new),
+        removed: Removed::Delete,
+        is_removal: true,
+    })
+}
+
+/// Splits a state whose objects a list or an object names. Returns a state with its claims for each item or value.
+pub fn listed_parts(module: &Module, desired: &CanonicalJson) -> Vec<(CanonicalJson, Vec<Claim>)> {
+    let desired = desired.json();
+    let mut names = module.description().naming_attributes().map(|attribute| &attribute.name);
+    let Some(name) = names.find(|name| desired[name].is_array() || desired[name].is_object()) else { return Vec::new() };
+    let parts = match &desired[name] {
+        Json::Array(items) => items.iter().map(|item| Json::Array(vec![item.clone()])).collect(),
+        values => single_values(values),
+    };
+    let single = |part: Json| {
+        let mut state = desired.clone();
+        state[name] = part;
+        Some((canonical_json(&state).ok()?, module.validate(&state).ok()?.footprint.claims))
+    };
+    on_large_stack(|| parts.into_iter().filter_map(single).collect())
+}
+
+/// Returns each value of nested objects alone, within the same objects. Null declares none.
+fn single_values(values: &Json) -> Vec<Json> {
+    match values {
+        Json::Null => Vec::new(),
+        Json::Object(members) if !members.is_empty() && !slot_of(values).is_ok_and(|slot| slot.is_some()) => members
+            .iter()
+            .flat_map(|(name, inner)| single_values(inner).into_iter().map(move |value| serde_json::json!({ name: value })))
+            .collect(),
+        value => vec![value.clone()],
+    }
+}
+
+/// Returns the effects that are not in `known`, reduced to reading. The run needs them to compare the object
+/// with its last declaration.
+fn reads(mut effects: Vec<Effect>, known: &[Effect]) -> Vec<Effect> {
+    let is_known = |effect: &Effect| known.iter().any(|known| (&known.domain, &known.key) == (&effect.domain, &effect.key));
+    for effect in &mut effects {
+        effect.actions.retain(|action| action == "read" || action == "query");
+    }
+    effects.retain(|effect| !effect.actions.is_empty() && !is_known(effect));
+    effects
+}
+
+/// Returns `provider` without options, as the only one that can serve a resource.
+fn with_provider(id: &ResourceId, provider: &Provider, base: &Footprint, desired: &Json) -> Result<Providers, DefinitionError> {
+    let options = provider.compile_options(id, Rc::new(NoOptions(provider.clone())))?.desired;
+    let Validated { footprint, semantics, .. } = provider.validate(&options, base, Some(desired))?;
+    let name = provider.name().clone();
+    let candidates = [(name.clone(), ProviderOptions::Compiled { options, semantics, added: footprint })].into();
+    Ok(Providers { forced: Some(name), candidates })
+}
+
+/// Returns the reason why policy does not let `resource` delete its object.
+pub fn denial(admitted: &AdmittedModule, resource: &Resource) -> Option<String> {
+    let required = required_access::of_resource(resource).collect();
+    runtime_policy::outside(&resource.id.type_name, admitted.module.digest(), &required, &admitted.grant)
+        .map(|refusal| refusal.reason)
+}
+
+impl ResolvedResource {
+    /// Returns the resource that deletes the object of `recorded`, so that this one can create
+    /// another.
+    ///
+    /// # Errors
+    /// Returns the reason why it cannot be deleted.
+    pub fn removal(&self, recorded: &Recorded) -> Result<Self, String> {
+        let inputs = with_credentials(recorded.inputs.json(), &self.desired.json()[CONFIGURATION], self.module().description());
+        let recorded = Recorded { inputs: canonical_json(&inputs)?, ..recorded.clone() };
+        let resource = removal(self.id(), &recorded, TypeModules { module: self.admitted(), providers: None })?;
+        match denial(self.admitted(), &resource) {
+            Some(why) => Err(why),
+            None => Ok(self.with_resource(resource)),
+        }
+    }
+
+    /// Returns this deletion with the credentials of `sibling`, if that has the same type and server.
+    fn with_credentials_of(&self, sibling: &Self, secrets: &RunSecrets) -> Option<Self> {
+        let (description, own) = (self.module().description(), self.desired.json());
+        let current = sibling.desired.json().get(CONFIGURATION)?.clone();
+        let mut names = description.attributes_of(Some(CONFIGURATION)).iter().map(|attribute| &attribute.name);
+        if names.any(|name| description.locates(name) && current[name] != own[CONFIGURATION][name]) {
+            return None;
+        }
+        // A resource can use only its own slots.
+        let mut text = current.to_string();
+        for slot in &sibling.secrets {
+            let (_, attribute) = slot.as_str().split_once('/')?;
+            if is_of_configuration(slot) {
+                let copy = format!("{}/{attribute}", self.id().slot_path());
+                secrets.copy(slot, copy.parse().ok()?);
+                text = text.replace(slot.as_str(), &copy);
+            }
+        }
+        let desired = with_credentials(own, &serde_json::from_str(&text).ok()?, description);
+        let semantics = self.module().validate(&desired).ok()?.semantics;
+        let state = State::Compiled { desired: canonical_json(&desired).ok()?, semantics };
+        let mut configured = self.with_resource(Resource { state, ..self.resource().clone() });
+        configured.secret_limit.clone_from(&sibling.secret_limit);
+        Some(configured)
+    }
+}
+
+/// Returns true for a slot in the block `configuration`.
+pub fn is_of_configuration(slot: &SecretSlot) -> bool {
+    let path = slot.as_str().split_once('/').and_then(|(_, path)| path.strip_prefix(CONFIGURATION));
+    path.is_some_and(|rest| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_'))
+}
+
+/// Gives each deletion the current credentials of its type. Requires a large stack.
+pub(super) fn configure(resources: &mut [Result<Box<ResolvedResource>, Unresolved>], secrets: &RunSecrets) {
+    let has_configuration =
+        |it: &&mut Box<ResolvedResource>| it.provider.is_none() && it.module().description().block(CONFIGURATION).is_some();
+    let (deletions, declared): (Vec<_>, Vec<_>) =
+        resources.iter_mut().flatten().filter(has_configuration).partition(|it| it.is_removal());
+    for deletion in deletions {
+        let mut siblings = declared.iter().filter(|sibling| sibling.id().type_name == deletion.id().type_name);
+        if let Some(configured) = siblings.find_map(|sibling| deletion.with_credentials_of(sibling, secrets)) {
+            **deletion = configured;
+        }
+    }
+}

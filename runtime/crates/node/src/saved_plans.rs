@@ -1,0 +1,106 @@
+//! Writes and reads saved plans, and compares them with the node.
+
+use std::collections::BTreeMap;
+use std::fs::{File, OpenOptions};
+use std::io::{Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_model::report::Report;
+use runtime_model::saved_plan::{PLAN_VERSION, Premises, SavedPlan};
+use runtime_state::{RUNS_KEPT, RunKind, View, machine};
+
+use crate::error::NodeError;
+use crate::request::NodeRequest;
+
+/// Maximum size of a plan file, in bytes.
+const MAX_PLAN: u64 = 256 << 20;
+
+/// Writes the plan in `report` to the file that the request names.
+///
+/// # Errors
+/// If the file cannot be written, or the state cannot be read.
+#[expect(clippy::disallowed_methods, reason = "writes the file that the user named")]
+pub(crate) fn write(
+    request: &NodeRequest,
+    view: &View,
+    report: &Report,
+    release: String,
+    mut premises: BTreeMap<ResourceId, Premises>,
+) -> Result<(), NodeError> {
+    let Some(path) = &request.save_plan else { return Ok(()) };
+    let mut runs = view.recorded_by(&report.owner)?;
+    let changing = report.resources.iter().filter(|resource| resource.is_planned()).map(|resource| &resource.id);
+    let premises =
+        changing.map(|id| (id.clone(), Premises { run: runs.remove(id), ..premises.remove(id).unwrap_or_default() })).collect();
+    let plan = SavedPlan {
+        plan_version: PLAN_VERSION,
+        machine: machine(&request.root)?,
+        release,
+        last_undo: last_undo(view, &report.owner)?,
+        report: report.clone(),
+        premises,
+    };
+    let text = serde_json::to_string_pretty(&plan).expect("a plan is plain data") + "\n";
+    // A new file takes the name, since another user may have put a link or a file of their own there.
+    let replace = || {
+        let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(path.parent().unwrap_or(path))?;
+        staged.write_all(text.as_bytes())?;
+        staged.persist(path).map(drop).map_err(|error| error.error)
+    };
+    let written = match path.parent() == Some(Path::new("/dev")) || path.starts_with("/dev/fd") {
+        true => OpenOptions::new().write(true).open(path).and_then(|mut device| device.write_all(text.as_bytes())),
+        false => replace(),
+    };
+    written.map_err(|source| NodeError::SavePlan { path: path.clone(), source })
+}
+
+fn last_undo(view: &View, owner: &OwnerName) -> Result<Option<RunId>, NodeError> {
+    Ok(view.runs(Some(owner), RUNS_KEPT)?.into_iter().find(|run| run.kind == RunKind::Undo).map(|run| run.run))
+}
+
+/// Reads a plan file.
+///
+/// # Errors
+/// If it cannot be read, or is not a plan of this version.
+#[expect(clippy::disallowed_methods, reason = "reads the file that the user named")]
+pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
+    let failed = |source| NodeError::ReadPlan { path: path.to_owned(), source };
+    let mut text = Vec::new();
+    File::open(path).map_err(failed)?.take(MAX_PLAN + 1).read_to_end(&mut text).map_err(failed)?;
+    if text.len() as u64 > MAX_PLAN {
+        return Err(NodeError::PlanTooLarge { path: path.to_owned(), cap: MAX_PLAN });
+    }
+    let plan: Result<SavedPlan, _> = serde_json::from_slice(&text);
+    match plan {
+        Ok(plan) if plan.plan_version == PLAN_VERSION => Ok(Arc::new(plan)),
+        Ok(_) => Err(NodeError::NoPlan { path: PathBuf::from(path), source: None }),
+        Err(source) => Err(NodeError::NoPlan { path: PathBuf::from(path), source: Some(source) }),
+    }
+}
+
+/// Checks that the plan of the request was made for this release and node, and that no run has changed
+/// its resources since.
+///
+/// # Errors
+/// [`NodeError::StalePlan`] if not. Also if the state cannot be read.
+pub(crate) fn check(request: &NodeRequest, view: &View, release: &str) -> Result<(), NodeError> {
+    let Some(plan) = &request.approved else { return Ok(()) };
+    let stale = |reason: &str| Err(NodeError::StalePlan { reason: reason.to_owned() });
+    // A node that has never had a secret has no key for their fingerprint, which comes last.
+    if plan.release != release && !(plan.release.ends_with(' ') && release.starts_with(&plan.release)) {
+        return stale("it was made for another manifest, or for another version of it");
+    }
+    if plan.machine != machine(&request.root)? {
+        return stale("it was made for another node");
+    }
+    if last_undo(view, &plan.report.owner)?.is_some_and(|undo| Some(undo) != plan.last_undo) {
+        return stale("a later undo has changed the node");
+    }
+    let runs = view.recorded_by(&plan.report.owner)?;
+    match plan.premises.iter().find(|(id, premises)| runs.get(id) != premises.run.as_ref()) {
+        Some((id, _)) => stale(&format!("a later run has changed `{id}`")),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,62 @@
+//! Errors of reading the secrets of the node.
+use std::path::{Path, PathBuf};
+
+use host_access::text::escape;
+use private_directory::DirectoryError;
+use runtime_model::ids::SecretName;
+
+/// Reasons why a secret of the node cannot be used. The message names the file, never its content.
+#[derive(Debug, thiserror::Error)]
+pub enum SecretError {
+    /// Other users could change the directory, or it cannot be read.
+    #[error("cannot use the directory of secrets")]
+    Directory {
+        #[source]
+        source: DirectoryError,
+    },
+    #[error("this node has no secret `{name}`: `{}` does not exist", show(path))]
+    Missing { name: SecretName, path: PathBuf },
+    #[error("`{}` belongs to user id {owner}, but must belong to root or the current user", show(path))]
+    Owner {
+        path: PathBuf,
+        /// User id of the owner.
+        owner: u32,
+    },
+    #[error("other users can access `{}` (mode {mode:04o})", show(path))]
+    Access { path: PathBuf, mode: u32 },
+    #[error("`{}` is not a regular file", show(path))]
+    NotAFile { path: PathBuf },
+    #[error("`{}` exceeds the limit of {cap} bytes", show(path))]
+    TooLarge { path: PathBuf, cap: u64 },
+    #[error("`{}` is not UTF-8 text", show(path))]
+    NotText { path: PathBuf },
+    #[error("cannot read `{}`", show(path))]
+    Io {
+        path: PathBuf,
+        #[source]
+        source: std::io::Error,
+    },
+}
+
+impl SecretError {
+    /// Returns advice on how to fix the error.
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            Self::Directory { source } => source.hint(),
+            Self::Missing { path, .. } => {
+                Some(format!("create the file on this node, readable only by root: `install -m 600 FILE {}`", show(path)))
+            }
+            Self::Owner { path, .. } => Some(format!("chown root {}", show(path))),
+            Self::Access { path, .. } => Some(format!("chmod go= {}", show(path))),
+            Self::NotAFile { .. } => Some("store the secret in a regular file: links are not followed".to_owned()),
+            Self::TooLarge { .. } | Self::NotText { .. } => {
+                Some("a secret is a short text, such as a password or a key".to_owned())
+            }
+            Self::Io { .. } => None,
+        }
+    }
+}
+
+fn show(path: &Path) -> String {
+    escape(&path.display().to_string())
+}

@@ -1,0 +1,16 @@
+//! Traces let a run skip work whose inputs have not changed (decisions 0091 and 0092).
+//!
+//! A [`ResourceTrace`] replaces the check of one resource. If every resource has one, a [`RunTrace`]
+//! also replaces admission and resolution: the run then loads neither catalog nor modules.
+
+mod checks;
+mod file;
+mod repeat;
+mod resource;
+mod run;
+
+pub use checks::Traces;
+pub use file::TraceFile;
+pub use repeat::{Repeated, Repetition};
+pub use resource::{CheckTrace, arguments};
+pub use run::RunTrace;

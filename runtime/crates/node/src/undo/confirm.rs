@@ -1,0 +1,198 @@
+//! Makes the node take a run back by itself, unless somebody confirms it in time: `apply --confirm`, and `confirm` of a firewall.
+//!
+//! Before the first change, the run stores this program, writes the file `pending`, and starts a unit that also starts at boot.
+//! Whoever renames that file first decides: the confirmation, or the unit.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use runtime_model::ids::RunId;
+use runtime_model::report::Report;
+use runtime_state::StoreError;
+use runtime_state::undo_logs::{UndoLogs, failed, read_json, write_json};
+use serde::{Deserialize, Serialize};
+
+use crate::error::NodeError;
+use crate::request::NodeRequest;
+use crate::undo::{UndoRequest, undo_run};
+
+const UNIT: &str = "runtime-confirm.service";
+const UNIT_PATH: &str = "/etc/systemd/system/runtime-confirm.service";
+
+/// Names of the file while the run awaits its confirmation, once the time is over, and after the undo.
+const PENDING: &str = "pending";
+const EXPIRED: &str = "expired";
+const UNDONE: &str = "undone";
+
+/// File that a restart removes. Unlike the id of the boot, it also shows the restart of a container.
+const SAME_BOOT: &str = "/run/runtime-confirm";
+
+const POLL: Duration = Duration::from_millis(200);
+
+/// A run that awaits its confirmation.
+#[derive(Debug, Serialize, Deserialize)]
+struct Pending {
+    run: RunId,
+    /// Time from the end of the run.
+    within: Duration,
+    process: i32,
+}
+
+/// Confirmation that an apply awaits, once its request or a resource asks for one.
+#[derive(Default)]
+pub(crate) struct Confirmation {
+    /// `None` if the run has no log.
+    run: Option<(NodeRequest, RunId)>,
+    within: Mutex<Option<Duration>>,
+}
+
+impl Confirmation {
+    pub(crate) fn of(request: &NodeRequest, run: &RunId, has_log: bool) -> Self {
+        Self { run: has_log.then(|| (request.clone(), run.clone())), within: Mutex::default() }
+    }
+
+    /// Makes the node take the run back unless it is confirmed `within` this time after its end. The first time counts.
+    pub(crate) fn request(&self, within: Duration) -> Result<(), NodeError> {
+        let (request, run) = self.run.as_ref().ok_or(NodeError::UndoDisabled)?;
+        let mut armed = self.within.lock().unwrap_or_else(PoisonError::into_inner);
+        if armed.is_none() {
+            arm(request, run, within)?;
+            *armed = Some(within);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn within(&self) -> Option<Duration> {
+        *self.within.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "controls the program's own unit")]
+fn systemctl(arguments: &[&str]) -> Result<(), NodeError> {
+    let output = Command::new("systemctl").args(arguments).env("PATH", "/usr/bin:/bin").output();
+    let output = output.map_err(|error| NodeError::CannotAwait(format!("cannot run `systemctl`: {error}")))?;
+    let message = || NodeError::CannotAwait(host_access::text::with_output("`systemctl` failed", &output.stderr));
+    if output.status.success() { Ok(()) } else { Err(message()) }
+}
+
+/// Fails while a run awaits its confirmation. Its undo would meet the changes of another run.
+pub(crate) fn refuse_pending(request: &NodeRequest) -> Result<(), NodeError> {
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let pending = [PENDING, EXPIRED].iter().find_map(|name| read_json::<Pending>(&logs.file(name)));
+    pending.map_or(Ok(()), |pending| Err(NodeError::AwaitsConfirmation { run: pending.run }))
+}
+
+#[expect(clippy::disallowed_methods, reason = "stores this program and its unit")]
+fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeError> {
+    if request.root != Path::new("/") || !Path::new("/run/systemd/system").is_dir() {
+        return Err(NodeError::CannotAwait("it needs the running system, with systemd".to_owned()));
+    }
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
+    let (program, state) = (absolute(&logs.file("program")), absolute(&request.state_dir));
+    let policy =
+        request.policy.as_ref().map_or("--without-policy".to_owned(), |path| format!("--policy={}", absolute(path).display()));
+    let words = [
+        program.display().to_string(),
+        "undo".to_owned(),
+        "--unconfirmed".to_owned(),
+        format!("--state-dir={}", state.display()),
+        policy,
+    ];
+    if words.iter().any(|word| word.contains(|c: char| c.is_control() || "\"\\$%".contains(c))) {
+        return Err(NodeError::CannotAwait("the path of the state or the policy has a special character".to_owned()));
+    }
+    let unit = format!(
+        "[Unit]\nDescription=Undo of a run that nobody confirms\nRequiresMountsFor=\"{}\"\n\n\
+         [Service]\nType=exec\nExecStart=\"{}\"\nRestart=on-failure\nRestartSec=2\nKillMode=process\n\n[Install]\nWantedBy=multi-user.target\n",
+        state.display(),
+        words.join("\" \"")
+    );
+    let process = rustix::process::getpid().as_raw_nonzero().get();
+    let armed = || {
+        fs::write(SAME_BOOT, "").map_err(failed("write", Path::new(SAME_BOOT)))?;
+        write_json(&logs.file(PENDING), &Pending { run: run.clone(), within, process })?;
+        let _ = fs::remove_file(&program);
+        fs::copy("/proc/self/exe", &program)
+            .and_then(|_| fs::File::open(&program)?.sync_all())
+            .map_err(failed("write", &program))?;
+        fs::write(UNIT_PATH, unit).map_err(failed("write", Path::new(UNIT_PATH)))?;
+        [&["enable", UNIT][..], &["restart", UNIT]].into_iter().try_for_each(systemctl)?;
+        // The unit and its link must outlast a loss of power.
+        let directory = fs::File::open("/etc/systemd/system").map_err(failed("open", Path::new(UNIT_PATH)))?;
+        Ok(rustix::fs::syncfs(directory).map_err(std::io::Error::from).map_err(failed("sync", Path::new(UNIT_PATH)))?)
+    };
+    armed().inspect_err(|_: &NodeError| disarm(&logs))
+}
+
+/// Removes all that awaits a confirmation.
+#[expect(clippy::disallowed_methods, reason = "removes this program's copy and its unit")]
+fn disarm(logs: &UndoLogs) {
+    let _ = fs::remove_file(logs.file(PENDING));
+    // What stays behind does nothing without that file.
+    let _ = systemctl(&["disable", "--no-reload", UNIT]);
+    let _ = (
+        fs::remove_file(UNIT_PATH),
+        fs::remove_file(SAME_BOOT),
+        fs::remove_file(logs.file("program")),
+        systemctl(&["daemon-reload"]),
+    );
+}
+
+/// Keeps the run whose id starts with `run`, or any that awaits its confirmation. Returns its id, or `None` if none awaits one.
+///
+/// # Errors
+/// If the time is over.
+#[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, NodeError> {
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let named =
+        |name: &str| read_json::<Pending>(&logs.file(name)).map(|pending| pending.run).filter(|id| id.as_str().starts_with(run));
+    if let Some(run) = named(PENDING)
+        && fs::remove_file(logs.file(PENDING)).is_ok()
+    {
+        private_directory::sync(&logs.file(".")).map_err(StoreError::from)?;
+        disarm(&logs);
+        return Ok(Some(run));
+    }
+    match (named(EXPIRED).or_else(|| named(UNDONE)), read_json::<Pending>(&logs.file(PENDING))) {
+        (Some(run), _) => Err(NodeError::TooLateToConfirm { run }),
+        (None, Some(other)) => Err(NodeError::AwaitsConfirmation { run: other.run }),
+        (None, None) => Ok(None),
+    }
+}
+
+/// Waits for the confirmation, and takes the run back if none comes. Returns the report of that undo.
+///
+/// # Errors
+/// If the undo cannot start. The unit then tries again.
+#[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeError> {
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let (pending, expired) = (logs.file(PENDING), logs.file(EXPIRED));
+    if let Some(Pending { within, process, .. }) = read_json::<Pending>(&pending).filter(|_| Path::new(SAME_BOOT).exists()) {
+        let is_running =
+            || rustix::process::Pid::from_raw(process).is_some_and(|id| rustix::process::test_kill_process(id).is_ok());
+        let mut ended = Instant::now();
+        while pending.exists() && ended.elapsed() < within {
+            ended = if is_running() { Instant::now() } else { ended };
+            std::thread::sleep(POLL);
+        }
+    }
+    let _ = fs::rename(&pending, &expired);
+    let Some(Pending { run, .. }) = read_json(&expired) else { return Ok(None) };
+    let report = loop {
+        match undo_run(request, &UndoRequest { run: Some(run.to_string()), packages: false }) {
+            Err(NodeError::Store(StoreError::Locked { .. })) => std::thread::sleep(POLL),
+            // The run was killed before its first change.
+            Err(NodeError::NoLog { .. }) => break None,
+            undone => break Some(undone?.1),
+        }
+    };
+    disarm(&logs);
+    fs::rename(&expired, logs.file(UNDONE)).map_err(failed("rename", &expired))?;
+    Ok(report)
+}

@@ -1,0 +1,364 @@
+//! `runtime undo`: gives the objects of a run their earlier state, from the log that the host functions wrote.
+//!
+//! An undo is a run with a log of its own. If it is killed, the next apply, undo or recovery completes it.
+
+pub(crate) mod confirm;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use host_functions::undo::{NewLog, Step, StepEffect, Undo};
+use runtime_model::digest::BundleDigest;
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_model::report::{Action, Change, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
+use runtime_model::undo_limits::UndoLimits;
+use runtime_state::journal::random_run_id;
+use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
+use runtime_state::{FingerprintKey, RunKind, RunStart, Snapshot, Store, View, secret_files};
+
+use crate::admission::Admitted;
+use crate::context::RunContext;
+use crate::error::NodeError;
+use crate::request::NodeRequest;
+use crate::run::{ending, location, require_policy};
+use crate::time::{milliseconds, now};
+use crate::{last_run, recovery, stored_report};
+
+/// Selects the run that an undo takes back.
+#[derive(Debug, Clone, Default)]
+pub struct UndoRequest {
+    /// Beginning of the id of the run. `None` is the newest apply that has changed something, and is not undone.
+    pub run: Option<String>,
+    /// True to install the earlier version of upgraded and removed packages.
+    pub packages: bool,
+}
+
+/// Takes a run back. With [`RunMode::Noop`], only plans that. Also returns the id of that run.
+///
+/// # Errors
+/// If the run has no log, or the state cannot be used.
+pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Report), NodeError> {
+    if request.mode == RunMode::Noop {
+        let snapshot = Snapshot::open(&location(request), &request.scratch)?;
+        let (context, logs) = (RunContext::open(request)?, UndoLogs::of(&request.state_dir)?.list());
+        let selection = Selection::new(&logs, what)?;
+        context.node.recorder().set_key(FingerprintKey::find(&request.state_dir)?.map(|key| key.for_undo()).unwrap_or_default());
+        let undo = selection.plan(snapshot.view(), &context)?;
+        return Ok((selection.target.header.run.clone(), selection.report(None, &undo.steps, now())));
+    }
+    let store = Store::open_existing(&location(request))?.ok_or(NodeError::NothingToUndo)?;
+    require_policy(store.view(), request)?;
+    let context = RunContext::open(request)?;
+    let (_, run, report) = undo_locked(store, &context, request, what)?;
+    Ok((run, report))
+}
+
+/// Takes a run back while the caller holds the lock.
+pub(crate) fn undo_locked(
+    mut store: Store,
+    context: &RunContext,
+    request: &NodeRequest,
+    what: &UndoRequest,
+) -> Result<(Store, RunId, Report), NodeError> {
+    let (started, id, directory) = (now(), random_run_id(), UndoLogs::of(&request.state_dir)?);
+    let logs = directory.list();
+    let selection = Selection::new(&logs, what)?;
+    let LogHeader { run: target, owner, release, .. } = &selection.target.header;
+    context.node.protect(&request.state_dir)?;
+    secret_files::save_from_now(&request.state_dir, context.node.secret_files())?;
+    store.begin_run(&RunStart { run: id.clone(), kind: RunKind::Undo, owner: Some(owner.clone()), at: milliseconds() })?;
+    last_run::mark(store.view(), request, &id)?;
+    // This ends the programs of a killed run, and removes its staged files.
+    let (mut store, _) = recovery::settle_open(store, &id, Some(owner), None, context)?;
+
+    let key = FingerprintKey::find_or_make(&request.state_dir)?.for_undo();
+    context.node.recorder().set_key(key.clone());
+    let mut undo = selection.plan(store.view(), context)?;
+    let holds = selection.target.header.undo.as_ref().is_none_or(|undo| !undo.holds);
+    let (place, header) = match selection.interrupted {
+        Some(log) => (log.directory.clone(), log.header.clone()),
+        None => {
+            let undo = Some(UndoHeader { of: target.clone(), packages: selection.packages, holds });
+            let place = directory.create().map_err(failed("create a log in", &request.state_dir))?;
+            (place, LogHeader { run: id.clone(), owner: owner.clone(), began: started.clone(), release: release.clone(), undo })
+        }
+    };
+    let limits = context.policy.undo_limits();
+    let (recorder, own_run, own_place) = (context.node.recorder(), header.run.clone(), place.clone());
+    recorder.start(move || Ok(new_log(own_place.clone(), &header, key.clone(), limits)));
+    recorder.open_now().map_err(failed("write", &place))?;
+    let mut held = directory.held(owner);
+    held.retain(|other| other != release);
+    held.extend(holds.then(|| release.clone()));
+    directory.set_held(owner, &held)?;
+
+    undo.apply();
+
+    recorder.finish().map_err(failed("write", &place))?;
+    let restored: BTreeSet<&String> = undo.steps.iter().filter(|step| step.is_change()).map(|step| &step.resource).collect();
+    // A resource keeps its record if an object stays, or if a program has made all its changes.
+    let is_left = |step: &&Step| !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource));
+    store.record_inverse(&own_run)?;
+    store.apply_inverse(target, &undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect())?;
+    let report = selection.report(Some(id.clone()), &undo.steps, started);
+    UndoLogs::end_undo(&place, report.summary().failed == 0)?;
+    store.keep_inverse_of(&directory.prune(UndoLimits { runs: limits.runs + 1, ..limits })?)?;
+    store.put_report(&id, &stored_report::encode(&report), &report.summary())?;
+    store.end_run(&id, ending(&report), milliseconds(), None)?;
+    Ok((store, target.clone(), report))
+}
+
+/// Completes an undo that was killed, if there is one. Returns its report.
+pub(crate) fn complete_interrupted(
+    store: Store,
+    context: &RunContext,
+    request: &NodeRequest,
+) -> Result<(Store, Option<Report>), NodeError> {
+    if !UndoLogs::of(&request.state_dir)?.list().iter().any(StoredLog::is_interrupted_undo) {
+        return Ok((store, None));
+    }
+    undo_locked(store, context, request, &UndoRequest::default()).map(|(store, _, report)| (store, Some(report)))
+}
+
+/// Fails if an undo was killed. The node is then partly in its old state, and a plan cannot complete the undo.
+pub(crate) fn refuse_interrupted(request: &NodeRequest) -> Result<(), NodeError> {
+    let interrupted = UndoLogs::of(&request.state_dir)?.list().into_iter().find(StoredLog::is_interrupted_undo);
+    interrupted.and_then(|log| log.header.undo).map_or(Ok(()), |undo| Err(NodeError::UndoInterrupted { run: undo.of }))
+}
+
+/// Erases all logs with their old contents, and returns their number.
+///
+/// # Errors
+/// If an undo is not complete, or the state cannot be written.
+pub fn forget_old_contents(request: &NodeRequest) -> Result<usize, NodeError> {
+    let Some(mut store) = Store::open_existing(&location(request))? else { return Ok(0) };
+    refuse_interrupted(request)?;
+    confirm::refuse_pending(request)?;
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let count = logs.list().len();
+    store.keep_inverse_of(&logs.prune(UndoLimits { runs: 0, bytes: 0 })?)?;
+    Ok(count)
+}
+
+fn new_log(directory: PathBuf, header: &LogHeader, key: String, limits: UndoLimits) -> NewLog {
+    NewLog { directory, header: serde_json::json!(header), key, room: limits.bytes }
+}
+
+/// Returns the identity of a release: its manifest, files and variables. The digest of a bundle changes with the salt of its secrets.
+pub(crate) fn release_of(admitted: &Admitted, request: &NodeRequest) -> Result<String, NodeError> {
+    let secrets = admitted.bundle.secrets();
+    let key = match request.mode {
+        _ if secrets.is_empty() => None,
+        RunMode::Apply => Some(FingerprintKey::find_or_make(&request.state_dir)?),
+        RunMode::Noop => FingerprintKey::find(&request.state_dir)?,
+    };
+    let fingerprint = key.map(|key| key.fingerprint(secrets.iter().map(|(slot, value)| (slot, Some(value.clone())))));
+    Ok(format!("{} {}", admitted.bundle.catalog_digest(), fingerprint.unwrap_or_default()))
+}
+
+/// Fails if an undo has taken this release back. Any other apply lifts the hold.
+///
+/// The error repeats the note about an undo that this run has `completed`, since no report follows.
+pub(crate) fn check_hold(
+    request: &NodeRequest,
+    owner: &OwnerName,
+    release: &str,
+    completed: Option<&Note>,
+) -> Result<(), NodeError> {
+    let logs = UndoLogs::of(&request.state_dir)?;
+    if logs.held(owner).contains(release) && !request.again {
+        let notes = completed.into_iter().flat_map(|note| [note.message.clone()].into_iter().chain(note.hint.clone())).collect();
+        return Err(NodeError::HeldBack { owner: owner.clone(), notes });
+    }
+    if request.mode == RunMode::Apply { Ok(logs.set_held(owner, &BTreeSet::new())?) } else { Ok(()) }
+}
+
+/// Makes the host functions and the store record this apply.
+pub(crate) fn start_log(
+    store: &mut Store,
+    context: &RunContext,
+    request: &NodeRequest,
+    header: LogHeader,
+) -> Result<(), NodeError> {
+    let (limits, logs, state) = (context.policy.undo_limits(), UndoLogs::of(&request.state_dir)?, request.state_dir.clone());
+    if limits.runs == 0 {
+        let needs_log = request.undo_on_failure || request.confirm_within.is_some();
+        return if needs_log { Err(NodeError::UndoDisabled) } else { Ok(()) };
+    }
+    store.record_inverse(&header.run)?;
+    context.node.recorder().start(move || {
+        let key = FingerprintKey::find_or_make(&state).map_err(std::io::Error::other)?;
+        Ok(new_log(logs.create()?, &header, key.for_undo(), limits))
+    });
+    Ok(())
+}
+
+/// Ends the log of an apply, and removes the oldest ones. Returns true if the run has changed something.
+pub(crate) fn end_log(
+    store: &mut Store,
+    context: &RunContext,
+    request: &NodeRequest,
+    report: &Report,
+) -> Result<bool, NodeError> {
+    context.node.recorder().finish().map_err(failed("write the log in", &request.state_dir))?;
+    let logs = UndoLogs::of(&request.state_dir)?;
+    let own = logs.list().pop().filter(|log| Some(&log.header.run) == report.run.as_ref());
+    let has_changes = match &own {
+        Some(log) => report.summary().changed > 0 || log.read()?.has_changes(),
+        None => false,
+    };
+    if let Some(log) = own.filter(|_| !has_changes) {
+        UndoLogs::remove(&log.directory)?;
+    }
+    store.keep_inverse_of(&logs.prune(context.policy.undo_limits())?)?;
+    Ok(has_changes)
+}
+
+/// The run to take back.
+struct Selection<'l> {
+    target: &'l StoredLog,
+    packages: bool,
+    /// Log of a killed undo of that run.
+    interrupted: Option<&'l StoredLog>,
+    /// A later apply that has changed something, and is not undone.
+    later: Option<&'l StoredLog>,
+}
+
+impl<'l> Selection<'l> {
+    fn new(logs: &'l [StoredLog], what: &UndoRequest) -> Result<Self, NodeError> {
+        let interrupted = logs.iter().find(|log| log.is_interrupted_undo());
+        let unfinished = interrupted.and_then(|log| log.header.undo.as_ref());
+        if let (Some(undo), Some(run)) = (unfinished, &what.run)
+            && !undo.of.as_str().starts_with(run)
+        {
+            return Err(NodeError::UndoInterrupted { run: undo.of.clone() });
+        }
+        let target = match unfinished.map(|undo| undo.of.as_str()).or(what.run.as_deref()) {
+            None => {
+                logs.iter().rfind(|log| log.header.undo.is_none() && !is_undone(logs, log)).ok_or(NodeError::NothingToUndo)?
+            }
+            Some(start) => match logs.iter().filter(|log| log.header.run.as_str().starts_with(start)).collect::<Vec<_>>()[..] {
+                [] => {
+                    return Err(NodeError::NoLog {
+                        run: start.to_owned(),
+                        known: logs.iter().map(|log| log.header.run.clone()).collect(),
+                    });
+                }
+                [log] => log,
+                ref several => {
+                    return Err(NodeError::SeveralRuns {
+                        wanted: start.to_owned(),
+                        runs: several.iter().map(|log| log.header.run.clone()).collect(),
+                    });
+                }
+            },
+        };
+        let mut later = logs.iter().skip_while(|log| log.header.run != target.header.run).skip(1);
+        let later = later.find(|log| log.header.undo.is_none() && !is_undone(logs, log));
+        Ok(Self { target, later, packages: what.packages || unfinished.is_some_and(|undo| undo.packages), interrupted })
+    }
+
+    fn plan(&self, view: &View, context: &RunContext) -> Result<Undo, NodeError> {
+        let interrupted = self.interrupted.map(StoredLog::read).transpose()?;
+        let mut undo =
+            Undo::plan(&context.node, self.target.read()?, context.policy.denied_files(), self.packages, interrupted.as_ref());
+        let holdings = view.holdings(None, None)?;
+        // A part of a file belongs to another manifest only if that has changed the file, which the undo sees by itself.
+        let others = holdings
+            .iter()
+            .filter(|holding| holding.owner != self.target.header.owner && holding.held.claim.qualifier.is_empty());
+        let others: BTreeMap<_, _> = others
+            .map(|holding| ((holding.held.claim.domain.as_str(), holding.held.claim.key.to_string()), &holding.owner))
+            .collect();
+        for step in undo.steps.iter_mut().filter(|step| step.is_change()) {
+            let is_used_by_others = step.claim.as_ref().is_some_and(|(domain, _)| *domain != host_access::PATH);
+            if let Some(later) = self.later.filter(|_| step.effect == StepEffect::Delete && is_used_by_others) {
+                step.effect = StepEffect::Keep(format!("the later run {} may need it; undo that run first", later.header.run));
+            }
+            if let Some(owner) = step.claim.as_ref().and_then(|(domain, key)| others.get(&(*domain, key.clone()))) {
+                step.effect = StepEffect::Keep(format!("`{owner}` declares it too"));
+            }
+        }
+        Ok(undo)
+    }
+
+    /// Returns the report of the undo with the id `run`, or that of its plan.
+    fn report(&self, run: Option<RunId>, steps: &[Step], started: String) -> Report {
+        let LogHeader { run: target, owner, began, .. } = &self.target.header;
+        let mode = if run.is_some() { RunMode::Apply } else { RunMode::Noop };
+        let mut order = Vec::new();
+        let mut by_resource = BTreeMap::<&str, Vec<&Step>>::new();
+        for step in steps {
+            by_resource.entry(&step.resource).or_insert_with(|| (order.push(step.resource.as_str()), Vec::new()).1).push(step);
+        }
+        let resources = order.into_iter().filter_map(|id| Some(resource_report(id.parse().ok()?, &by_resource[id], mode)));
+        let note = Note { severity: Severity::Info, message: format!("takes back run {target} of {began}"), hint: None };
+        Report {
+            report_version: REPORT_VERSION,
+            run,
+            mode,
+            is_undo: true,
+            awaits_confirmation: false,
+            owner: owner.clone(),
+            serial: 0,
+            bundle: BundleDigest::of(&[]),
+            modules: BTreeMap::new(),
+            started,
+            ended: now(),
+            files_read: 0,
+            notes: vec![note],
+            resources: resources.collect(),
+        }
+    }
+}
+
+/// Returns true if an undo has taken this run back without a failure, and is itself not undone.
+fn is_undone(logs: &[StoredLog], log: &StoredLog) -> bool {
+    let undoes_it = |other: &&StoredLog| other.header.undo.as_ref().is_some_and(|undo| undo.of == log.header.run);
+    logs.iter().filter(undoes_it).any(|undo| undo.has_succeeded == Some(true) && !is_undone(logs, undo))
+}
+
+fn resource_report(id: ResourceId, steps: &[&Step], mode: RunMode) -> ResourceReport {
+    /// Maximum number of reasons in the title.
+    const MAX_REASONS: usize = 3;
+    let made: Vec<&Step> = steps.iter().copied().filter(|step| step.is_change()).collect();
+    let change = |step: &&Step| {
+        let after = if step.effect == StepEffect::Run { Some(step.subject.clone()) } else { step.earlier.clone() };
+        let is_same = step.present == after;
+        Change {
+            attribute: if step.effect == StepEffect::Run { "run".to_owned() } else { step.subject.clone() },
+            before: step.present.clone().filter(|_| !is_same).map(Into::into),
+            after: after.filter(|_| !is_same).map(Into::into),
+            reason: "it gets its earlier state".to_owned(),
+            diff: step.diff.clone(),
+        }
+    };
+    let reason = |step: &&Step| match &step.effect {
+        StepEffect::Keep(reason) if step.subject.is_empty() => Some(format!("{reason}, which cannot be undone")),
+        StepEffect::Keep(reason) => Some(format!("`{}` stays, because {reason}", step.subject)),
+        StepEffect::Failed(message) => Some(format!("`{}`: {message}", step.subject)),
+        _ => None,
+    };
+    let mut reasons: Vec<String> = steps.iter().filter_map(reason).collect();
+    let mut log = reasons.split_off(reasons.len().min(MAX_REASONS));
+    log.extend(made.iter().filter_map(|step| Some(format!("warning: `{}`: {}", step.subject, step.warning?))));
+    let has_only = |effect: StepEffect| made.iter().all(|step| step.effect == effect);
+    ResourceReport {
+        outcome: match mode {
+            _ if steps.iter().any(|step| matches!(step.effect, StepEffect::Failed(_))) => Outcome::Failed,
+            _ if !reasons.is_empty() => Outcome::Kept,
+            RunMode::Apply => Outcome::Changed,
+            RunMode::Noop => Outcome::WouldChange,
+        },
+        action: match () {
+            () if made.is_empty() => Action::Skip,
+            () if has_only(StepEffect::Delete) => Action::Delete,
+            () if has_only(StepEffect::Create) => Action::Create,
+            () => Action::Update,
+        },
+        changes: made.iter().map(change).collect(),
+        reason: (!reasons.is_empty()).then(|| reasons.join("; ")),
+        log,
+        ..ResourceReport::untouched(id)
+    }
+}

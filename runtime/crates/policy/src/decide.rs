@@ -1,0 +1,500 @@
+//! Decides if a component may run on this node, and what it may do.
+use std::collections::BTreeSet;
+
+use host_access::text::{escape, truncate};
+use host_access::{
+    Access, Domain, FILE_FLAGS, FileGrant, Grant, Inputs, Interface, JOIN, Limits, MAKE_DIRECTORY, NEVER, ObjectGrant, PATH,
+    PathPattern, Variable, is_read_only, needs_code,
+};
+use runtime_model::catalog::{Claim, Effect, Program, Semantics};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+use runtime_model::key::Key;
+
+use super::row::row_that_would_allow;
+use super::{Line, ModuleRow, Policy, executable};
+
+/// Relation of a component to the built-in module of the same name. These names are reserved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BuiltinVersion {
+    /// The component is the built-in module.
+    Same,
+    /// The component differs from the built-in module, for example because it comes from another
+    /// version of the program.
+    Other {
+        /// Digest of the built-in module.
+        ours: ComponentDigest,
+    },
+}
+
+/// Access that the resources of a module declare.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RequiredAccess {
+    Path {
+        access: Access,
+        /// A path, or a directory followed by `/**` for everything below it.
+        path: Key,
+    },
+    /// Access to an object other than a path.
+    Object {
+        domain: Domain,
+        /// Operation on the object, such as `install`.
+        verb: &'static str,
+        name: String,
+    },
+    /// Exclusive use of an object other than a path.
+    Hold { domain: Domain, name: String },
+    /// A program with these arguments and inputs.
+    Program {
+        /// `run` or `query`.
+        verb: &'static str,
+        /// Path, then the arguments. `None` is a sensitive argument.
+        line: Vec<Option<String>>,
+        inputs: Inputs,
+    },
+    /// A flag of `files`, such as `chown`.
+    Flag(&'static str),
+    /// A shared action, such as `daemon-reload`.
+    Maintenance { interface: Interface, verb: &'static str },
+    /// Joining the group that has the name of a new user.
+    OwnGroup(String),
+}
+
+impl RequiredAccess {
+    /// Returns the access that an effect requires. Empty if the host does not know this type of
+    /// object.
+    pub fn of_effect(effect: &Effect) -> Vec<Self> {
+        match Domain::parse(&effect.domain) {
+            Some(domain) => {
+                let name = String::from_utf8_lossy(&effect.key.0).into_owned();
+                let verbs = effect.actions.iter().filter_map(|action| domain.interface().verb(action));
+                verbs.map(|verb| Self::Object { domain, verb, name: name.clone() }).collect()
+            }
+            None if effect.domain == PATH => {
+                // Creating a directory counts as writing, because policy has no separate word for
+                // it.
+                let access = effect.actions.iter().filter_map(|action| match action.as_str() {
+                    MAKE_DIRECTORY => Some(Access::Write),
+                    word => Access::parse(word),
+                });
+                access.map(|access| Self::Path { access, path: effect.key.clone() }).collect()
+            }
+            None => Vec::new(),
+        }
+    }
+
+    /// Returns the access that a claim requires, or `None` if the host does not know this type of
+    /// object. A claim excludes others from the object, so it requires permission to change it.
+    pub fn to_hold(claim: &Claim) -> Option<Self> {
+        match Domain::parse(&claim.domain) {
+            Some(domain) => Some(Self::Hold { domain, name: String::from_utf8_lossy(&claim.key.0).into_owned() }),
+            None => (claim.domain == PATH).then(|| Self::Path { access: Access::Write, path: claim.key.clone() }),
+        }
+    }
+
+    /// Returns the access that a desired state requires, besides its effects.
+    pub fn of_semantics(semantics: &Semantics) -> impl Iterator<Item = Self> {
+        let is_listed = |flag: &&str| semantics.capabilities.iter().any(|name| name.strip_prefix("files.") == Some(flag));
+        let flags = FILE_FLAGS.into_iter().filter(is_listed).map(Self::Flag);
+        // The key of a shared action has the form `systemd.daemon_reload.v1`.
+        let is_requested =
+            |verb: &str| semantics.prerequisites.iter().any(|key| key.split('.').nth(1) == Some(&verb.replace('-', "_")));
+        let actions =
+            Interface::ALL.into_iter().flat_map(|interface| interface.maintenance().iter().map(move |verb| (interface, *verb)));
+        let actions =
+            actions.filter(move |(_, verb)| is_requested(verb)).map(|(interface, verb)| Self::Maintenance { interface, verb });
+        semantics.programs.iter().map(Self::of_program).chain(flags).chain(actions)
+    }
+
+    fn of_program(program: &Program) -> Self {
+        let Program { changes, line, environment, directory, user, group, stdin, open_umask } = program;
+        let variables = environment.iter().cloned().map(|(name, value)| Variable { name, value });
+        // The run usually belongs to root.
+        let is_other = |account: &String| !matches!(account.as_str(), "root" | "0");
+        let user = user.clone().filter(is_other);
+        let inputs = Inputs {
+            environment: variables.filter(|variable| !variable.is_harmless()).collect(),
+            directory: directory.clone().filter(|path| path != "/"),
+            group: group.clone().filter(|group| is_other(group) || user.is_some()),
+            user,
+            ids: [None; 2],
+            stdin: *stdin,
+            open_umask: *open_umask,
+        };
+        Self::Program { verb: if *changes { "run" } else { "query" }, line: line.clone(), inputs }
+    }
+
+    /// Returns false if only the state of the node shows whether the access is needed. Its absence then refuses the host
+    /// call, and not the bundle.
+    fn is_certain(&self) -> bool {
+        !matches!(self, Self::Flag(_) | Self::Maintenance { .. } | Self::OwnGroup(_))
+    }
+
+    /// Describes the access for people: "to read `/etc/motd`".
+    pub(super) fn words(&self) -> String {
+        match self {
+            Self::Path { access, path } => format!("to {} `{path}`", access.as_str()),
+            Self::Object { domain, verb, name } => format!("to {verb} the {} `{}`", domain.as_str(), escape(name)),
+            Self::Hold { domain, name } => format!("to claim the {} `{}`", domain.as_str(), escape(name)),
+            Self::Flag(flag) => format!("to use `{flag}`"),
+            Self::Maintenance { verb, .. } => format!("to {verb}"),
+            Self::OwnGroup(name) => format!("to join the group `{}`", escape(name)),
+            Self::Program { verb, line, .. } => {
+                let words = line.iter().map(|word| word.as_deref().unwrap_or("(sensitive)")).collect::<Vec<_>>().join(" ");
+                format!("to {verb} `{}`", escape(&truncate(words, 200)))
+            }
+        }
+    }
+}
+
+/// A component that the policy decides on.
+#[derive(Debug, Clone, Copy)]
+pub struct ModuleIdentity<'a> {
+    /// Resource type that the component serves.
+    pub name: &'a TypeName,
+    pub digest: ComponentDigest,
+    /// Relation to a built-in module; `None` if the name is not reserved.
+    pub builtin: Option<BuiltinVersion>,
+    /// Access that its resources declare.
+    pub required: &'a BTreeSet<RequiredAccess>,
+}
+
+impl Policy {
+    /// Returns the type of a built-in provider.
+    fn served_type(&self, module: &ModuleIdentity<'_>) -> Option<&'static str> {
+        module.builtin.and_then(|_| self.builtins.type_of_provider(module.name.as_str()))
+    }
+}
+
+/// Decision of the policy on a component.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use = "a component that is refused must not be loaded"]
+pub enum Decision {
+    /// The component may run.
+    Granted {
+        /// Permissions of the component. A host call must also be among the capabilities that the
+        /// module requests.
+        grant: Box<Grant>,
+        /// Rules that allow it, for the receipt.
+        by: String,
+    },
+    /// The component must not run.
+    Refused(Refusal),
+}
+
+/// Reason for a refusal by the policy.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub struct Refusal {
+    pub reason: String,
+    /// Row that would allow it, if one can. It can be copied into the policy.
+    pub row: Option<String>,
+}
+
+impl Refusal {
+    /// Returns advice with the row that would allow it.
+    pub fn hint(&self) -> Option<String> {
+        self.row.as_ref().map(|row| format!("to allow this, add to the policy file:\n{row}"))
+    }
+}
+
+/// A row of the policy that a bundle does not use.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unused {
+    pub line: Line,
+    /// Description of the row, for people.
+    pub row: String,
+}
+
+impl Policy {
+    /// Decides if `module` may run, and what it may do.
+    ///
+    /// - A `deny` rule overrides all others.
+    /// - A built-in module gets what the rows for its name grant, and a built-in provider also those for its type.
+    /// - Without a policy file, or in `builtins { allow }`, it gets all permissions that no row restricts.
+    /// - Another version of a built-in module gets the same if `builtins` lists its digest.
+    /// - Any other module gets what the rows for its name and digest grant.
+    ///
+    /// A module is refused if its resources declare access outside its grant.
+    pub fn decide(&self, module: &ModuleIdentity<'_>) -> Decision {
+        match self.grant(module) {
+            Ok((grant, by)) => match outside(module.name, module.digest, module.required, &grant) {
+                Some(refusal) => Decision::Refused(refusal),
+                None => Decision::Granted { grant: Box::new(grant), by },
+            },
+            Err(refusal) => Decision::Refused(refusal),
+        }
+    }
+
+    /// Returns the rows that none of `modules` uses. Rows of `deny` are never listed, because they
+    /// are meant for modules that may come later.
+    pub fn unused(&self, modules: &[(TypeName, ComponentDigest)]) -> Vec<Unused> {
+        let is_used = |row: &ModuleRow| modules.iter().any(|(name, digest)| row.is_for(name, *digest));
+        let rows = self.modules.iter().filter(|row| !is_used(row));
+        let rows = rows.map(|row| Unused { line: row.line, row: format!("module \"{}\"", row.name) });
+        let is_seen = |digest: &ComponentDigest| modules.iter().any(|(_, seen)| seen == digest);
+        let digests = self.other_versions.iter().filter(|(digest, _)| !is_seen(digest));
+        let digests = digests.map(|(digest, line)| Unused { line: *line, row: format!("builtins: {digest}") });
+        let mut unused: Vec<_> = rows.chain(digests).collect();
+        unused.sort_by_key(|unused| unused.line);
+        unused
+    }
+
+    pub(super) fn grant(&self, module: &ModuleIdentity<'_>) -> Result<(Grant, String), Refusal> {
+        self.check_denied(module)?;
+        let (rows, is_open) = (self.rows(module), self.is_open(module));
+        let mut by = match module.builtin {
+            Some(BuiltinVersion::Same) => "built in".to_owned(),
+            Some(BuiltinVersion::Other { ours }) => match self.other_versions.get(&module.digest) {
+                Some(line) => format!("`builtins`, line {line}"),
+                None => return Err(other_version(module, ours)),
+            },
+            None if rows.is_empty() => return Err(self.no_row(module)),
+            None => String::new(),
+        };
+        let mut grant = Grant::requested(module.builtin.is_some());
+        grant.files = self.files(grant.files, is_open, &rows);
+        grant.objects = self.objects(is_open, &rows);
+        grant.accounts &= rows.iter().all(|row| row.accounts != Some(false));
+        grant.facts &= rows.iter().all(|row| row.facts != Some(false));
+        grant.limits = limits(&rows);
+        for row in rows {
+            let comma = if by.is_empty() { "" } else { ", " };
+            by += &format!("{comma}`module`, line {}", row.line);
+        }
+        Ok((grant, by))
+    }
+
+    pub(super) fn rows(&self, module: &ModuleIdentity<'_>) -> Vec<&ModuleRow> {
+        let served = self.served_type(module);
+        self.modules.iter().filter(|row| row.is_for(module.name, module.digest) || served == Some(row.name.as_str())).collect()
+    }
+
+    /// Returns true if the module may do whatever no row limits.
+    pub(super) fn is_open(&self, module: &ModuleIdentity<'_>) -> bool {
+        let is_named = |name: &TypeName| name == module.name || self.served_type(module) == Some(name.as_str());
+        module.builtin.is_some() && self.open_builtins.as_ref().is_none_or(|names| names.iter().any(is_named))
+    }
+
+    fn check_denied(&self, module: &ModuleIdentity<'_>) -> Result<(), Refusal> {
+        let by_name = self.deny.modules.get(module.name);
+        let Some(line) = by_name.or_else(|| self.deny.digests.get(&module.digest)) else { return Ok(()) };
+        let reason = format!("the policy denies the module `{}` ({}) in line {line}", module.name, module.digest);
+        Err(Refusal { reason, row: None })
+    }
+
+    /// Combines the file permissions of several rows. A path is granted if any row lists it. A
+    /// flag is granted if a row sets it to `true` and none to `false`. An open module has all
+    /// permissions, unless a row lists paths.
+    fn files(&self, requested: FileGrant, is_open: bool, rows: &[&ModuleRow]) -> FileGrant {
+        let lists_paths = rows.iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
+        let everything = is_open && !lists_paths;
+        let paths = |of: fn(&ModuleRow) -> &Option<Vec<PathPattern>>| {
+            rows.iter().filter_map(|row| of(row).as_ref()).flatten().cloned().collect()
+        };
+        let word = |of: fn(&ModuleRow) -> Option<bool>| {
+            let says = |value| rows.iter().any(|row| of(row) == Some(value));
+            !says(false) && (everything || says(true))
+        };
+        let denied = rows.iter().flat_map(|row| &row.files.deny).chain(&self.deny.files);
+        FileGrant {
+            read: if everything { requested.read } else { paths(|row| &row.files.read) },
+            write: if everything { requested.write } else { paths(|row| &row.files.write) },
+            deny: denied.cloned().collect(),
+            secrets: rows.iter().flat_map(|row| &row.files.secrets).cloned().collect(),
+            setuid: word(|row| row.files.setuid),
+            chown: word(|row| row.files.chown),
+            links: word(|row| row.files.links),
+            code: word(|row| row.files.code),
+        }
+    }
+
+    /// Combines the object permissions of several rows. An open module gets full access to each
+    /// interface that no row mentions.
+    fn objects(&self, is_open: bool, rows: &[&ModuleRow]) -> ObjectGrant {
+        let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
+        if is_open {
+            let unsaid = |interface: &Interface| !rows.iter().any(|row| row.objects.said.contains(interface));
+            grant.everything = Interface::ALL.into_iter().filter(unsaid).collect();
+        }
+        for row in rows.iter().map(|row| &row.objects) {
+            grant.rows.extend(row.rows.iter().cloned());
+            grant.maintenance.extend(&row.maintenance);
+            for (verb, commands) in &row.commands {
+                grant.commands.entry(verb).or_default().extend(commands.iter().cloned());
+            }
+        }
+        let says = |value| rows.iter().any(|row| row.objects.unconfined_queries == Some(value));
+        grant.unconfined_queries = says(true) && !says(false);
+        grant
+    }
+
+    fn no_row(&self, module: &ModuleIdentity<'_>) -> Refusal {
+        if let Some(refusal) = never(module.name, module.required) {
+            return refusal;
+        }
+        if let Some(refusal) = never_together(module.name, &Grant::none(), module.required) {
+            return refusal;
+        }
+        let same_name = self.modules.iter().find(|row| row.name == *module.name);
+        let same_digest = self.modules.iter().find(|row| row.digest == Some(module.digest));
+        let more = match (same_name, same_digest) {
+            (Some(row), _) => format!("; line {} allows another version", row.line),
+            (None, Some(row)) => format!("; line {} allows its digest under the name `{}`", row.line, row.name),
+            (None, None) => String::new(),
+        };
+        let reason = format!("no policy row allows the module `{}` ({}){more}", module.name, module.digest);
+        Refusal { reason, row: Some(row_that_would_allow(module.name, Some(module.digest), module.required)) }
+    }
+}
+
+impl ModuleRow {
+    fn is_for(&self, name: &TypeName, digest: ComponentDigest) -> bool {
+        self.name == *name && self.digest.is_none_or(|own| own == digest)
+    }
+}
+
+/// Returns a refusal if the resources of the module `name` declare access outside `grant`, or
+/// `None` if all of `required` is granted.
+pub fn outside(name: &TypeName, digest: ComponentDigest, required: &BTreeSet<RequiredAccess>, grant: &Grant) -> Option<Refusal> {
+    if let Some(refusal) = never(name, required) {
+        return Some(refusal);
+    }
+    if let Some((access, pattern)) = required.iter().find_map(|access| Some((access, denied_by(grant, access)?))) {
+        let reason = format!("`{name}` requires permission {}, but the policy denies `{}`", access.words(), escape(&pattern));
+        return Some(Refusal { reason, row: None });
+    }
+    let missing: BTreeSet<RequiredAccess> = required.iter().filter(|access| !is_granted(grant, access)).cloned().collect();
+    let mut certain = missing.iter().filter(|access| access.is_certain());
+    let (first, more) = (certain.next()?, certain.count());
+    if let Some(refusal) = never_together(name, grant, &missing) {
+        return Some(refusal);
+    }
+    let and_more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    let input = missing_input(grant, first).map_or_else(String::new, |input| format!(" with {input}"));
+    let reason = format!("`{name}` requires permission {}{input}{and_more}, which the policy does not grant", first.words());
+    Some(Refusal { reason, row: Some(row_that_would_allow(name, (!grant.builtin).then_some(digest), &missing)) })
+}
+
+/// Returns a refusal if `required` has access that no row can grant.
+fn never(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
+    let access = required.iter().find(|access| is_never(access))?;
+    let reason = format!("`{name}` requires permission {}, which no policy can grant", access.words());
+    Some(Refusal { reason, row: None })
+}
+
+/// Returns a refusal if `required` has access that no row can grant in addition to `grant`.
+fn never_together(name: &TypeName, grant: &Grant, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
+    let both = executable::would_meet(grant, required)?;
+    let reason = format!("`{name}` requires permission {both}, which no policy can grant together");
+    Some(Refusal { reason, row: None })
+}
+
+fn is_never(access: &RequiredAccess) -> bool {
+    matches!(access, RequiredAccess::Path { path, .. } if NEVER.iter().any(|directory| lies_in(&path.0, directory)))
+}
+
+/// Returns true if the policy has a `deny` row for the access.
+pub fn is_denied(grant: &Grant, access: &RequiredAccess) -> bool {
+    denied_by(grant, access).is_some()
+}
+
+/// Returns the `deny` pattern that matches the access.
+fn denied_by(grant: &Grant, access: &RequiredAccess) -> Option<String> {
+    match access {
+        RequiredAccess::Path { path, .. } => {
+            grant.files.deny.iter().find(|pattern| touches(pattern, &path.0)).map(|pattern| pattern.as_str().to_owned())
+        }
+        RequiredAccess::Object { domain, name, .. } | RequiredAccess::Hold { domain, name } => {
+            grant.objects.denies(*domain, name).map(|pattern| pattern.as_str().to_owned())
+        }
+        RequiredAccess::Program { line, .. } => {
+            let program = line.first()?.as_deref()?;
+            grant.objects.denies(Domain::Process, program).map(|pattern| pattern.as_str().to_owned())
+        }
+        RequiredAccess::Flag(_) | RequiredAccess::Maintenance { .. } | RequiredAccess::OwnGroup(_) => None,
+    }
+}
+
+fn other_version(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> Refusal {
+    let reason =
+        format!("the module `{}` ({}) differs from the built-in module of the same name ({ours})", module.name, module.digest);
+    Refusal { reason, row: Some(format!("builtins {{\n  digests = [\"{}\"]\n}}", module.digest)) }
+}
+
+/// Returns the lowest limits of all rows.
+fn limits(rows: &[&ModuleRow]) -> Limits {
+    Limits {
+        memory: rows.iter().filter_map(|row| row.limits.memory).min(),
+        deadline: rows.iter().filter_map(|row| row.limits.deadline).min(),
+    }
+}
+
+/// Returns the directory if `path` ends in `/**`.
+fn tree(path: &[u8]) -> Option<&[u8]> {
+    let directory = path.strip_suffix(b"/**")?;
+    Some(if directory.is_empty() { b"/" } else { directory })
+}
+
+/// Returns the input of a program that is not granted, if its command line is.
+fn missing_input(grant: &Grant, access: &RequiredAccess) -> Option<String> {
+    let RequiredAccess::Program { verb, line, inputs } = access else { return None };
+    let line: Vec<Option<&str>> = line.iter().map(Option::as_deref).collect();
+    grant.objects.check_command(verb, &line, inputs).err().flatten()
+}
+
+fn is_granted(grant: &Grant, access: &RequiredAccess) -> bool {
+    match access {
+        RequiredAccess::Path { access, path } => is_path_granted(&grant.files, *access, &path.0),
+        RequiredAccess::Object { domain: Domain::Process, verb, name } => grant.objects.may_grant_program(verb, name),
+        RequiredAccess::Object { domain, verb, name } => grant.objects.grants(*domain, verb, name),
+        RequiredAccess::Hold { domain, name } => changing(*domain).any(|verb| grant.objects.grants(*domain, verb, name)),
+        RequiredAccess::Program { verb, line, inputs } => {
+            let line: Vec<Option<&str>> = line.iter().map(Option::as_deref).collect();
+            grant.objects.check_command(verb, &line, inputs).is_ok()
+        }
+        RequiredAccess::Flag("chown") => grant.files.chown,
+        RequiredAccess::Flag("links") => grant.files.links,
+        RequiredAccess::Flag(_) => grant.files.setuid,
+        RequiredAccess::Maintenance { interface, verb } => grant.objects.grants_maintenance(*interface, verb),
+        RequiredAccess::OwnGroup(name) => grant.objects.grants(Domain::Group, JOIN, name),
+    }
+}
+
+/// Returns the operations that change an object of this type.
+pub(super) fn changing(domain: Domain) -> impl Iterator<Item = &'static str> {
+    domain.verbs().iter().copied().filter(|verb| !is_read_only(verb))
+}
+
+fn is_path_granted(files: &FileGrant, access: Access, path: &[u8]) -> bool {
+    let patterns = match access {
+        Access::Read => &files.read,
+        Access::Write => &files.write,
+    };
+    covers(patterns, path) && (access == Access::Read || files.code || !changes_code(patterns, path))
+}
+
+/// Returns true if one of `patterns` matches `path`, or everything below it if it ends in `/**`.
+pub(super) fn covers(patterns: &[PathPattern], path: &[u8]) -> bool {
+    patterns.iter().any(|pattern| match tree(path) {
+        Some(directory) => pattern.covers_beneath(directory),
+        None => pattern.matches(path),
+    })
+}
+
+/// Returns true if the patterns in `write` need `code` for `path`, or for everything below it if it ends in `/**`.
+pub(super) fn changes_code(write: &[PathPattern], path: &[u8]) -> bool {
+    needs_code(write, tree(path).unwrap_or(path), tree(path).is_some())
+}
+
+fn touches(pattern: &PathPattern, path: &[u8]) -> bool {
+    match tree(path) {
+        Some(directory) => pattern.touches_beneath(directory),
+        None => pattern.matches(path),
+    }
+}
+
+/// Returns true if `path` is `directory` or lies below it.
+pub(super) fn lies_in(path: &[u8], directory: &[u8]) -> bool {
+    path.strip_prefix(directory).is_some_and(|rest| rest.is_empty() || rest.starts_with(b"/"))
+}

@@ -1,0 +1,206 @@
+//! Rejects grants that let a module run a file that it may also write. The module could otherwise
+//! replace the program that the policy allows.
+//!
+//! Built-in modules are exempt: the node's owner trusts them like this program, and the manifest
+//! decides what they write and run. Links are not resolved here, because the file functions check
+//! the real path against the grant.
+use std::collections::BTreeSet;
+
+use host_access::text::escape;
+use host_access::{Access, Domain, Grant, NamePattern, PathPattern, files_run};
+use runtime_language::diagnostic::Problem;
+use runtime_model::ids::TypeName;
+
+use super::row::pattern;
+use super::{ModuleRow, Policy, RequiredAccess};
+
+/// Advice on how to fix such a row.
+const HINT: &str = "remove the file from one of the two, or add it to `deny` in the `files` of the module";
+
+/// Two patterns that may match the same file: writable paths, and programs that may be run or
+/// queried.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Met<'p> {
+    write: &'p PathPattern,
+    program: &'p NamePattern,
+}
+
+impl Met<'_> {
+    /// Describes the conflict for people: "to write `/srv/**` and to run `/srv/x`".
+    pub(super) fn words(&self) -> String {
+        format!("to write `{}` and to run `{}`", escape(self.write.as_str()), escape(self.program.as_str()))
+    }
+}
+
+/// Returns an error for each row that lets a module run what it may write. If several rows cause
+/// this together, the error points to the last of them.
+pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<Problem> {
+    let rows = policy.modules.iter().enumerate().filter(|(_, row)| !reserved.contains(&row.name));
+    let problem = |(index, row): (usize, &ModuleRow)| {
+        let is_same = |other: &&ModuleRow| other.name == row.name && other.digest == row.digest;
+        let denied = policy.modules.iter().filter(is_same).flat_map(|row| &row.files.deny);
+        let deny: Vec<&PathPattern> = denied.chain(&policy.deny.files).collect();
+        let before: Vec<&ModuleRow> = policy.modules[..index].iter().filter(is_same).collect();
+        let programs_so_far: Vec<NamePattern> = before.iter().chain([&row]).flat_map(|row| programs(row)).collect();
+        let writes_before: Vec<&PathPattern> = before.iter().flat_map(|row| writes(row)).collect();
+        let (own_writes, own_programs): (Vec<_>, Vec<_>) = (writes(row).collect(), programs(row).collect());
+        let met = first(&own_writes, &programs_so_far, &deny).or_else(|| first(&writes_before, &own_programs, &deny))?;
+        let message = format!("`{}` cannot be allowed {}: both may be the same file", row.name, met.words());
+        Some(Problem { line: row.line, column: 1, message, hint: Some(HINT.to_owned()) })
+    };
+    rows.filter_map(problem).collect()
+}
+
+/// Describes the conflict if a module with `grant` could run what it may write once `missing` is
+/// also granted.
+pub(super) fn would_meet(grant: &Grant, missing: &BTreeSet<RequiredAccess>) -> Option<String> {
+    if grant.builtin {
+        return None;
+    }
+    let (mut new_writes, mut new_programs): (Vec<PathPattern>, Vec<NamePattern>) = (Vec::new(), Vec::new());
+    for access in missing {
+        match access {
+            RequiredAccess::Path { access: Access::Write, path } => {
+                new_writes.extend(pattern(&path.0).parse::<PathPattern>().ok())
+            }
+            RequiredAccess::Object { domain: Domain::Process, name, .. } => new_programs.extend(name.parse::<NamePattern>().ok()),
+            RequiredAccess::Program { line, .. } => {
+                new_programs.extend(line.first().and_then(|program| program.as_ref()?.parse::<NamePattern>().ok()));
+            }
+            _ => {}
+        }
+    }
+    let granted = files_run(&grant.objects.commands);
+    let writes: Vec<&PathPattern> = new_writes.iter().chain(&grant.files.write).collect();
+    let programs: Vec<NamePattern> = new_programs.into_iter().chain(granted).collect();
+    let deny: Vec<&PathPattern> = grant.files.deny.iter().collect();
+    first(&writes, &programs, &deny).map(|met| met.words())
+}
+
+fn writes(row: &ModuleRow) -> impl Iterator<Item = &PathPattern> {
+    row.files.write.iter().flatten()
+}
+
+fn programs(row: &ModuleRow) -> impl Iterator<Item = NamePattern> {
+    files_run(&row.objects.commands)
+}
+
+fn first<'p>(writes: &[&'p PathPattern], programs: &'p [NamePattern], deny: &[&PathPattern]) -> Option<Met<'p>> {
+    writes.iter().find_map(|&write| {
+        let program = programs.iter().find(|program| may_meet(write, program, deny))?;
+        Some(Met { write, program })
+    })
+}
+
+/// Returns true if both patterns may match the same path. If both have stars, only the text before
+/// the first star and after the last one is compared. Patterns that this cannot distinguish count
+/// as a match.
+fn may_meet(write: &PathPattern, program: &NamePattern, deny: &[&PathPattern]) -> bool {
+    let is_denied = |path: &str| deny.iter().any(|pattern| pattern.matches(path.as_bytes()));
+    let (paths, programs) = (write.as_str(), program.as_str());
+    if !programs.contains('*') {
+        return write.matches(programs.as_bytes()) && !is_denied(programs);
+    }
+    if !paths.contains('*') {
+        return program.matches(paths) && !is_denied(paths);
+    }
+    let ((start, end), (other_start, other_end)) = (ends(paths), ends(programs));
+    let starts_meet = start.starts_with(other_start) || other_start.starts_with(start);
+    starts_meet && (end.ends_with(other_end) || other_end.ends_with(end))
+}
+
+/// Returns the text before the first star of a pattern, and after the last one.
+fn ends(pattern: &str) -> (&str, &str) {
+    let (start, rest) = pattern.split_once('*').unwrap_or((pattern, pattern));
+    (start, rest.rsplit_once('*').map_or(rest, |(_, end)| end))
+}
+
+#[cfg(test)]
+mod tests {
+    use runtime_model::digest::ComponentDigest;
+    use runtime_model::key::Key;
+
+    use super::*;
+    use crate::{Decision, ModuleIdentity, parse};
+
+    fn digest() -> ComponentDigest {
+        ComponentDigest::of(b"thing")
+    }
+
+    fn row(inner: &str) -> String {
+        format!("module \"thing\" {{\n digest = \"{}\"\n {inner}\n}}\n", digest())
+    }
+
+    fn granting(write: &str, run: &str) -> String {
+        row(&format!("files {{ write = [\"{write}\"] }}\n processes {{ run = [[\"{run}\", \"**\"]] }}"))
+    }
+
+    fn told(text: &str) -> Vec<String> {
+        let told = |problems: Vec<Problem>| problems.iter().map(ToString::to_string).collect();
+        parse(text, crate::tests::ONLY_FILE).map_or_else(told, |_| Vec::new())
+    }
+
+    #[test]
+    fn parse_rejects_writable_programs() {
+        assert_eq!(
+            told(&granting("/srv/**", "/srv/bin/x")),
+            ["1:1: `thing` cannot be allowed to write `/srv/**` and to run `/srv/bin/x`: both may be the same file"]
+        );
+        for (write, run) in [("/srv/x", "*"), ("/srv/*/x", "/srv/*"), ("/srv/**/x", "*/x"), ("/usr/bin/x", "/usr/bin/x")] {
+            assert_eq!(told(&granting(write, run)).len(), 1, "{write} {run}");
+        }
+        for (write, run) in
+            [("/etc/nginx/*", "/usr/sbin/nginx"), ("/opt/*/etc", "/opt/*/bin"), ("/srv/*", "/usr/*"), ("/srv", "/srv/*")]
+        {
+            assert_eq!(told(&granting(write, run)), [""; 0], "{write} {run}");
+        }
+        let script = "files { write = [\"/srv/**\"] }\n processes { run = [[\"/bin/sh\", \"/srv/x.sh\"]] }";
+        assert_eq!(told(&row(script)).len(), 1, "a shell runs its argument");
+        assert_eq!(told(&row(&script.replace("run =", "query ="))), [""; 0], "a query tests it");
+        for run in [
+            r#"run = [["/bin/run-parts", "/srv"]]"#,
+            r#"run = [["/bin/sed", "--file=/srv/x"]]"#,
+            "run = [[\"/bin/sh\", \"x\"]]\n directories = [\"/srv\"]",
+        ] {
+            assert_eq!(told(&row(&format!("files {{ write = [\"/srv/**\"] }}\n processes {{\n{run}\n}}"))).len(), 1, "{run}");
+        }
+        let queried = "files { write = [\"/srv/x\"] }\n processes { query = [[\"/srv/x\"]] }";
+        assert_eq!(told(&row(queried)).len(), 1, "a query runs it too");
+        assert_eq!(
+            told(&granting("/srv/**", "/srv/x").replace("thing", "file")),
+            [""; 0],
+            "a built-in is the owner's own choice"
+        );
+    }
+
+    #[test]
+    fn rows_of_one_module_are_combined() {
+        let apart = [row("files { write = [\"/srv/**\"] }"), row("processes { run = [[\"/srv/x\"]] }")];
+        assert!(told(&apart.concat())[0].starts_with("5:1: "), "{:?}", told(&apart.concat()));
+        let others = apart[1].replace(&digest().to_string(), &ComponentDigest::of(b"other").to_string());
+        assert_eq!(told(&format!("{}{others}", apart[0])), [""; 0], "another component is another module");
+        for deny in [row("files { deny = [\"/srv/x\"] }"), "deny { files = [\"/srv/*\"] }\n".to_owned()] {
+            assert_eq!(told(&format!("{}{deny}", apart.concat())), [""; 0], "{deny}");
+        }
+    }
+
+    #[test]
+    fn refusal_suggests_no_conflicting_row() {
+        let name: TypeName = "thing".parse().unwrap();
+        let write = RequiredAccess::Path { access: Access::Write, path: Key::from("/srv/x") };
+        let run = |program: &str| RequiredAccess::Object { domain: Domain::Process, verb: "run", name: program.into() };
+        let decide = |text: &str, required: &[RequiredAccess]| {
+            let required = required.iter().cloned().collect();
+            let policy = parse(text, Default::default()).unwrap();
+            match policy.decide(&ModuleIdentity { name: &name, digest: digest(), builtin: None, required: &required }) {
+                Decision::Granted { .. } => panic!("it is not granted"),
+                Decision::Refused(refusal) => (refusal.reason, refusal.row),
+            }
+        };
+        let never = "`thing` requires permission to write `/srv/x` and to run `/srv/x`, which no policy can grant together";
+        assert_eq!(decide("", &[write.clone(), run("/srv/x")]), (never.into(), None));
+        let granted = row("files { write = [\"/srv/x\"] }");
+        assert_eq!(decide(&granted, &[write.clone(), run("/srv/x")]), (never.into(), None));
+        assert!(decide(&granted, &[write, run("/bin/true")]).1.is_some());
+    }
+}

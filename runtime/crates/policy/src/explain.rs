@@ -1,0 +1,224 @@
+//! Explains a policy in sentences.
+
+use std::collections::BTreeSet;
+
+use host_access::text::escape;
+use host_access::{ArgumentsPattern, Domain, FileGrant, Grant, InputGrant, NamePattern, PathPattern};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+
+use super::{BuiltinVersion, ModuleIdentity, Policy, SecretRow};
+
+impl Policy {
+    /// Returns what the policy allows, as text for the owner of the node.
+    pub fn explain(&self) -> String {
+        let head = match &self.open_builtins {
+            None => {
+                "Built-in resource types may do what manifests declare, within the limits listed here.\nOther modules".to_owned()
+            }
+            Some(names) if names.is_empty() => "All modules, built in or not,".to_owned(),
+            Some(names) => {
+                let names = quoted(names.iter().map(ToString::to_string));
+                format!("The built-in types {names} may do what manifests declare, within the limits listed here.\nOther modules")
+            }
+        };
+        let mut parts = vec![format!("{head} may do only what is listed.\n")];
+        let modules: BTreeSet<_> = self.modules.iter().map(|row| (&row.name, row.digest)).collect();
+        parts.extend(modules.into_iter().map(|(name, digest)| self.explain_module(name, digest)));
+        parts.extend(self.secrets.iter().map(|row| explain_secret(row, self.builtins)));
+        parts.extend(self.explain_other_versions());
+        parts.extend(self.explain_health());
+        parts.extend(self.explain_queries());
+        parts.extend(self.reads_all_files().then(|| "Every run reads all managed files, as with `--full`.\n".to_owned()));
+        parts.extend(self.explain_denials());
+        parts.join("\n")
+    }
+
+    fn explain_module(&self, name: &TypeName, digest: Option<ComponentDigest>) -> String {
+        let own = self.builtins.named(name.as_str());
+        let is_builtin = own.is_some();
+        let digest = digest.or_else(|| own.map(|builtin| builtin.digest)).unwrap_or_else(|| ComponentDigest::of(b""));
+        let builtin = is_builtin.then_some(BuiltinVersion::Same);
+        let head = if is_builtin { format!("`{name}` (built in)") } else { format!("`{name}` ({digest})") };
+        let identity = ModuleIdentity { name, digest, builtin, required: &BTreeSet::new() };
+        let lists_paths = self.rows(&identity).iter().any(|row| row.files.read.is_some() || row.files.write.is_some());
+        let mut sentences = match self.grant(&identity) {
+            Ok((grant, _)) => self.sentences(&grant, self.is_open(&identity) && !lists_paths),
+            Err(_) => vec!["must not run".to_owned()],
+        };
+        if sentences.is_empty() {
+            sentences.push(if self.is_open(&identity) { "has no limits" } else { "may change nothing" }.to_owned());
+        }
+        format!("{head}\n{}", listed(&sentences))
+    }
+
+    fn explain_health(&self) -> Option<String> {
+        let commands = self.health.as_ref().filter(|commands| !commands.is_empty())?;
+        Some(format!("Health checks\n{}", listed(&[format!("may run {}", lines(commands))])))
+    }
+
+    fn explain_queries(&self) -> Option<String> {
+        let allowed = self.queries.as_ref().filter(|allowed| !allowed.is_empty())?;
+        Some(format!("Manifests\n{}", listed(&[format!("may ask whether files exist in {}", paths(allowed))])))
+    }
+
+    fn explain_denials(&self) -> Option<String> {
+        let deny = &self.deny;
+        let mut sentences = Vec::new();
+        if !deny.files.is_empty() {
+            sentences.push(format!("reading or changing {}", paths(&deny.files)));
+        }
+        for (domain, patterns) in &deny.objects {
+            let kind = if *domain == Domain::Process { "program" } else { domain.as_str() };
+            sentences.push(format!("using the {kind} {}", names(patterns)));
+        }
+        if !deny.modules.is_empty() {
+            sentences.push(format!("the module {}", quoted(deny.modules.keys().map(ToString::to_string))));
+        }
+        if !deny.digests.is_empty() {
+            sentences.push(format!("the component {}", quoted(deny.digests.keys().map(ToString::to_string))));
+        }
+        (!sentences.is_empty()).then(|| format!("Denied to all modules\n{}", listed(&sentences)))
+    }
+
+    fn explain_other_versions(&self) -> Option<String> {
+        let digests = quoted(self.other_versions.keys().map(ToString::to_string));
+        (!digests.is_empty()).then(|| format!("Other versions of built-in modules\n{}", listed(&[format!("may run {digests}")])))
+    }
+
+    /// Returns what a module may do, one sentence for each kind of object.
+    fn sentences(&self, grant: &Grant, has_all_files: bool) -> Vec<String> {
+        let mut sentences = files(&grant.files, has_all_files);
+        let denied: Vec<PathPattern> = grant.files.deny.iter().filter(|path| !self.deny.files.contains(path)).cloned().collect();
+        if !denied.is_empty() {
+            sentences.push(format!("must not read or change {}", paths(&denied)));
+        }
+        if !grant.files.secrets.is_empty() {
+            sentences.push(format!("may read the secrets in {}", paths(&grant.files.secrets)));
+        }
+        sentences.extend(objects(grant));
+        sentences
+    }
+}
+
+fn objects(grant: &Grant) -> Vec<String> {
+    let mut sentences = Vec::new();
+    let objects = &grant.objects;
+    for row in &objects.rows {
+        let verbs = row.verbs.iter().copied().collect::<Vec<_>>().join(", ");
+        sentences.push(format!("may {verbs} the {} {}", row.domain.as_str(), names(&row.names)));
+    }
+    for (verb, commands) in &objects.commands {
+        let verb = match *verb {
+            "query" => "may run in a private copy of the node, also in a plan:",
+            "connect" => "may make the server do whatever it accepts from those programs, also in a plan, through",
+            _ => "may run",
+        };
+        sentences.extend(commands.iter().map(|command| format!("{verb} {}{}", line(command), inputs(command.inputs()))));
+    }
+    sentences.extend(objects.maintenance.iter().map(|(_, verb)| format!("may {verb}")));
+    if objects.unconfined_queries {
+        sentences.push("may run queries outside the sandbox, if the node has none".to_owned());
+    }
+    if let Some(memory) = grant.limits.memory {
+        sentences.push(format!("may use {} KiB of memory", memory >> 10));
+    }
+    if let Some(deadline) = grant.limits.deadline {
+        sentences.push(format!("may take {} s for a resource", deadline.as_secs_f64()));
+    }
+    sentences
+}
+
+/// Returns what a module may do with files. With `has_all_files`, only what it must not do.
+fn files(files: &FileGrant, has_all_files: bool) -> Vec<String> {
+    let lists = [("read", &files.read), ("change", &files.write)];
+    let lists = lists.into_iter().filter(|(_, patterns)| !patterns.is_empty() && !has_all_files);
+    let mut sentences: Vec<String> = lists.map(|(verb, patterns)| format!("may {verb} {}", paths(patterns))).collect();
+    if files.write.is_empty() {
+        return sentences;
+    }
+    let flags = [
+        (files.chown, "give files to other users"),
+        (files.setuid, "set the set-user-ID bit"),
+        (files.links, "make links that lead elsewhere"),
+        (files.code, "change files that the system runs as root"),
+    ];
+    for (is_allowed, what) in [(true, "may"), (false, "must not")] {
+        if is_allowed && has_all_files {
+            continue;
+        }
+        let whats: Vec<&str> = flags.iter().filter(|(allowed, _)| *allowed == is_allowed).map(|(_, what)| *what).collect();
+        if !whats.is_empty() {
+            sentences.push(format!("{what} {}", whats.join(", ")));
+        }
+    }
+    sentences
+}
+
+fn explain_secret(row: &SecretRow, builtins: runtime_model::builtins::Builtins) -> String {
+    let owners = quoted(row.owners.iter().map(ToString::to_string));
+    let mut sentences = vec![format!(
+        "may be used by the manifest {owners} in {} resources",
+        quoted(row.modules.iter().map(ToString::to_string))
+    )];
+    if !row.bundles.is_empty() {
+        sentences.push(format!("only in the bundle {}", quoted(row.bundles.iter().map(ToString::to_string))));
+    }
+    if let Some(patterns) = &row.paths {
+        sentences.push(format!("only in the file {}", paths(patterns)));
+    }
+    if let Some(mode) = row.mode {
+        sentences.push(format!("only in files with at most mode {mode:04o}"));
+    }
+    if !row.accounts.is_empty() {
+        sentences.push(format!("only in files of root or {}", quoted(row.accounts.iter().cloned())));
+    }
+    if row.modules.iter().any(|name| builtins.named(name.as_str()).is_none()) {
+        sentences.push("a module that may pass it to a program can learn it from the exit codes".to_owned());
+    }
+    format!("The secret `{}`\n{}", row.name, listed(&sentences))
+}
+
+fn inputs(inputs: &InputGrant) -> String {
+    let mut with = Vec::new();
+    for (what, patterns) in [("the environment variable", &inputs.environment), ("the group", &inputs.groups)] {
+        if !patterns.is_empty() {
+            with.push(format!("{what} {}", names(patterns)));
+        }
+    }
+    if !inputs.directories.is_empty() {
+        with.push(format!("the directory {}", paths(&inputs.directories)));
+    }
+    if inputs.open_umask {
+        with.push("any umask".to_owned());
+    }
+    if inputs.stdin {
+        with.push("standard input".to_owned());
+    }
+    let users = if inputs.users.is_empty() { String::new() } else { format!(", only as the user {}", names(&inputs.users)) };
+    if with.is_empty() { users } else { format!("{users}, also with {}", with.join(", ")) }
+}
+
+fn listed(sentences: &[String]) -> String {
+    sentences.iter().map(|sentence| format!("  - {sentence}\n")).collect()
+}
+
+fn lines(commands: &[ArgumentsPattern]) -> String {
+    commands.iter().map(line).collect::<Vec<_>>().join(", ")
+}
+
+fn line(command: &ArgumentsPattern) -> String {
+    format!("`{}`", escape(&command.texts().join(" ")))
+}
+
+fn names(patterns: &[NamePattern]) -> String {
+    quoted(patterns.iter().map(ToString::to_string))
+}
+
+fn paths(patterns: &[PathPattern]) -> String {
+    quoted(patterns.iter().map(ToString::to_string))
+}
+
+fn quoted(texts: impl Iterator<Item = String>) -> String {
+    texts.map(|text| format!("`{}`", escape(&text))).collect::<Vec<_>>().join(", ")
+}

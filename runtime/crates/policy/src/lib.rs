@@ -1,0 +1,179 @@
+//! Policy of the node's owner: which modules may run on this node, and what they may do.
+//!
+//! [`Policy::load`] reads a policy file and rejects everything unknown in it. [`Policy::decide`]
+//! returns the grant of a component, or the reason for a refusal and the row that would allow it.
+//! Everything is denied by default, and a `deny` rule overrides all others. Host functions check
+//! every call against the grant. docs/reference/policy.md is the manual.
+
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
+
+mod decide;
+mod error;
+mod executable;
+mod explain;
+mod health;
+mod load;
+mod parse;
+mod providers;
+mod queries;
+mod row;
+mod secrets;
+mod suggest;
+mod units;
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+pub use decide::{BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, Unused, is_denied, outside};
+pub use error::PolicyError;
+use host_access::{ArgumentsPattern, Domain, Interface, NamePattern, ObjectRow, PathPattern};
+pub use load::MAX_POLICY;
+pub use parse::parse;
+pub use row::row_that_would_allow;
+use runtime_model::builtins::Builtins;
+use runtime_model::digest::{BundleDigest, ComponentDigest};
+use runtime_model::ids::{OwnerName, ProviderName, SecretName, TypeName};
+use runtime_model::undo_limits::UndoLimits;
+pub use secrets::{FileAttributes, SecretReaders, SecretUses, secret_paths};
+pub use suggest::{ModuleNeeds, suggest};
+
+/// Policy of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Policy {
+    /// Components of this program.
+    builtins: Builtins,
+    modules: Vec<ModuleRow>,
+    /// `builtins { digests }`: other versions of built-in modules that may run.
+    other_versions: BTreeMap<ComponentDigest, Line>,
+    /// `builtins { allow }`: the built-in types that may do whatever no row limits. `None` is all.
+    open_builtins: Option<BTreeSet<TypeName>>,
+    secrets: Vec<SecretRow>,
+    providers: BTreeMap<TypeName, ProviderRow>,
+    /// Command lines that health checks may run. `None` without a policy file: all may run.
+    health: Option<Vec<ArgumentsPattern>>,
+    /// Paths that manifests may ask about. `None` without a policy file: all.
+    queries: Option<Vec<PathPattern>>,
+    /// `checks { full }`.
+    full: Option<bool>,
+    deny: Deny,
+    /// The row `undo`.
+    undo: Option<UndoLimits>,
+}
+
+impl Policy {
+    /// Returns the policy of a node without a policy file. It allows the built-in modules only.
+    pub fn without_file(builtins: Builtins) -> Self {
+        Self { builtins, ..Self::default() }
+    }
+
+    /// Returns the relation of a component to the built-in module of its name. `None` if there is no such module.
+    pub fn builtin_version(&self, name: &TypeName, digest: ComponentDigest) -> Option<BuiltinVersion> {
+        let ours = self.builtins.named(name.as_str())?.digest;
+        Some(if ours == digest { BuiltinVersion::Same } else { BuiltinVersion::Other { ours } })
+    }
+
+    /// Returns true if every run reads all files, as with `--full`.
+    pub fn reads_all_files(&self) -> bool {
+        self.full == Some(true)
+    }
+
+    /// Returns how much the node keeps for `runtime undo`.
+    pub fn undo_limits(&self) -> UndoLimits {
+        self.undo.unwrap_or_default()
+    }
+
+    /// Returns the paths that no module may read or change.
+    pub fn denied_files(&self) -> &[PathPattern] {
+        &self.deny.files
+    }
+}
+
+/// All `provider "TYPE" { … }` rows of one type.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct ProviderRow {
+    /// Provider to use.
+    use_: Option<(ProviderName, Line)>,
+    /// Providers that must not be used.
+    forbid: BTreeMap<ProviderName, Line>,
+}
+
+/// `secret "NAME" { … }`: the manifests and resource types that may use a secret of the node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct SecretRow {
+    name: SecretName,
+    /// Names of manifests.
+    owners: BTreeSet<OwnerName>,
+    /// Resource types.
+    modules: BTreeSet<TypeName>,
+    /// Bundles. Empty allows all.
+    bundles: BTreeSet<BundleDigest>,
+    /// Files that may hold the secret. `None` allows all.
+    paths: Option<Vec<PathPattern>>,
+    /// Widest mode of such a file. `None` allows all.
+    mode: Option<u32>,
+    /// Users and groups that may own such a file.
+    accounts: BTreeSet<String>,
+    line: Line,
+}
+
+/// Line number in the policy file, from 1.
+type Line = usize;
+
+/// `module "NAME" { … }`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct ModuleRow {
+    name: TypeName,
+    digest: Option<ComponentDigest>,
+    files: FileRow,
+    objects: ObjectRows,
+    /// Permission to look up names of users and groups. `None` allows it.
+    accounts: Option<bool>,
+    /// Permission to read facts. `None` allows it.
+    facts: Option<bool>,
+    limits: LimitRow,
+    line: Line,
+}
+
+/// All `files { … }` blocks of a module.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct FileRow {
+    read: Option<Vec<PathPattern>>,
+    write: Option<Vec<PathPattern>>,
+    deny: Vec<PathPattern>,
+    secrets: Vec<PathPattern>,
+    setuid: Option<bool>,
+    chown: Option<bool>,
+    links: Option<bool>,
+    code: Option<bool>,
+}
+
+/// All `packages`, `systemd`, `accounts` and `processes` blocks of a module.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct ObjectRows {
+    rows: Vec<ObjectRow>,
+    maintenance: BTreeSet<(Interface, &'static str)>,
+    /// Command lines by verb.
+    commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
+    unconfined_queries: Option<bool>,
+    /// Interfaces that a row mentions. For these, even a type in `builtins { allow }` gets only what the rows grant.
+    said: BTreeSet<Interface>,
+}
+
+/// `limits { … }`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+struct LimitRow {
+    memory: Option<u64>,
+    deadline: Option<Duration>,
+}
+
+/// `deny { … }`: applies to every module, including built-in ones.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct Deny {
+    files: Vec<PathPattern>,
+    objects: BTreeMap<Domain, Vec<NamePattern>>,
+    modules: BTreeMap<TypeName, Line>,
+    digests: BTreeMap<ComponentDigest, Line>,
+}

@@ -1,0 +1,161 @@
+//! Parses rows about packages, units, accounts and programs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use hcl_edit::Span;
+use hcl_edit::structure::{Attribute, Block};
+use host_access::{ArgumentsPattern, CONNECT, Domain, InputGrant, Interface, NamePattern, ObjectRow, PathPattern};
+
+use super::Parser;
+use crate::ObjectRows;
+
+/// Attributes of `processes`.
+const PROCESSES: [&str; 10] =
+    ["run", "query", CONNECT, "environment", "directories", "users", "groups", "stdin", "open_umask", "unconfined_queries"];
+
+impl Parser<'_> {
+    pub(super) fn packages(&mut self, block: &Block, rows: &mut ObjectRows) {
+        self.named(block, Interface::Packages, &[("names", Domain::Package)], rows);
+    }
+
+    pub(super) fn systemd(&mut self, block: &Block, rows: &mut ObjectRows) {
+        self.named(block, Interface::Systemd, &[("units", Domain::Unit)], rows);
+    }
+
+    pub(super) fn kernel(&mut self, block: &Block, rows: &mut ObjectRows) {
+        self.named(block, Interface::Kernel, &[("parameters", Domain::Parameter), ("tables", Domain::Firewall)], rows);
+    }
+
+    /// Parses `accounts`. `read` allows lookups of all accounts. The other attributes allow
+    /// changes of the accounts that they name.
+    pub(super) fn accounts(&mut self, block: &Block, read: &mut Option<bool>, rows: &mut ObjectRows) {
+        if block.body.has_attribute("read") || block.body.is_empty() {
+            self.everything_or_nothing(block, &["read", "users", "groups", "verbs"], read);
+        }
+        if ["users", "groups", "verbs"].iter().any(|name| block.body.has_attribute(name)) || !block.body.has_attribute("read") {
+            let lists = [("users", Domain::User), ("groups", Domain::Group)];
+            self.named(block, Interface::Accounts, &lists, rows);
+        }
+    }
+
+    /// Parses a block that has lists of names and one list of verbs.
+    fn named(&mut self, block: &Block, interface: Interface, lists: &[(&str, Domain)], rows: &mut ObjectRows) {
+        self.no_labels(block);
+        let mut known: Vec<&str> = lists.iter().map(|(list, _)| *list).chain(["verbs"]).collect();
+        if interface == Interface::Accounts {
+            known.push("read");
+        }
+        let kind = format!("`{}` attribute", interface.as_str());
+        let (mut names, mut verbs) = (Vec::new(), BTreeSet::new());
+        for attribute in self.attributes(block, &kind, &known) {
+            match lists.iter().find(|(list, _)| attribute.has_key(list)) {
+                Some((_, domain)) => names.push((*domain, self.names::<NamePattern>(attribute))),
+                None if attribute.has_key("verbs") => verbs.extend(self.verbs(attribute, interface)),
+                None => {}
+            }
+        }
+        let shared = |verb: &&'static str| interface.maintenance().contains(verb);
+        rows.maintenance.extend(verbs.iter().filter(|verb| shared(verb)).map(|verb| (interface, *verb)));
+        verbs.retain(|verb| !shared(verb));
+        if names.is_empty() != verbs.is_empty() {
+            let lists: Vec<String> = lists.iter().map(|(list, _)| format!("`{list}`")).collect();
+            let message = format!("`{}` needs {} together with `verbs`", interface.as_str(), lists.join(" or "));
+            self.problem(block.ident.span(), &message, Some("`verbs` lists the allowed operations on the named objects"));
+        }
+        rows.said.insert(interface);
+        rows.rows.extend(names.into_iter().map(|(domain, names)| ObjectRow { domain, names, verbs: verbs.clone() }));
+    }
+
+    fn verbs(&mut self, attribute: &Attribute, interface: Interface) -> Vec<&'static str> {
+        let mut verbs = Vec::new();
+        for (text, span) in self.texts(attribute) {
+            match interface.verb(&text) {
+                Some("read") if interface.is_public() => {
+                    self.problem(span, "`read` needs no grant: remove it from the list", None)
+                }
+                Some(verb) => verbs.push(verb),
+                None => {
+                    let known = [interface.verbs(), interface.maintenance()].concat();
+                    let known: Vec<&str> = known.into_iter().filter(|verb| *verb != "read" || !interface.is_public()).collect();
+                    self.unknown(span, "verb", &text, &known);
+                }
+            }
+        }
+        verbs
+    }
+
+    /// Parses `processes`. The inputs that a block allows apply to its own command lines only.
+    pub(super) fn processes(&mut self, block: &Block, rows: &mut ObjectRows) {
+        self.no_labels(block);
+        rows.said.insert(Interface::Processes);
+        let (mut inputs, mut stdin, mut open_umask, mut commands) = (InputGrant::default(), None, None, Vec::new());
+        for attribute in self.attributes(block, "`processes` attribute", &PROCESSES) {
+            match attribute.key.as_str() {
+                CONNECT => {
+                    let sockets = self.sockets(attribute);
+                    rows.commands.entry(CONNECT).or_default().extend(sockets);
+                }
+                "run" => commands.extend(self.commands(attribute).into_iter().map(|command| ("run", command))),
+                "query" => commands.extend(self.commands(attribute).into_iter().map(|command| ("query", command))),
+                "environment" => inputs.environment.extend(self.names::<NamePattern>(attribute)),
+                "directories" => inputs.directories.extend(self.names::<PathPattern>(attribute)),
+                "users" => inputs.users.extend(self.names::<NamePattern>(attribute)),
+                "groups" => inputs.groups.extend(self.names::<NamePattern>(attribute)),
+                "stdin" => self.word(attribute, &mut stdin),
+                "open_umask" => self.word(attribute, &mut open_umask),
+                _ => self.word(attribute, &mut rows.unconfined_queries),
+            }
+        }
+        (inputs.stdin, inputs.open_umask) = (stdin == Some(true), open_umask == Some(true));
+        let inputs = Arc::new(inputs);
+        for (verb, command) in commands {
+            rows.commands.entry(verb).or_default().push(command.with_inputs(Arc::clone(&inputs)));
+        }
+    }
+
+    /// Parses a list of local sockets. Each is stored like a command line with one word.
+    fn sockets(&mut self, attribute: &Attribute) -> Vec<ArgumentsPattern> {
+        let mut sockets = Vec::new();
+        for (text, span) in self.texts(attribute) {
+            match ArgumentsPattern::parse([text.as_str()]) {
+                Ok(pattern) => sockets.push(pattern),
+                Err(error) => self.problem(span, &error.to_string(), None),
+            }
+        }
+        sockets
+    }
+
+    /// Parses `health { run = [[…]] }`: the command lines that health checks of manifests may run.
+    pub(super) fn health(&mut self, block: &Block) -> Vec<ArgumentsPattern> {
+        self.no_labels(block);
+        let attributes = self.attributes(block, "`health` attribute", &["run"]);
+        attributes.into_iter().flat_map(|attribute| self.commands(attribute)).collect()
+    }
+
+    /// Parses a list of command lines, each a list of patterns.
+    fn commands(&mut self, attribute: &Attribute) -> Vec<ArgumentsPattern> {
+        let Some(array) = attribute.value.as_array() else {
+            let message = format!("`{}` must be a list of command lines", attribute.key.as_str());
+            self.problem(attribute.value.span(), &message, Some("write `[[\"/usr/sbin/nginx\", \"-t\"]]`"));
+            return Vec::new();
+        };
+        let mut commands = Vec::new();
+        for item in array.iter() {
+            let Some(texts) = item.as_array() else {
+                self.problem(
+                    item.span(),
+                    "a command line must be a list of strings",
+                    Some("write `[\"/usr/sbin/nginx\", \"-t\"]`"),
+                );
+                continue;
+            };
+            let texts: Vec<String> = texts.iter().filter_map(|text| self.plain_text(text)).map(|(text, _)| text).collect();
+            match ArgumentsPattern::parse(texts.iter().map(String::as_str)) {
+                Ok(pattern) => commands.push(pattern),
+                Err(error) => self.problem(item.span(), &error.to_string(), None),
+            }
+        }
+        commands
+    }
+}

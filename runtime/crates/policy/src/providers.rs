@@ -1,0 +1,71 @@
+//! Policy on the providers of a resource type: which one to use, and which are forbidden.
+
+use std::collections::BTreeSet;
+
+use runtime_model::ids::{ProviderName, TypeName};
+
+use super::{Line, Policy, Unused};
+
+impl Policy {
+    /// Returns the provider that the policy selects for a type.
+    pub fn used_provider(&self, type_name: &TypeName) -> Option<&ProviderName> {
+        self.providers.get(type_name)?.use_.as_ref().map(|(name, _)| name)
+    }
+
+    /// Returns the providers that the policy forbids for a type.
+    pub fn forbidden_providers(&self, type_name: &TypeName) -> BTreeSet<ProviderName> {
+        self.providers.get(type_name).map(|row| row.forbid.keys().cloned().collect()).unwrap_or_default()
+    }
+
+    /// Returns the `provider` rows whose type is not in `types`.
+    pub fn unused_providers(&self, types: &BTreeSet<TypeName>) -> Vec<Unused> {
+        let rows = self.providers.iter().filter(|(name, _)| !types.contains(*name));
+        let unused = rows.filter_map(|(name, row)| {
+            let lines = row.use_.iter().map(|(_, line)| *line).chain(row.forbid.values().copied());
+            let line: Line = lines.min()?;
+            Some(Unused { line, row: format!("provider \"{name}\"") })
+        });
+        unused.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parse;
+
+    fn name(text: &str) -> TypeName {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn provider_rows_of_one_type_combine() {
+        let policy = parse(
+            "provider \"package\" {\n  use = \"apt\"\n}\nprovider \"package\" {\n  forbid = [\"snap\", \"dnf\"]\n}\n",
+            Default::default(),
+        );
+        let policy = policy.unwrap();
+        assert_eq!(policy.used_provider(&name("package")).map(ProviderName::as_str), Some("apt"));
+        let forbidden = policy.forbidden_providers(&name("package"));
+        assert_eq!(forbidden.iter().map(ProviderName::as_str).collect::<Vec<_>>(), ["dnf", "snap"]);
+        assert_eq!(policy.used_provider(&name("service")), None);
+        assert_eq!(policy.unused_providers(&BTreeSet::from([name("package")])), []);
+        let unused = policy.unused_providers(&BTreeSet::new());
+        assert_eq!(unused, [Unused { line: 2, row: "provider \"package\"".into() }]);
+    }
+
+    #[test]
+    fn parse_rejects_invalid_provider_rows() {
+        let problems = |text: &str| {
+            parse(text, Default::default()).unwrap_err().iter().map(|problem| problem.message.clone()).collect::<Vec<_>>()
+        };
+        assert_eq!(problems("provider {}"), ["a `provider` row needs exactly one type"]);
+        assert_eq!(problems("provider \"package\" {}"), ["`provider` needs `use` or `forbid`"]);
+        assert_eq!(problems("provider \"package\" {\n  use = \"A\"\n}").len(), 1);
+        assert_eq!(problems("provider \"package\" {\n  prefer = \"apt\"\n}").len(), 2);
+        let twice = "provider \"package\" {\n  use = \"apt\"\n}\nprovider \"package\" {\n  use = \"dnf\"\n}\n";
+        assert_eq!(problems(twice), ["duplicate `use`: line 2 already selects a provider for this type"]);
+        let both = "provider \"package\" {\n  use = \"apt\"\n  forbid = [\"apt\"]\n}\n";
+        assert_eq!(problems(both), ["`apt` is in both `use` and `forbid`"]);
+    }
+}

@@ -1,0 +1,201 @@
+//! Writes the policy row that would allow a module.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use host_access::{ANY, Access, CONNECT, Domain, Inputs, JOIN, NamePattern, Variable};
+use runtime_language::edit::quoted;
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::TypeName;
+
+use super::decide::{RequiredAccess, changes_code, changing};
+
+/// Maximum number of paths on one line.
+const PATHS_ON_LINE: usize = 4;
+
+/// Returns the row that lets the module `name` do what is in `required`. Modules that are not built in
+/// need their `digest`. The row can be added to existing rows, because all rows for one module are
+/// combined.
+pub fn row_that_would_allow(name: &TypeName, digest: Option<ComponentDigest>, required: &BTreeSet<RequiredAccess>) -> String {
+    let digest = digest.map(|digest| format!("  digest = \"{digest}\"\n")).unwrap_or_default();
+    let settings = file_settings(required);
+    format!("module \"{name}\" {{\n{digest}{}{}{}}}", files(&settings), objects(required), commands(required))
+}
+
+/// Returns the attributes of the `files` block.
+fn file_settings(required: &BTreeSet<RequiredAccess>) -> Vec<(&'static str, String)> {
+    let list = |wanted: Access| {
+        let paths = required.iter().filter_map(|access| match access {
+            RequiredAccess::Path { access, path } if *access == wanted => Some(path.0.as_slice()),
+            _ => None,
+        });
+        patterns(paths)
+    };
+    let lists = [("read", list(Access::Read)), ("write", list(Access::Write))];
+    let lists = lists.into_iter().filter(|(_, paths)| !paths.is_empty());
+    let mut settings: Vec<_> = lists.map(|(name, paths)| (name, list_of_paths(&paths))).collect();
+    let flags = required.iter().filter_map(|access| if let RequiredAccess::Flag(flag) = access { Some(*flag) } else { None });
+    settings
+        .extend(required.iter().any(is_code).then_some("code").into_iter().chain(flags).map(|flag| (flag, "true".to_owned())));
+    settings
+}
+
+/// Returns true if the access needs the flag `code`.
+pub(super) fn is_code(access: &RequiredAccess) -> bool {
+    let RequiredAccess::Path { access: Access::Write, path } = access else { return false };
+    changes_code(pattern(&path.0).parse().ok().as_slice(), &path.0)
+}
+
+/// Returns the `files` block with these settings, on one line if there is only one.
+fn files(settings: &[(&str, String)]) -> String {
+    match settings {
+        [] => String::new(),
+        [(name, value)] if !value.contains('\n') => format!("  files {{ {name} = {value} }}\n"),
+        _ => {
+            let width = settings.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
+            let lines: String = settings.iter().map(|(name, value)| format!("    {name:width$} = {value}\n")).collect();
+            format!("  files {{\n{lines}  }}\n")
+        }
+    }
+}
+
+/// Returns a block for each type of object and set of verbs, and one for programs.
+fn objects(required: &BTreeSet<RequiredAccess>) -> String {
+    let mut verbs: BTreeMap<(Domain, &str), BTreeSet<&str>> = BTreeMap::new();
+    let lines =
+        || required.iter().filter_map(|access| if let RequiredAccess::Program { line, .. } = access { Some(line) } else { None });
+    let has_line = |name: &str| lines().any(|line| line.first().is_some_and(|program| program.as_deref() == Some(name)));
+    let mut maintenance = String::new();
+    for access in required {
+        match access {
+            // Exact command lines are listed instead, or a refusal names them.
+            RequiredAccess::Object { domain: Domain::Process, name, .. } if name == ANY || has_line(name) => {}
+            RequiredAccess::Object { domain, verb, name } if *verb != "read" || !domain.interface().is_public() => {
+                verbs.entry((*domain, name)).or_default().insert(verb);
+            }
+            RequiredAccess::Hold { domain, name } => verbs.entry((*domain, name)).or_default().extend(changing(*domain)),
+            RequiredAccess::OwnGroup(name) => verbs.entry((Domain::Group, name)).or_default().extend([JOIN]),
+            RequiredAccess::Maintenance { interface, verb } => {
+                maintenance += &format!("  {} {{ verbs = [\"{verb}\"] }}\n", interface.as_str());
+            }
+            RequiredAccess::Path { .. }
+            | RequiredAccess::Object { .. }
+            | RequiredAccess::Program { .. }
+            | RequiredAccess::Flag(_) => {}
+        }
+    }
+    let mut names: BTreeMap<(Domain, BTreeSet<&str>), BTreeSet<&str>> = BTreeMap::new();
+    for ((domain, name), mut verbs) in verbs {
+        if verbs.len() > 1 {
+            // Every other verb includes it.
+            verbs.remove("read");
+        }
+        names.entry((domain, verbs)).or_default().insert(name);
+    }
+    names.into_iter().map(|((domain, verbs), names)| block(domain, &verbs, &names)).chain([maintenance]).collect()
+}
+
+fn block(domain: Domain, verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
+    let list = match domain {
+        Domain::Process => return programs(verbs, names),
+        Domain::Package => "names",
+        Domain::Unit => "units",
+        Domain::User => "users",
+        Domain::Group => "groups",
+        Domain::Parameter => "parameters",
+        Domain::Firewall => "tables",
+    };
+    let (names, verbs) = (quoted_list(names.iter().copied()), quoted_list(verbs.iter().copied()));
+    format!("  {} {{\n    {list} = [{names}]\n    verbs = [{verbs}]\n  }}\n", domain.interface().as_str())
+}
+
+/// Returns the `processes` block. It allows all arguments, because they are unknown until the
+/// programs run.
+fn programs(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
+    let command = |name: &&str| format!("[{}, \"**\"]", quoted(&NamePattern::exactly(name)));
+    let commands = names.iter().map(command).collect::<Vec<_>>().join(", ");
+    let line = |verb: &&str| match *verb {
+        CONNECT => format!("    {verb} = [{}]\n", quoted_list(names.iter().copied())),
+        _ => format!("    {verb} = [{commands}]\n"),
+    };
+    let lines: String = verbs.iter().map(line).collect();
+    format!("  processes {{\n{lines}  }}\n")
+}
+
+/// Returns a `processes` block for each set of inputs, with the exact command lines.
+fn commands(required: &BTreeSet<RequiredAccess>) -> String {
+    let mut blocks: BTreeMap<&Inputs, BTreeMap<&str, BTreeSet<String>>> = BTreeMap::new();
+    for access in required {
+        if let RequiredAccess::Program { verb, line, inputs } = access {
+            blocks.entry(inputs).or_default().entry(verb).or_default().insert(command_line(line));
+        }
+    }
+    blocks.iter().map(|(inputs, verbs)| command_block(inputs, verbs)).collect()
+}
+
+fn command_block(inputs: &Inputs, verbs: &BTreeMap<&str, BTreeSet<String>>) -> String {
+    let mut settings: Vec<(&str, String)> = Vec::new();
+    for (verb, lines) in verbs {
+        let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
+        let list = match lines.as_slice() {
+            [line] => format!("[{line}]"),
+            lines => format!("[\n      {},\n    ]", lines.join(",\n      ")),
+        };
+        settings.push((verb, list));
+    }
+    let exactly = |name: &Option<String>| name.iter().map(|name| NamePattern::exactly(name)).collect();
+    let lists: [(&str, Vec<String>); 4] = [
+        ("environment", inputs.environment.iter().map(Variable::pattern).collect()),
+        ("directories", inputs.directory.iter().map(|path| exact_pattern(path.as_bytes())).collect()),
+        ("users", exactly(&inputs.user)),
+        ("groups", exactly(&inputs.group)),
+    ];
+    let lists = lists.into_iter().filter(|(_, values)| !values.is_empty());
+    settings.extend(lists.map(|(name, values)| (name, format!("[{}]", quoted_list(values.iter().map(String::as_str))))));
+    settings.extend(inputs.flags().map(|flag| (flag, "true".to_owned())));
+    let width = settings.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
+    let lines: String = settings.iter().map(|(name, value)| format!("    {name:width$} = {value}\n")).collect();
+    format!("  processes {{\n{lines}  }}\n")
+}
+
+/// Returns the pattern of exactly this command line. `*` stands for a sensitive argument.
+pub(super) fn command_line(line: &[Option<String>]) -> String {
+    let word = |word: &Option<String>| word.as_deref().map_or_else(|| "*".to_owned(), NamePattern::exactly);
+    let words: Vec<String> = line.iter().map(word).collect();
+    format!("[{}]", quoted_list(words.iter().map(String::as_str)))
+}
+
+/// Returns a list of patterns, on several lines if there are many.
+fn list_of_paths(paths: &BTreeSet<String>) -> String {
+    if paths.len() <= PATHS_ON_LINE {
+        return format!("[{}]", quoted_list(paths.iter().map(String::as_str)));
+    }
+    let lines: String = paths.iter().map(|path| format!("      {},\n", quoted(path))).collect();
+    format!("[\n{lines}    ]")
+}
+
+pub(super) fn quoted_list<'t>(texts: impl Iterator<Item = &'t str>) -> String {
+    texts.map(quoted).collect::<Vec<_>>().join(", ")
+}
+
+pub(super) fn patterns<'w>(paths: impl Iterator<Item = &'w [u8]>) -> BTreeSet<String> {
+    paths.map(pattern).collect()
+}
+
+/// Returns the pattern of `path`, or of everything below it if it ends in `/**`.
+pub(super) fn pattern(path: &[u8]) -> String {
+    path.strip_suffix(b"/**").map_or_else(|| exact_pattern(path), |directory| exact_pattern(directory) + "/**")
+}
+
+/// Returns the narrowest pattern that matches `path`. A wildcard stands for bytes that no pattern can contain.
+fn exact_pattern(path: &[u8]) -> String {
+    let mut pattern = String::new();
+    for c in String::from_utf8_lossy(path).chars() {
+        match c {
+            '*' => pattern += "[*]",
+            c if !c.is_control() && c != char::REPLACEMENT_CHARACTER => pattern.push(c),
+            // After a `[`, the wildcard could read as an escaped `*`.
+            _ => pattern = format!("{}*", pattern.trim_end_matches(['[', '*'])),
+        }
+    }
+    pattern
+}

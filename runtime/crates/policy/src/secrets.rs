@@ -1,0 +1,238 @@
+//! Policy on the secrets of the node. Only the manifests, resource types and files in a `secret` row
+//! may use one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use host_access::{Access, Domain, PATH, SecretLimit};
+use runtime_model::catalog::{Catalog, Resource, State};
+use runtime_model::digest::BundleDigest;
+use runtime_model::expression::Kind;
+use runtime_model::ids::{OwnerName, ResourceId, SecretName};
+use serde_json::Value as Json;
+
+use super::decide::covers;
+use super::row::{patterns, quoted_list};
+use super::{Policy, Refusal, SecretRow, Unused};
+
+/// Resources that may use each secret, with the limit for the files that hold it.
+pub type SecretReaders = BTreeMap<SecretName, BTreeMap<ResourceId, SecretLimit>>;
+
+/// Desired states of resources with secrets, for their `mode`, `owner` and `group`.
+pub type FileAttributes = BTreeMap<ResourceId, Json>;
+
+/// Resources that read each secret.
+pub type SecretUses<'c> = BTreeMap<SecretName, Vec<&'c Resource>>;
+
+impl Policy {
+    /// Returns the resources of a bundle that may use each secret that its catalog reads.
+    pub fn secret_readers(&self, catalog: &Catalog, bundle: BundleDigest) -> SecretReaders {
+        let readers = |name: &SecretName| {
+            let readers = catalog.resources.iter().filter_map(|resource| {
+                let limits = self.secret_rows(name, &catalog.owner, bundle, resource).map(SecretRow::limit);
+                Some((resource.id.clone(), limits.reduce(SecretLimit::union)?))
+            });
+            (name.clone(), readers.collect())
+        };
+        catalog.node_secrets.iter().map(readers).collect()
+    }
+
+    /// Returns a refusal for each secret that the manifest `owner` uses in a resource without
+    /// permission.
+    pub fn refused_secrets(&self, owner: &OwnerName, bundle: BundleDigest, uses: &SecretUses<'_>) -> Vec<Refusal> {
+        let refuse = |(name, resources): (&SecretName, &Vec<&Resource>)| {
+            let is_refused = |resource: &&&Resource| self.secret_rows(name, owner, bundle, resource).next().is_none();
+            let missing: Vec<&Resource> = resources.iter().filter(is_refused).copied().collect();
+            let first = &missing.first()?.id;
+            let reason = format!("no policy row allows the manifest `{owner}` to use the secret `{name}` in `{first}`");
+            Some(Refusal { reason, row: Some(secret_row(owner, name, &missing, &BTreeMap::new())) })
+        };
+        uses.iter().filter_map(refuse).collect()
+    }
+
+    /// Returns the rows for the manifest `owner` whose secret it does not read.
+    pub fn unused_secrets(&self, owner: &OwnerName, read: &[SecretName]) -> Vec<Unused> {
+        let unused = self.secrets.iter().filter(|row| row.owners.contains(owner) && !read.contains(&row.name));
+        unused.map(|row| Unused { line: row.line, row: format!("secret \"{}\"", row.name) }).collect()
+    }
+
+    fn secret_rows<'p>(
+        &'p self,
+        name: &'p SecretName,
+        owner: &'p OwnerName,
+        bundle: BundleDigest,
+        resource: &'p Resource,
+    ) -> impl Iterator<Item = &'p SecretRow> {
+        let is_for = move |row: &&SecretRow| {
+            let is_bundle = row.bundles.is_empty() || row.bundles.contains(&bundle);
+            row.name == *name && row.owners.contains(owner) && row.modules.contains(&resource.id.type_name) && is_bundle
+        };
+        let holds = |row: &&SecretRow| {
+            row.paths.as_ref().is_none_or(|patterns| secret_paths(resource).all(|path| covers(patterns, path)))
+        };
+        self.secrets.iter().filter(is_for).filter(holds)
+    }
+}
+
+impl SecretRow {
+    /// A mode protects nothing if the file may have any owner, so a row with one names all accounts.
+    fn limit(&self) -> SecretLimit {
+        let accounts = (self.mode.is_some() || !self.accounts.is_empty()).then(|| self.accounts.clone());
+        SecretLimit { mode: self.mode.unwrap_or(SecretLimit::ANY_MODE), accounts }
+    }
+}
+
+/// Returns the paths that a resource may write a secret to. No backup of such a file is kept.
+pub fn secret_paths(resource: &Resource) -> impl Iterator<Item = &[u8]> {
+    let write = |action: &String| action == Access::Write.as_str();
+    let effects = resource.effects.iter().filter(move |effect| effect.domain == PATH && effect.actions.iter().any(write));
+    effects.map(|effect| without_backup(&effect.key.0))
+}
+
+/// Returns the path of the file if `path` is one of its backups (`FILE.~0~`).
+fn without_backup(path: &[u8]) -> &[u8] {
+    let number = path.strip_suffix(b"~").and_then(|path| path.iter().rposition(|byte| *byte == b'~'));
+    match number.filter(|at| *at > 0 && path[at - 1] == b'.' && path[at + 1..path.len() - 1].iter().all(u8::is_ascii_digit)) {
+        Some(at) => &path[..at - 1],
+        None => path,
+    }
+}
+
+/// Returns the row that would allow exactly this use. It can be added to existing rows, because
+/// each row allows its own uses.
+pub(super) fn secret_row(owner: &OwnerName, name: &SecretName, resources: &[&Resource], compiled: &FileAttributes) -> String {
+    // A row allows its mode and accounts for each of its paths, so other values get another row.
+    let mut by_limit: BTreeMap<String, Vec<&Resource>> = BTreeMap::new();
+    for resource in resources {
+        let lines = if writes_files(resource) { limit_lines(resource, compiled) } else { String::new() };
+        by_limit.entry(lines).or_default().push(resource);
+    }
+    let row = |(limit, resources): (String, Vec<&Resource>)| {
+        let types: BTreeSet<&str> = resources.iter().map(|resource| resource.id.type_name.as_str()).collect();
+        let paths = patterns(resources.iter().flat_map(|resource| secret_paths(resource)));
+        let (types, paths) = (quoted_list(types.into_iter()), quoted_list(paths.iter().map(String::as_str)));
+        // These names have no characters with a special meaning in HCL.
+        let pad = if limit.contains("accounts") { " " } else { "" };
+        format!(
+            "secret \"{name}\" {{\n  owners  {pad}= [\"{owner}\"]\n  modules {pad}= [{types}]\n  paths   {pad}= [{paths}]\n{limit}}}"
+        )
+    };
+    by_limit.into_iter().map(row).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns false for a resource that writes no path, or only the home of the account whose password is the secret.
+fn writes_files(resource: &Resource) -> bool {
+    secret_paths(resource).next().is_some() && resource.effects.iter().all(|effect| effect.domain != Domain::User.as_str())
+}
+
+/// Returns the lines `mode` and `accounts` that the files of a resource need.
+fn limit_lines(resource: &Resource, compiled: &FileAttributes) -> String {
+    let attribute = |name: &str| {
+        let value = compiled.get(&resource.id).map(|attributes| &attributes[name]).or_else(|| literal(resource, name))?;
+        value.as_str().map(str::to_owned).or_else(|| value.as_u64().map(|id| id.to_string()))
+    };
+    let mode = attribute("mode").and_then(|mode| u32::from_str_radix(&mode, 8).ok()).unwrap_or(0o600) & 0o777;
+    let accounts = [attribute("owner"), attribute("group").filter(|_| mode & 0o070 != 0)];
+    let accounts: BTreeSet<&str> =
+        accounts.iter().flatten().map(String::as_str).filter(|name| !matches!(*name, "root" | "0")).collect();
+    match accounts.is_empty() {
+        true => format!("  mode    = \"{mode:04o}\"\n"),
+        false => format!("  mode     = \"{mode:04o}\"\n  accounts = [{}]\n", quoted_list(accounts.into_iter())),
+    }
+}
+
+/// Returns an attribute that the manifest has as a literal.
+fn literal<'r>(resource: &'r Resource, name: &str) -> Option<&'r Json> {
+    let State::Deferred { attributes, .. } = &resource.state else { return None };
+    if let Kind::Literal(value) = &attributes.get(name)?.kind { Some(value) } else { None }
+}
+
+#[cfg(test)]
+mod tests {
+    use runtime_model::catalog::{Effect, Removed, Source, State};
+
+    use super::*;
+    use crate::parse;
+
+    fn policy(text: &str) -> Policy {
+        parse(text, crate::tests::ONLY_FILE).unwrap()
+    }
+
+    fn resource(id: &str, path: &str) -> Resource {
+        let effect = Effect { domain: PATH.into(), key: path.into(), actions: vec!["write".into()], qualifier: None };
+        Resource {
+            id: id.parse().unwrap(),
+            source: Source { file: "site.hcl".into(), line: 1, column: 1 },
+            claims: Vec::new(),
+            effects: vec![effect],
+            affected_paths: Vec::new(),
+            timeout_ms: None,
+            control: None,
+            health: Vec::new(),
+            forbids_replacement: false,
+            adopts: false,
+            state: State::Skipped,
+            providers: None,
+            removed: Removed::Keep,
+            is_removal: false,
+        }
+    }
+
+    fn bundle() -> BundleDigest {
+        BundleDigest::of(b"bundle")
+    }
+
+    fn refused(policy: &Policy, owner: &str, resources: &[Resource]) -> Vec<Refusal> {
+        let uses = BTreeMap::from([("db".parse().unwrap(), resources.iter().collect())]);
+        policy.refused_secrets(&owner.parse().unwrap(), bundle(), &uses)
+    }
+
+    #[test]
+    fn secrets_are_refused_by_default() {
+        let used = [resource("file.a", "/etc/a"), resource("user.b", "/home/b")];
+        let refusals = refused(&Policy::default(), "site", &used);
+        assert_eq!(refusals.len(), 1);
+        assert_eq!(refusals[0].reason, "no policy row allows the manifest `site` to use the secret `db` in `file.a`");
+        let allowed = policy(refusals[0].row.as_ref().unwrap());
+        assert_eq!(refused(&allowed, "site", &used), []);
+        assert_eq!(refused(&allowed, "other", &used).len(), 1, "another manifest");
+        assert_eq!(refused(&allowed, "site", &[resource("exec.a", "/etc/a")]).len(), 1, "another type");
+        assert_eq!(refused(&allowed, "site", &[resource("file.c", "/srv/www/c")]).len(), 1, "another file");
+        assert_eq!(refused(&allowed, "site", &[resource("file.a", "/etc/a.~0~")]), [], "a backup");
+    }
+
+    #[test]
+    fn secret_row_limits_types_and_bundles() {
+        let policy = policy(&format!(
+            "secret \"db\" {{\n  owners = [\"a\"]\n  modules = [\"file\"]\n}}\n\
+             secret \"db\" {{\n  owners = [\"b\"]\n  modules = [\"user\"]\n  bundles = [\"{}\"]\n}}\n",
+            BundleDigest::of(b"another")
+        ));
+        let [file, user] = [resource("file.a", "/a"), resource("user.a", "/a")];
+        assert_eq!(refused(&policy, "a", std::slice::from_ref(&file)), []);
+        assert_eq!(refused(&policy, "a", std::slice::from_ref(&user)).len(), 1);
+        assert_eq!(refused(&policy, "b", std::slice::from_ref(&user)).len(), 1, "another bundle");
+    }
+
+    #[test]
+    fn parse_rejects_invalid_secret_rows() {
+        let problems = |text: &str| {
+            parse(text, Default::default()).unwrap_err().iter().map(|problem| problem.message.clone()).collect::<Vec<_>>()
+        };
+        assert_eq!(problems("secret {}"), ["a `secret` row needs exactly one name"]);
+        let names = ["`secret` needs `owners`", "`secret` needs `modules`"];
+        assert_eq!(problems("secret \"db\" {}"), names);
+        assert_eq!(problems("secret \"db\" {\n  owners = []\n  modules = []\n}"), names);
+        assert_eq!(problems("secret \"../x\" {\n  owners = [\"a\"]\n  modules = [\"file\"]\n}").len(), 1);
+        assert_eq!(problems("secret \"x\" {\n  owners = [\"a\"]\n  modules = [\"*\"]\n}").len(), 2, "no pattern, and none named");
+        let with = |line: &str| problems(&format!("secret \"x\" {{\n  owners = [\"a\"]\n  modules = [\"f\"]\n  {line}\n}}"));
+        assert_eq!(with("types = []").len(), 1);
+        assert_eq!(with("mode = \"1777\""), ["`mode` must be an octal number up to 0777, such as \"0600\""]);
+    }
+
+    #[test]
+    fn unused_secret_rows_are_listed() {
+        let policy = policy("secret \"db\" {\n  owners = [\"a\"]\n  modules = [\"file\"]\n}\n");
+        let unused = |owner: &str, read: &[SecretName]| policy.unused_secrets(&owner.parse().unwrap(), read).len();
+        assert_eq!((unused("a", &[]), unused("a", &["db".parse().unwrap()]), unused("b", Default::default())), (1, 0, 0));
+    }
+}

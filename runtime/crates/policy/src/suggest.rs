@@ -1,0 +1,95 @@
+//! Writes a whole policy for one bundle.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use host_access::text::escape;
+use runtime_model::catalog::{Catalog, Resource};
+use runtime_model::digest::ComponentDigest;
+use runtime_model::ids::{ResourceId, TypeName};
+use runtime_model::node_query::node_queries;
+
+use super::queries::row_of_queries;
+use super::row::{command_line, is_code, row_that_would_allow};
+use super::secrets::secret_row;
+use super::{FileAttributes, RequiredAccess, SecretUses};
+
+/// Maximum number of resources that a comment lists.
+const MAX_NAMED: usize = 3;
+
+/// Component with the access that its resources need.
+pub struct ModuleNeeds<'c> {
+    pub digest: ComponentDigest,
+    pub required: BTreeSet<RequiredAccess>,
+    /// Resources that use it.
+    pub resources: Vec<&'c ResourceId>,
+}
+
+/// Returns a policy that allows what the bundle of `catalog` needs, and little else. Each row has a
+/// comment with the resources that need it. `unknown` are resources that depend on results of others.
+pub fn suggest(
+    builtins: runtime_model::builtins::Builtins,
+    catalog: &Catalog,
+    modules: &BTreeMap<TypeName, ModuleNeeds<'_>>,
+    secrets: &SecretUses<'_>,
+    compiled: &FileAttributes,
+    unknown: &[ResourceId],
+) -> String {
+    let mut rows = vec![format!("# Allows what the manifest `{}` needs, and little else.", catalog.owner)];
+    if !unknown.is_empty() {
+        rows[0] += &format!(
+            "\n# The needs of {} depend on results of other resources. If the policy refuses one, the run prints the missing row.",
+            named(unknown.iter())
+        );
+    }
+    for (name, ModuleNeeds { digest, required, resources }) in modules {
+        let row = match builtins.with_digest(digest) {
+            Some(_) if required.is_empty() => continue,
+            Some(_) => row_that_would_allow(name, None, required),
+            None => row_that_would_allow(name, Some(*digest), required),
+        };
+        let is_sensitive =
+            |access: &RequiredAccess| matches!(access, RequiredAccess::Program { line, .. } if line.iter().any(Option::is_none));
+        let notes = [
+            (
+                required.iter().any(is_sensitive),
+                "`*` stands for a sensitive argument, and allows any text there. A shell would run it.",
+            ),
+            (required.iter().any(is_code), "With `code`, the manifest can make root run any command."),
+        ];
+        let note: String = notes.iter().filter(|(applies, _)| *applies).map(|(_, note)| format!("\n# {note}")).collect();
+        rows.push(format!("{}{note}\n{row}", comment(resources.iter().copied())));
+    }
+    for (name, resources) in secrets {
+        rows.push(format!(
+            "{}\n{}",
+            comment(resources.iter().map(|resource| &resource.id)),
+            secret_row(&catalog.owner, name, resources, compiled)
+        ));
+    }
+    rows.extend(health(&catalog.resources));
+    let queries = node_queries(catalog);
+    let asking: BTreeSet<&ResourceId> = queries.values().flatten().copied().collect();
+    rows.extend(row_of_queries(&queries).map(|row| format!("{}\n{row}", comment(asking.into_iter()))));
+    rows.join("\n\n") + "\n"
+}
+
+fn health(resources: &[Resource]) -> Option<String> {
+    let checked: Vec<_> =
+        resources.iter().flat_map(|resource| resource.health.iter().map(|health| (&resource.id, health))).collect();
+    let words = |command: &[String]| command_line(&command.iter().cloned().map(Some).collect::<Vec<_>>());
+    let lines: BTreeSet<String> = checked.iter().map(|(_, health)| words(&health.command)).collect();
+    let list: String = lines.iter().map(|line| format!("    {line},\n")).collect();
+    (!lines.is_empty())
+        .then(|| format!("{}\nhealth {{\n  run = [\n{list}  ]\n}}", comment(checked.into_iter().map(|(id, _)| id))))
+}
+
+fn comment<'c>(resources: impl Iterator<Item = &'c ResourceId>) -> String {
+    format!("# For {}.", named(resources))
+}
+
+fn named<'c>(resources: impl Iterator<Item = &'c ResourceId>) -> String {
+    let names: Vec<String> = resources.map(|id| escape(&id.to_string())).collect();
+    let more = names.len().saturating_sub(MAX_NAMED);
+    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    format!("{}{more}", names[..names.len().min(MAX_NAMED)].join(", "))
+}

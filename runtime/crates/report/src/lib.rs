@@ -1,0 +1,24 @@
+//! Formats the report of a run, as text or as JSON.
+//!
+//! The functions convert a [`Report`](runtime_model::report::Report) or a part of it, and have no
+//! side effects. The caller selects colours and details with a [`View`].
+//!
+//! Text from a module, a manifest or the node is escaped when it enters the program. As a second
+//! defence, it passes through [`host_access::terminal`] here, which leaves escaped text unchanged.
+
+pub use amounts::{duration, size};
+pub use cause::{Cause, cause};
+pub use json::{conclusion, resource_record};
+pub use palette::Palette;
+pub use text::{View, body, counts, render, summary};
+pub use values::value;
+
+mod amounts;
+mod cause;
+mod json;
+mod palette;
+mod resource;
+mod text;
+mod values;
+
+pub mod samples;

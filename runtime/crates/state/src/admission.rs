@@ -1,0 +1,266 @@
+use std::collections::BTreeSet;
+
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::catalog::Claim;
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_model::key::Key;
+use rusqlite::{Connection, OptionalExtension, Row, params};
+
+use super::claims::{ClaimIndex, Conflicts, Held};
+use super::error::StoreError;
+use super::recorded::DroppedPart;
+use super::rows::{kept_or_null, parsed};
+use super::runs::Receipt;
+use super::store::{Store, View};
+use crate::journal::entry::Event;
+
+/// Claims and receipt of an accepted bundle, recorded before anything changes.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Admission {
+    /// Run of the admission, which must already be recorded.
+    pub run: RunId,
+    /// Receipt of the bundle. Its owner takes the claims.
+    pub receipt: Receipt,
+    /// Claims of the bundle's resources.
+    pub resources: Vec<Claimed>,
+    /// Skipped resources, which take no new claims and keep the ones they have.
+    pub kept: Vec<ResourceId>,
+    pub old: OldObjects,
+}
+
+/// Objects that their resources no longer name. Each gets an address of its own, under which it is deleted.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct OldObjects {
+    /// Resources that name another object now, each with the address for the old one.
+    pub moved: Vec<(ResourceId, ResourceId)>,
+    pub parts: Vec<DroppedPart>,
+}
+
+/// Claims of one resource.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Claimed {
+    pub resource: ResourceId,
+    /// Claims from the bundle and from the inspection of the node.
+    pub claims: Vec<Claim>,
+    /// Declared attributes, as a JSON object. `None` while they wait for another resource.
+    pub declared: Option<CanonicalJson>,
+}
+
+impl Claimed {
+    fn held_by<'a>(&'a self, owner: &'a OwnerName) -> impl Iterator<Item = Held> + 'a {
+        self.claims.iter().map(|claim| Held {
+            claim: claim.clone(),
+            owner: owner.clone(),
+            resource: self.resource.clone(),
+            declared: self.declared.clone(),
+        })
+    }
+}
+
+impl View {
+    /// Returns the conflicts that would prevent an admission. Takes no claims.
+    ///
+    /// `resources` may conflict with each other, and with resources of other owners if they cannot
+    /// share an object. They may also conflict with claims that stay in place: those of `kept`
+    /// resources and of resources with an interrupted change.
+    ///
+    /// # Errors
+    /// If the database cannot be read.
+    pub fn conflicts(&self, owner: &OwnerName, resources: &[Claimed], kept: &[ResourceId]) -> Result<Conflicts, StoreError> {
+        conflicts(&self.connection, owner, resources, kept).map_err(self.failed("read claims"))
+    }
+}
+
+impl Store {
+    /// Accepts a bundle: records its receipt and takes its claims, in one transaction. Releases
+    /// the claims that this version no longer has. Skipped resources and resources with an
+    /// interrupted change keep theirs.
+    ///
+    /// # Errors
+    /// - [`StoreError::Conflicts`] if claims conflict. Nothing is then changed.
+    /// - If the run is not recorded, or has ended.
+    /// - If the database cannot be written.
+    pub fn admit(&mut self, admission: &Admission) -> Result<(), StoreError> {
+        let Admission { run, receipt, resources, kept, old } = admission;
+        let mut batch = self.batch()?;
+        // The claims of an old object must have its address before they are replaced.
+        batch.move_resources(&receipt.owner, &old.moved)?;
+        batch.separate_parts(run, &receipt.owner, &old.parts)?;
+        let failed = batch.failed("record claims");
+        let found = conflicts(batch.connection(), &receipt.owner, resources, kept).map_err(&failed)?;
+        if !found.is_empty() {
+            return Err(StoreError::Conflicts(found));
+        }
+        let number = insert_receipt(batch.connection(), receipt, &failed)?;
+        let bound = batch
+            .connection()
+            .execute("UPDATE runs SET receipt = ?1 WHERE run = ?2 AND ending IS NULL", params![number, run.as_str()])
+            .map_err(&failed)?;
+        if bound != 1 {
+            return Err(StoreError::NotOnRecord { what: format!("run `{run}`") });
+        }
+        replace_claims(batch.connection(), &receipt.owner, resources, kept).map_err(&failed)?;
+        batch.log(run, None, Event::Admitted, None)?;
+        batch.commit()?;
+        drop(failed);
+        self.running.name(run)
+    }
+
+    /// Adds claims to a resource of an admitted bundle. If any of them conflicts with a claim of
+    /// another resource, adds none and returns the conflicts.
+    ///
+    /// # Errors
+    /// If the database cannot be written.
+    pub(crate) fn add_claims(
+        &mut self,
+        owner: &OwnerName,
+        resource: &ResourceId,
+        claims: Vec<Claim>,
+    ) -> Result<Conflicts, StoreError> {
+        let batch = self.batch()?;
+        let failed = batch.failed("record claims");
+        let connection = batch.connection();
+        let declared = connection
+            .query_row(
+                "SELECT attributes FROM declared WHERE owner = ?1 AND resource = ?2",
+                [owner.as_str(), &resource.to_string()],
+                |row| kept_or_null(row, "attributes"),
+            )
+            .optional()
+            .map_err(&failed)?;
+        let added = [Claimed { resource: resource.clone(), claims, declared: declared.flatten() }];
+        let own = holders(connection, owner).map_err(&failed)?;
+        let found = conflicts_with(connection, owner, &added, &own).map_err(&failed)?;
+        if found.is_empty() {
+            insert_claims(connection, owner, &added).map_err(&failed)?;
+            batch.commit()?;
+        }
+        Ok(found)
+    }
+}
+
+/// Query for claims with the declared attributes of their resources.
+const HELD: &str = "SELECT * FROM claims LEFT JOIN declared USING (owner, resource)";
+
+fn conflicts(
+    connection: &Connection,
+    owner: &OwnerName,
+    resources: &[Claimed],
+    kept: &[ResourceId],
+) -> rusqlite::Result<Conflicts> {
+    conflicts_with(connection, owner, resources, &keepers(connection, owner, kept)?)
+}
+
+/// Returns the conflicts of `resources` with each other, with claims of other owners, and with
+/// claims of the resources `kept` of `owner`.
+fn conflicts_with(
+    connection: &Connection,
+    owner: &OwnerName,
+    resources: &[Claimed],
+    kept: &BTreeSet<ResourceId>,
+) -> rusqlite::Result<Conflicts> {
+    let mut index = ClaimIndex::default();
+    let mut of_others = connection.prepare(&format!("{HELD} WHERE owner <> ?1"))?;
+    for held in of_others.query_map([owner.as_str()], held)? {
+        index.insert(held?);
+    }
+    let mut of_resource = connection.prepare(&format!("{HELD} WHERE owner = ?1 AND resource = ?2"))?;
+    for resource in kept {
+        for held in of_resource.query_map([owner.as_str(), &resource.to_string()], held)? {
+            index.insert(held?);
+        }
+    }
+    let mut found = Conflicts::default();
+    for wanted in resources.iter().flat_map(|claimed| claimed.held_by(owner)) {
+        index.check(&wanted, &mut found);
+        if found.more {
+            break;
+        }
+        index.insert(wanted);
+    }
+    Ok(found)
+}
+
+/// Returns the resources of `owner` that keep their claims: those that are skipped, and those with
+/// an interrupted change. After an interruption, the state of the object is unknown.
+fn keepers(connection: &Connection, owner: &OwnerName, skipped: &[ResourceId]) -> rusqlite::Result<BTreeSet<ResourceId>> {
+    let mut statement = connection.prepare("SELECT resource FROM intents WHERE owner = ?1 AND status = 'intended'")?;
+    let open = statement.query_map([owner.as_str()], |row| parsed(row, "resource"))?;
+    skipped.iter().cloned().map(Ok).chain(open).collect()
+}
+
+/// Returns the resources of `owner` that hold a claim.
+fn holders(connection: &Connection, owner: &OwnerName) -> rusqlite::Result<BTreeSet<ResourceId>> {
+    let mut statement = connection.prepare("SELECT DISTINCT resource FROM claims WHERE owner = ?1")?;
+    statement.query_map([owner.as_str()], |row| parsed(row, "resource"))?.collect()
+}
+
+fn insert_receipt(
+    connection: &Connection,
+    receipt: &Receipt,
+    failed: &impl Fn(rusqlite::Error) -> StoreError,
+) -> Result<i64, StoreError> {
+    let Receipt { owner, bundle, serial, components, policy, at } = receipt;
+    let serial = i64::try_from(*serial).map_err(|_| StoreError::TooLarge { what: "serial", value: *serial })?;
+    let components =
+        serde_json::to_string(components).map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
+    connection
+        .execute(
+            "INSERT INTO receipts (owner, bundle, serial, components, policy, at) VALUES (?1, ?2, ?3, ?4, ?5, ?6)",
+            params![owner.as_str(), bundle.bytes(), serial, components, policy, at],
+        )
+        .map_err(failed)?;
+    Ok(connection.last_insert_rowid())
+}
+
+fn replace_claims(
+    connection: &Connection,
+    owner: &OwnerName,
+    resources: &[Claimed],
+    kept: &[ResourceId],
+) -> rusqlite::Result<()> {
+    let kept = keepers(connection, owner, kept)?;
+    let before = holders(connection, owner)?;
+    let mut delete = connection.prepare("DELETE FROM claims WHERE owner = ?1 AND resource = ?2")?;
+    for resource in before.iter().filter(|resource| !kept.contains(resource)) {
+        delete.execute(params![owner.as_str(), resource.to_string()])?;
+    }
+    insert_claims(connection, owner, resources)
+}
+
+fn insert_claims(connection: &Connection, owner: &OwnerName, resources: &[Claimed]) -> rusqlite::Result<()> {
+    let mut insert = connection.prepare(
+        "INSERT INTO claims (domain, key, qualifier, owner, resource) VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT DO NOTHING",
+    )?;
+    let mut declare = connection.prepare(
+        "INSERT INTO declared (owner, resource, attributes) VALUES (?1, ?2, ?3) \
+         ON CONFLICT DO UPDATE SET attributes = excluded.attributes WHERE attributes <> excluded.attributes",
+    )?;
+    let mut forget = connection.prepare("DELETE FROM declared WHERE owner = ?1 AND resource = ?2")?;
+    for Claimed { resource, claims, declared } in resources {
+        let resource = resource.to_string();
+        for Claim { domain, key, qualifier } in claims {
+            insert.execute(params![domain, key.0, qualifier, owner.as_str(), resource])?;
+        }
+        match declared {
+            Some(attributes) => declare.execute([owner.as_str(), &resource, attributes.text()])?,
+            None => forget.execute([owner.as_str(), &resource])?,
+        };
+    }
+    forget_unheld(connection, owner)
+}
+
+/// Deletes the declared attributes of the resources of `owner` that no longer hold a claim.
+pub(super) fn forget_unheld(connection: &Connection, owner: &OwnerName) -> rusqlite::Result<()> {
+    let sql = "DELETE FROM declared WHERE owner = ?1 AND resource NOT IN (SELECT resource FROM claims WHERE owner = ?1)";
+    connection.execute(sql, [owner.as_str()]).map(drop)
+}
+
+fn held(row: &Row<'_>) -> rusqlite::Result<Held> {
+    Ok(Held {
+        claim: Claim { domain: row.get("domain")?, key: Key(row.get("key")?), qualifier: row.get("qualifier")? },
+        owner: parsed(row, "owner")?,
+        resource: parsed(row, "resource")?,
+        declared: kept_or_null(row, "attributes")?,
+    })
+}

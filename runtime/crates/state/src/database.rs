@@ -1,0 +1,197 @@
+//! Opens the database file.
+//!
+//! The database uses a write-ahead log with `synchronous=FULL`. Each commit appends to the log and
+//! waits for the disk once, where a rollback journal needs three or four waits.
+//! `locking_mode=EXCLUSIVE` is possible because the lock of the run already excludes others.
+//! SQLite then keeps the index of the log in memory, and creates no shared-memory file next to the
+//! database.
+
+use std::ffi::OsString;
+use std::fmt::Write as _;
+use std::fs::File;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use private_directory::{own_file, sync};
+use rusqlite::config::DbConfig;
+use rusqlite::{Connection, OpenFlags};
+use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
+
+use super::error::{StoreError, database, failed};
+use super::schema::{Content, RootIdentity, check_pages, create, identify, verify};
+
+pub(super) const FILE_NAME: &str = "state.db";
+
+/// Size of the buffer for rewriting the log, in bytes.
+const CHUNK: usize = 256 << 10;
+
+/// Returns the path of the write-ahead log, as SQLite names it.
+pub(super) fn log_of(path: &Path) -> PathBuf {
+    let mut name = OsString::from(path);
+    name.push("-wal");
+    name.into()
+}
+
+/// Opens the database for a run that holds the exclusive lock. Creates the database if it does not
+/// exist.
+pub(super) fn open_exclusive(directory: &Path, path: &Path, root: &RootIdentity) -> Result<Connection, StoreError> {
+    create_file(directory, path)?;
+    let failed = database(path.into(), "open the state");
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX | OpenFlags::SQLITE_OPEN_NOFOLLOW;
+    let mut connection = Connection::open_with_flags(path, flags).map_err(&failed)?;
+    harden(&connection).map_err(&failed)?;
+    take_alone(&connection).map_err(&failed)?;
+    let content = identify(&connection, directory, path)?;
+    // Write only from here on, so that a rejected database stays unchanged.
+    write_again(&log_of(path))?;
+    set_durable(&connection).map_err(&failed)?;
+    if let Content::New = content {
+        create(&mut connection, root).map_err(database(path.into(), "create the tables"))?;
+    }
+    check_pages(&connection, path)?;
+    verify(&connection, directory, path, root)?;
+    // Makes the name of the log durable. SQLite does this too, but ignores errors.
+    sync(directory)?;
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false).map_err(&failed)?;
+    Ok(connection)
+}
+
+/// Creates an empty file, which is an empty database to SQLite, and checks that the files are safe
+/// to use. The new file is private from the start, and SQLite gives the log the same permissions.
+fn create_file(directory: &Path, path: &Path) -> Result<(), StoreError> {
+    let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    match rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR) {
+        Ok(_) => sync(directory)?,
+        Err(Errno::EXIST) => {}
+        Err(error) => return Err(failed("create the state database", path, error)),
+    }
+    own_file(directory, path)?;
+    own_file(directory, &log_of(path))?;
+    Ok(())
+}
+
+/// Writes the log of a lost run again, without changing it.
+///
+/// After a failed wait for the disk, Linux still returns the unwritten data from its cache, and
+/// reports success the next time. A power failure would then lose all commits after the gap. Data
+/// that is written again is also waited for again.
+fn write_again(log: &Path) -> Result<(), StoreError> {
+    let failed = |error: std::io::Error| failed("sync the log", log, error);
+    let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let file = match rustix::fs::open(log, flags, Mode::empty()) {
+        Ok(file) => File::from(file),
+        Err(Errno::NOENT) => return Ok(()),
+        Err(errno) => return Err(failed(errno.into())),
+    };
+    let mut bytes = vec![0; CHUNK];
+    let mut offset = 0;
+    loop {
+        let count = file.read_at(&mut bytes, offset).map_err(failed)?;
+        if count == 0 {
+            break;
+        }
+        file.write_all_at(&bytes[..count], offset).map_err(failed)?;
+        offset += count as u64;
+    }
+    if offset == 0 { Ok(()) } else { file.sync_data().map_err(failed) }
+}
+
+fn harden(connection: &Connection) -> rusqlite::Result<()> {
+    // Closing must not write a checkpoint until the database is known to be ours.
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, false)?;
+    connection.busy_timeout(Duration::ZERO)?;
+    connection.pragma_update(None, "temp_store", "MEMORY")?;
+    connection.pragma_update(None, "cell_size_check", true)
+}
+
+fn take_alone(connection: &Connection) -> rusqlite::Result<()> {
+    connection.pragma_update_and_check(None, "locking_mode", "EXCLUSIVE", |_| Ok(()))
+}
+
+fn set_durable(connection: &Connection) -> rusqlite::Result<()> {
+    connection.pragma_update_and_check(None, "journal_mode", "WAL", |_| Ok(()))?;
+    connection.pragma_update(None, "synchronous", "FULL")?;
+    connection.pragma_update(None, "foreign_keys", true)
+}
+
+/// Opens the database for a run that holds the shared lock. Returns `None` if nothing was ever
+/// committed.
+pub(super) fn open_to_read(
+    directory: &Path,
+    path: &Path,
+    root: &RootIdentity,
+    scratch: &Path,
+) -> Result<Option<Connection>, StoreError> {
+    let size = |stat: Option<rustix::fs::Stat>| stat.map_or(0, |stat| stat.st_size);
+    let (main, log) = (size(own_file(directory, path)?), size(own_file(directory, &log_of(path))?));
+    let connection = match (main, log) {
+        (0, 0) => return Ok(None),
+        (_, 0) => open_immutable(path).map_err(database(path.into(), "open the state"))?,
+        _ => open_copy(directory, path, root, scratch)?,
+    };
+    match identify(&connection, directory, path)? {
+        Content::New => Ok(None),
+        Content::Ours => verify(&connection, directory, path, root).map(|()| Some(connection)),
+    }
+}
+
+/// Rejects a directory that has a database but no lock file.
+pub(super) fn refuse_unlocked(directory: &Path) -> Result<(), StoreError> {
+    match own_file(directory, &directory.join(FILE_NAME))? {
+        Some(stat) if stat.st_size > 0 => Err(StoreError::LockFileMissing { directory: directory.into() }),
+        _ => Ok(()),
+    }
+}
+
+/// Opens the database with `immutable`: SQLite then takes no lock, looks for no log, and touches
+/// no file next to the database.
+fn open_immutable(path: &Path) -> rusqlite::Result<Connection> {
+    let mut uri = String::from("file:");
+    for &byte in path.as_os_str().as_bytes() {
+        match byte {
+            b'/' | b'-' | b'_' | b'.' | b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' => uri.push(char::from(byte)),
+            _ => write!(uri, "%{byte:02x}").expect("writing to a string cannot fail"),
+        }
+    }
+    uri.push_str("?immutable=1");
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX | OpenFlags::SQLITE_OPEN_URI;
+    let connection = Connection::open_with_flags(uri, flags)?;
+    harden(&connection)?;
+    Ok(connection)
+}
+
+/// Reads the database of a lost run from a private copy, which SQLite may repair. The copy is
+/// unlinked as soon as it is open.
+fn open_copy(directory: &Path, path: &Path, root: &RootIdentity, scratch: &Path) -> Result<Connection, StoreError> {
+    refuse_scratch_inside(directory, root, scratch)?;
+    let failed_here = |error: std::io::Error| failed("copy the state to", scratch, error);
+    let private = tempfile::Builder::new().prefix("runtime-state-").tempdir_in(scratch).map_err(failed_here)?;
+    let copy = private.path().join(FILE_NAME);
+    std::fs::copy(path, &copy).map_err(failed_here)?;
+    std::fs::copy(log_of(path), log_of(&copy)).map_err(failed_here)?;
+    let failed = database(path.into(), "read a copy of the state");
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let connection = Connection::open_with_flags(&copy, flags).map_err(&failed)?;
+    harden(&connection).map_err(&failed)?;
+    take_alone(&connection).map_err(&failed)?;
+    // The first query opens the log. Both files can then be unlinked.
+    connection.query_row("SELECT count(*) FROM sqlite_schema", [], |_| Ok(())).map_err(&failed)?;
+    connection.pragma_update(None, "query_only", true).map_err(&failed)?;
+    private.close().map_err(failed_here)?;
+    Ok(connection)
+}
+
+fn refuse_scratch_inside(directory: &Path, root: &RootIdentity, scratch: &Path) -> Result<(), StoreError> {
+    let real = scratch.canonicalize().map_err(|error| failed("use the temporary directory", scratch, error))?;
+    let whole_node = root.path() == Path::new("/");
+    let within = [Some(directory), (!whole_node).then(|| root.path())].into_iter().flatten().find(|path| real.starts_with(path));
+    match within {
+        Some(within) => Err(StoreError::ScratchInside { scratch: scratch.into(), within: within.into() }),
+        None => Ok(()),
+    }
+}

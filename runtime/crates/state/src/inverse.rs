@@ -1,0 +1,105 @@
+//! Statements that give records and claims their state from before a run. Triggers write them, in the transaction of each change.
+
+use std::collections::BTreeSet;
+
+use runtime_model::ids::RunId;
+
+use super::error::StoreError;
+use super::store::Store;
+
+/// Tables with rows of resources: name, primary key, and the other columns.
+const TABLES: [(&str, &[&str], &[&str]); 3] = [
+    ("claims", &["domain", "key", "qualifier", "owner", "resource"], &[]),
+    ("declared", &["owner", "resource"], &["attributes"]),
+    (
+        "recorded",
+        &["owner", "resource"],
+        &["component", "schema_version", "inputs", "outputs", "observed", "secrets", "removal", "converged", "run"],
+    ),
+];
+
+fn triggers(run: &RunId) -> String {
+    let of_table = |(table, key, others): (&str, &[&str], &[&str])| {
+        let columns = [key, others].concat();
+        let values: Vec<String> = columns.iter().map(|column| format!("quote(OLD.{column})")).collect();
+        let put = format!(
+            "'INSERT OR REPLACE INTO {table} ({}) VALUES (' || {} || ')'",
+            columns.join(", "),
+            values.join(" || ', ' || ")
+        );
+        let matches: Vec<String> = key.iter().map(|column| format!("'{column} = ' || quote(NEW.{column})")).collect();
+        let delete = format!("'DELETE FROM {table} WHERE ' || {}", matches.join(" || ' AND ' || "));
+        let note = |row: &str, statement: &str| {
+            format!("INSERT INTO inverse (run, resource, statement) VALUES ('{run}', {row}.resource, {statement});")
+        };
+        let (put, delete) = (note("OLD", &put), note("NEW", &delete));
+        let bodies = [("INSERT", delete.clone()), ("UPDATE", put.clone() + &delete), ("DELETE", put)];
+        let trigger = |(event, body)| {
+            format!(
+                "DROP TRIGGER IF EXISTS temp.{table}_{event}; CREATE TEMP TRIGGER {table}_{event} AFTER {event} ON main.{table} BEGIN {body} END;"
+            )
+        };
+        bodies.map(trigger).concat()
+    };
+    // A row that `INSERT OR REPLACE` removes fires no trigger otherwise.
+    format!("PRAGMA recursive_triggers = ON; {}", TABLES.map(of_table).concat())
+}
+
+impl Store {
+    /// Notes from now on how to take back each change of records and claims, as part of `run`.
+    ///
+    /// # Errors
+    /// If the database cannot be used.
+    pub fn record_inverse(&mut self, run: &RunId) -> Result<(), StoreError> {
+        self.view().connection.execute_batch(&triggers(run)).map_err(self.view().failed("record the earlier records"))
+    }
+
+    /// Gives each resource the records and claims that it had before `run`, except those in `kept`.
+    ///
+    /// # Errors
+    /// If the database cannot be written.
+    pub fn apply_inverse(&mut self, run: &RunId, kept: &BTreeSet<String>) -> Result<(), StoreError> {
+        let failed = super::error::database(self.view().path.clone(), "restore the earlier records");
+        let batch = self.batch()?;
+        // A later run without changes may have renamed a resource. Its rows first get the address that the statements name.
+        let renamed = "SELECT owner, resource, former.value FROM recorded, json_each(removal, '$.former_addresses') AS former \
+                       WHERE former.value IN (SELECT resource FROM inverse WHERE run = ?1) \
+                       AND resource NOT IN (SELECT resource FROM inverse WHERE run = ?1) \
+                       AND (owner, former.value) NOT IN (SELECT owner, resource FROM recorded)";
+        let restore_addresses = || {
+            let mut query = batch.connection().prepare(renamed)?;
+            let rows = query.query_map([run.as_str()], |row| Ok([row.get(0)?, row.get(1)?, row.get(2)?]))?;
+            for values in rows.collect::<rusqlite::Result<Vec<[String; 3]>>>()? {
+                for (table, ..) in TABLES {
+                    batch.connection().execute(
+                        &format!("UPDATE OR IGNORE {table} SET resource = ?3 WHERE owner = ?1 AND resource = ?2"),
+                        values.clone(),
+                    )?;
+                }
+            }
+            Ok(())
+        };
+        restore_addresses().map_err(&failed)?;
+        let read = || {
+            let mut query =
+                batch.connection().prepare("SELECT resource, statement FROM inverse WHERE run = ?1 ORDER BY sequence DESC")?;
+            query
+                .query_map([run.as_str()], |row| Ok((row.get(0)?, row.get(1)?)))?
+                .collect::<rusqlite::Result<Vec<(String, String)>>>()
+        };
+        for (_, statement) in read().map_err(&failed)?.iter().filter(|(resource, _)| !kept.contains(resource)) {
+            batch.connection().execute(statement, []).map_err(&failed)?;
+        }
+        batch.commit()
+    }
+
+    /// Deletes the statements of all runs except those in `kept`.
+    ///
+    /// # Errors
+    /// If the database cannot be written.
+    pub fn keep_inverse_of(&mut self, kept: &BTreeSet<RunId>) -> Result<(), StoreError> {
+        let sql = "DELETE FROM inverse WHERE run NOT IN (SELECT value FROM json_each(?1))";
+        let deleted = self.view().connection.execute(sql, [serde_json::json!(kept).to_string()]);
+        deleted.map(drop).map_err(self.view().failed("forget the earlier records"))
+    }
+}

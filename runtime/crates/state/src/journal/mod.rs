@@ -1,0 +1,31 @@
+//! The journal: writes an intent to disk before each change, and a settlement after it.
+//!
+//! `status` defines the legal order of events as one transition function. [`Journal`] is the actor
+//! that writes them, many in one commit. The journal does not open the database (see
+//! `node::state`), choose changes, or order anything by a clock.
+
+pub mod entry;
+pub mod obligation;
+pub mod staging;
+pub mod status;
+mod token;
+mod writer;
+
+mod actor;
+
+#[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "tests create files and processes")]
+mod crash_tests;
+#[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "tests create files and processes")]
+mod tests;
+
+pub use actor::{Journal, JournalError, JournalHandle};
+pub use entry::{
+    Action, Entry, Event, IntendedState, Intention, Moment, Observer, OpenObligation, Operation, Recorded, Removal, Settlement,
+};
+pub use obligation::{Closing, ObligationEvent, ObligationStatus, next_obligation};
+pub use staging::{StagingName, StagingNameError, random_name, random_run_id};
+pub use status::{Ending, IllegalOrder, IntentEvent, IntentId, Resolution, Status, next};
+pub use token::{IntentToken, IntentWitness};
+pub use writer::RIDE;

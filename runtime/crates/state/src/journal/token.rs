@@ -1,0 +1,68 @@
+//! Proof that an intent is on disk.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use runtime_model::ids::ResourceId;
+
+use super::staging::StagingName;
+use super::status::IntentId;
+
+/// Proves that an intent is on disk and not yet settled. Only the journal creates one, after its
+/// commit. Settling consumes it, so a run cannot settle an intent twice.
+///
+/// Dropping it without settling forbids further changes. The intent stays open on disk.
+#[must_use = "an intent that is not settled stays open and blocks its resource"]
+#[derive(Debug)]
+pub struct IntentToken {
+    intent: IntentId,
+    resource: ResourceId,
+    staging_name: StagingName,
+    open: Arc<AtomicBool>,
+}
+
+impl IntentToken {
+    pub(super) fn new(intent: IntentId, resource: ResourceId, staging_name: StagingName) -> Self {
+        Self { intent, resource, staging_name, open: Arc::new(AtomicBool::new(true)) }
+    }
+
+    pub fn intent(&self) -> IntentId {
+        self.intent
+    }
+
+    pub fn resource(&self) -> &ResourceId {
+        &self.resource
+    }
+
+    /// Name under which the change stages its object.
+    pub fn staging_name(&self) -> &StagingName {
+        &self.staging_name
+    }
+
+    /// Returns true while changes may be made, which is as long as this value exists.
+    pub fn is_open(&self) -> bool {
+        self.open.load(Ordering::Acquire)
+    }
+
+    /// Returns a witness for the code that makes the change.
+    pub fn witness(&self) -> IntentWitness {
+        IntentWitness(Arc::clone(&self.open))
+    }
+}
+
+impl Drop for IntentToken {
+    fn drop(&mut self) {
+        self.open.store(false, Ordering::Release);
+    }
+}
+
+/// Shows if the [`IntentToken`] of a change still exists.
+#[derive(Debug, Clone)]
+pub struct IntentWitness(Arc<AtomicBool>);
+
+impl IntentWitness {
+    /// Returns true while changes may be made under the intent.
+    pub fn is_open(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+}

@@ -1,0 +1,198 @@
+//! Queries about claims, and their manual release, with one journal entry for each released claim.
+//!
+//! A release does not touch the object: it stays on the node as it is, without an owner.
+
+use runtime_model::catalog::{Claim, Object};
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_model::key::Key;
+use rusqlite::{Row, params};
+use serde::{Deserialize, Serialize};
+
+use super::batch::Batch;
+use super::error::StoreError;
+use super::intents::OpenIntent;
+use super::rows::{canonical, parsed};
+use super::runs;
+use super::runs::{RunEnding, RunKind, RunStart};
+use super::store::{Store, View};
+use crate::journal::entry::{Event, OpenObligation};
+use crate::journal::obligation::{Closing, ObligationStatus};
+use crate::journal::status::Resolution;
+
+/// A claim and its owner.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Holding {
+    pub owner: OwnerName,
+    pub held: HeldClaim,
+}
+
+/// A claim and the resource that holds it. The journal entry of a release stores this as JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HeldClaim {
+    pub resource: ResourceId,
+    pub claim: Claim,
+}
+
+/// Request to release claims.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Release {
+    /// New id for the run of the release.
+    pub run: RunId,
+    /// Owner of the claims.
+    pub owner: OwnerName,
+    /// Object to release; `None` releases all objects of the owner.
+    pub object: Option<Object>,
+    /// Resources whose objects should have gone. If one of them holds `object`, all other holders keep it.
+    pub undeleted: Vec<ResourceId>,
+    /// Unix time in milliseconds, for display only.
+    pub at: i64,
+}
+
+/// Result of a release.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Released {
+    /// Released claims, by resource.
+    pub claims: Vec<HeldClaim>,
+    /// Resources whose recorded state was deleted.
+    pub forgotten: Vec<ResourceId>,
+    /// Owed refreshes that were dropped.
+    pub lapsed: Vec<OpenObligation>,
+}
+
+impl Released {
+    /// Returns true if there was nothing to release.
+    pub fn is_empty(&self) -> bool {
+        self.claims.is_empty() && self.forgotten.is_empty() && self.lapsed.is_empty()
+    }
+}
+
+impl View {
+    /// Returns the claims of `owner` on `object`, sorted by owner and resource. `None` means all
+    /// owners or all objects.
+    ///
+    /// # Errors
+    /// If the database cannot be read.
+    pub fn holdings(&self, owner: Option<&OwnerName>, object: Option<&Object>) -> Result<Vec<Holding>, StoreError> {
+        let failed = self.failed("read claims");
+        let sql = "SELECT owner, resource, domain, key, qualifier FROM claims \
+                   WHERE (?1 IS NULL OR owner = ?1) AND (?2 IS NULL OR (domain = ?2 AND key = ?3)) \
+                   ORDER BY owner, resource, domain, key, qualifier";
+        let mut statement = self.connection.prepare(sql).map_err(&failed)?;
+        let (domain, key) = (object.map(|object| &object.domain), object.map(|object| &object.key.0));
+        let rows = statement.query_map(params![owner.map(OwnerName::as_str), domain, key], holding).map_err(&failed)?;
+        rows.collect::<rusqlite::Result<_>>().map_err(&failed)
+    }
+
+    /// Returns true if `owner` has released `object` manually, in a run that is still recorded.
+    ///
+    /// # Errors
+    /// If the database cannot be read.
+    pub fn has_released(&self, owner: &OwnerName, object: &Object) -> Result<bool, StoreError> {
+        let failed = self.failed("read the journal");
+        let sql = "SELECT detail FROM events JOIN runs USING (run) WHERE runs.owner = ?1 AND event = ?2 AND detail IS NOT NULL";
+        let mut statement = self.connection.prepare(sql).map_err(&failed)?;
+        let details = statement.query_map(params![owner.as_str(), Event::Released.as_str()], |row| row.get::<_, String>(0));
+        for detail in details.map_err(&failed)? {
+            let held = serde_json::from_str::<HeldClaim>(&detail.map_err(&failed)?);
+            if held.is_ok_and(|held| held.claim.domain == object.domain && held.claim.key == object.key) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns what a release would remove. Writes nothing.
+    ///
+    /// # Errors
+    /// [`StoreError::Blocked`] if an affected resource has an interrupted change, because the
+    /// state of its object is unknown. Also if the database cannot be read.
+    pub fn releasable(&self, Release { owner, object, undeleted, .. }: &Release) -> Result<Released, StoreError> {
+        let mut claims: Vec<HeldClaim> =
+            self.holdings(Some(owner), object.as_ref())?.into_iter().map(|holding| holding.held).collect();
+        if object.is_some() && claims.iter().any(|held| undeleted.contains(&held.resource)) {
+            claims.retain(|held| undeleted.contains(&held.resource));
+        }
+        let concerns = |resource: &ResourceId| object.is_none() || claims.iter().any(|held| held.resource == *resource);
+        let is_lost = |open: &OpenIntent| open.status.is_lost() && concerns(&open.resource);
+        if let Some(open) = self.open_intents(Some(owner))?.into_iter().find(is_lost) {
+            return Err(StoreError::Blocked { resource: open.resource, intent: open.intent });
+        }
+        let forgotten = self.recorded_of(owner)?.into_keys().filter(concerns).collect();
+        // After the release of a single object, its resource is still declared. It takes the
+        // object again with the next version, and owes its refresh until then.
+        let lapsed = if object.is_none() { self.open_obligations(owner)? } else { Vec::new() };
+        let lapsed = lapsed.into_iter().filter(|owed| owed.status == ObligationStatus::Owed).collect();
+        Ok(Released { claims, forgotten, lapsed })
+    }
+}
+
+impl Store {
+    /// Releases claims of one owner, in one transaction with the run that does it. Adds a journal
+    /// entry for each claim, and deletes the recorded state of the affected resources. Failed
+    /// changes of these resources are settled as abandoned. If all objects are released, the
+    /// refreshes that the owner owes are dropped. Records nothing if there is nothing to release.
+    ///
+    /// # Errors
+    /// Same as [`View::releasable`], and if the database cannot be written.
+    pub fn release(&mut self, release: &Release) -> Result<Released, StoreError> {
+        let Release { run, owner, object, at, .. } = release;
+        let released = self.view().releasable(release)?;
+        let failed = self.view().open_intents(Some(owner))?.into_iter();
+        let failed = failed.filter(|open| object.is_none() || released.claims.iter().any(|held| held.resource == open.resource));
+        let failed: Vec<OpenIntent> = failed.collect();
+        if released.is_empty() && failed.is_empty() {
+            return Ok(released);
+        }
+        let mut batch = self.batch()?;
+        let start = RunStart { run: run.clone(), kind: RunKind::Release, owner: Some(owner.clone()), at: *at };
+        runs::begin(&mut batch, &start)?;
+        for held in &released.claims {
+            give_up(&mut batch, release, held)?;
+        }
+        super::admission::forget_unheld(batch.connection(), owner).map_err(batch.failed("release claims"))?;
+        for open in failed {
+            batch.resolve(run, open.intent, Resolution::Abandoned, Some("the object was released"))?;
+        }
+        forget(&batch, owner, &released.forgotten)?;
+        for owed in &released.lapsed {
+            batch.close_obligation(owed.obligation, Closing::Orphaned, Some("the claims of the owner were released"))?;
+        }
+        runs::end(&mut batch, run, RunEnding::Released, *at, None)?;
+        batch.commit()?;
+        Ok(released)
+    }
+}
+
+fn give_up(batch: &mut Batch<'_>, release: &Release, held: &HeldClaim) -> Result<(), StoreError> {
+    let failed = batch.failed("release claims");
+    let HeldClaim { resource, claim: Claim { domain, key, qualifier } } = held;
+    batch
+        .connection()
+        .execute(
+            "DELETE FROM claims WHERE domain = ?1 AND key = ?2 AND qualifier = ?3 AND owner = ?4 AND resource = ?5",
+            params![domain, key.0, qualifier, release.owner.as_str(), resource.to_string()],
+        )
+        .map_err(&failed)?;
+    let json = serde_json::to_value(held).map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
+    let detail = canonical(&json).map_err(&failed)?;
+    batch.log(&release.run, None, Event::Released, Some(&detail))
+}
+
+/// Deletes the recorded state of `resources`, within a transaction.
+pub(super) fn forget(batch: &Batch<'_>, owner: &OwnerName, resources: &[ResourceId]) -> Result<(), StoreError> {
+    let failed = batch.failed("delete recorded state");
+    for resource in resources {
+        let key = params![owner.as_str(), resource.to_string()];
+        batch.connection().execute("DELETE FROM recorded WHERE owner = ?1 AND resource = ?2", key).map_err(&failed)?;
+    }
+    Ok(())
+}
+
+fn holding(row: &Row<'_>) -> rusqlite::Result<Holding> {
+    let claim = Claim { domain: row.get("domain")?, key: Key(row.get("key")?), qualifier: row.get("qualifier")? };
+    Ok(Holding { owner: parsed(row, "owner")?, held: HeldClaim { resource: parsed(row, "resource")?, claim } })
+}
+
+#[cfg(test)]
+mod tests;

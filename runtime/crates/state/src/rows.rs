@@ -1,0 +1,85 @@
+//! Reads values of our own types from rows. A value that does not parse means that the database is
+//! damaged, because only this program writes it.
+
+use std::error::Error;
+use std::str::FromStr;
+
+use runtime_model::canonical;
+use runtime_model::canonical::CanonicalJson;
+use runtime_model::digest::Digest;
+use rusqlite::Row;
+use rusqlite::types::Type;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value as Json;
+
+/// Parses a name, an id or a similar value from its text.
+pub(super) fn parsed<T>(row: &Row<'_>, column: &str) -> rusqlite::Result<T>
+where
+    T: FromStr<Err: Error + Send + Sync + 'static>,
+{
+    row.get::<_, String>(column)?.parse().map_err(|error| unreadable(row, column, Type::Text, error))
+}
+
+/// Same as `parsed`, for a column that may be null.
+pub(super) fn parsed_or_null<T>(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<T>>
+where
+    T: FromStr<Err: Error + Send + Sync + 'static>,
+{
+    let text: Option<String> = row.get(column)?;
+    text.map(|text| text.parse().map_err(|error| unreadable(row, column, Type::Text, error))).transpose()
+}
+
+/// Reads a digest from its 32 bytes.
+pub(super) fn digest<K>(row: &Row<'_>, column: &str) -> rusqlite::Result<Digest<K>> {
+    row.get(column).map(Digest::from_bytes)
+}
+
+/// Reads an enum value from its name.
+pub(super) fn word<T>(row: &Row<'_>, column: &str, parse: fn(&str) -> Option<T>) -> rusqlite::Result<T> {
+    let word: String = row.get(column)?;
+    parse(&word).ok_or_else(|| unreadable(row, column, Type::Text, UnknownWord(word)))
+}
+
+/// Reads JSON and keeps its text.
+pub(super) fn kept(row: &Row<'_>, column: &str) -> rusqlite::Result<CanonicalJson> {
+    kept_text(row, column, row.get(column)?)
+}
+
+/// Same as `kept`, for a column that may be null.
+pub(super) fn kept_or_null(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<CanonicalJson>> {
+    let text: Option<String> = row.get(column)?;
+    text.map(|text| kept_text(row, column, text)).transpose()
+}
+
+fn kept_text(row: &Row<'_>, column: &str, text: String) -> rusqlite::Result<CanonicalJson> {
+    let is_json = serde_json::from_str::<IgnoredAny>(&text);
+    is_json.map_err(|error| unreadable(row, column, Type::Text, error))?;
+    Ok(CanonicalJson::from_canonical(text))
+}
+
+/// Parses JSON from a column that may be null.
+pub(super) fn json_or_null(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<Json>> {
+    read_or_null(row, column)
+}
+
+/// Deserializes a value from the JSON in a column that may be null.
+pub(super) fn read_or_null<T: DeserializeOwned>(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<T>> {
+    let text: Option<String> = row.get(column)?;
+    text.map(|text| serde_json::from_str(&text).map_err(|error| unreadable(row, column, Type::Text, error))).transpose()
+}
+
+/// Returns the canonical text of JSON, to be written to a column.
+pub(super) fn canonical(json: &Json) -> rusqlite::Result<String> {
+    canonical::text(json).map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))
+}
+
+fn unreadable(row: &Row<'_>, column: &str, kind: Type, error: impl Error + Send + Sync + 'static) -> rusqlite::Error {
+    match row.as_ref().column_index(column) {
+        Ok(index) => rusqlite::Error::FromSqlConversionFailure(index, kind, Box::new(error)),
+        Err(error) => error,
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("unknown value `{}`", .0.escape_debug())]
+struct UnknownWord(String);

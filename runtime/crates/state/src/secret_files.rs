@@ -1,0 +1,50 @@
+//! List of the files that hold a secret.
+//!
+//! It lies next to the database, because a host function must store a mark before it writes the secret, and only the
+//! journal's thread writes to the database.
+
+use std::fs::File;
+use std::io::{self, BufReader, Write as _};
+use std::path::Path;
+
+use host_functions::files::{SecretFile, SecretFiles};
+use rustix::fs::{Mode, OFlags};
+
+use super::error::{StoreError, failed};
+
+const FILE_NAME: &str = "secret-files";
+
+/// Returns the marks in the state directory `directory`.
+///
+/// # Errors
+/// If the list is damaged, or cannot be read.
+pub fn read(directory: &Path) -> Result<Vec<SecretFile>, StoreError> {
+    let Some(directory) = private_directory::existing(directory)? else { return Ok(Vec::new()) };
+    let path = directory.join(FILE_NAME);
+    if private_directory::own_file(&directory, &path)?.is_none() {
+        return Ok(Vec::new());
+    }
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::open(&path, flags, Mode::empty()).map_err(|errno| failed("open", &path, errno))?);
+    serde_json::from_reader(BufReader::new(file)).map_err(|error| StoreError::Damaged { path, detail: error.to_string() })
+}
+
+/// Stores the marks of `files`, and each later change of them. The caller must hold the lock of the directory.
+///
+/// # Errors
+/// If the list cannot be read or written.
+pub fn save_from_now(directory: &Path, files: &SecretFiles) -> Result<(), StoreError> {
+    let (saved, owned) = (read(directory)?, directory.to_owned());
+    let saving = files.save_with(&saved, Box::new(move |marks| write(&owned, marks)));
+    saving.map_err(|error| failed("write", &directory.join(FILE_NAME), error))
+}
+
+fn write(directory: &Path, marks: &[SecretFile]) -> io::Result<()> {
+    let beside = directory.join(FILE_NAME).with_extension("new");
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let mut file = File::from(rustix::fs::open(&beside, flags, Mode::RUSR | Mode::WUSR)?);
+    file.write_all(&serde_json::to_vec(marks)?)?;
+    file.sync_all()?;
+    rustix::fs::rename(&beside, directory.join(FILE_NAME))?;
+    private_directory::sync(directory).map_err(io::Error::other)
+}

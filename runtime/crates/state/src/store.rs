@@ -1,0 +1,179 @@
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rusqlite::Connection;
+use rusqlite::config::DbConfig;
+
+use super::batch::Batch;
+use super::error::StoreError;
+use super::{database, error, lock, marks, schema};
+use crate::journal::entry::Observer;
+
+/// Location of the state, and the root that it describes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Location {
+    /// State directory, which need not exist yet.
+    pub directory: PathBuf,
+    /// Root of the managed tree: `/`, or the value of `--root`. It must exist.
+    pub root: PathBuf,
+}
+
+/// All queries of the state. An empty or missing state directory gives the same results as a new
+/// one.
+#[derive(Debug)]
+pub struct View {
+    pub(super) connection: Connection,
+    pub(super) path: PathBuf,
+}
+
+impl View {
+    /// Returns a function that converts errors of SQLite and adds the path of the database.
+    pub(crate) fn failed(&self, doing: &'static str) -> impl Fn(rusqlite::Error) -> StoreError {
+        error::database(self.path.clone(), doing)
+    }
+}
+
+/// Exclusive access to the state, for a run that may change something. Every commit is on disk
+/// before it returns.
+pub struct Store {
+    pub(super) running: marks::Running,
+    pub(super) view: View,
+    observer: Option<Observer>,
+    commits: u64,
+    // Declared after the connection, so that the database is closed before another run can open
+    // it.
+    _lock: lock::RunLock,
+}
+
+impl Store {
+    /// Takes the lock and opens the state at `location`. Creates the state if it does not exist.
+    ///
+    /// # Errors
+    /// [`StoreError::Locked`] if another run holds the lock. Other errors if the directory is
+    /// unsafe, belongs to another root, has another format, is damaged, or cannot be read or
+    /// written. An existing state is then unchanged, but missing directories may have been
+    /// created.
+    pub fn open(location: &Location) -> Result<Self, StoreError> {
+        let root = schema::RootIdentity::of(&location.root)?;
+        let directory = private_directory::create_private(&location.directory)?;
+        let root = root.with_state(&directory);
+        let lock = lock::RunLock::exclusive(&directory)?;
+        let path = directory.join(database::FILE_NAME);
+        marks::check(&directory, lock.file())?;
+        let connection = database::open_exclusive(&directory, &path, &root)?;
+        let view = View { connection, path };
+        if let Err(error) = marks::check_run(&directory, &view) {
+            // The log stays as it is, for whoever repairs the state.
+            let _ = view.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
+            return Err(error);
+        }
+        let running = marks::Running::begin(&directory, lock.file())?;
+        Ok(Self { running, view, observer: None, commits: 0, _lock: lock })
+    }
+
+    /// Opens an existing state like [`Store::open`]. Returns `None` if there was never a run.
+    ///
+    /// # Errors
+    /// Same as [`Store::open`].
+    pub fn open_existing(location: &Location) -> Result<Option<Self>, StoreError> {
+        match private_directory::existing(&location.directory)? {
+            Some(_) => Self::open(location).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// Calls `observer` for every journal entry from now on.
+    pub fn observe(&mut self, observer: Observer) {
+        self.observer = Some(observer);
+    }
+
+    pub fn view(&self) -> &View {
+        &self.view
+    }
+
+    /// Returns the number of transactions committed by this value. Each costs one wait for the
+    /// disk.
+    pub fn commits(&self) -> u64 {
+        self.commits
+    }
+
+    pub(crate) fn batch(&mut self) -> Result<Batch<'_>, StoreError> {
+        Batch::begin(&self.view, self.observer.as_ref(), &mut self.commits)
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        if !self.running.end() {
+            // Without a checkpoint, SQLite keeps the log.
+            let _ = self.view.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
+        }
+    }
+}
+
+impl fmt::Debug for Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Store").field("path", &self.view.path).field("commits", &self.commits).finish_non_exhaustive()
+    }
+}
+
+/// Shared access to the state, for a run that only reads. Writes and creates nothing in the state
+/// directory.
+#[derive(Debug)]
+pub struct Snapshot {
+    view: View,
+    _lock: Option<lock::RunLock>,
+}
+
+impl Snapshot {
+    /// Takes a shared lock and opens the state at `location` for reading. A missing directory is
+    /// an empty state.
+    ///
+    /// After a lost run, SQLite would have to write to the directory in order to read it. Instead,
+    /// a private copy is made in `scratch`, opened, and unlinked at once. `scratch` must be
+    /// outside the state directory and, unless the root is `/`, outside the root.
+    ///
+    /// # Errors
+    /// Same as [`Store::open`].
+    pub fn open(location: &Location, scratch: &Path) -> Result<Self, StoreError> {
+        let snapshot = Self::read(location, scratch, lock::MAX_WAIT)?;
+        schema::check_pages(&snapshot.view.connection, &snapshot.view.path)?;
+        Ok(snapshot)
+    }
+
+    /// Opens the state for a caller that needs few rows. Damage is found only in the pages that it
+    /// reads. Returns `None` after a lost run, and for any error. Does not wait for the lock.
+    pub fn open_unchecked(location: &Location, scratch: &Path) -> Option<Self> {
+        let log = database::log_of(&location.directory.join(database::FILE_NAME));
+        rustix::fs::lstat(log).is_err().then(|| Self::read(location, scratch, Duration::ZERO).ok())?
+    }
+
+    fn read(location: &Location, scratch: &Path, wait: Duration) -> Result<Self, StoreError> {
+        let root = schema::RootIdentity::of(&location.root)?;
+        let Some(directory) = private_directory::existing(&location.directory)? else {
+            return Self::empty(&location.directory);
+        };
+        let root = root.with_state(&directory);
+        let Some(lock) = lock::RunLock::shared(&directory, wait)? else {
+            return database::refuse_unlocked(&directory).and_then(|()| Self::empty(&directory));
+        };
+        marks::check(&directory, lock.file())?;
+        let path = directory.join(database::FILE_NAME);
+        let snapshot = match database::open_to_read(&directory, &path, &root, scratch)? {
+            Some(connection) => Self { view: View { connection, path }, _lock: Some(lock) },
+            None => Self::empty(&directory)?,
+        };
+        marks::check_run(&directory, &snapshot.view).map(|()| snapshot)
+    }
+
+    fn empty(directory: &Path) -> Result<Self, StoreError> {
+        let path = directory.join(database::FILE_NAME);
+        let connection = schema::in_memory().map_err(error::database(path.clone(), "prepare an empty state"))?;
+        Ok(Self { view: View { connection, path }, _lock: None })
+    }
+
+    pub fn view(&self) -> &View {
+        &self.view
+    }
+}

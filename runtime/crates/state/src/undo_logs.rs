@@ -1,0 +1,194 @@
+//! Directory `undo` of the state: the logs of the newest runs that changed something, and the releases that are held back.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use host_functions::undo::Log;
+use private_directory::DirectoryError;
+use runtime_model::ids::{OwnerName, RunId};
+use runtime_model::undo_limits::UndoLimits;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::error::StoreError;
+
+/// File in the directory of a log that says that its undo has ended: `true` if no step failed.
+const ENDED: &str = "ended";
+
+/// First entry of a log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LogHeader {
+    pub run: RunId,
+    pub owner: OwnerName,
+    /// Start of the run, for people.
+    pub began: String,
+    /// Identity of the manifest with its files and variables. An undo has that of the run that it takes back.
+    pub release: String,
+    /// `None` for an apply.
+    pub undo: Option<UndoHeader>,
+}
+
+/// Target and options of an undo.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UndoHeader {
+    /// Run that it takes back.
+    pub of: RunId,
+    /// True if it also restores versions of packages.
+    pub packages: bool,
+    /// True if the release is held back afterwards. The undo of an undo lifts the hold.
+    pub holds: bool,
+}
+
+/// A log in the state.
+#[derive(Debug, Clone)]
+pub struct StoredLog {
+    pub directory: PathBuf,
+    pub header: LogHeader,
+    /// `None` for an apply, and for an undo that was interrupted. False if a step of the undo failed.
+    pub has_succeeded: Option<bool>,
+}
+
+impl StoredLog {
+    /// Reads all entries.
+    ///
+    /// # Errors
+    /// If the log cannot be read.
+    pub fn read(&self) -> Result<Log, StoreError> {
+        Log::read(&self.directory).map_err(failed("read", &self.directory))
+    }
+
+    pub fn is_interrupted_undo(&self) -> bool {
+        self.header.undo.is_some() && self.has_succeeded.is_none()
+    }
+}
+
+/// The directory. It exists once a run has changed something.
+#[derive(Debug, Clone)]
+pub struct UndoLogs(PathBuf);
+
+#[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+impl UndoLogs {
+    /// Opens the directory in the state directory `state`, and creates nothing.
+    ///
+    /// # Errors
+    /// If other users can change the state directory.
+    pub fn of(state: &Path) -> Result<Self, StoreError> {
+        Ok(Self(private_directory::existing(state)?.unwrap_or_else(|| state.to_owned()).join("undo")))
+    }
+
+    /// Returns the path of a file beside the logs.
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.0.join(name)
+    }
+
+    /// Returns the directories of all logs with their numbers, oldest first.
+    fn directories(&self) -> Vec<(u64, PathBuf)> {
+        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        let mut numbered: Vec<_> =
+            entries.filter_map(|entry| Some((entry.file_name().to_str()?.parse().ok()?, entry.path()))).collect();
+        numbered.sort();
+        numbered
+    }
+
+    /// Returns the logs, oldest first.
+    pub fn list(&self) -> Vec<StoredLog> {
+        let stored = |(_, directory): (u64, PathBuf)| {
+            Some(StoredLog { header: Log::header(&directory)?, has_succeeded: read_json(&directory.join(ENDED)), directory })
+        };
+        self.directories().into_iter().filter_map(stored).collect()
+    }
+
+    /// Creates the directory for a new log.
+    ///
+    /// # Errors
+    /// If it cannot be created.
+    pub fn create(&self) -> io::Result<PathBuf> {
+        let directory = self.0.join((self.directories().last().map_or(0, |(number, _)| *number) + 1).to_string());
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+        directory.ancestors().skip(1).take(2).try_for_each(|parent| fs::File::open(parent)?.sync_all())?;
+        Ok(directory)
+    }
+
+    /// Notes that the undo with the log in `directory` has ended.
+    ///
+    /// # Errors
+    /// If that cannot be written.
+    pub fn end_undo(directory: &Path, has_succeeded: bool) -> Result<(), StoreError> {
+        write_json(&directory.join(ENDED), &has_succeeded)
+    }
+
+    /// Removes one log with its old contents.
+    ///
+    /// # Errors
+    /// If it cannot be removed.
+    pub fn remove(directory: &Path) -> Result<(), StoreError> {
+        // Without its header, a rest of it is no log.
+        let _ = fs::remove_file(directory.join("log"));
+        fs::remove_dir_all(directory).map_err(failed("remove", directory))
+    }
+
+    /// Removes the oldest logs until the others fit the limits, and returns the runs of those.
+    ///
+    /// # Errors
+    /// If one cannot be removed.
+    pub fn prune(&self, limits: UndoLimits) -> Result<BTreeSet<RunId>, StoreError> {
+        let (mut kept, mut bytes, mut is_full) = (BTreeSet::new(), 0, false);
+        for (_, directory) in self.directories().into_iter().rev() {
+            let files = fs::read_dir(&directory).into_iter().flatten().flatten().filter(|file| file.file_name() != "log");
+            bytes += files.filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
+            is_full |= kept.len() >= limits.runs || (bytes > limits.bytes && !kept.is_empty());
+            match Log::header::<LogHeader>(&directory).filter(|_| !is_full) {
+                Some(header) => drop(kept.insert(header.run)),
+                None => Self::remove(&directory)?,
+            }
+        }
+        Ok(kept)
+    }
+
+    /// Returns the releases of `owner` that an undo has taken back.
+    pub fn held(&self, owner: &OwnerName) -> BTreeSet<String> {
+        read_json(&self.file(&format!("held-{owner}"))).unwrap_or_default()
+    }
+
+    /// Replaces the releases that are held back.
+    ///
+    /// # Errors
+    /// If they cannot be written.
+    pub fn set_held(&self, owner: &OwnerName, releases: &BTreeSet<String>) -> Result<(), StoreError> {
+        if *releases == self.held(owner) { Ok(()) } else { write_json(&self.file(&format!("held-{owner}")), releases) }
+    }
+}
+
+/// Reads a file of the directory. `None` if it is missing.
+#[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+pub fn read_json<T: DeserializeOwned>(path: &Path) -> Option<T> {
+    serde_json::from_slice(&fs::read(path).ok()?).ok()
+}
+
+/// Replaces a file of the directory durably, with one rename.
+///
+/// # Errors
+/// If it cannot be written.
+#[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
+pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), StoreError> {
+    let write = || {
+        let (directory, beside) = (path.parent().unwrap_or(path), path.with_file_name("new"));
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+        let mut file = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&beside)?;
+        file.write_all(&serde_json::to_vec(value)?)?;
+        file.sync_all()?;
+        fs::rename(beside, path)?;
+        fs::File::open(directory)?.sync_all()
+    };
+    write().map_err(failed("write", path))
+}
+
+pub fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {
+    let path = path.to_owned();
+    move |source| DirectoryError::File { doing, path, source }.into()
+}

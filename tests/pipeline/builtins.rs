@@ -1,0 +1,48 @@
+//! The built-in modules keep the contract.
+
+use runtime::builtins;
+use runtime_engine::{Engine, EngineError, EngineOptions};
+use runtime_module_check::{DEADLINE, Elsewhere, Sample, Severity, Transcript, Verdict, check, read_samples, transcribe};
+
+/// Creates the second transcript in this same process. For tests only.
+struct Here(Vec<u8>, Vec<Sample>);
+
+impl Elsewhere for Here {
+    fn transcript(&self) -> Result<Transcript, String> {
+        transcribe(&engine(), &self.0, &self.1).map_err(|error| error.to_string())
+    }
+}
+
+fn engine() -> Engine {
+    Engine::new(EngineOptions {
+        definition_deadline: DEADLINE,
+        builtins: builtins::ALL,
+        cache: Some(testkit::code_cache::filled_directory()),
+        ..EngineOptions::default()
+    })
+    .unwrap()
+}
+
+#[test]
+fn builtins_pass_all_rules() {
+    let mut failed = Vec::new();
+    for builtin in builtins::ALL.iter() {
+        let samples = read_samples("samples.hcl", builtin.samples.to_owned()).unwrap();
+        assert!(!samples.is_empty(), "`modules/{}/samples.hcl` declares nothing", builtin.name);
+        let elsewhere = Here(builtin.bytes.to_vec(), samples.clone());
+        let report = check(&engine(), builtin.bytes, &samples, Some(&elsewhere)).unwrap();
+        for rule in &report.rules {
+            let is_kept = matches!(rule.verdict, Verdict::Passed | Verdict::NotApplicable(_));
+            let warnings: Vec<_> = rule.findings.iter().filter(|finding| finding.severity > Severity::Note).collect();
+            if !is_kept || !warnings.is_empty() {
+                failed.push(format!("{}: {rule:#?}", builtin.name));
+            }
+        }
+    }
+    assert!(failed.is_empty(), "{}", failed.join("\n"));
+}
+
+#[test]
+fn check_rejects_non_component() {
+    assert!(matches!(check(&engine(), b"text", &[], None), Err(EngineError::Invalid { .. })));
+}
