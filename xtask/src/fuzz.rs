@@ -4,7 +4,7 @@
 //! counters, which show the loop the code that an input reaches. Stable rustc can add counters to
 //! selected crates. For crates of the workspace, cargo starts xtask in place of rustc
 //! ([`stand_in`]), so that other dependencies need not be built again.
-//! docs/decisions/0079-fuzzing.md explains the reasons.
+//! docs/design/tests.md explains the reasons.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -6,7 +6,7 @@
 //!
 //! The loop prefers inputs that reach new code, if `cargo xtask fuzz` compiled it with counters.
 //! It knows no formats. Each target defines its initial inputs and how to change them
-//! (`targets/`). docs/decisions/0079-fuzzing.md explains this design.
+//! (`targets/`). docs/design/tests.md explains this design.
 #![allow(
     clippy::disallowed_methods,
     reason = "a developer's tool: it reads the source tree, writes inputs and runs itself, never on a node"

@@ -2,7 +2,7 @@
 //!
 //! Each content has exactly one valid form. A parsed document is written again and must give the
 //! same bytes. Our own types have only the fields that a bundle uses, so that unknown fields are
-//! rejected (docs/decisions/0007-own-oci-documents.md).
+//! rejected (docs/design/bundles.md).
 
 use runtime_model::digest::{AssetDigest, CatalogDigest, ComponentDigest, Digest};
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Jinja templates, rendered as ansible-core 2.19 renders them.
 //!
 //! `minijinja` parses a template. Its values and filters differ from Python's in many silent ways, so the modules below
-//! evaluate the tree. Whatever they do not implement is an error. Decision 0096 has the reasons.
+//! evaluate the tree. Whatever they do not implement is an error. docs/design/language.md has the reasons.
 
 mod addresses;
 mod documents;

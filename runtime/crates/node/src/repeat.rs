@@ -1,5 +1,5 @@
 //! Finds that there is nothing to do from the trace of the last apply, without catalog and modules
-//! (decision 0092).
+//! (docs/design/speed.md).
 //!
 //! Any difference or error leads to a complete run, which reports it.
 

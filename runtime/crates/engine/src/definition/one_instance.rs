@@ -1,4 +1,5 @@
-//! Shares an instance between definition calls, because a new one costs more than most calls (decision 0039).
+//! Shares an instance between definition calls, because a new one costs more than most calls
+//! (docs/design/sandbox.md).
 
 use std::cell::Cell;
 

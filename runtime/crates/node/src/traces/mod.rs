@@ -1,4 +1,4 @@
-//! Traces let a run skip work whose inputs have not changed (decisions 0091 and 0092).
+//! Traces let a run skip work whose inputs have not changed (docs/design/speed.md).
 //!
 //! A [`ResourceTrace`] replaces the check of one resource. If every resource has one, a [`RunTrace`]
 //! also replaces admission and resolution: the run then loads neither catalog nor modules.
