@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
-use runtime_controller::manifest::{Evaluation, EvaluationStack, ExportError, Exported, Exports, Inputs, NoFiles, Part, read};
+use runtime_controller::manifest::{
+    Evaluation, EvaluationStack, ExportReadError, Exported, Exports, NoFiles, Part, VariableInputs, read,
+};
 use runtime_language::value::Value;
 use runtime_language::{Budget, NodeScope, check_travelled, evaluate_on_node};
 use runtime_model::expression::Expression;
@@ -17,11 +19,11 @@ use serde_json::{Value as Json, json};
 struct Outputs;
 
 impl Exports for Outputs {
-    fn export(&self, _resource: &ResourceId, attribute: &str, _trail: &EvaluationStack) -> Result<Exported, ExportError> {
+    fn export(&self, _resource: &ResourceId, attribute: &str, _trail: &EvaluationStack) -> Result<Exported, ExportReadError> {
         match attribute {
             "known" => Ok(Exported::Known(Value::from_json(&json!("k")).unwrap())),
             "later" => Ok(Exported::Deferred(Default::default())),
-            _ => Err(ExportError::NotExported { exported: vec!["known".into(), "later".into()] }),
+            _ => Err(ExportReadError::NotExported { exported: vec!["known".into(), "later".into()] }),
         }
     }
 }
@@ -68,7 +70,7 @@ fn compile(expression: &str, facts: Option<&Json>) -> Result<Result<Json, Expres
     if let Some(error) = manifest.errors.first() {
         return Err(error.render(&manifest.sources));
     }
-    let evaluation = Evaluation::new(manifest.clone(), &Inputs::default(), facts, Arc::new(NoFiles)).unwrap();
+    let evaluation = Evaluation::new(manifest.clone(), &VariableInputs::default(), facts, Arc::new(NoFiles)).unwrap();
     let id: ResourceId = "t.r".parse().unwrap();
     let place = &manifest.resource(&id).unwrap().attributes["a"].value.span;
     match evaluation.attribute(&id, Part::Own, "a", &EvaluationStack::default(), &Outputs) {

@@ -5,14 +5,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use host_access::{
-    AccessRequest, AuthorizationContext, ClosedGate, Denial, Effect, IntentGate, Operation, Permissions, Phase, Rule, Verdict,
-    authorize,
+    AccessRequest, AccessVerdict, AuthorizationContext, ClosedGate, Denial, DenialRule, IntentGate, Operation, Permissions,
+    PermittedEffect, Phase, authorize,
 };
 use tracing::Span;
 use wasmtime::component::ResourceTable;
 
 use crate::assets::AssetSource;
-use crate::error::{CallError, MAX_HANDLES};
+use crate::error::{HostCallError, MAX_HANDLES};
 use crate::files::DeniedObjects;
 use crate::files::resolved_path::CheckedDirectory;
 use crate::log::LogBook;
@@ -116,7 +116,7 @@ impl HostContext {
     ///
     /// From now on, consecutive paths in one directory share the open directory. Use it only while
     /// the run changes nothing.
-    pub fn reuse_for(&mut self, resource: &str, effects: Vec<Effect>, provider: Option<String>) {
+    pub fn reuse_for(&mut self, resource: &str, effects: Vec<PermittedEffect>, provider: Option<String>) {
         resource.clone_into(&mut self.permissions.resource);
         (self.permissions.effects, self.permissions.provider) = (effects, provider);
         (self.provider, self.is_reused) = (None, true);
@@ -131,15 +131,15 @@ impl HostContext {
     ///
     /// # Errors
     /// If another resource claims one of the files. The controller could not compare the two.
-    pub(crate) fn follow_home(&mut self, user: &str, home: &str) -> Result<(), CallError> {
-        let (moved, resource) = (Effect::in_home(&self.permissions.effects, user, home), &self.permissions.resource);
-        for path in moved.iter().filter_map(Effect::written_path) {
+    pub(crate) fn follow_home(&mut self, user: &str, home: &str) -> Result<(), HostCallError> {
+        let (moved, resource) = (PermittedEffect::in_home(&self.permissions.effects, user, home), &self.permissions.resource);
+        for path in moved.iter().filter_map(PermittedEffect::written_path) {
             self.node.registry().note_in_home(path, resource);
             let is_directory = moved.iter().any(|other| host_access::is_beneath(&other.key, path));
             let other = self.node.path_claims().and_then(|claims| claims.other_holder(path, resource));
             if let Some(other) = other.filter(|other| other.path == path && !is_directory) {
                 let path = String::from_utf8_lossy(path);
-                return Err(CallError::invalid(format!(
+                return Err(HostCallError::invalid(format!(
                     "`{}` manages `{path}` too; declare that path here as well",
                     other.resource
                 )));
@@ -354,40 +354,44 @@ impl HostContext {
     }
 
     /// Fails if the deadline has passed.
-    pub(crate) fn check_deadline(&self) -> Result<(), CallError> {
+    pub(crate) fn check_deadline(&self) -> Result<(), HostCallError> {
         check_deadline(self.deadline)
     }
 
     /// Authorises a request and records the verdict in the audit trail. Every host function calls
     /// this before it reads or changes the node. After a denied change, all others are denied too.
-    pub(crate) fn authorize(&mut self, request: &AccessRequest) -> Result<(), CallError> {
+    pub(crate) fn authorize(&mut self, request: &AccessRequest) -> Result<(), HostCallError> {
         if let Err(denial) = authorize(&self.authorization(), request, None) {
             return Err(self.refuse(denial));
         }
         if matches!(request.operation, Operation::Change | Operation::Maintenance) && self.denied_change().is_some() {
-            return Err(self.deny(request, Rule::AfterDenial));
+            return Err(self.deny(request, DenialRule::AfterDenial));
         }
         let late = self.check_deadline();
-        self.record(request.function, &request.subject, if late.is_ok() { Verdict::Allowed } else { Verdict::TooLate });
+        self.record(
+            request.function,
+            &request.subject,
+            if late.is_ok() { AccessVerdict::Allowed } else { AccessVerdict::TooLate },
+        );
         self.trace_call();
         late
     }
 
     /// Authorises a request again, for the path that its own path resolved to.
-    pub(crate) fn authorize_resolved(&mut self, request: &AccessRequest, resolved: &[u8]) -> Result<(), CallError> {
+    pub(crate) fn authorize_resolved(&mut self, request: &AccessRequest, resolved: &[u8]) -> Result<(), HostCallError> {
         authorize(&self.authorization(), request, Some(resolved)).map_err(|denial| self.refuse(denial))
     }
 
     /// Denies an authorised request by a rule that depends on the state of the node.
-    pub(crate) fn deny(&mut self, request: &AccessRequest, rule: Rule) -> CallError {
+    pub(crate) fn deny(&mut self, request: &AccessRequest, rule: DenialRule) -> HostCallError {
         let denial = Denial::new(&self.permissions, request, rule);
         self.refuse(Box::new(denial))
     }
 
-    fn refuse(&mut self, denial: Box<Denial>) -> CallError {
-        self.record(&denial.call, &denial.subject, Verdict::Denied(denial.rule.to_string()));
+    fn refuse(&mut self, denial: Box<Denial>) -> HostCallError {
+        self.record(&denial.call, &denial.subject, AccessVerdict::Denied(denial.rule.to_string()));
         self.keep(Denial::clone(&denial));
-        CallError::Denied(denial)
+        HostCallError::Denied(denial)
     }
 
     fn keep(&mut self, denial: Denial) {
@@ -399,7 +403,7 @@ impl HostContext {
         }
     }
 
-    fn record(&self, call: &str, subject: &str, verdict: Verdict) {
+    fn record(&self, call: &str, subject: &str, verdict: AccessVerdict) {
         // A guest that has read a secret could put it in any argument.
         let is_withheld = self.has_read_secret && !self.permissions.grant.builtin;
         let subject = if is_withheld { "(sensitive)" } else { subject };
@@ -408,6 +412,6 @@ impl HostContext {
 }
 
 /// Fails if `deadline` has passed.
-pub(crate) fn check_deadline(deadline: Instant) -> Result<(), CallError> {
-    if Instant::now() < deadline { Ok(()) } else { Err(CallError::Deadline) }
+pub(crate) fn check_deadline(deadline: Instant) -> Result<(), HostCallError> {
+    if Instant::now() < deadline { Ok(()) } else { Err(HostCallError::Deadline) }
 }

@@ -5,33 +5,33 @@ use host_access::text::truncate;
 
 use crate::bindings::runtime::host::{files, log, types};
 use crate::context::HostContext;
-use crate::error::{CallError, MAX_ERROR_TEXT};
-use crate::files::{Content, Detail, Kind, Observation};
+use crate::error::{HostCallError, MAX_ERROR_TEXT};
+use crate::files::{Detail, FileContent, FileKind, Observation};
 use crate::log::Level;
 
 impl types::Host for HostContext {
-    fn convert_host_error(&mut self, error: CallError) -> wasmtime::Result<types::HostError> {
+    fn convert_host_error(&mut self, error: HostCallError) -> wasmtime::Result<types::HostError> {
         use types::HostError;
         let text = |text: String| truncate(text, MAX_ERROR_TEXT);
         // The paths of another module could spell a secret.
         self.last_error = (self.has_read_secret && self.permissions().grant.builtin).then(|| text(error.to_string()));
         Ok(match error {
-            CallError::Denied(denial) => HostError::Denied(text(denial.to_string())),
-            CallError::NotFound => HostError::NotFound,
-            CallError::AlreadyExists => HostError::AlreadyExists,
-            CallError::WrongKind(why) => HostError::WrongKind(text(why)),
-            CallError::NotEmpty => HostError::NotEmpty,
-            CallError::UnsafePath(why) => HostError::UnsafePath(text(why)),
-            CallError::Changed(why) => HostError::Changed(text(why)),
-            CallError::Busy(why) | CallError::StillAtWork(why) => HostError::Busy(text(why)),
-            CallError::PermissionDenied(why) => HostError::PermissionDenied(text(why)),
-            CallError::NoSpace => HostError::NoSpace,
-            CallError::TooLarge(why) => HostError::TooLarge(text(why)),
-            CallError::Deadline => HostError::Deadline,
-            CallError::Unsupported(why) => HostError::Unsupported(text(why)),
-            CallError::InvalidArgument(why) => HostError::InvalidArgument(text(why)),
-            CallError::Other(why) => HostError::Other(text(why)),
-            CallError::Trap(error) => return Err(error),
+            HostCallError::Denied(denial) => HostError::Denied(text(denial.to_string())),
+            HostCallError::NotFound => HostError::NotFound,
+            HostCallError::AlreadyExists => HostError::AlreadyExists,
+            HostCallError::WrongKind(why) => HostError::WrongKind(text(why)),
+            HostCallError::NotEmpty => HostError::NotEmpty,
+            HostCallError::UnsafePath(why) => HostError::UnsafePath(text(why)),
+            HostCallError::Changed(why) => HostError::Changed(text(why)),
+            HostCallError::Busy(why) | HostCallError::StillAtWork(why) => HostError::Busy(text(why)),
+            HostCallError::PermissionDenied(why) => HostError::PermissionDenied(text(why)),
+            HostCallError::NoSpace => HostError::NoSpace,
+            HostCallError::TooLarge(why) => HostError::TooLarge(text(why)),
+            HostCallError::Deadline => HostError::Deadline,
+            HostCallError::Unsupported(why) => HostError::Unsupported(text(why)),
+            HostCallError::InvalidArgument(why) => HostError::InvalidArgument(text(why)),
+            HostCallError::Other(why) => HostError::Other(text(why)),
+            HostCallError::Trap(error) => return Err(error),
         })
     }
 }
@@ -58,21 +58,21 @@ impl From<files::Attributes> for Attributes {
     }
 }
 
-impl TryFrom<files::Content> for Content {
-    type Error = CallError;
+impl TryFrom<files::Content> for FileContent {
+    type Error = HostCallError;
 
-    fn try_from(content: files::Content) -> Result<Self, CallError> {
+    fn try_from(content: files::Content) -> Result<Self, HostCallError> {
         match content {
             files::Content::Asset(name) => name
                 .parse()
-                .map(Content::Asset)
-                .map_err(|error: host_access::AssetNameError| CallError::invalid(error.to_string())),
-            files::Content::Inline(bytes) if bytes.len() > crate::files::MAX_INLINE => Err(CallError::TooLarge(format!(
+                .map(FileContent::Asset)
+                .map_err(|error: host_access::AssetNameError| HostCallError::invalid(error.to_string())),
+            files::Content::Inline(bytes) if bytes.len() > crate::files::MAX_INLINE => Err(HostCallError::TooLarge(format!(
                 "inline content of {} bytes exceeds the limit of {} bytes",
                 bytes.len(),
                 crate::files::MAX_INLINE
             ))),
-            files::Content::Inline(bytes) => Ok(Content::Inline(bytes.into())),
+            files::Content::Inline(bytes) => Ok(FileContent::Inline(bytes.into())),
         }
     }
 }
@@ -91,16 +91,16 @@ impl From<Observation> for files::Observation {
     }
 }
 
-impl From<Kind> for files::Kind {
-    fn from(kind: Kind) -> Self {
+impl From<FileKind> for files::Kind {
+    fn from(kind: FileKind) -> Self {
         match kind {
-            Kind::File => files::Kind::File,
-            Kind::Directory => files::Kind::Directory,
-            Kind::Symlink => files::Kind::Symlink,
-            Kind::Fifo => files::Kind::Fifo,
-            Kind::Socket => files::Kind::Socket,
-            Kind::BlockDevice => files::Kind::BlockDevice,
-            Kind::CharacterDevice => files::Kind::CharacterDevice,
+            FileKind::File => files::Kind::File,
+            FileKind::Directory => files::Kind::Directory,
+            FileKind::Symlink => files::Kind::Symlink,
+            FileKind::Fifo => files::Kind::Fifo,
+            FileKind::Socket => files::Kind::Socket,
+            FileKind::BlockDevice => files::Kind::BlockDevice,
+            FileKind::CharacterDevice => files::Kind::CharacterDevice,
         }
     }
 }

@@ -13,7 +13,7 @@ pub const MAX_ERROR_TEXT: usize = 1024;
 
 /// Error of a host call. The host writes all texts, and they never contain file content.
 #[derive(Debug, thiserror::Error)]
-pub enum CallError {
+pub enum HostCallError {
     /// Refused by the phase, the resource's effects, the module's requested capabilities, or
     /// policy.
     #[error("{0}")]
@@ -68,36 +68,36 @@ pub enum CallError {
     Trap(wasmtime::Error),
 }
 
-impl CallError {
+impl HostCallError {
     /// Converts an error of the operating system. `doing` names the failed step, as in "opening
     /// `/etc/motd`".
     pub fn system(errno: Errno, doing: &str) -> Self {
         let text = || truncate(format!("{doing}: {}", describe(errno)), MAX_ERROR_TEXT);
         match errno {
-            Errno::NOENT => CallError::NotFound,
-            Errno::EXIST => CallError::AlreadyExists,
-            Errno::NOTEMPTY => CallError::NotEmpty,
-            Errno::NOTDIR | Errno::ISDIR => CallError::WrongKind(text()),
-            Errno::LOOP | Errno::XDEV | Errno::NAMETOOLONG => CallError::UnsafePath(text()),
-            Errno::BUSY | Errno::AGAIN | Errno::TXTBSY => CallError::Busy(text()),
-            Errno::ACCESS | Errno::PERM | Errno::ROFS => CallError::PermissionDenied(text()),
-            Errno::NOSPC | Errno::DQUOT => CallError::NoSpace,
-            Errno::FBIG => CallError::TooLarge(text()),
-            _ => CallError::Other(text()),
+            Errno::NOENT => HostCallError::NotFound,
+            Errno::EXIST => HostCallError::AlreadyExists,
+            Errno::NOTEMPTY => HostCallError::NotEmpty,
+            Errno::NOTDIR | Errno::ISDIR => HostCallError::WrongKind(text()),
+            Errno::LOOP | Errno::XDEV | Errno::NAMETOOLONG => HostCallError::UnsafePath(text()),
+            Errno::BUSY | Errno::AGAIN | Errno::TXTBSY => HostCallError::Busy(text()),
+            Errno::ACCESS | Errno::PERM | Errno::ROFS => HostCallError::PermissionDenied(text()),
+            Errno::NOSPC | Errno::DQUOT => HostCallError::NoSpace,
+            Errno::FBIG => HostCallError::TooLarge(text()),
+            _ => HostCallError::Other(text()),
         }
     }
 
     /// Converts the error to a trap, for functions whose WIT has no error type.
     pub(crate) fn into_trap(self) -> wasmtime::Error {
         match self {
-            CallError::Trap(error) => error,
+            HostCallError::Trap(error) => error,
             error => wasmtime::Error::msg(error.to_string()),
         }
     }
 
     /// Creates an `InvalidArgument` error and truncates its text to `MAX_ERROR_TEXT`.
     pub fn invalid(text: impl Into<String>) -> Self {
-        CallError::InvalidArgument(truncate(text.into(), MAX_ERROR_TEXT))
+        HostCallError::InvalidArgument(truncate(text.into(), MAX_ERROR_TEXT))
     }
 }
 
@@ -107,24 +107,24 @@ fn describe(errno: Errno) -> String {
     escape(text.split(" (os error").next().unwrap_or(&text))
 }
 
-impl From<wasmtime::component::ResourceTableError> for CallError {
+impl From<wasmtime::component::ResourceTableError> for HostCallError {
     fn from(error: wasmtime::component::ResourceTableError) -> Self {
         match error {
             wasmtime::component::ResourceTableError::Full => {
-                CallError::TooLarge(format!("a resource can have at most {} open handles", MAX_HANDLES))
+                HostCallError::TooLarge(format!("a resource can have at most {} open handles", MAX_HANDLES))
             }
-            other => CallError::Trap(other.into()),
+            other => HostCallError::Trap(other.into()),
         }
     }
 }
 
-impl From<PathError> for CallError {
+impl From<PathError> for HostCallError {
     fn from(error: PathError) -> Self {
         let text = error.to_string();
         match error {
-            PathError::TooLong(_) => CallError::TooLarge(text),
-            PathError::LongName => CallError::UnsafePath(text),
-            PathError::Invalid { .. } => CallError::invalid(text),
+            PathError::TooLong(_) => HostCallError::TooLarge(text),
+            PathError::LongName => HostCallError::UnsafePath(text),
+            PathError::Invalid { .. } => HostCallError::invalid(text),
         }
     }
 }
@@ -137,14 +137,14 @@ mod tests {
     #[test]
     fn quota_maps_to_no_space() {
         for errno in [Errno::NOSPC, Errno::DQUOT] {
-            assert!(matches!(CallError::system(errno, "x"), CallError::NoSpace));
+            assert!(matches!(HostCallError::system(errno, "x"), HostCallError::NoSpace));
         }
     }
 
     #[test]
     fn permission_error_differs_from_not_found() {
-        assert!(matches!(CallError::system(Errno::ACCESS, "x"), CallError::PermissionDenied(_)));
-        assert!(matches!(CallError::system(Errno::NOENT, "x"), CallError::NotFound));
-        assert_eq!(CallError::system(Errno::ROFS, "writing `/a`").to_string(), "writing `/a`: Read-only file system");
+        assert!(matches!(HostCallError::system(Errno::ACCESS, "x"), HostCallError::PermissionDenied(_)));
+        assert!(matches!(HostCallError::system(Errno::NOENT, "x"), HostCallError::NotFound));
+        assert_eq!(HostCallError::system(Errno::ROFS, "writing `/a`").to_string(), "writing `/a`: Read-only file system");
     }
 }

@@ -18,7 +18,7 @@ pub struct Interrupt {
 
 /// Entry for a running command. Dropping it removes the entry.
 #[derive(Debug)]
-pub(crate) struct Running<'i> {
+pub(crate) struct RunningCommand<'i> {
     interrupt: &'i Interrupt,
     helper: u32,
 }
@@ -43,13 +43,13 @@ impl Interrupt {
     }
 
     /// Adds a command that the process `helper` runs. A byte on `input` ends the command.
-    pub(crate) fn add(&self, helper: u32, input: BorrowedFd<'_>) -> io::Result<Running<'_>> {
+    pub(crate) fn add(&self, helper: u32, input: BorrowedFd<'_>) -> io::Result<RunningCommand<'_>> {
         let mut helpers = self.helpers();
         if self.is_urgent() {
             return Err(io::Error::new(io::ErrorKind::Interrupted, "the run is ending"));
         }
         helpers.insert(helper, File::from(input.try_clone_to_owned()?));
-        Ok(Running { interrupt: self, helper })
+        Ok(RunningCommand { interrupt: self, helper })
     }
 
     fn helpers(&self) -> MutexGuard<'_, BTreeMap<u32, File>> {
@@ -57,7 +57,7 @@ impl Interrupt {
     }
 }
 
-impl Drop for Running<'_> {
+impl Drop for RunningCommand<'_> {
     fn drop(&mut self) {
         self.interrupt.helpers().remove(&self.helper);
     }

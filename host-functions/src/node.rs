@@ -10,15 +10,15 @@ use rustix::fs::{OFlags, Stat};
 
 use crate::Interrupt;
 use crate::accounts::Accounts;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::facts::{Facts, FactsError};
 use crate::known_secrets::KnownSecrets;
 use crate::openrc::Openrc;
 use crate::packages::cache::PackageCache;
-use crate::places::Places;
+use crate::places::WorkerPermits;
 use crate::processes::native::Runner;
 use crate::systemd::Systemd;
-use crate::tree::identity::Identity;
+use crate::tree::identity::FileIdentity;
 use crate::tree::protected::Protected;
 use crate::tree::registry::{PathClaims, Registry};
 use crate::tree::resolve::{self, Target, open_directory};
@@ -44,15 +44,15 @@ pub struct Node {
     recorder: Recorder,
     reads_all_files: AtomicBool,
     packages: PackageCache,
-    places: Places,
+    places: WorkerPermits,
     audit: AuditTrail,
-    files_read: Mutex<HashSet<Identity>>,
+    files_read: Mutex<HashSet<FileIdentity>>,
     runner: Runner,
 }
 
 /// Error of opening a node.
 #[derive(Debug, thiserror::Error)]
-pub enum NodeError {
+pub enum OpenNodeError {
     /// The root directory is unusable.
     #[error("cannot use the root directory of the node")]
     Root(#[source] RootError),
@@ -81,7 +81,7 @@ impl Node {
     /// # Errors
     /// Fails if the root cannot be opened, if the kernel lacks `openat2`, or if a fact file or
     /// protected object cannot be read.
-    pub fn open(root: &Path, protected: &[&Path]) -> Result<Self, NodeError> {
+    pub fn open(root: &Path, protected: &[&Path]) -> Result<Self, OpenNodeError> {
         Self::open_with(root, protected, Runner::this_program())
     }
 
@@ -90,9 +90,9 @@ impl Node {
     ///
     /// # Errors
     /// Fails in the same cases as [`open`](Self::open).
-    pub fn open_with(root: &Path, protected: &[&Path], runner: Runner) -> Result<Self, NodeError> {
-        let root = Arc::new(Root::open(root).map_err(NodeError::Root)?);
-        let facts = Arc::new(Facts::of(&root, &runner).map_err(NodeError::Facts)?);
+    pub fn open_with(root: &Path, protected: &[&Path], runner: Runner) -> Result<Self, OpenNodeError> {
+        let root = Arc::new(Root::open(root).map_err(OpenNodeError::Root)?);
+        let facts = Arc::new(Facts::of(&root, &runner).map_err(OpenNodeError::Facts)?);
         let accounts = Accounts::of(&root);
         // Services run only if the root is that of the running system.
         let running = root.is_system().then(|| Path::new("/"));
@@ -112,7 +112,7 @@ impl Node {
             recorder: Recorder::default(),
             reads_all_files: AtomicBool::new(false),
             packages: PackageCache::default(),
-            places: Places::default(),
+            places: WorkerPermits::default(),
             audit: AuditTrail::default(),
             files_read: Mutex::default(),
             runner,
@@ -126,8 +126,8 @@ impl Node {
     ///
     /// # Errors
     /// Fails if the object cannot be read. A missing object is not an error.
-    pub fn protect(&self, path: &Path) -> Result<(), NodeError> {
-        self.protected.add(path).map_err(|source| NodeError::Protect { path: path.to_owned(), source })
+    pub fn protect(&self, path: &Path) -> Result<(), OpenNodeError> {
+        self.protected.add(path).map_err(|source| OpenNodeError::Protect { path: path.to_owned(), source })
     }
 
     /// Hides these paths of the node from programs that only read. Only the first call has an
@@ -191,7 +191,7 @@ impl Node {
     ///
     /// # Errors
     /// If the path cannot be resolved.
-    pub fn path_exists(&self, path: &[u8]) -> Result<bool, CallError> {
+    pub fn path_exists(&self, path: &[u8]) -> Result<bool, HostCallError> {
         Ok(matches!(resolve::open(&self.root, path, OFlags::PATH)?, Target::Opened { .. }))
     }
 
@@ -218,7 +218,7 @@ impl Node {
     }
 
     /// Returns the places for resources in progress.
-    pub fn places(&self) -> &Places {
+    pub fn places(&self) -> &WorkerPermits {
         &self.places
     }
 
@@ -265,7 +265,7 @@ impl Node {
     }
 
     pub(crate) fn note_read(&self, file: &Stat) {
-        self.files_read.lock().unwrap_or_else(PoisonError::into_inner).insert(Identity::of(file));
+        self.files_read.lock().unwrap_or_else(PoisonError::into_inner).insert(FileIdentity::of(file));
     }
 
     /// Returns the user ID and group ID of the run. New objects belong to them.

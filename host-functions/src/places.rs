@@ -5,7 +5,7 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 /// Places for resources in progress. A resource that waits for a package transaction lends its
 /// place, so that all packages can join one transaction.
 #[derive(Debug, Default)]
-pub struct Places {
+pub struct WorkerPermits {
     /// Number of free places. Negative while more resources have returned than places were free.
     free: Mutex<isize>,
     freed: Condvar,
@@ -13,13 +13,13 @@ pub struct Places {
 
 /// A place that is occupied until the value is dropped.
 #[derive(Debug)]
-pub struct Place<'p>(&'p Places);
+pub struct WorkerPermit<'p>(&'p WorkerPermits);
 
 /// A place that others can use until the value is dropped.
 #[derive(Debug)]
-pub(crate) struct Lent<'p>(&'p Places);
+pub(crate) struct Lent<'p>(&'p WorkerPermits);
 
-impl Places {
+impl WorkerPermits {
     /// Adds places.
     pub fn add(&self, count: usize) {
         *self.free() += isize::try_from(count).unwrap_or(isize::MAX);
@@ -27,10 +27,10 @@ impl Places {
     }
 
     /// Waits for a free place and occupies it.
-    pub fn take(&self) -> Place<'_> {
+    pub fn take(&self) -> WorkerPermit<'_> {
         let is_full = |free: &mut isize| *free <= 0;
         *self.freed.wait_while(self.free(), is_full).unwrap_or_else(PoisonError::into_inner) -= 1;
-        Place(self)
+        WorkerPermit(self)
     }
 
     /// Frees the caller's place while it waits. Taking it back does not wait, so there can briefly
@@ -50,7 +50,7 @@ impl Places {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for WorkerPermit<'_> {
     fn drop(&mut self) {
         self.0.give();
     }
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn lent_place_serves_another() {
-        let places = Places::default();
+        let places = WorkerPermits::default();
         places.add(1);
         let first = places.take();
         let lent = places.lend();

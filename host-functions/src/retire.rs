@@ -9,7 +9,7 @@ use host_access::{PathPattern, join, split};
 use crate::accounts::{NewGroup, UserChange};
 use crate::assets::NoAssets;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::node::Node;
 pub use crate::systemd::undo::unit_at;
 use crate::undo::{Extent, ObjectState, PathKind};
@@ -54,7 +54,7 @@ impl Retirement {
     ///
     /// # Errors
     /// If systemd refuses.
-    pub fn stop_unit(&mut self, name: &str) -> Result<(), CallError> {
+    pub fn stop_unit(&mut self, name: &str) -> Result<(), HostCallError> {
         self.0.stop_and_disable(name)
     }
 
@@ -64,7 +64,7 @@ impl Retirement {
     /// # Errors
     /// If the account cannot be changed.
     #[expect(clippy::disallowed_methods, reason = "asks the kernel and `sudo` who has started this process")]
-    pub fn lock_account(&mut self, name: &str) -> Result<bool, CallError> {
+    pub fn lock_account(&mut self, name: &str) -> Result<bool, HostCallError> {
         let node = Arc::clone(self.0.node());
         let logins = [std::fs::read_to_string("/proc/self/loginuid").ok(), std::env::var("SUDO_UID").ok()];
         let is_own =
@@ -90,7 +90,7 @@ impl Retirement {
     ///
     /// # Errors
     /// If it cannot be created.
-    pub fn keep_group(&mut self, name: &str, id: u32) -> Result<(), CallError> {
+    pub fn keep_group(&mut self, name: &str, id: u32) -> Result<(), HostCallError> {
         let node = Arc::clone(self.0.node());
         if node.group(name)?.is_some() {
             return Ok(());
@@ -108,7 +108,7 @@ impl Retirement {
     ///
     /// # Errors
     /// If it cannot be changed.
-    pub fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), CallError> {
+    pub fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), HostCallError> {
         if self.is_denied(path) { Ok(()) } else { self.0.give_to_root(path, owner) }
     }
 
@@ -116,7 +116,7 @@ impl Retirement {
     ///
     /// # Errors
     /// If it cannot be removed.
-    pub fn remove_if_empty(&mut self, path: &[u8]) -> Result<bool, CallError> {
+    pub fn remove_if_empty(&mut self, path: &[u8]) -> Result<bool, HostCallError> {
         let is_empty = match self.0.path_state(path, Extent::Attributes, false)?.path_kind() {
             Some(PathKind::Directory) => self.0.entry_names(path).is_some_and(|names| names.is_empty()),
             Some(PathKind::File(_)) => {

@@ -10,15 +10,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use host_access::digest::Digest;
-use host_access::{AssetName, CapabilityRequest, Effect, Grant, IntentGate, Module, PATH, Permissions, Phase, Sensitivity};
+use host_access::{
+    AssetName, CapabilityRequest, Grant, IntentGate, ModuleLabel, PATH, Permissions, PermittedEffect, Phase, Sensitivity,
+};
 use sha2::{Digest as _, Sha256};
 use wasmtime::component::Resource;
 
 use crate::assets::AssetSource;
 use crate::bindings::runtime::host::files::{self, HostObject as _, HostStaged as _};
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::files::{Object, Staged};
+use crate::error::HostCallError;
+use crate::files::{FileHandle, Staged};
 use crate::node::Node;
 
 pub(crate) const STAGING: &str = ".runtime-0123abcd";
@@ -61,9 +63,9 @@ pub(crate) fn digest_of(bytes: &[u8]) -> Digest {
     Digest(Sha256::digest(bytes).into())
 }
 
-pub(crate) fn effect(key: &str, actions: &[&str]) -> Effect {
+pub(crate) fn effect(key: &str, actions: &[&str]) -> PermittedEffect {
     let actions = actions.iter().map(|action| (*action).to_owned()).collect();
-    Effect { domain: PATH.into(), key: key.into(), actions, qualifier: None }
+    PermittedEffect { domain: PATH.into(), key: key.into(), actions, qualifier: None }
 }
 
 /// Returns the permissions of a built-in module that may access everything.
@@ -75,7 +77,7 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
     Permissions {
         resource: resource.into(),
         slots: resource.into(),
-        module: Module { name: "file".into(), digest: format!("sha256:{}", "0".repeat(64)) },
+        module: ModuleLabel { name: "file".into(), digest: format!("sha256:{}", "0".repeat(64)) },
         requested: vec![
             ask("read", "/**"),
             ask("write", "/**"),
@@ -101,14 +103,14 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
 
 /// Returns every capability request for packages.
 pub(crate) fn package_requests() -> impl Iterator<Item = CapabilityRequest> {
-    let packages = host_access::Interface::Packages;
+    let packages = host_access::HostInterface::Packages;
     packages.verbs().iter().chain(packages.maintenance()).map(|verb| CapabilityRequest::parse("packages", verb, "*").unwrap())
 }
 
 /// Returns an effect with all package actions on one package.
-pub(crate) fn package_effect(name: &str) -> Effect {
-    let verbs = host_access::Interface::Packages.verbs();
-    Effect { domain: "package".into(), ..effect(name, verbs) }
+pub(crate) fn package_effect(name: &str) -> PermittedEffect {
+    let verbs = host_access::HostInterface::Packages.verbs();
+    PermittedEffect { domain: "package".into(), ..effect(name, verbs) }
 }
 
 /// Returns permissions that allow nothing.
@@ -125,13 +127,13 @@ pub(crate) fn stranger(grant: impl FnOnce(&mut Grant)) -> Permissions {
 }
 
 /// Attempt in the apply phase, with an open intent, on a temporary root.
-pub(crate) struct Attempt {
+pub(crate) struct TestAttempt {
     pub context: HostContext,
     pub gate: Arc<TestGate>,
     pub directory: tempfile::TempDir,
 }
 
-impl Attempt {
+impl TestAttempt {
     /// Marks a file as one to which an earlier run has written a secret.
     pub(crate) fn mark_secret(&self, path: &str) {
         self.context.node().secret_files().add([crate::files::SecretFile { path: path.into(), widest_mode: None }]).unwrap();
@@ -168,7 +170,7 @@ impl Attempt {
         std::fs::write(path, content).unwrap();
     }
 
-    pub(crate) fn open(&mut self, path: &str) -> Result<Handle, CallError> {
+    pub(crate) fn open(&mut self, path: &str) -> Result<Handle, HostCallError> {
         self.context.open(path.into()).map(|object| Handle(object.rep()))
     }
 
@@ -179,15 +181,15 @@ impl Attempt {
         handle
     }
 
-    pub(crate) fn observe(&mut self, handle: Handle) -> Result<Option<files::Observation>, CallError> {
+    pub(crate) fn observe(&mut self, handle: Handle) -> Result<Option<files::Observation>, HostCallError> {
         self.context.observe(handle.borrow(), files::Detail::empty())
     }
 
-    pub(crate) fn digest(&mut self, handle: Handle) -> Result<Option<files::Observation>, CallError> {
+    pub(crate) fn digest(&mut self, handle: Handle) -> Result<Option<files::Observation>, HostCallError> {
         self.context.observe(handle.borrow(), files::Detail::DIGEST)
     }
 
-    pub(crate) fn stage(&mut self, handle: Handle, content: &[u8]) -> Result<StagedHandle, CallError> {
+    pub(crate) fn stage(&mut self, handle: Handle, content: &[u8]) -> Result<StagedHandle, HostCallError> {
         self.stage_with(
             handle,
             files::Content::Inline(content.to_vec()),
@@ -200,11 +202,11 @@ impl Attempt {
         handle: Handle,
         content: files::Content,
         attributes: files::Attributes,
-    ) -> Result<StagedHandle, CallError> {
+    ) -> Result<StagedHandle, HostCallError> {
         self.context.stage(handle.borrow(), content, attributes).map(|staged| StagedHandle(staged.rep()))
     }
 
-    pub(crate) fn commit(&mut self, staged: StagedHandle) -> Result<(), CallError> {
+    pub(crate) fn commit(&mut self, staged: StagedHandle) -> Result<(), HostCallError> {
         self.context.commit(Resource::<Staged>::new_borrow(staged.0))
     }
 
@@ -213,20 +215,20 @@ impl Attempt {
     }
 
     /// Overwrites the file that the handle has observed.
-    pub(crate) fn write_in_place(&mut self, handle: Handle, content: &[u8]) -> Result<(), CallError> {
+    pub(crate) fn write_in_place(&mut self, handle: Handle, content: &[u8]) -> Result<(), HostCallError> {
         let nothing = attributes(None, None, None);
         self.context.write_in_place(handle.borrow(), files::Content::Inline(content.to_vec()), nothing)
     }
 
     /// Observes, stages and commits.
-    pub(crate) fn put(&mut self, path: &str, content: &[u8]) -> Result<(), CallError> {
+    pub(crate) fn put(&mut self, path: &str, content: &[u8]) -> Result<(), HostCallError> {
         let handle = self.open(path)?;
         let put = self.put_at(handle, content);
         files::HostObject::drop(&mut self.context, Resource::new_own(handle.0)).unwrap();
         put
     }
 
-    fn put_at(&mut self, handle: Handle, content: &[u8]) -> Result<(), CallError> {
+    fn put_at(&mut self, handle: Handle, content: &[u8]) -> Result<(), HostCallError> {
         self.observe(handle)?;
         let staged = self.stage(handle, content)?;
         let committed = self.commit(staged);
@@ -246,7 +248,7 @@ impl Attempt {
 }
 
 /// Creates a file at `path` on the node, through the host functions of `context`.
-pub(crate) fn put_at(context: &mut HostContext, path: &str) -> Result<(), CallError> {
+pub(crate) fn put_at(context: &mut HostContext, path: &str) -> Result<(), HostCallError> {
     let object = context.open(path.into())?.rep();
     context.observe(Resource::new_borrow(object), files::Detail::empty())?;
     let attributes = files::Attributes { owner: None, group: None, mode: None };
@@ -259,7 +261,7 @@ pub(crate) fn put_at(context: &mut HostContext, path: &str) -> Result<(), CallEr
 pub(crate) struct Handle(u32);
 
 impl Handle {
-    pub(crate) fn borrow(self) -> Resource<Object> {
+    pub(crate) fn borrow(self) -> Resource<FileHandle> {
         Resource::new_borrow(self.0)
     }
 }
@@ -298,9 +300,9 @@ pub(crate) fn run(program: &str, arguments: &[&str]) {
 }
 
 /// Mount that is removed when this value is dropped.
-pub(crate) struct Mount(PathBuf);
+pub(crate) struct TestMount(PathBuf);
 
-impl Mount {
+impl TestMount {
     /// Runs `mount ARGUMENTS PATH`.
     pub(crate) fn new(arguments: &[&str], path: &Path) -> Self {
         let path_text = path.to_str().unwrap();
@@ -309,7 +311,7 @@ impl Mount {
     }
 }
 
-impl Drop for Mount {
+impl Drop for TestMount {
     fn drop(&mut self) {
         let path = self.0.to_str().unwrap();
         run("umount", &[path]);

@@ -9,18 +9,18 @@ use host_access::{NodePath, Phase};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::accounts::Kind;
+use crate::accounts::AccountKind;
 use crate::bindings::runtime::host::{facts, kernel, systemd};
 use crate::context::HostContext;
-use crate::files::{Detail, KnownContent, Object};
-use crate::packages::{Manager, Subject};
+use crate::files::{Detail, FileHandle, KnownContent};
+use crate::packages::{PackageManager, PackageName};
 
 /// Maximum number of calls in a trace. Longer ones take too much memory.
 const MAX_CALLS: usize = 256;
 
 /// Host calls of a check, with their answers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trace(Vec<Step>);
+pub struct Trace(Vec<TraceStep>);
 
 impl Trace {
     /// Returns true if the trace has no calls.
@@ -30,7 +30,7 @@ impl Trace {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Step {
+struct TraceStep {
     call: Call,
     /// SHA-256 digest of the answer, which may hold content of the node. `None` for an empty one.
     answer: Option<[u8; 32]>,
@@ -90,13 +90,13 @@ pub(crate) enum Call {
         name: String,
     },
     Packages {
-        manager: Manager,
-        subjects: Vec<Subject>,
+        manager: PackageManager,
+        subjects: Vec<PackageName>,
         offers: bool,
         similar: bool,
     },
     CompareVersions {
-        manager: Manager,
+        manager: PackageManager,
         left: String,
         right: String,
     },
@@ -110,7 +110,7 @@ pub(crate) enum Call {
 /// Records the calls of a check.
 #[derive(Debug, Default)]
 pub(crate) struct Tracer {
-    steps: Vec<Step>,
+    steps: Vec<TraceStep>,
     /// True between the authorization of a call and its answer.
     is_open: bool,
     /// True if a call failed, or cannot be repeated.
@@ -150,7 +150,7 @@ impl HostContext {
 
     /// Makes one call again. Returns `None` if it fails.
     fn call_again(&mut self, call: &Call, full: bool) -> Option<()> {
-        let object = |path: &Vec<u8>| NodePath::parse(path.clone()).ok().map(Object::new);
+        let object = |path: &Vec<u8>| NodePath::parse(path.clone()).ok().map(FileHandle::new);
         let result = match call {
             Call::Open { path } => self.open_traced(path.clone()).map(drop),
             Call::Observe { path, digest, removal } => {
@@ -159,8 +159,8 @@ impl HostContext {
             Call::Destination { path } => self.destination_traced(&object(path)?).map(drop),
             Call::Read { path, offset, length } => self.read_traced(&object(path)?, *offset, *length).map(drop),
             Call::ReadDirectory { path } => self.read_directory_traced(&object(path)?).map(drop),
-            Call::FindUser { name } => self.find_account_traced(Kind::User, name).map(drop),
-            Call::FindGroup { name } => self.find_account_traced(Kind::Group, name).map(drop),
+            Call::FindUser { name } => self.find_account_traced(AccountKind::User, name).map(drop),
+            Call::FindGroup { name } => self.find_account_traced(AccountKind::Group, name).map(drop),
             Call::ReadUser { name } => self.user_traced(name).map(drop),
             Call::ReadGroup { name } => self.group_traced(name).map(drop),
             Call::ReadLogin { name } => self.login_traced(name).map(drop),
@@ -212,7 +212,7 @@ impl HostContext {
         tracer.is_open = false;
         tracer.is_spoiled |= tracer.steps.len() == MAX_CALLS;
         if !tracer.is_spoiled {
-            tracer.steps.push(Step { call: call(), answer: digest(answer), content: tracer.content.take() });
+            tracer.steps.push(TraceStep { call: call(), answer: digest(answer), content: tracer.content.take() });
         }
     }
 }
@@ -231,10 +231,10 @@ mod tests {
     use super::*;
     use crate::bindings::runtime::host::accounts::Host as _;
     use crate::bindings::runtime::host::log;
-    use crate::testing::{Attempt, Handle, no_rights};
+    use crate::testing::{Handle, TestAttempt, no_rights};
 
     /// Records what a check of `/srv/a` reads, and then what `also` does.
-    fn trace(attempt: &mut Attempt, also: impl FnOnce(&mut Attempt, Handle)) -> Option<Trace> {
+    fn trace(attempt: &mut TestAttempt, also: impl FnOnce(&mut TestAttempt, Handle)) -> Option<Trace> {
         attempt.context.set_phase(Phase::Check);
         attempt.context.start_trace();
         let handle = attempt.open("/srv/a").unwrap();
@@ -245,7 +245,7 @@ mod tests {
 
     #[test]
     fn answers_are_compared() {
-        let mut attempt = Attempt::new();
+        let mut attempt = TestAttempt::new();
         attempt.write("/etc/passwd", b"web:x:33:33::/srv:/bin/false\n");
         attempt.write("/srv/a", b"one");
         let trace = trace(&mut attempt, |attempt, handle| {
@@ -269,15 +269,15 @@ mod tests {
 
     #[test]
     fn trace_omits_content() {
-        let mut attempt = Attempt::new();
+        let mut attempt = TestAttempt::new();
         attempt.write("/srv/a", b"hunter2");
-        let trace = trace(&mut attempt, |attempt, _| drop(attempt.context.read_traced(&Object::at("/srv/a"), 0, 9).unwrap()));
+        let trace = trace(&mut attempt, |attempt, _| drop(attempt.context.read_traced(&FileHandle::at("/srv/a"), 0, 9).unwrap()));
         assert_eq!(memchr::memmem::find(&postcard::to_allocvec(&trace.unwrap()).unwrap(), b"hunter2"), None);
     }
 
     #[test]
     fn repeated_calls_need_permission() {
-        let mut attempt = Attempt::new();
+        let mut attempt = TestAttempt::new();
         attempt.write("/srv/a", b"one");
         let trace = trace(&mut attempt, |_, _| ()).unwrap();
         assert!(attempt.context.repeat(&trace, Phase::Check, false).is_some());
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn known_content_is_read_only_with_full() {
-        let mut attempt = Attempt::new();
+        let mut attempt = TestAttempt::new();
         attempt.write("/srv/a", b"one");
         let mut trace = trace(&mut attempt, |_, _| ()).unwrap();
         let file = std::fs::File::open(attempt.host("/srv/a")).unwrap();
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn other_calls_spoil_trace() {
-        let mut attempt = Attempt::new();
+        let mut attempt = TestAttempt::new();
         attempt.write("/srv/a", b"one");
         assert!(trace(&mut attempt, |_, _| ()).is_some());
         assert_eq!(

@@ -13,7 +13,7 @@ mod outline;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use completion::Names;
+use completion::CompletionNames;
 use cursor::Cursor;
 use documents::{Documents, path_of};
 use lsp_server::{Connection, ErrorCode, Message, Notification, Request, Response};
@@ -120,7 +120,7 @@ impl Server<'_> {
             Completion::METHOD => parsed::<CompletionParams>(params).map(|params| {
                 let found = self.at(&params.text_document_position, false).map(|(path, text, end)| {
                     let is_test = path.to_string_lossy().ends_with(".test.hcl");
-                    let names = Names { outline: self.documents.outline(&path), documents: &self.documents, is_test };
+                    let names = CompletionNames { outline: self.documents.outline(&path), documents: &self.documents, is_test };
                     completion::items(&Cursor::at(&text[..end]), &names, &mut self.drafts)
                 });
                 json(found)

@@ -7,7 +7,7 @@
 use std::process::{Command, Output};
 
 use runtime::builtins;
-use runtime::cli::args::Arguments;
+use runtime::cli::args::CommandLine;
 use testkit::{TestNode, guests};
 
 use crate::cli::node;
@@ -116,7 +116,7 @@ fn newest(node: &TestNode) -> String {
 #[test]
 fn help_examples_exit_as_documented() {
     let node = prepared();
-    let examples = examples(&Arguments::described());
+    let examples = examples(&CommandLine::described());
     assert!(examples.len() > 40, "{examples:?}");
     for (line, code) in &examples {
         if TESTED_ELSEWHERE.contains(&line.as_str()) {
@@ -142,6 +142,6 @@ fn every_command_has_an_example() {
         command.get_subcommands().for_each(|child| without(child, found));
     }
     let mut found = Vec::new();
-    without(&Arguments::described(), &mut found);
+    without(&CommandLine::described(), &mut found);
     assert_eq!(found, Vec::<String>::new());
 }

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use insta::assert_snapshot;
 use runtime_language::format::format;
 use runtime_language::parse::body;
-use runtime_language::source::Source;
+use runtime_language::source::SourceText;
 
 use crate::cli::node;
 
@@ -66,7 +66,7 @@ fn manifests_of_project_are_formatted() {
     let mut wrong = Vec::new();
     for path in manifests(&Path::new(env!("CARGO_MANIFEST_DIR")).join("..")) {
         let text = std::fs::read_to_string(&path).unwrap();
-        if body(&Source::new("a", text.clone())).is_err() {
+        if body(&SourceText::new("a", text.clone())).is_err() {
             continue;
         }
         let formatted = format(&text);

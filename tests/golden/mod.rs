@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runtime_controller::manifest::{
-    Directory, Evaluation, EvaluationStack, ExportError, Exported, Exports, Inputs, Manifest, Part, read,
+    Evaluation, EvaluationStack, ExportReadError, Exported, Exports, Manifest, ManifestDirectory, Part, VariableInputs, read,
 };
 use runtime_language::diagnostic::Diagnostics;
 use runtime_language::value::Value;
@@ -23,16 +23,16 @@ use serde_json::{Value as Json, json};
 struct AsGiven<'e>(&'e Evaluation);
 
 impl Exports for AsGiven<'_> {
-    fn export(&self, resource: &ResourceId, attribute: &str, trail: &EvaluationStack) -> Result<Exported, ExportError> {
+    fn export(&self, resource: &ResourceId, attribute: &str, trail: &EvaluationStack) -> Result<Exported, ExportReadError> {
         match self.0.attribute(resource, Part::Own, attribute, trail, self) {
             Ok(Some(value)) if value.is_known() => Ok(Exported::Known(value)),
             Ok(Some(value)) => Ok(Exported::Deferred(value.marks())),
             Ok(None) => {
                 let declaration = self.0.manifest().resource(resource);
                 let exported = declaration.map(|declaration| declaration.attributes.keys().cloned().collect());
-                Err(ExportError::NotExported { exported: exported.unwrap_or_default() })
+                Err(ExportReadError::NotExported { exported: exported.unwrap_or_default() })
             }
-            Err(_) => Err(ExportError::Reported),
+            Err(_) => Err(ExportReadError::Reported),
         }
     }
 }
@@ -45,13 +45,13 @@ fn directory(kind: &str) -> PathBuf {
 fn evaluate(path: &Path) -> Result<Json, Diagnostics> {
     let name = path.file_name().unwrap().to_str().unwrap();
     let manifest = Arc::new(read(name, std::fs::read_to_string(path).unwrap())?);
-    let mut inputs = Inputs::default();
+    let mut inputs = VariableInputs::default();
     for line in std::fs::read_to_string(path.with_extension("vars")).unwrap_or_default().lines() {
         inputs.variable(line).unwrap();
     }
     let facts = std::fs::read_to_string(path.with_extension("facts.json")).ok();
     let facts = facts.map(|text| serde_json::from_str::<Json>(&text).unwrap());
-    let files = Arc::new(Directory::open(path.parent().unwrap()).unwrap());
+    let files = Arc::new(ManifestDirectory::open(path.parent().unwrap()).unwrap());
     let evaluation = Evaluation::new(manifest, &inputs, facts.as_ref(), files)?;
     let exports = AsGiven(&evaluation);
     evaluation.check_locals(&exports);

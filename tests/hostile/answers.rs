@@ -1,13 +1,13 @@
 //! Guests whose results violate the contract. The host treats such a result like a trap.
 
-use runtime_model::report::{Outcome, Phase};
+use runtime_model::report::{Outcome, ReportedPhase};
 use testkit::in_process_node::{error_code, of, tell};
 
 use crate::hostile::stage::{apply, manifest, manifest_with, node};
 
 #[test]
 fn non_canonical_json_fails_resource() {
-    for (place, phase) in [("check", Phase::Check), ("apply", Phase::Apply), ("verify", Phase::Verify)] {
+    for (place, phase) in [("check", ReportedPhase::Check), ("apply", ReportedPhase::Apply), ("verify", ReportedPhase::Verify)] {
         for act in ["bad-json", "loose-json"] {
             let ended = apply(&manifest(&format!("{act}@{place}")));
             let failure = ended.failure();
@@ -47,7 +47,7 @@ fn unsupported_shared_action_fails_resource() {
 #[test]
 fn late_claim_needs_grant() {
     let ended = apply(&manifest("claim-other@inspect-safety"));
-    assert_eq!((ended.it().outcome, ended.failure().phase), (Outcome::Refused, Phase::Inspect), "{:?}", ended.it());
+    assert_eq!((ended.it().outcome, ended.failure().phase), (Outcome::Refused, ReportedPhase::Inspect), "{:?}", ended.it());
     assert!(ended.failure().message.contains("/srv/secret/kept"), "{:?}", ended.failure());
     let ledger = ended.node.ledger();
     assert!(ledger.claims.iter().all(|held| held.key != "/srv/secret/kept"), "{ledger:?}");
@@ -70,7 +70,7 @@ fn late_claim_can_conflict() {
 #[test]
 fn missing_capability_fails_before_check() {
     let ended = apply(&manifest("need-more@validate"));
-    assert_eq!((ended.it().outcome, ended.failure().phase), (Outcome::Failed, Phase::Inspect), "{:?}", ended.it());
+    assert_eq!((ended.it().outcome, ended.failure().phase), (Outcome::Failed, ReportedPhase::Inspect), "{:?}", ended.it());
     assert_eq!(ended.failure().message, "this node does not support `files.read`, which the resource needs");
     ended.assert_nothing_changed();
     ended.assert_others_converge();
@@ -86,7 +86,7 @@ fn conflict_during_run_refuses_change() {
     let report = node.apply("site");
     let it = of(&report, "hostile.it");
     let failure = it.failure.as_ref().unwrap_or_else(|| panic!("it did not fail: {it:?}"));
-    assert_eq!((it.outcome, failure.phase), (Outcome::Refused, Phase::Inspect), "{failure:?}");
+    assert_eq!((it.outcome, failure.phase), (Outcome::Refused, ReportedPhase::Inspect), "{failure:?}");
     assert_eq!(failure.message, "it does not go with the other one");
     assert_eq!(of(&report, "file.flag").outcome, Outcome::Changed, "what went before is not undone");
     assert!(node.ledger().intents.iter().all(|intent| intent.resource != "hostile.it"));

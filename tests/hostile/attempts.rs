@@ -6,7 +6,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use host_access::{
-    CapabilityRequest, Domain, Effect, Grant, IntentGate, Interface, Module as ModuleName, PathPattern, Permissions,
+    CapabilityRequest, Domain, Grant, HostInterface, IntentGate, ModuleLabel as ModuleName, PathPattern, Permissions,
+    PermittedEffect,
 };
 use host_functions::processes::native::Runner;
 use host_functions::{HostContext, Node};
@@ -219,7 +220,7 @@ fn permissions(granted: Granted) -> Permissions {
 
 /// Returns every capability that a module can request.
 fn requested() -> Vec<CapabilityRequest> {
-    let of_objects = Interface::ALL.iter().flat_map(|interface| {
+    let of_objects = HostInterface::ALL.iter().flat_map(|interface| {
         let verbs = interface.verbs().iter().chain(interface.maintenance());
         verbs.map(|verb| CapabilityRequest::parse(interface.as_str(), verb, "*").unwrap())
     });
@@ -230,8 +231,8 @@ fn requested() -> Vec<CapabilityRequest> {
 }
 
 /// Returns effects on paths, and on one object in each domain with every verb.
-fn effects(paths: &str) -> Vec<Effect> {
-    let effect = |domain: &str, key: &str, verbs: &[&str]| Effect {
+fn effects(paths: &str) -> Vec<PermittedEffect> {
+    let effect = |domain: &str, key: &str, verbs: &[&str]| PermittedEffect {
         domain: domain.into(),
         key: key.into(),
         actions: verbs.iter().map(|verb| (*verb).to_owned()).collect(),

@@ -1,7 +1,7 @@
 //! For each flaw of `tests/guests/broken`, `module check` reports exactly the rule that it breaks.
 
 use runtime_engine::{Engine, EngineOptions};
-use runtime_module_check::{DEADLINE, Elsewhere, Report, Rule, Sample, Transcript, Verdict};
+use runtime_module_check::{CheckReport, ContractRule, DEADLINE, Elsewhere, RuleVerdict, Sample, Transcript};
 use testkit::guests;
 
 /// Declarations for the guest. They are valid unless a flaw makes every declaration invalid.
@@ -34,16 +34,17 @@ fn engine() -> Engine {
     Engine::new(EngineOptions { cache, definition_deadline: DEADLINE, ..EngineOptions::default() }).unwrap()
 }
 
-fn check(word: &str) -> Report {
+fn check(word: &str) -> CheckReport {
     let component = guests::broken(word);
     let samples = runtime_module_check::read_samples("samples.hcl", SAMPLES.to_owned()).unwrap();
     runtime_module_check::check(&engine(), &component, &samples, Some(&Here(&component, &samples))).unwrap()
 }
 
 #[track_caller]
-fn assert_breaks(word: &str, rule: Rule) {
+fn assert_breaks(word: &str, rule: ContractRule) {
     let report = check(word);
-    let broken: Vec<Rule> = report.rules.iter().filter(|rule| rule.verdict == Verdict::Failed).map(|rule| rule.rule).collect();
+    let broken: Vec<ContractRule> =
+        report.rules.iter().filter(|rule| rule.verdict == RuleVerdict::Failed).map(|rule| rule.rule).collect();
     assert_eq!(broken, [rule], "{word}: {report:#?}");
 }
 
@@ -51,7 +52,7 @@ fn assert_breaks(word: &str, rule: Rule) {
 fn sound_component_passes_every_rule() {
     let report = check("none");
     for rule in &report.rules {
-        let is_kept = rule.verdict == Verdict::Passed || rule.rule == Rule::RelationshipsActions;
+        let is_kept = rule.verdict == RuleVerdict::Passed || rule.rule == ContractRule::RelationshipsActions;
         assert!(is_kept && rule.findings.is_empty(), "{rule:#?}");
     }
 }
@@ -61,12 +62,12 @@ macro_rules! flaws {
         $(#[test]
         $(#[$attribute])*
         fn $test() {
-            assert_breaks($word, Rule::$rule);
+            assert_breaks($word, ContractRule::$rule);
         })*
 
         const WORDS: &[&str] = &[$($word),*];
 
-        const RULES: &[Rule] = &[$(Rule::$rule),*];
+        const RULES: &[ContractRule] = &[$(ContractRule::$rule),*];
     };
 }
 
@@ -122,7 +123,8 @@ fn every_flaw_and_rule_is_tested() {
     assert_eq!(known, WORDS);
     // `SamplesAccepted` has no flaw, because it is about the declarations. The test below covers
     // it.
-    let all: std::collections::BTreeSet<Rule> = Rule::ALL.iter().copied().filter(|rule| *rule != Rule::SamplesAccepted).collect();
+    let all: std::collections::BTreeSet<ContractRule> =
+        ContractRule::ALL.iter().copied().filter(|rule| *rule != ContractRule::SamplesAccepted).collect();
     assert_eq!(RULES.iter().copied().collect::<std::collections::BTreeSet<_>>(), all);
 }
 
@@ -131,8 +133,8 @@ fn invalid_samples_are_reported() {
     let samples = "resource \"broken\" \"a\" {\n  path = \"/etc\"\n}\nresource \"file\" \"b\" {\n  path = \"/srv/b\"\n}\n";
     let samples = runtime_module_check::read_samples("samples.hcl", samples.to_owned()).unwrap();
     let report = runtime_module_check::check(&engine(), guests::BROKEN, &samples, None).unwrap();
-    let of = |rule: Rule| report.rules.iter().find(|report| report.rule == rule).unwrap();
-    let told: Vec<&str> = of(Rule::SamplesAccepted).findings.iter().map(|finding| finding.what.as_str()).collect();
+    let of = |rule: ContractRule| report.rules.iter().find(|report| report.rule == rule).unwrap();
+    let told: Vec<&str> = of(ContractRule::SamplesAccepted).findings.iter().map(|finding| finding.what.as_str()).collect();
     assert_eq!(
         told,
         [
@@ -140,5 +142,5 @@ fn invalid_samples_are_reported() {
             "expected a declaration of `broken`, found `file`"
         ]
     );
-    assert!(matches!(of(Rule::CompilePure).verdict, Verdict::NotTried(_)), "without another process it is not known");
+    assert!(matches!(of(ContractRule::CompilePure).verdict, RuleVerdict::NotTried(_)), "without another process it is not known");
 }

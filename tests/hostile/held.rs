@@ -2,7 +2,7 @@
 //! `describe`.
 
 use runtime_model::digest::ComponentDigest;
-use runtime_model::report::{Outcome, Phase, Report};
+use runtime_model::report::{Outcome, Report, ReportedPhase};
 use testkit::in_process_node::{of, tell};
 use testkit::{InProcessNode, guests};
 
@@ -21,7 +21,7 @@ fn outputs_must_match_description() {
     for (act, words) in acts {
         let ended = apply(&manifest(&format!("{act}@apply")));
         let failure = ended.failure();
-        assert_eq!((ended.it().outcome, failure.phase), (Outcome::Failed, Phase::Apply), "{act}: {failure:?}");
+        assert_eq!((ended.it().outcome, failure.phase), (Outcome::Failed, ReportedPhase::Apply), "{act}: {failure:?}");
         assert!(failure.message.contains("violated the contract") && failure.message.contains(words), "{act}: {failure:?}");
         ended.assert_others_converge();
         if act == "no-outputs" {
@@ -31,7 +31,7 @@ fn outputs_must_match_description() {
         node.write("root/srv/scratch/it", "there already\n");
         let report = node.apply("site");
         let failure = of(&report, "hostile.it").failure.as_ref().unwrap_or_else(|| panic!("{act}: {report:?}"));
-        assert!(failure.phase == Phase::Check && failure.message.contains(words), "{act}: {failure:?}");
+        assert!(failure.phase == ReportedPhase::Check && failure.message.contains(words), "{act}: {failure:?}");
     }
 }
 
@@ -72,7 +72,7 @@ resource "file" "db1" {{
 }
 
 #[track_caller]
-fn assert_refused(report: &Report, phase: Phase, words: &[&str]) {
+fn assert_refused(report: &Report, phase: ReportedPhase, words: &[&str]) {
     let it = of(report, "hostile.it");
     let failure = it.failure.as_ref().unwrap_or_else(|| panic!("it did not fail: {report:?}"));
     assert_eq!((it.outcome, failure.phase), (Outcome::Refused, phase), "{failure:?}");
@@ -90,7 +90,7 @@ fn additional_claim_on_node_is_refused() {
     for note in NOTES {
         let node = may_use_srv(&waiting("claim-noted@validate", &format!("/srv/{note}-too")));
         let report = node.apply("site");
-        assert_refused(&report, Phase::Resolve, &["the claims that the module returns on this node differ"]);
+        assert_refused(&report, ReportedPhase::Resolve, &["the claims that the module returns on this node differ"]);
         assert!(!node.rooted("/srv/it").exists());
     }
 }
@@ -100,7 +100,7 @@ fn additional_order_on_node_is_refused() {
     for note in NOTES {
         let node = may_use_srv(&waiting("order-noted@relationships", &format!("file.{note}")));
         let report = node.apply("site");
-        assert_refused(&report, Phase::Resolve, &["`file.db1` before `hostile.it`, but the bundle does not"]);
+        assert_refused(&report, ReportedPhase::Resolve, &["`file.db1` before `hostile.it`, but the bundle does not"]);
         assert!(!node.rooted("/srv/it").exists());
     }
 }
@@ -121,7 +121,7 @@ fn ordered_action_must_be_requested() {
 fn deferred_resource_cannot_add_claims() {
     let node = may_use_srv(&waiting("claim-other@inspect-safety", NOTES[1]));
     let report = node.apply("site");
-    assert_refused(&report, Phase::Inspect, &["also claims the path `/srv/other`"]);
+    assert_refused(&report, ReportedPhase::Inspect, &["also claims the path `/srv/other`"]);
     assert!(!node.ledger().claims_of("site").contains_key("/srv/other"));
 }
 
@@ -129,7 +129,7 @@ fn deferred_resource_cannot_add_claims() {
 fn deferred_resource_is_checked_for_conflicts() {
     let node = may_use_srv(&waiting("conflict@composition-conflicts", NOTES[1]));
     let report = node.apply("site");
-    assert_refused(&report, Phase::Inspect, &["it is never alone"]);
+    assert_refused(&report, ReportedPhase::Inspect, &["it is never alone"]);
     assert_eq!(of(&report, "hostile.first").outcome, Outcome::Changed, "one that cannot be managed hinders no other");
     assert!(!node.rooted("/srv/it").exists());
     let error = may_use_srv(&waiting("conflict@composition-conflicts", NOTES[0])).try_apply("site").unwrap_err();

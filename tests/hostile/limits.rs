@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use runtime_model::report::{EffectClass, Outcome, Phase};
+use runtime_model::report::{EffectClass, Outcome, ReportedPhase};
 use testkit::in_process_node::exit_code;
 
 use crate::hostile::stage::{Ended, apply, manifest, manifest_with};
@@ -16,11 +16,11 @@ fn spin(place: &str, timeout: &str) -> Ended {
 #[test]
 fn spinning_guest_ends_at_deadline() {
     let places = [
-        ("inspect-safety", Phase::Inspect),
-        ("composition-conflicts", Phase::Inspect),
-        ("check", Phase::Check),
-        ("apply", Phase::Apply),
-        ("verify", Phase::Verify),
+        ("inspect-safety", ReportedPhase::Inspect),
+        ("composition-conflicts", ReportedPhase::Inspect),
+        ("check", ReportedPhase::Check),
+        ("apply", ReportedPhase::Apply),
+        ("verify", ReportedPhase::Verify),
     ];
     for (place, phase) in places {
         let ended = spin(place, "1s");
@@ -92,7 +92,11 @@ fn slow_conflict_check_fails_type() {
     let report = node.apply("site");
     for id in ["hostile.it", "hostile.slow"] {
         let failure = testkit::in_process_node::of(&report, id).failure.clone().unwrap();
-        assert_eq!((failure.phase, failure.limit.as_deref()), (Phase::Inspect, Some("deadline 2000ms")), "{id}: {failure:?}");
+        assert_eq!(
+            (failure.phase, failure.limit.as_deref()),
+            (ReportedPhase::Inspect, Some("deadline 2000ms")),
+            "{id}: {failure:?}"
+        );
     }
     assert!(!node.rooted("/srv/scratch/it").exists());
 }
@@ -109,7 +113,9 @@ fn policy_shortens_deadline() {
 
 #[test]
 fn allocating_guest_ends_at_memory_limit() {
-    for (place, phase) in [("inspect-safety", Phase::Inspect), ("check", Phase::Check), ("apply", Phase::Apply)] {
+    for (place, phase) in
+        [("inspect-safety", ReportedPhase::Inspect), ("check", ReportedPhase::Check), ("apply", ReportedPhase::Apply)]
+    {
         let ended = apply(&manifest(&format!("allocate@{place}")));
         let failure = ended.failure();
         assert_eq!((failure.phase, failure.limit.as_deref()), (phase, Some("memory 33554432B")), "{place}: {failure:?}");
@@ -122,7 +128,7 @@ fn allocating_guest_ends_at_memory_limit() {
 
 #[test]
 fn endless_recursion_fails_only_resource() {
-    for (place, phase) in [("check", Phase::Check), ("apply", Phase::Apply)] {
+    for (place, phase) in [("check", ReportedPhase::Check), ("apply", ReportedPhase::Apply)] {
         let ended = apply(&manifest(&format!("recurse@{place}")));
         let failure = ended.failure();
         assert_eq!(failure.phase, phase, "{place}: {failure:?}");
@@ -137,9 +143,12 @@ fn endless_recursion_fails_only_resource() {
 
 #[test]
 fn trap_fails_only_its_resource() {
-    for (place, phase) in
-        [("inspect-safety", Phase::Inspect), ("check", Phase::Check), ("apply", Phase::Apply), ("verify", Phase::Verify)]
-    {
+    for (place, phase) in [
+        ("inspect-safety", ReportedPhase::Inspect),
+        ("check", ReportedPhase::Check),
+        ("apply", ReportedPhase::Apply),
+        ("verify", ReportedPhase::Verify),
+    ] {
         let ended = apply(&manifest(&format!("trap@{place}")));
         let failure = ended.failure();
         assert_eq!((failure.phase, failure.limit.as_deref()), (phase, None), "{place}: {failure:?}");

@@ -1,7 +1,7 @@
 //! Guests that attempt more than they may do. The host denies the call and names the rule, and
 //! nothing changes.
 
-use runtime_model::report::{EffectClass, Outcome, Phase};
+use runtime_model::report::{EffectClass, Outcome, ReportedPhase};
 use testkit::in_process_node::{exit_code, of};
 
 use crate::hostile::stage::{apply, manifest, manifest_with, node};
@@ -18,7 +18,7 @@ fn changes_during_check_are_denied() {
         let plan = node.noop("site");
         let it = of(&plan, "hostile.it");
         let failure = it.failure.clone().unwrap_or_else(|| panic!("{act}: {it:?}"));
-        assert_eq!((it.outcome, failure.phase, exit_code(&plan, true)), (Outcome::Refused, Phase::Check, 1), "{act}");
+        assert_eq!((it.outcome, failure.phase, exit_code(&plan, true)), (Outcome::Refused, ReportedPhase::Check, 1), "{act}");
         assert!(failure.message.contains("tried to change the node during a check"), "{act}: {failure:?}");
         assert!(failure.message.contains("the check phase does not allow"), "{act}: {failure:?}");
         let before = testkit::Tree::exact(&node.rooted("/srv/scratch"));
@@ -33,10 +33,10 @@ fn changes_during_check_are_denied() {
 #[test]
 fn ignored_denial_still_fails_resource() {
     let places = [
-        ("inspect-safety", Phase::Inspect),
-        ("composition-conflicts", Phase::Inspect),
-        ("check", Phase::Check),
-        ("verify", Phase::Verify),
+        ("inspect-safety", ReportedPhase::Inspect),
+        ("composition-conflicts", ReportedPhase::Inspect),
+        ("check", ReportedPhase::Check),
+        ("verify", ReportedPhase::Verify),
     ];
     for (place, phase) in places {
         let ended = apply(&manifest(&format!("write-quietly@{place}")));
@@ -53,9 +53,11 @@ fn ignored_denial_still_fails_resource() {
 
 #[test]
 fn changes_outside_apply_are_denied() {
-    for (place, phase) in
-        [("inspect-safety", Phase::Inspect), ("composition-conflicts", Phase::Inspect), ("verify", Phase::Verify)]
-    {
+    for (place, phase) in [
+        ("inspect-safety", ReportedPhase::Inspect),
+        ("composition-conflicts", ReportedPhase::Inspect),
+        ("verify", ReportedPhase::Verify),
+    ] {
         let ended = apply(&manifest(&format!("make-directory@{place}")));
         assert_eq!(ended.failure().phase, phase, "{place}: {:?}", ended.failure());
         assert!(ended.failure().message.contains("phase does not allow"), "{place}: {:?}", ended.failure());
@@ -151,7 +153,7 @@ fn false_report_of_no_change_fails() {
 fn unconverged_change_fails_and_recovers() {
     let ended = apply(&manifest("never-converge@verify"));
     let failure = ended.failure();
-    assert_eq!((ended.it().outcome, failure.phase, exit_code(&ended.report, true)), (Outcome::Failed, Phase::Verify, 1));
+    assert_eq!((ended.it().outcome, failure.phase, exit_code(&ended.report, true)), (Outcome::Failed, ReportedPhase::Verify, 1));
     assert!(
         failure.message.contains("still differs from the desired state after the change (path): nothing is there yet"),
         "{failure:?}"

@@ -1,6 +1,6 @@
 //! Child blocks, from the manifest to the node.
 
-use runtime_model::catalog::{Catalog, State};
+use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::report::Outcome;
 use serde_json::{Value as Json, json};
 use testkit::in_process_node::{assert_all, of, tell};
@@ -51,7 +51,7 @@ fn it(blocks: &str) -> String {
 #[test]
 fn blocks_reach_module_in_order() {
     let catalog = catalog(BLOCKS);
-    let State::Compiled { desired, semantics } = &catalog.resources[0].state else { panic!("it is known") };
+    let CatalogState::Compiled { desired, semantics } = &catalog.resources[0].state else { panic!("it is known") };
     let desired = desired.json();
     assert_eq!(desired["retry"], json!({ "tries": 3 }));
     assert_eq!(desired["rules"], json!([{ "action": "deny", "match": { "from": "a" } }, { "action": "allow" }]));
@@ -93,7 +93,7 @@ fn blocks_can_be_deferred() {
     let waiting = BLOCKS.replace("\"www\\n\"", "\"${facts.hostname}\\n\"").replace("1 + 2", "length(facts.hostname)");
     let bundle = node.compile("site", &waiting);
     let (_, catalog) = runtime_controller::inspect_bundle(&bundle).unwrap();
-    let State::Deferred { blocks, sources, attributes } = &catalog.resources[0].state else { panic!("it waits") };
+    let CatalogState::Deferred { blocks, sources, attributes } = &catalog.resources[0].state else { panic!("it waits") };
     let shown: Vec<String> =
         blocks.iter().map(|block| format!("{} {}", block.name, block.label.as_deref().unwrap_or("-"))).collect();
     assert_eq!(shown, ["retry -", "rule -", "vhost www", "rule -", "vhost api.example.org"]);

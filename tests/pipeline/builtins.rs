@@ -2,7 +2,9 @@
 
 use runtime::builtins;
 use runtime_engine::{Engine, EngineError, EngineOptions};
-use runtime_module_check::{DEADLINE, Elsewhere, Sample, Severity, Transcript, Verdict, check, read_samples, transcribe};
+use runtime_module_check::{
+    DEADLINE, Elsewhere, FindingSeverity, RuleVerdict, Sample, Transcript, check, read_samples, transcribe,
+};
 
 /// Creates the second transcript in this same process. For tests only.
 struct Here(Vec<u8>, Vec<Sample>);
@@ -32,8 +34,8 @@ fn builtins_pass_all_rules() {
         let elsewhere = Here(builtin.bytes.to_vec(), samples.clone());
         let report = check(&engine(), builtin.bytes, &samples, Some(&elsewhere)).unwrap();
         for rule in &report.rules {
-            let is_kept = matches!(rule.verdict, Verdict::Passed | Verdict::NotApplicable(_));
-            let warnings: Vec<_> = rule.findings.iter().filter(|finding| finding.severity > Severity::Note).collect();
+            let is_kept = matches!(rule.verdict, RuleVerdict::Passed | RuleVerdict::NotApplicable(_));
+            let warnings: Vec<_> = rule.findings.iter().filter(|finding| finding.severity > FindingSeverity::Note).collect();
             if !is_kept || !warnings.is_empty() {
                 failed.push(format!("{}: {rule:#?}", builtin.name));
             }

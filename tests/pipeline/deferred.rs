@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
 use runtime_controller::TargetFacts;
-use runtime_controller::sources::Silent;
+use runtime_controller::sources::NoProgress;
 use runtime_model::report::Outcome;
 use testkit::InProcessNode;
 use testkit::in_process_node::{assert_all, error_code, of, tell};
@@ -82,7 +82,7 @@ fn different_target_facts_refuse_run() {
     node.write("facts.json", runtime_node::facts(&node.path("root")).unwrap().all().to_string());
     let mut request = node.compile_request("site");
     request.facts = TargetFacts::File(node.path("facts.json"));
-    let summary = runtime_controller::compile(&request, Arc::new(Silent)).unwrap();
+    let summary = runtime_controller::compile(&request, Arc::new(NoProgress)).unwrap();
     assert_eq!(summary.deferred, 0, "all is known");
     node.write("root/etc/hostname", "db2\n");
     let before = node.exact();

@@ -16,7 +16,7 @@ fn large() -> Vec<u8> {
 struct Bench {
     directory: tempfile::TempDir,
     server: Server,
-    settings: Settings,
+    settings: SourceSettings,
 }
 
 impl Bench {
@@ -26,11 +26,11 @@ impl Bench {
         let ca_file = directory.path().join("ca.pem");
         std::fs::write(&ca_file, server.certificate()).unwrap();
         std::fs::create_dir(directory.path().join("site")).unwrap();
-        let settings = Settings {
+        let settings = SourceSettings {
             addresses: vec![server.address("/pub").parse().unwrap()],
             ca_file: Some(ca_file),
             timeout: Duration::from_secs(60),
-            ..Settings::default()
+            ..SourceSettings::default()
         };
         Self { directory, server, settings }
     }
@@ -39,16 +39,16 @@ impl Bench {
         self.directory.path().join("cache")
     }
 
-    fn acquirer_with(&self, places: Places, progress: Arc<dyn Progress>) -> Acquirer {
+    fn acquirer_with(&self, places: DownloadDirectories, progress: Arc<dyn DownloadProgress>) -> Acquirer {
         Acquirer::new(&self.directory.path().join("site"), self.settings.clone(), places, progress).unwrap()
     }
 
     fn acquirer(&self) -> Acquirer {
-        let places = Places { cache: Some(self.cache()), scratch: self.directory.path().to_owned() };
-        self.acquirer_with(places, Arc::new(Silent))
+        let places = DownloadDirectories { cache: Some(self.cache()), scratch: self.directory.path().to_owned() };
+        self.acquirer_with(places, Arc::new(NoProgress))
     }
 
-    fn fetch(&self, path: &str, checksum: AssetDigest) -> Result<Acquired, AcquireError> {
+    fn fetch(&self, path: &str, checksum: AssetDigest) -> Result<AcquiredSource, AcquireError> {
         self.acquirer().fetch(&self.server.address(path), checksum)
     }
 
@@ -65,7 +65,7 @@ fn kept(cache: &Path) -> usize {
     std::fs::read_dir(cache.join("sources")).map_or(0, Iterator::count)
 }
 
-fn read(acquired: &Acquired) -> Vec<u8> {
+fn read(acquired: &AcquiredSource) -> Vec<u8> {
     let mut bytes = Vec::new();
     (acquired.stored.open)().unwrap().read_to_end(&mut bytes).unwrap();
     bytes
@@ -91,7 +91,7 @@ fn uncached_source_lives_until_dropped() {
     let bench = Bench::new(|_| Reply::body("a"));
     let scratch = bench.directory.path().join("scratch");
     std::fs::create_dir(&scratch).unwrap();
-    let acquirer = bench.acquirer_with(Places { cache: None, scratch: scratch.clone() }, Arc::new(Silent));
+    let acquirer = bench.acquirer_with(DownloadDirectories { cache: None, scratch: scratch.clone() }, Arc::new(NoProgress));
     let acquired = acquirer.fetch(&bench.server.address("/pub/a"), AssetDigest::of(b"a")).unwrap();
     assert_eq!(read(&acquired), b"a");
     drop(acquirer);
@@ -286,7 +286,7 @@ fn proxy_is_used_except_for_no_proxy() {
 #[derive(Default)]
 struct Heard(Mutex<Vec<String>>);
 
-impl Progress for Heard {
+impl DownloadProgress for Heard {
     fn begun(&self, address: &str, size: Option<u64>) {
         self.0.lock().unwrap().push(format!("{} of {size:?}", address.rsplit('/').next().unwrap()));
     }
@@ -307,8 +307,8 @@ impl Progress for Heard {
 fn progress_reports_a_download() {
     let bench = Bench::new(|_| Reply::body(large()));
     let heard = Arc::new(Heard::default());
-    let places = Places { cache: None, scratch: bench.directory.path().to_owned() };
-    let acquirer = bench.acquirer_with(places, Arc::clone(&heard) as Arc<dyn Progress>);
+    let places = DownloadDirectories { cache: None, scratch: bench.directory.path().to_owned() };
+    let acquirer = bench.acquirer_with(places, Arc::clone(&heard) as Arc<dyn DownloadProgress>);
     acquirer.fetch(&bench.server.address("/pub/a?token=x"), AssetDigest::of(&large())).unwrap();
     assert_eq!(*heard.0.lock().unwrap(), ["a of Some(400000)", "all", "ended"]);
 }

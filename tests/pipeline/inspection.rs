@@ -4,7 +4,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use runtime_model::report::{Outcome, Phase, Report, RunMode};
+use runtime_model::report::{Outcome, Report, ReportedPhase, RunMode};
 use runtime_state::journal::{Event, IntentEvent, Moment};
 use testkit::in_process_node::{Recorder, of};
 use testkit::{InProcessNode, guests};
@@ -36,7 +36,7 @@ fn node(manifest: &str) -> InProcessNode {
 fn assert_refused(node: &InProcessNode, report: &Report, holder: &str) {
     let it = of(report, "refreshable.b");
     let failure = it.failure.as_ref().unwrap_or_else(|| panic!("it was not refused: {it:?}"));
-    assert_eq!((it.outcome, failure.phase), (Outcome::Refused, Phase::Inspect));
+    assert_eq!((it.outcome, failure.phase), (Outcome::Refused, ReportedPhase::Inspect));
     assert_eq!(
         failure.message,
         format!("`refreshable.b` of `site` cannot claim path `/srv/b.also`: already claimed by {holder}")
@@ -78,7 +78,7 @@ fn claim_is_acquired_before_shared_action() {
     node.write("root/srv/a.reload", "");
     node.write("root/srv/b.reload", "");
     let moved = node.rooted("/srv/b.moved");
-    let watch: runtime_state::journal::Observer = Arc::new(move |moment, entry| {
+    let watch: runtime_state::journal::JournalObserver = Arc::new(move |moment, entry| {
         let is_first = entry.resource.as_ref().is_some_and(|id| id.to_string() == "refreshable.a");
         if moment == Moment::AfterDurable && is_first && entry.event == Event::Intent(IntentEvent::Intended) {
             fs::write(&moved, "").unwrap();

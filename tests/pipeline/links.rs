@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, lchown, symlink};
 use std::sync::Arc;
 
 use runtime_model::report::{Outcome, Report, RunMode};
-use runtime_state::journal::{Entry, Event, IntentEvent, Moment, Observer};
+use runtime_state::journal::{Event, IntentEvent, JournalEntry, JournalObserver, Moment};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, assert_all, error_code, of};
 
@@ -160,7 +160,7 @@ fn possible_link_targets_are_claimed() {
 /// Applies the bundle, and redirects the link to `target` once the intent is on disk.
 fn apply_turned(node: &InProcessNode, target: &'static str) -> Report {
     let link = node.rooted("/srv/motd");
-    let watch: Observer = Arc::new(move |moment: Moment, entry: &Entry| {
+    let watch: JournalObserver = Arc::new(move |moment: Moment, entry: &JournalEntry| {
         if moment == Moment::AfterDurable && entry.event == Event::Intent(IntentEvent::Intended) {
             fs::remove_file(&link).unwrap();
             symlink(target, &link).unwrap();

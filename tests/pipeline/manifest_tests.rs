@@ -4,14 +4,14 @@ use std::io;
 use std::sync::Arc;
 
 use runtime::builtins;
-use runtime_controller::compile::Sources;
-use runtime_controller::manifest::{Inputs, NoFiles};
+use runtime_controller::compile::CompileInputs;
+use runtime_controller::manifest::{NoFiles, VariableInputs};
 use runtime_controller::manifest_tests::*;
-use runtime_controller::sources::{Acquirer, Places, Settings, Silent};
+use runtime_controller::sources::{Acquirer, DownloadDirectories, NoProgress, SourceSettings};
 use runtime_controller::{compile, manifest};
 use runtime_engine::{Loaded, Module};
 use runtime_model::asset::AssetRef;
-use runtime_model::catalog::{Catalog, State};
+use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::digest::AssetDigest;
 use runtime_model::ids::TypeName;
 use serde_json::{Value as Json, json};
@@ -66,22 +66,22 @@ fn site() -> Site {
         .map(|module| (module.type_name().clone(), module))
         .collect();
     let manifest = Arc::new(manifest::read("site.hcl", MANIFEST.to_owned()).unwrap());
-    let inputs = Inputs::default();
+    let inputs = VariableInputs::default();
     let directory = tempfile::tempdir().unwrap();
-    let places = Places { cache: None, scratch: directory.path().to_owned() };
-    let acquirer = Acquirer::new(directory.path(), Settings::default(), places, Arc::new(Silent)).unwrap();
-    let sources = Sources {
+    let places = DownloadDirectories { cache: None, scratch: directory.path().to_owned() };
+    let acquirer = Acquirer::new(directory.path(), SourceSettings::default(), places, Arc::new(NoProgress)).unwrap();
+    let sources = CompileInputs {
         inputs: &inputs,
         facts: None,
         files: Arc::new(NoFiles),
         acquire: Arc::new(acquirer),
         modules: &modules,
-        providers: &compile::Providers::new(),
+        providers: &compile::ProvidersByType::new(),
     };
     let compiled = compile::compile(manifest, &sources).unwrap_or_else(|errors| panic!("{errors}"));
-    let bytes = |asset: &compile::Asset| match &asset.content {
-        compile::Content::Bytes(bytes) => bytes.to_vec(),
-        compile::Content::Stored(stored) => panic!("{stored:?}"),
+    let bytes = |asset: &compile::CompiledAsset| match &asset.content {
+        compile::AssetLocation::Bytes(bytes) => bytes.to_vec(),
+        compile::AssetLocation::Stored(stored) => panic!("{stored:?}"),
     };
     let bytes = compiled.assets.iter().map(|(digest, asset)| (*digest, bytes(asset))).collect();
     Site { catalog: compiled.catalog, modules, contents: Counting { bytes, reads: Cell::new(0) } }
@@ -89,7 +89,7 @@ fn site() -> Site {
 
 impl Site {
     fn evaluate(&self, id: &str, expectation: &Expectation) -> Result<Vec<String>, ExpectationError> {
-        let compiled = Compiled { catalog: &self.catalog, modules: &self.modules, contents: &self.contents };
+        let compiled = TestedManifest { catalog: &self.catalog, modules: &self.modules, contents: &self.contents };
         let mismatches = evaluate(&compiled, &id.parse().unwrap(), expectation)?;
         Ok(mismatches.iter().map(ToString::to_string).collect())
     }
@@ -154,7 +154,7 @@ fn invalid_expectations_are_errors() {
 fn sensitive_values_are_hidden() {
     let mut site = site();
     let resource = site.catalog.resources.iter_mut().find(|resource| resource.id.to_string() == "file.motd").unwrap();
-    let State::Compiled { semantics, .. } = &mut resource.state else { panic!("it is compiled") };
+    let CatalogState::Compiled { semantics, .. } = &mut resource.state else { panic!("it is compiled") };
     semantics.sensitive = true;
     let expectation = Expectation { content: vec![ContentMatcher::Equals("hunter2".into())], ..attributes(json!({"mode": "7"})) };
     let told = site.evaluate("file.motd", &expectation).unwrap();

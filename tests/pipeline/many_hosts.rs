@@ -4,7 +4,7 @@ use std::sync::{Arc, Barrier};
 
 use runtime_controller::Preparation;
 use runtime_controller::manifest::Host;
-use runtime_controller::sources::Silent;
+use runtime_controller::sources::NoProgress;
 use serde_json::json;
 use testkit::InProcessNode;
 
@@ -27,7 +27,7 @@ fn hosts_share_instance_slots() {
         for _ in 0..HOSTS {
             scope.spawn(|| {
                 start.wait();
-                prepared.compile_for(&Host::new("web"), json!({}), Arc::new(Silent)).unwrap();
+                prepared.compile_for(&Host::new("web"), json!({}), Arc::new(NoProgress)).unwrap();
             });
         }
     });

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use runtime_model::catalog::{EdgeReason, State};
-use runtime_model::report::{Outcome, Phase, Report};
+use runtime_model::catalog::{CatalogState, EdgeReason};
+use runtime_model::report::{Outcome, Report, ReportedPhase};
 use testkit::in_process_node::{assert_all, exit_code, of, outcomes, tell};
 use testkit::{InProcessNode, guests};
 
@@ -70,7 +70,7 @@ fn deferred_resource_has_known_claims() {
     let node = compiled(&(it("", "") + READER));
     let (_, catalog) = runtime_controller::inspect_bundle(&node.bundle("site")).unwrap();
     let reader = catalog.resources.iter().find(|resource| resource.id.to_string() == "file.reader").unwrap();
-    assert!(matches!(reader.state, State::Deferred { .. }));
+    assert!(matches!(reader.state, CatalogState::Deferred { .. }));
     assert_eq!(reader.claims.iter().map(|claim| claim.key.to_string()).collect::<Vec<_>>(), ["/srv/reader"]);
     let edges = catalog.edges.iter().map(|edge| (edge.prerequisite.to_string(), edge.dependent.to_string(), edge.reason.clone()));
     let edges: Vec<_> = edges.collect();
@@ -127,7 +127,7 @@ fn missing_output_fails_only_its_readers() {
         assert_eq!((of(&report, "file.reader").outcome, of(&report, "file.after").outcome), (Outcome::Failed, Outcome::Unmet));
         let told = reason(&report, "file.reader");
         assert!(told.contains("`hostile.it.stamp`") && told.contains("returned no outputs"), "{told}");
-        assert_eq!(of(&report, "file.reader").failure.as_ref().unwrap().phase, Phase::Resolve);
+        assert_eq!(of(&report, "file.reader").failure.as_ref().unwrap().phase, ReportedPhase::Resolve);
     }
     assert_eq!(node.read("/srv/apart"), "apart");
     assert!(!node.rooted("/srv/reader").exists());

@@ -28,7 +28,7 @@ fn node() -> InProcessNode {
 fn apply(node: &InProcessNode, parallelism: usize) -> (Report, Vec<String>) {
     let noted = Arc::new(Mutex::new(Vec::new()));
     let (files, into) = ([node.rooted("/srv/a.reload"), node.rooted("/srv/b.reload")], Arc::clone(&noted));
-    let watch: runtime_state::journal::Observer = Arc::new(move |moment, entry| {
+    let watch: runtime_state::journal::JournalObserver = Arc::new(move |moment, entry| {
         if let (Moment::AfterDurable, Event::Intent(event), Some(id)) = (moment, entry.event, &entry.resource) {
             into.lock().unwrap().push(format!("{} {id}", event.as_str()));
             if event == IntentEvent::Intended {

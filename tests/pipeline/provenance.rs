@@ -1,6 +1,6 @@
 //! Dependencies of a declaration come from exactly the values that it reads.
 
-use runtime_model::catalog::{Catalog, EdgeReason, Resource, State};
+use runtime_model::catalog::{Catalog, CatalogState, EdgeReason, Resource};
 use runtime_model::report::Outcome;
 use serde_json::{Value as Json, json};
 use testkit::InProcessNode;
@@ -27,8 +27,8 @@ fn resource<'c>(catalog: &'c Catalog, id: &str) -> &'c Resource {
 
 fn desired(catalog: &Catalog, id: &str) -> Json {
     match &resource(catalog, id).state {
-        State::Compiled { desired, .. } => desired.json(),
-        State::Deferred { .. } | State::Skipped => panic!("`{id}` waits for the node"),
+        CatalogState::Compiled { desired, .. } => desired.json(),
+        CatalogState::Deferred { .. } | CatalogState::Skipped => panic!("`{id}` waits for the node"),
     }
 }
 
@@ -111,8 +111,8 @@ fn reading_path_ignores_content_dependencies() {
     assert_eq!(references(&catalog, "all_types.b"), ["all_types.a"], "not `file.x`");
     // Deferred content does not defer a resource that reads only the path.
     let catalog = compiled(&(it("a", "content = facts.hostname") + &it("b", "content = all_types.a.path")));
-    assert!(matches!(resource(&catalog, "all_types.a").state, State::Deferred { .. }));
-    assert!(matches!(resource(&catalog, "all_types.b").state, State::Compiled { .. }));
+    assert!(matches!(resource(&catalog, "all_types.a").state, CatalogState::Deferred { .. }));
+    assert!(matches!(resource(&catalog, "all_types.b").state, CatalogState::Compiled { .. }));
     // An error in the content is reported once, at its own position.
     let told = refused(&(it("a", "content = [][1]") + &it("b", "content = all_types.a.path")));
     assert_eq!(told.matches("error:").count(), 1, "{told}");
@@ -124,7 +124,9 @@ fn reading_path_ignores_content_sensitivity() {
     let of_path = it("b", "content = all_types.a.path");
     let catalog = compiled(&(secret.to_owned() + &it("a", "content = var.token") + &of_path));
     assert!(!catalog.secrets.is_empty() && catalog.secrets.iter().all(|slot| slot.as_str().starts_with("all_types.a/")));
-    let State::Compiled { semantics, .. } = &resource(&catalog, "all_types.b").state else { panic!("it waits for nothing") };
+    let CatalogState::Compiled { semantics, .. } = &resource(&catalog, "all_types.b").state else {
+        panic!("it waits for nothing")
+    };
     assert!(!semantics.assets.is_empty() && semantics.assets.iter().all(|asset| asset.digest().is_some()));
 }
 
@@ -137,7 +139,7 @@ fn ignored_values_still_create_dependencies() {
 
     let catalog = compiled(&(it("a", "ignored = facts.hostname") + &it("b", "options = [all_types.a.level]")));
     for id in ["all_types.a", "all_types.b"] {
-        assert!(matches!(resource(&catalog, id).state, State::Deferred { .. }), "{id} waits for what was read");
+        assert!(matches!(resource(&catalog, id).state, CatalogState::Deferred { .. }), "{id} waits for what was read");
     }
     // An expression that cannot be evaluated is an error, even if the module ignores its value.
     let told = refused(&it("a", "ignored = [][1]"));
@@ -151,7 +153,7 @@ fn block_attributes_create_dependencies() {
     let catalog = compiled(&(file("x") + &it("a", "vhost \"www\" {\n  page = file.x.path\n}")));
     assert_eq!(references(&catalog, "all_types.a"), ["file.x"]);
     let catalog = compiled(&it("a", "rule {\n  action = \"allow\"\n  match = [facts.hostname]\n}"));
-    assert!(matches!(resource(&catalog, "all_types.a").state, State::Deferred { .. }));
+    assert!(matches!(resource(&catalog, "all_types.a").state, CatalogState::Deferred { .. }));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use runtime_model::report::{EffectClass, Outcome, Phase, Report};
+use runtime_model::report::{EffectClass, Outcome, Report, ReportedPhase};
 use serde_json::json;
 use testkit::in_process_node::{exit_code, of, tell};
 use testkit::{InProcessNode, guests};
@@ -225,12 +225,12 @@ fn ended(act: &str) -> (InProcessNode, runtime_model::report::ResourceReport) {
 fn provider_cannot_exceed_its_permissions() {
     let (node, it) = ended("write-in-read");
     let failure = it.failure.unwrap();
-    assert_eq!((it.outcome, failure.phase, failure.effect), (Outcome::Refused, Phase::Check, EffectClass::BeforeChange));
+    assert_eq!((it.outcome, failure.phase, failure.effect), (Outcome::Refused, ReportedPhase::Check, EffectClass::BeforeChange));
     assert!(failure.message.contains("tried to change the node during a check"), "{}", failure.message);
     assert!(!node.rooted("/srv/it").exists());
     let (_, it) = ended("stray");
     let failure = it.failure.unwrap();
-    assert_eq!((it.outcome, failure.phase), (Outcome::Refused, Phase::Apply));
+    assert_eq!((it.outcome, failure.phase), (Outcome::Refused, ReportedPhase::Apply));
     assert!(failure.message.contains("`files.object.remove` on `/srv/it` is denied"), "{}", failure.message);
 }
 
@@ -255,7 +255,7 @@ fn failed_provider_is_named() {
 fn false_success_fails_verification() {
     let (_, it) = ended("forget");
     let failure = it.failure.unwrap();
-    assert_eq!((it.outcome, failure.phase), (Outcome::Failed, Phase::Verify));
+    assert_eq!((it.outcome, failure.phase), (Outcome::Failed, ReportedPhase::Verify));
     assert!(failure.message.contains("still differs from the desired state after the change (text)"), "{}", failure.message);
 }
 

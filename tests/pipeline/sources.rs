@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use runtime_controller::sources::Silent;
+use runtime_controller::sources::NoProgress;
 use runtime_controller::{CompileRequest, CompileSummary, ControllerError};
 use runtime_model::digest::AssetDigest;
 use runtime_model::report::Outcome;
@@ -48,7 +48,7 @@ impl Stage {
         let sum = AssetDigest::of(self.body.as_bytes()).to_string();
         let manifest = manifest.replace("URL", &self.server.address("/pub/a")).replace("SUM", &sum);
         self.node.write("site/site.hcl", manifest);
-        runtime_controller::compile(request, Arc::new(Silent))
+        runtime_controller::compile(request, Arc::new(NoProgress))
     }
 
     fn compile(&self, manifest: &str) -> Result<CompileSummary, ControllerError> {
@@ -231,6 +231,6 @@ fn second_compilation_downloads_nothing() {
     let stage = Stage::new();
     let request = stage.request();
     let first = stage.compile_with(&request, SOUND).unwrap();
-    let second = runtime_controller::compile(&request, Arc::new(Silent)).unwrap();
+    let second = runtime_controller::compile(&request, Arc::new(NoProgress)).unwrap();
     assert_eq!((first.bundle, stage.server.asked().len()), (second.bundle, 1));
 }

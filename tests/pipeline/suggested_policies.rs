@@ -2,7 +2,7 @@
 
 use runtime::builtins;
 use runtime_bundle::Bundle;
-use runtime_model::catalog::{Catalog, State};
+use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_node::PolicyNeeds;
 use runtime_node::admission::required_access;
 use runtime_policy::{BuiltinVersion, Decision, ModuleIdentity, Policy, parse};
@@ -36,7 +36,7 @@ fn is_allowed(policy: &Policy, catalog: &Catalog) -> bool {
 fn objects(catalog: &Catalog) -> Vec<String> {
     let resource = &catalog.resources[0];
     let changed = resource.effects.iter().filter(|effect| effect.domain != "process" && effect.actions != ["read"]);
-    let State::Compiled { semantics, .. } = &resource.state else { panic!("`{}` reads facts", resource.id) };
+    let CatalogState::Compiled { semantics, .. } = &resource.state else { panic!("`{}` reads facts", resource.id) };
     let words = semantics.programs.iter().flat_map(|program| program.line.iter().flatten());
     changed.map(|effect| effect.key.to_string()).chain(words.cloned()).collect()
 }

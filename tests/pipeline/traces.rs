@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Outcome, Report, ResourceReport, RunMode};
-use runtime_node::{NodeRequest, Observer, ReleaseRequest, StateRequest};
+use runtime_node::{NodeRequest, ReleaseRequest, RunObserver, StateRequest};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, apply, assert_all, error_code, of, outcomes, tell};
 use testkit::mount::Mount;
@@ -168,7 +168,7 @@ fn settle(node: &InProcessNode) {
 /// Returns true if a plan is a complete run. Only such a run starts resources.
 fn loads_catalog(node: &InProcessNode) -> bool {
     struct Started(AtomicBool);
-    impl Observer for Started {
+    impl RunObserver for Started {
         fn begun(&self, _: usize) {}
         fn resource(&self, _: &ResourceReport) {}
         fn started(&self, _: &ResourceId) {

@@ -1,6 +1,6 @@
 //! Recovery and the following change of a resource share one deadline.
 
-use runtime_model::report::{Outcome, Phase};
+use runtime_model::report::{Outcome, ReportedPhase};
 use testkit::in_process_node::{exit_code, of};
 use testkit::{InProcessNode, guests};
 
@@ -31,7 +31,7 @@ fn recovery_time_counts_against_deadline() {
     let report = node.apply("site");
     let it = of(&report, "hostile.it");
     let failure = it.failure.as_ref().unwrap_or_else(|| panic!("its time was over: {it:?}"));
-    assert_eq!((it.outcome, failure.phase), (Outcome::Failed, Phase::Check));
+    assert_eq!((it.outcome, failure.phase), (Outcome::Failed, ReportedPhase::Check));
     assert!(failure.limit.is_some() || failure.message.contains("deadline"), "{failure:?}");
     node.ledger().assert_settled();
     assert!(!node.rooted("/srv/it").exists());

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use runtime_model::report::RunMode;
 use runtime_state::journal;
-use runtime_state::journal::{Entry, Moment};
+use runtime_state::journal::{JournalEntry, Moment};
 use testkit::InProcessNode;
 use testkit::in_process_node::Recorder;
 
@@ -27,7 +27,7 @@ fn child_test() -> String {
 }
 
 /// Returns an observer that calls `act` with each journal moment, numbered from 1.
-pub fn at_each_moment(act: impl Fn(usize, Moment, &Entry) + Send + Sync + 'static) -> journal::Observer {
+pub fn at_each_moment(act: impl Fn(usize, Moment, &JournalEntry) + Send + Sync + 'static) -> journal::JournalObserver {
     let count = AtomicUsize::new(0);
     Arc::new(move |moment, entry| act(count.fetch_add(1, Ordering::SeqCst) + 1, moment, entry))
 }

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::sync::{Arc, Mutex};
 
-use runtime_controller::sources::Silent;
+use runtime_controller::sources::NoProgress;
 use runtime_model::report::Outcome;
 use testkit::InProcessNode;
 use testkit::in_process_node::assert_all;
@@ -66,7 +66,7 @@ fn secrets_reach_neither_guests_nor_log() {
     node.write("site/site.hcl", MANIFEST);
     let mut request = node.compile_request("site");
     request.variables = vec![("plain".to_owned(), VALUES[0].to_owned())];
-    runtime_controller::compile(&request, Arc::new(Silent)).unwrap();
+    runtime_controller::compile(&request, Arc::new(NoProgress)).unwrap();
     assert_all(&node.noop("site"), Outcome::WouldChange);
     assert_all(&node.apply("site"), Outcome::Changed);
     assert_all(&node.apply("site"), Outcome::Unchanged);

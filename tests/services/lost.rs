@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use runtime_model::report::RunMode;
 use runtime_node::NodeRequest;
-use runtime_state::journal::{Entry, Moment, Observer};
+use runtime_state::journal::{JournalEntry, JournalObserver, Moment};
 use testkit::in_process_node::Recorder;
 use testkit::machine::Machine;
 
@@ -57,7 +57,7 @@ fn the_run_that_is_lost() {
     let Ok(moment) = std::env::var(MOMENT) else { return };
     let end_at: usize = moment.parse().unwrap();
     let count = AtomicUsize::new(0);
-    let watch: Observer = Arc::new(move |moment: Moment, entry: &Entry| {
+    let watch: JournalObserver = Arc::new(move |moment: Moment, entry: &JournalEntry| {
         let when = if moment == Moment::BeforeDurable { "before" } else { "after" };
         let resource = entry.resource.as_ref().map_or(String::new(), |id| format!(" {id}"));
         println!("{TOLD}{when} {}{resource}", entry.event.as_str());

@@ -19,7 +19,7 @@ use crate::{Failure, setup};
 const STANDS_IN: &str = "XTASK_STANDS_IN_FOR_RUSTC";
 
 /// Crates that are compiled with counters: the fuzzed code and the loop.
-const COUNTED: [&str; 3] = ["runtime", "host_functions", "fuzz"];
+const COUNTED: [&str; 3] = ["runtime", "host_", "fuzz"];
 
 /// Flags with which rustc adds counters.
 const FLAGS: [&str; 5] = [

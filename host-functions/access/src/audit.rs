@@ -12,7 +12,7 @@ use super::phase::Phase;
 
 /// Record of one host call.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
+pub struct AuditRecord {
     /// Resource whose attempt made the call.
     pub resource: String,
     /// Module that made the call: that of the resource type, or of the selected provider.
@@ -24,12 +24,12 @@ pub struct Record {
     /// Object of the call as the guest named it, escaped.
     pub subject: String,
     /// Result of the access check.
-    pub verdict: Verdict,
+    pub verdict: AccessVerdict,
 }
 
 /// Result of the access check of one call.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum AccessVerdict {
     /// The call was allowed.
     Allowed,
     /// A rule forbade the call. Holds the text of the rule.
@@ -42,7 +42,7 @@ pub enum Verdict {
 #[derive(Debug)]
 pub struct AuditTrail {
     run: Span,
-    kept: OnceLock<Mutex<Vec<Record>>>,
+    kept: OnceLock<Mutex<Vec<AuditRecord>>>,
 }
 
 impl Default for AuditTrail {
@@ -64,18 +64,25 @@ impl AuditTrail {
     }
 
     /// Logs a call of the attempt that has these permissions.
-    pub fn add(&self, span: &Span, permissions: &Permissions, phase: Phase, call: &str, subject: &str, verdict: Verdict) {
+    pub fn add(&self, span: &Span, permissions: &Permissions, phase: Phase, call: &str, subject: &str, verdict: AccessVerdict) {
         let (resource, module) = (&permissions.resource, &permissions.module.name);
         // The format JSON lists the entered spans, not the parent of an event.
         let _entered = span.enter();
         match &verdict {
-            Verdict::Allowed => tracing::trace!(%call, %subject, "host call allowed"),
-            Verdict::Denied(rule) => tracing::warn!(%call, %subject, %rule, "host call denied"),
-            Verdict::TooLate => tracing::warn!(%call, %subject, "host call after the deadline"),
+            AccessVerdict::Allowed => tracing::trace!(%call, %subject, "host call allowed"),
+            AccessVerdict::Denied(rule) => tracing::warn!(%call, %subject, %rule, "host call denied"),
+            AccessVerdict::TooLate => tracing::warn!(%call, %subject, "host call after the deadline"),
         }
         if let Some(kept) = self.kept.get() {
             let [resource, module, call, subject] = [resource, module, call, subject].map(str::to_owned);
-            kept.lock().unwrap_or_else(PoisonError::into_inner).push(Record { resource, module, phase, call, subject, verdict });
+            kept.lock().unwrap_or_else(PoisonError::into_inner).push(AuditRecord {
+                resource,
+                module,
+                phase,
+                call,
+                subject,
+                verdict,
+            });
         }
     }
 
@@ -85,7 +92,7 @@ impl AuditTrail {
     }
 
     /// Returns the records since [`keep`](Self::keep), oldest first.
-    pub fn records(&self) -> Vec<Record> {
+    pub fn records(&self) -> Vec<AuditRecord> {
         self.kept.get().map(|kept| kept.lock().unwrap_or_else(PoisonError::into_inner).clone()).unwrap_or_default()
     }
 }

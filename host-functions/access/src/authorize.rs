@@ -6,11 +6,11 @@
 //! becomes the [`Denial`]. This code reads nothing from the node.
 
 use super::asset_name::AssetName;
-use super::denial::{Denial, Rule};
-use super::effects::Effect;
+use super::denial::{Denial, DenialRule};
+use super::effects::PermittedEffect;
 use super::grant::CapabilityRequest;
 use super::objects::policy::{permit, permit_command, permit_granted, permit_maintenance};
-use super::objects::{Domain, Interface};
+use super::objects::{Domain, HostInterface};
 use super::paths;
 use super::permissions::{AuthorizationContext, Sensitivity};
 use super::request::{AccessRequest, AssetUse, Permission};
@@ -41,30 +41,30 @@ impl AuthorizationContext<'_> {
     }
 }
 
-fn by_phase(context: &AuthorizationContext<'_>, request: &AccessRequest) -> Result<(), Rule> {
+fn by_phase(context: &AuthorizationContext<'_>, request: &AccessRequest) -> Result<(), DenialRule> {
     let operation = request.operation;
     if !context.phase.allows(operation) {
-        return Err(Rule::Phase { phase: context.phase, operation });
+        return Err(DenialRule::Phase { phase: context.phase, operation });
     }
     if operation.changes() && !context.intent_open {
-        return Err(Rule::NoIntent);
+        return Err(DenialRule::NoIntent);
     }
     Ok(())
 }
 
-fn check(context: &AuthorizationContext<'_>, permission: &Permission, resolved: Option<&[u8]>) -> Result<(), Rule> {
+fn check(context: &AuthorizationContext<'_>, permission: &Permission, resolved: Option<&[u8]>) -> Result<(), DenialRule> {
     let permissions = context.permissions;
     match permission {
         Permission::Path { path, operation } => paths::check(context, path.as_bytes(), *operation, resolved),
         Permission::Backups { path } => paths::check_backups(context, path.as_bytes(), resolved),
         Permission::LinkTarget { path, target } => paths::check_link(context, resolved.unwrap_or(path.as_bytes()), target),
         Permission::Attributes(attributes) => paths::check_attributes(context, attributes),
-        Permission::Content => when(!permissions.conceals_content(), || Rule::SensitiveContent),
-        Permission::Staged { name } => when(context.staging_name == Some(name.as_str()), || Rule::StagingName),
+        Permission::Content => when(!permissions.conceals_content(), || DenialRule::SensitiveContent),
+        Permission::Staged { name } => when(context.staging_name == Some(name.as_str()), || DenialRule::StagingName),
         Permission::Asset { name, wanted } => check_asset(context, name, *wanted),
         Permission::Secret { slot } => {
             let is_own = slot.split_once('/').is_some_and(|(resource, _)| resource == permissions.slots);
-            when(is_own, || Rule::ForeignSecret)
+            when(is_own, || DenialRule::ForeignSecret)
         }
         Permission::Object { domain, verb, name } => permit(context, *domain, verb, name),
         Permission::ImpliedObject { domain, verb, name } => permit_granted(context, *domain, verb, name),
@@ -80,40 +80,40 @@ fn check(context: &AuthorizationContext<'_>, permission: &Permission, resolved: 
         Permission::Facts => lookup(permissions.requested.contains(&CapabilityRequest::Facts), permissions.grant.facts, "facts"),
         Permission::Packages => {
             let asked = |ask: &CapabilityRequest| {
-                matches!(ask, CapabilityRequest::Object { interface: Interface::Packages, verb: "read", .. })
+                matches!(ask, CapabilityRequest::Object { interface: HostInterface::Packages, verb: "read", .. })
             };
             lookup(permissions.requested.iter().any(asked), true, "packages")
         }
-        Permission::Provider => when(permissions.provider.is_some(), || Rule::NoProvider),
+        Permission::Provider => when(permissions.provider.is_some(), || DenialRule::NoProvider),
     }
 }
 
-fn when(is_allowed: bool, rule: impl FnOnce() -> Rule) -> Result<(), Rule> {
+fn when(is_allowed: bool, rule: impl FnOnce() -> DenialRule) -> Result<(), DenialRule> {
     if is_allowed { Ok(()) } else { Err(rule()) }
 }
 
 /// Checks a read of data that every process on the node can read. The module must still request
 /// it.
-fn lookup(is_asked: bool, is_granted: bool, interface: &'static str) -> Result<(), Rule> {
-    when(is_asked, || Rule::NotAsked { right: format!("{interface}.read") })?;
-    when(is_granted, || Rule::InterfaceNotGranted { interface })
+fn lookup(is_asked: bool, is_granted: bool, interface: &'static str) -> Result<(), DenialRule> {
+    when(is_asked, || DenialRule::NotAsked { right: format!("{interface}.read") })?;
+    when(is_granted, || DenialRule::InterfaceNotGranted { interface })
 }
 
-fn check_asset(context: &AuthorizationContext<'_>, asset: &AssetName, wanted: AssetUse) -> Result<(), Rule> {
-    let sensitivity = context.permissions.assets.get(asset).ok_or(Rule::AssetNotListed)?;
+fn check_asset(context: &AuthorizationContext<'_>, asset: &AssetName, wanted: AssetUse) -> Result<(), DenialRule> {
+    let sensitivity = context.permissions.assets.get(asset).ok_or(DenialRule::AssetNotListed)?;
     match (wanted, asset, sensitivity) {
         (AssetUse::Write, ..)
         | (AssetUse::Size, AssetName::Plain(_), _)
         | (AssetUse::Read, AssetName::Plain(_), Sensitivity::Plain) => Ok(()),
-        (AssetUse::Size | AssetUse::Read, ..) => Err(Rule::SensitiveAsset),
+        (AssetUse::Size | AssetUse::Read, ..) => Err(DenialRule::SensitiveAsset),
     }
 }
 
 /// Checks the version that an effect may set for its package.
-fn check_version(context: &AuthorizationContext<'_>, verb: &str, name: &str, version: Option<&str>) -> Result<(), Rule> {
-    let permits = |effect: &Effect| {
+fn check_version(context: &AuthorizationContext<'_>, verb: &str, name: &str, version: Option<&str>) -> Result<(), DenialRule> {
+    let permits = |effect: &PermittedEffect| {
         let has_version = effect.qualifier.as_deref().is_none_or(|qualifier| version == Some(qualifier));
         effect.permits_object(Domain::Package, verb, name) && has_version
     };
-    when(context.permissions.effects.iter().any(permits), || Rule::PackageVersion)
+    when(context.permissions.effects.iter().any(permits), || DenialRule::PackageVersion)
 }

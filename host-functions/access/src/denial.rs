@@ -4,15 +4,15 @@ use std::fmt;
 
 use super::grant::{Access, Grant};
 use super::objects::pattern::words;
-use super::objects::{CONNECT, Domain, Inputs, Interface, Variable, files_run};
-use super::permissions::{Module, Permissions};
+use super::objects::{CONNECT, Domain, EnvironmentVariable, HostInterface, ProgramInputs, files_run};
+use super::permissions::{ModuleLabel, Permissions};
 use super::phase::{Operation, Phase};
 use super::request::AccessRequest;
 use crate::text::escape_bytes;
 
 /// Rule that forbids a host call.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Rule {
+pub enum DenialRule {
     /// The phase does not allow this kind of call.
     Phase {
         /// Phase of the attempt.
@@ -75,14 +75,14 @@ pub enum Rule {
         /// Program and its arguments. `None` is a sensitive value.
         arguments: Vec<Option<String>>,
         /// Other inputs of the program.
-        inputs: Inputs,
+        inputs: ProgramInputs,
         /// Input that is not granted, if the arguments are.
         missing: Option<String>,
     },
     /// Policy does not grant the shared action.
     MaintenanceNotGranted {
         /// Interface of the action.
-        interface: Interface,
+        interface: HostInterface,
         /// Name of the action.
         verb: &'static str,
     },
@@ -157,7 +157,7 @@ pub struct Denial {
     /// True if the call would have changed the node.
     pub changes: bool,
     /// Rule that forbids the call.
-    pub rule: Rule,
+    pub rule: DenialRule,
     /// Policy row that would allow the call, in the syntax of policy files. `None` if no row can.
     pub row: Option<String>,
 }
@@ -169,7 +169,7 @@ impl Denial {
     }
 
     /// Returns the denial of `request` by `rule`.
-    pub fn new(permissions: &Permissions, request: &AccessRequest, rule: Rule) -> Self {
+    pub fn new(permissions: &Permissions, request: &AccessRequest, rule: DenialRule) -> Self {
         let row = row(permissions, &rule).filter(|_| !would_write_what_runs(&permissions.grant, &rule));
         let (call, subject) = (request.function.to_owned(), request.subject.clone());
         Self { call, subject, changes: request.operation.changes(), rule, row }
@@ -177,17 +177,17 @@ impl Denial {
 }
 
 /// Returns the policy row that would lift `rule`, if there is one.
-fn row(permissions: &Permissions, rule: &Rule) -> Option<String> {
+fn row(permissions: &Permissions, rule: &DenialRule) -> Option<String> {
     let setting = match rule {
-        Rule::NotGranted { access, path, beneath } => {
+        DenialRule::NotGranted { access, path, beneath } => {
             let path = literal(path)?;
             let beneath = if *beneath { format!(", \"{path}/**\"") } else { String::new() };
             format!("files {{ {} = [\"{path}\"{beneath}] }}", access.as_str())
         }
-        Rule::SecretFile { path } => format!("files {{ secrets = [\"{}\"] }}", literal(path)?),
-        Rule::PrivilegeFlag { flag, .. } => format!("files {{ {flag} = true }}"),
-        Rule::ObjectNotGranted { domain, verb, name } => object_row(*domain, verb, name)?,
-        Rule::CommandNotGranted { verb, arguments, inputs, .. } => {
+        DenialRule::SecretFile { path } => format!("files {{ secrets = [\"{}\"] }}", literal(path)?),
+        DenialRule::PrivilegeFlag { flag, .. } => format!("files {{ {flag} = true }}"),
+        DenialRule::ObjectNotGranted { domain, verb, name } => object_row(*domain, verb, name)?,
+        DenialRule::CommandNotGranted { verb, arguments, inputs, .. } => {
             let argument = |argument: &Option<String>| match argument {
                 Some(text) => literal(text.as_bytes()).map(|text| format!("\"{text}\"")),
                 None => Some("\"*\"".to_owned()),
@@ -199,20 +199,20 @@ fn row(permissions: &Permissions, rule: &Rule) -> Option<String> {
                 lines => format!("processes {{\n    {verb} = [{arguments}]\n{lines}  }}"),
             }
         }
-        Rule::MaintenanceNotGranted { interface, verb } => format!("{} {{ verbs = [\"{verb}\"] }}", interface.as_str()),
+        DenialRule::MaintenanceNotGranted { interface, verb } => format!("{} {{ verbs = [\"{verb}\"] }}", interface.as_str()),
         _ => return None,
     };
-    let Module { name, digest } = &permissions.module;
+    let ModuleLabel { name, digest } = &permissions.module;
     // Only modules that are not built in are identified by their digest.
     let digest = if permissions.grant.builtin { String::new() } else { format!("  digest = \"{digest}\"\n") };
     Some(format!("module \"{name}\" {{\n{digest}  {setting}\n}}"))
 }
 
 /// Returns the attributes that grant these inputs, one on each line.
-fn input_lines(inputs: &Inputs) -> Option<String> {
+fn input_lines(inputs: &ProgramInputs) -> Option<String> {
     let mut lines = String::new();
     if !inputs.environment.is_empty() {
-        let quoted = |variable: &Variable| {
+        let quoted = |variable: &EnvironmentVariable| {
             let pattern = variable.pattern();
             literal(pattern.replace('*', "").as_bytes()).map(|_| format!("\"{pattern}\""))
         };
@@ -230,7 +230,7 @@ fn input_lines(inputs: &Inputs) -> Option<String> {
 
 /// Returns true if lifting `rule` would let a module run a program that it can write. Policy files
 /// cannot grant that combination.
-fn would_write_what_runs(grant: &Grant, rule: &Rule) -> bool {
+fn would_write_what_runs(grant: &Grant, rule: &DenialRule) -> bool {
     let is_written = |program: &str| grant.files.may_write(program.as_bytes(), false);
     let is_run = |path: &[u8]| {
         let mut programs = files_run(&grant.objects.commands);
@@ -238,14 +238,16 @@ fn would_write_what_runs(grant: &Grant, rule: &Rule) -> bool {
     };
     !grant.builtin
         && match rule {
-            Rule::CommandNotGranted { verb: "run", arguments, inputs, .. } => {
+            DenialRule::CommandNotGranted { verb: "run", arguments, inputs, .. } => {
                 let mut words =
                     arguments.iter().flatten().flat_map(|argument| words(argument)).chain(inputs.directory.as_deref());
                 words.any(|word| grant.files.may_write(word.as_bytes(), true))
             }
-            Rule::CommandNotGranted { arguments, .. } => arguments.first().and_then(Option::as_deref).is_some_and(is_written),
-            Rule::ObjectNotGranted { domain: Domain::Process, name, .. } => is_written(name),
-            Rule::NotGranted { access: Access::Write, path, .. } => is_run(path),
+            DenialRule::CommandNotGranted { arguments, .. } => {
+                arguments.first().and_then(Option::as_deref).is_some_and(is_written)
+            }
+            DenialRule::ObjectNotGranted { domain: Domain::Process, name, .. } => is_written(name),
+            DenialRule::NotGranted { access: Access::Write, path, .. } => is_run(path),
             _ => false,
         }
 }
@@ -274,19 +276,19 @@ fn literal(path: &[u8]) -> Option<&str> {
     (!text.contains(special)).then_some(text)
 }
 
-impl fmt::Display for Rule {
+impl fmt::Display for DenialRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Rule::Phase { phase, operation } => write!(f, "the {phase} phase does not allow {operation}"),
-            Rule::NoIntent => f.write_str("the resource has no open intent in the journal"),
-            Rule::Effects { access } => write!(f, "the resource's effects do not allow `{}` on this path", access.as_str()),
-            Rule::ObjectEffects { domain: Domain::Package, verb: "remove" } => {
+            DenialRule::Phase { phase, operation } => write!(f, "the {phase} phase does not allow {operation}"),
+            DenialRule::NoIntent => f.write_str("the resource has no open intent in the journal"),
+            DenialRule::Effects { access } => write!(f, "the resource's effects do not allow `{}` on this path", access.as_str()),
+            DenialRule::ObjectEffects { domain: Domain::Package, verb: "remove" } => {
                 f.write_str("the change would also remove this package, which the resource's effects do not allow")
             }
-            Rule::ObjectEffects { domain, verb } => {
+            DenialRule::ObjectEffects { domain, verb } => {
                 write!(f, "the resource's effects do not allow `{verb}` on this {}", domain.as_str())
             }
-            Rule::ObjectNotGranted { domain, verb, .. } => {
+            DenialRule::ObjectNotGranted { domain, verb, .. } => {
                 write!(
                     f,
                     "policy does not grant the module `{}.{verb}` for this {}",
@@ -294,40 +296,40 @@ impl fmt::Display for Rule {
                     domain.as_str()
                 )
             }
-            Rule::CommandNotGranted { missing: Some(input), .. } => {
+            DenialRule::CommandNotGranted { missing: Some(input), .. } => {
                 write!(f, "policy does not grant the program {}", escape_bytes(input.as_bytes()))
             }
-            Rule::CommandNotGranted { verb, .. } => {
+            DenialRule::CommandNotGranted { verb, .. } => {
                 write!(f, "policy does not grant the module `processes.{verb}` with these arguments")
             }
-            Rule::MaintenanceNotGranted { interface, verb } => {
+            DenialRule::MaintenanceNotGranted { interface, verb } => {
                 write!(f, "policy does not grant the module `{}.{verb}`", interface.as_str())
             }
-            Rule::PackageVersion => f.write_str("the resource's effects name a different version of the package"),
-            Rule::AfterDenial => f.write_str("an earlier change of this resource was denied"),
-            Rule::PackageWords { what } => f.write_str(what),
-            Rule::NotAsked { right } => write!(f, "the module's `describe` does not request `{right}` for this object"),
+            DenialRule::PackageVersion => f.write_str("the resource's effects name a different version of the package"),
+            DenialRule::AfterDenial => f.write_str("an earlier change of this resource was denied"),
+            DenialRule::PackageWords { what } => f.write_str(what),
+            DenialRule::NotAsked { right } => write!(f, "the module's `describe` does not request `{right}` for this object"),
             // The guest may not know this path, so the message omits it.
-            Rule::NotGranted { access, .. } => {
+            DenialRule::NotGranted { access, .. } => {
                 write!(f, "policy does not grant the module `files.{}` for this path", access.as_str())
             }
-            Rule::InterfaceNotGranted { interface } => write!(f, "policy does not grant the module `{interface}`"),
-            Rule::PolicyDenies { pattern } => write!(f, "policy denies `{}`", escape_bytes(pattern.as_bytes())),
-            Rule::PrivilegeFlag { flag, what } => write!(f, "{what} needs the flag `{flag}` in policy"),
-            Rule::Protected { what } => write!(f, "no policy can allow this call for {what}"),
-            Rule::AssetNotListed => f.write_str("the module's `validate` did not list this asset"),
-            Rule::SensitiveAsset => f.write_str("the asset is sensitive"),
-            Rule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),
-            Rule::SecretFile { .. } => f.write_str("the file holds a secret"),
-            Rule::SecretExposed => f.write_str(
+            DenialRule::InterfaceNotGranted { interface } => write!(f, "policy does not grant the module `{interface}`"),
+            DenialRule::PolicyDenies { pattern } => write!(f, "policy denies `{}`", escape_bytes(pattern.as_bytes())),
+            DenialRule::PrivilegeFlag { flag, what } => write!(f, "{what} needs the flag `{flag}` in policy"),
+            DenialRule::Protected { what } => write!(f, "no policy can allow this call for {what}"),
+            DenialRule::AssetNotListed => f.write_str("the module's `validate` did not list this asset"),
+            DenialRule::SensitiveAsset => f.write_str("the asset is sensitive"),
+            DenialRule::SensitiveContent => f.write_str("the content may be a sensitive value of the resource"),
+            DenialRule::SecretFile { .. } => f.write_str("the file holds a secret"),
+            DenialRule::SecretExposed => f.write_str(
                 "the file holds a secret that policy limits, or that was moved here, so it gets no more readers: remove or replace it",
             ),
-            Rule::SecretMode { widest } => write!(f, "policy allows at most mode {widest:04o} for a file with this secret"),
-            Rule::SecretAccount { name } => write!(f, "the `secret` row of the policy does not list `{name}` in `accounts`"),
-            Rule::ForeignSecret => f.write_str("the sensitive value belongs to another resource"),
-            Rule::StagingName => f.write_str("the staging name differs from the one recorded for this operation"),
-            Rule::NoProvider => f.write_str("no provider was selected for the resource"),
-            Rule::Held { by, path } => write!(f, "`{by}` already claims the same object under the path `{path}`"),
+            DenialRule::SecretMode { widest } => write!(f, "policy allows at most mode {widest:04o} for a file with this secret"),
+            DenialRule::SecretAccount { name } => write!(f, "the `secret` row of the policy does not list `{name}` in `accounts`"),
+            DenialRule::ForeignSecret => f.write_str("the sensitive value belongs to another resource"),
+            DenialRule::StagingName => f.write_str("the staging name differs from the one recorded for this operation"),
+            DenialRule::NoProvider => f.write_str("no provider was selected for the resource"),
+            DenialRule::Held { by, path } => write!(f, "`{by}` already claims the same object under the path `{path}`"),
         }
     }
 }

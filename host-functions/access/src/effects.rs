@@ -17,7 +17,7 @@ pub const PATH_ACTIONS: [&str; 3] = ["read", "write", MAKE_DIRECTORY];
 
 /// One object, or tree of files, that a resource may touch.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
-pub struct Effect {
+pub struct PermittedEffect {
     /// `path`, or the name of another domain of objects.
     pub domain: String,
     /// Key of the object. For `path`: an absolute path, or one that ends in `/**` for everything
@@ -29,7 +29,7 @@ pub struct Effect {
     pub qualifier: Option<String>,
 }
 
-impl Effect {
+impl PermittedEffect {
     /// Returns the domain and key of the claim that this effect creates, or `None` if it needs
     /// none.
     pub fn claim(&self) -> Option<(&str, &[u8])> {
@@ -108,9 +108,9 @@ impl Effect {
 mod tests {
     use super::*;
 
-    fn effect(key: &str, actions: &[&str]) -> Effect {
+    fn effect(key: &str, actions: &[&str]) -> PermittedEffect {
         let actions = actions.iter().map(|action| (*action).to_owned()).collect();
-        Effect { domain: PATH.into(), key: key.into(), actions, qualifier: None }
+        PermittedEffect { domain: PATH.into(), key: key.into(), actions, qualifier: None }
     }
 
     #[test]
@@ -139,7 +139,10 @@ mod tests {
 
     #[test]
     fn object_effect_includes_reading() {
-        let of = |domain: Domain, key: &str, action: &str| Effect { domain: domain.as_str().into(), ..effect(key, &[action]) };
+        let of = |domain: Domain, key: &str, action: &str| PermittedEffect {
+            domain: domain.as_str().into(),
+            ..effect(key, &[action])
+        };
         let nginx = of(Domain::Package, "nginx", "install");
         assert!(nginx.permits_object(Domain::Package, "install", "nginx"));
         assert!(nginx.permits_object(Domain::Package, "read", "nginx"));
@@ -156,14 +159,14 @@ mod tests {
 
     #[test]
     fn effects_follow_home_only_on_request() {
-        let user = Effect { domain: "user".into(), qualifier: Some("home".into()), ..effect("git", &["read"]) };
+        let user = PermittedEffect { domain: "user".into(), qualifier: Some("home".into()), ..effect("git", &["read"]) };
         let mut effects = vec![effect("/home/git/a", &["write"]), effect("/home/gitea/a", &["write"])];
-        assert_eq!(Effect::in_home(&effects, "git", "/srv"), []);
+        assert_eq!(PermittedEffect::in_home(&effects, "git", "/srv"), []);
         effects.push(user);
-        assert_eq!(Effect::in_home(&effects, "git", "/srv/"), [effect("/srv/a", &["write"])]);
-        assert_eq!(Effect::in_home(&effects, "gitea", "/srv"), []);
-        effects.extend(Effect::in_home(&effects, "git", "/home/git/x"));
-        assert_eq!(Effect::in_home(&effects, "git", "/home/git/x"), []);
+        assert_eq!(PermittedEffect::in_home(&effects, "git", "/srv/"), [effect("/srv/a", &["write"])]);
+        assert_eq!(PermittedEffect::in_home(&effects, "gitea", "/srv"), []);
+        effects.extend(PermittedEffect::in_home(&effects, "git", "/home/git/x"));
+        assert_eq!(PermittedEffect::in_home(&effects, "git", "/home/git/x"), []);
     }
 
     #[test]

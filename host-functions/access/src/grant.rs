@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::objects::{ANY, Interface, NamePattern, NamePatternError, ObjectGrant};
+use super::objects::{ANY, HostInterface, NamePattern, NamePatternError, ObjectGrant};
 use super::path_pattern::{PathPattern, PatternError};
 use crate::text::truncate;
 
@@ -42,7 +42,7 @@ pub struct Grant {
     /// do so. The module must still request it.
     pub facts: bool,
     /// Limits that override the defaults of the engine.
-    pub limits: Limits,
+    pub limits: GrantedLimits,
 }
 
 /// Paths that a module may read and change, and flags for privileged changes.
@@ -83,7 +83,7 @@ impl FileGrant {
 
 /// Limits on one attempt at one resource of the module.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Limits {
+pub struct GrantedLimits {
     /// Total size of all memories and tables, in bytes.
     pub memory: Option<u64>,
     /// Maximum duration of an attempt.
@@ -99,7 +99,7 @@ impl Grant {
             accounts: true,
             objects: ObjectGrant::default(),
             facts: true,
-            limits: Limits::default(),
+            limits: GrantedLimits::default(),
         }
     }
 
@@ -116,7 +116,7 @@ impl Grant {
             links: true,
             code: true,
         };
-        Self { builtin, files, accounts: true, objects: ObjectGrant::requested(), facts: true, limits: Limits::default() }
+        Self { builtin, files, accounts: true, objects: ObjectGrant::requested(), facts: true, limits: GrantedLimits::default() }
     }
 }
 
@@ -158,7 +158,7 @@ pub enum CapabilityRequest {
     /// Act on packages, units, accounts or programs, or do a shared action.
     Object {
         /// Interface of the object.
-        interface: Interface,
+        interface: HostInterface,
         /// Verb or shared action of that interface.
         verb: &'static str,
         /// Names of the objects. Programs are named by path, and shared actions use `*`.
@@ -200,7 +200,7 @@ pub enum CapabilityRequestError {
     #[error("the scope of `{}` is invalid", interface.as_str())]
     Names {
         /// Interface of the request.
-        interface: Interface,
+        interface: HostInterface,
         /// Reason why the pattern is invalid.
         #[source]
         source: NamePatternError,
@@ -228,7 +228,7 @@ impl CapabilityRequest {
             }
             "accounts" if action == "read" => read_all("accounts", action, scope).map(|()| CapabilityRequest::Accounts),
             "facts" => read_all("facts", action, scope).map(|()| CapabilityRequest::Facts),
-            _ => match Interface::parse(interface) {
+            _ => match HostInterface::parse(interface) {
                 Some(interface) => object(interface, action, scope),
                 None => Err(CapabilityRequestError::Interface { interface: truncate(interface, 80) }),
             },
@@ -244,7 +244,7 @@ fn read_all(interface: &'static str, action: &str, scope: &str) -> Result<(), Ca
     }
 }
 
-fn object(interface: Interface, action: &str, scope: &str) -> Result<CapabilityRequest, CapabilityRequestError> {
+fn object(interface: HostInterface, action: &str, scope: &str) -> Result<CapabilityRequest, CapabilityRequestError> {
     let Some(verb) = interface.verb(action) else {
         return Err(CapabilityRequestError::Action { interface: interface.as_str(), action: truncate(action, 80) });
     };
@@ -265,7 +265,7 @@ mod tests {
         assert_eq!(CapabilityRequest::parse("accounts", "read", "*"), Ok(CapabilityRequest::Accounts));
         assert_eq!(CapabilityRequest::parse("facts", "read", "*"), Ok(CapabilityRequest::Facts));
         let install = CapabilityRequest::parse("packages", "install", "nginx*").unwrap();
-        assert!(matches!(install, CapabilityRequest::Object { interface: Interface::Packages, verb: "install", .. }));
+        assert!(matches!(install, CapabilityRequest::Object { interface: HostInterface::Packages, verb: "install", .. }));
         assert!(
             CapabilityRequest::parse("systemd", "daemon-reload", "*").is_ok()
                 && CapabilityRequest::parse("processes", "run", "/usr/sbin/*").is_ok()

@@ -27,23 +27,23 @@ pub mod terminal;
 pub mod text;
 
 pub use asset_name::{AssetName, AssetNameError};
-pub use audit::{AuditTrail, Record, Verdict};
+pub use audit::{AccessVerdict, AuditRecord, AuditTrail};
 pub use authorize::authorize;
 pub use code_places::needs_code;
-pub use denial::{Denial, Rule};
-pub use effects::{Effect, MAKE_DIRECTORY, PATH, PATH_ACTIONS};
+pub use denial::{Denial, DenialRule};
+pub use effects::{MAKE_DIRECTORY, PATH, PATH_ACTIONS, PermittedEffect};
 pub use gate::{ClosedGate, IntentGate};
 pub use grant::{
-    Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, Grant, Limits, NAMES_UNDO, READ_SECRET_FILES,
-    is_qualifier,
+    Access, CapabilityRequest, CapabilityRequestError, FILE_FLAGS, FileGrant, Grant, GrantedLimits, NAMES_UNDO,
+    READ_SECRET_FILES, is_qualifier,
 };
 pub use objects::{
-    ANY, ArgumentsPattern, CONNECT, Domain, InputGrant, Inputs, Interface, JOIN, MAX_ARGUMENTS, NamePattern, NamePatternError,
-    ObjectGrant, ObjectRow, Variable, files_run, is_exclusive, is_read_only,
+    ANY, ArgumentsPattern, CONNECT, Domain, EnvironmentVariable, HostInterface, InputGrant, JOIN, MAX_ARGUMENTS, NamePattern,
+    NamePatternError, ObjectGrant, ObjectRow, ProgramInputs, files_run, is_exclusive, is_read_only,
 };
 pub use path::{MAX_NAME, MAX_PATH, NodePath, is_beneath, join, split};
 pub use path_pattern::{PathPattern, PatternError};
 pub use paths::{NEVER, PathOperation};
-pub use permissions::{AuthorizationContext, Module, Permissions, SecretLimit, Sensitivity};
+pub use permissions::{AuthorizationContext, ModuleLabel, Permissions, SecretLimit, Sensitivity};
 pub use phase::{Operation, Phase};
 pub use request::{AccessRequest, AssetUse, Attributes, Permission};

@@ -1,8 +1,8 @@
 //! Permission checks for paths: reading, changing, and the attributes that a change may set.
 
 use super::code_places::needs_code;
-use super::denial::Rule;
-use super::effects::Effect;
+use super::denial::DenialRule;
+use super::effects::PermittedEffect;
 use super::grant::{Access, CapabilityRequest};
 use super::path::{climbs_from_name, is_beneath, lexical_target, split};
 use super::path_pattern::PathPattern;
@@ -65,7 +65,7 @@ pub(super) fn check(
     path: &[u8],
     operation: PathOperation,
     resolved: Option<&[u8]>,
-) -> Result<(), Rule> {
+) -> Result<(), DenialRule> {
     let (access, beneath) = (operation.access(), operation.covers_beneath());
     by_effects(context, path, operation)?;
     by_asks(context, access, path, beneath)?;
@@ -74,10 +74,10 @@ pub(super) fn check(
 }
 
 /// Checks write access to each backup name of `path`.
-pub(super) fn check_backups(context: &AuthorizationContext<'_>, path: &[u8], resolved: Option<&[u8]>) -> Result<(), Rule> {
+pub(super) fn check_backups(context: &AuthorizationContext<'_>, path: &[u8], resolved: Option<&[u8]>) -> Result<(), DenialRule> {
     let count = backup_count(&context.permissions.effects, path);
     if count == 0 {
-        return Err(Rule::Effects { access: Access::Write });
+        return Err(DenialRule::Effects { access: Access::Write });
     }
     for number in 0..=count {
         by_asks(context, Access::Write, &backup_name(path, number), false)?;
@@ -89,62 +89,66 @@ pub(super) fn check_backups(context: &AuthorizationContext<'_>, path: &[u8], res
 }
 
 /// Checks special mode bits and foreign owners, which need their own privilege flags in policy.
-pub(super) fn check_attributes(context: &AuthorizationContext<'_>, attributes: &Attributes) -> Result<(), Rule> {
+pub(super) fn check_attributes(context: &AuthorizationContext<'_>, attributes: &Attributes) -> Result<(), DenialRule> {
     let files = &context.permissions.grant.files;
     if !files.setuid && attributes.mode.is_some_and(|mode| mode & SPECIAL_BITS != 0) {
-        return Err(Rule::PrivilegeFlag { flag: "setuid", what: "setting set-user-ID, set-group-ID or sticky bits" });
+        return Err(DenialRule::PrivilegeFlag { flag: "setuid", what: "setting set-user-ID, set-group-ID or sticky bits" });
     }
     let (uid, gid) = context.run_as;
     let another = attributes.owner.is_some_and(|owner| owner != uid) || attributes.group.is_some_and(|group| group != gid);
     if !files.chown && another {
-        return Err(Rule::PrivilegeFlag { flag: "chown", what: "giving a file to another owner or group" });
+        return Err(DenialRule::PrivilegeFlag { flag: "chown", what: "giving a file to another owner or group" });
     }
     Ok(())
 }
 
 /// Checks the destination of a symbolic link at `path`.
-pub(super) fn check_link(context: &AuthorizationContext<'_>, path: &[u8], target: &[u8]) -> Result<(), Rule> {
+pub(super) fn check_link(context: &AuthorizationContext<'_>, path: &[u8], target: &[u8]) -> Result<(), DenialRule> {
     let directory = split(path).map_or(&b"/"[..], |(directory, _)| directory);
     let is_within = || by_grant(context, Access::Write, &lexical_target(directory, target), false).is_ok();
     if context.permissions.grant.files.links || (!climbs_from_name(target) && is_within()) {
         return Ok(());
     }
-    Err(Rule::PrivilegeFlag { flag: "links", what: "a symbolic link to a path that the module may not write" })
+    Err(DenialRule::PrivilegeFlag { flag: "links", what: "a symbolic link to a path that the module may not write" })
 }
 
-fn by_effects(context: &AuthorizationContext<'_>, path: &[u8], operation: PathOperation) -> Result<(), Rule> {
+fn by_effects(context: &AuthorizationContext<'_>, path: &[u8], operation: PathOperation) -> Result<(), DenialRule> {
     let access = operation.access();
-    let permits = |effect: &Effect| match operation {
+    let permits = |effect: &PermittedEffect| match operation {
         PathOperation::MakeDirectory => effect.permits(access, path) || effect.permits_making(path),
         _ => effect.permits(access, path),
     };
     let effects = &context.permissions.effects;
     let is_whole = !operation.covers_beneath() || effects.iter().any(|effect| effect.permits_beneath(access, path));
-    if is_whole && effects.iter().any(permits) { Ok(()) } else { Err(Rule::Effects { access }) }
+    if is_whole && effects.iter().any(permits) { Ok(()) } else { Err(DenialRule::Effects { access }) }
 }
 
-fn by_asks(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), Rule> {
+fn by_asks(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), DenialRule> {
     let patterns = context.permissions.requested.iter().filter_map(|ask| match ask {
         CapabilityRequest::Files(asked, pattern) if *asked == access => Some(pattern),
         _ => None,
     });
-    if covered(patterns, path, beneath) { Ok(()) } else { Err(Rule::NotAsked { right: format!("files.{}", access.as_str()) }) }
+    if covered(patterns, path, beneath) {
+        Ok(())
+    } else {
+        Err(DenialRule::NotAsked { right: format!("files.{}", access.as_str()) })
+    }
 }
 
-fn by_grant(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), Rule> {
+fn by_grant(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), DenialRule> {
     if is_kernel_path(path) {
-        return Err(Rule::Protected { what: "`/proc`, `/sys` or `/dev`".to_owned() });
+        return Err(DenialRule::Protected { what: "`/proc`, `/sys` or `/dev`".to_owned() });
     }
     let files = &context.permissions.grant.files;
     let denied = files.deny.iter().find(|deny| deny.matches(path) || (beneath && deny.touches_beneath(path)));
     if let Some(pattern) = denied {
-        return Err(Rule::PolicyDenies { pattern: pattern.to_string() });
+        return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
     }
     if !covered(files.patterns(access), path, beneath) {
-        return Err(Rule::NotGranted { access, path: path.to_vec(), beneath });
+        return Err(DenialRule::NotGranted { access, path: path.to_vec(), beneath });
     }
     if access == Access::Write && !files.code && needs_code(&files.write, path, beneath) {
-        return Err(Rule::PrivilegeFlag { flag: "code", what: "a change of a file that may run as root" });
+        return Err(DenialRule::PrivilegeFlag { flag: "code", what: "a change of a file that may run as root" });
     }
     Ok(())
 }
@@ -185,7 +189,7 @@ pub fn backup_name(path: &[u8], number: u32) -> Vec<u8> {
 
 /// Returns the number of backups of `path` to keep. The effects must name each backup separately,
 /// numbered from 0 without gaps.
-pub fn backup_count(effects: &[Effect], path: &[u8]) -> u32 {
+pub fn backup_count(effects: &[PermittedEffect], path: &[u8]) -> u32 {
     let is_named = |number: u32| {
         let name = backup_name(path, number);
         effects.iter().any(|effect| effect.key == name && effect.permits(Access::Write, &name))

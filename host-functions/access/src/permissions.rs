@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::asset_name::AssetName;
-use super::effects::Effect;
+use super::effects::PermittedEffect;
 use super::grant::{CapabilityRequest, Grant};
 use super::phase::Phase;
 
@@ -16,13 +16,13 @@ pub struct Permissions {
     /// Beginning of the names of its secret slots, before the first `/`.
     pub slots: String,
     /// Component that makes the host calls.
-    pub module: Module,
+    pub module: ModuleLabel,
     /// Capabilities that the module requests in `describe`.
     pub requested: Arc<Vec<CapabilityRequest>>,
     /// Permissions that policy grants to the module.
     pub grant: Arc<Grant>,
     /// Access that the resource declares.
-    pub effects: Vec<Effect>,
+    pub effects: Vec<PermittedEffect>,
     /// Assets that the resource's own `validate` listed.
     pub assets: BTreeMap<AssetName, Sensitivity>,
     /// True if the resource may read files that hold a secret. Only resources of built-in types can ask for that.
@@ -98,7 +98,7 @@ impl Permissions {
 
 /// Component as named in messages and policy rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Module {
+pub struct ModuleLabel {
     /// Name of its policy row or resource type.
     pub name: String,
     /// Digest of its bytes, `sha256:…`.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::asset_name::AssetName;
-use super::objects::{Domain, Inputs, Interface};
+use super::objects::{Domain, HostInterface, ProgramInputs};
 use super::path::NodePath;
 use super::paths::PathOperation;
 use super::phase::Operation;
@@ -105,12 +105,12 @@ pub enum Permission {
         /// Program and its arguments. `None` is a sensitive value.
         arguments: Vec<Option<String>>,
         /// Other inputs of the program.
-        inputs: Inputs,
+        inputs: ProgramInputs,
     },
     /// Do a shared action.
     SharedAction {
         /// Interface of the action.
-        interface: Interface,
+        interface: HostInterface,
         /// Name of the action.
         verb: &'static str,
     },

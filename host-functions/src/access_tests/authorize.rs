@@ -4,17 +4,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use host_access::{
-    Access, AccessRequest, AssetName, Attributes, AuthorizationContext, CapabilityRequest, Denial, Domain, Effect, Grant, Inputs,
-    NodePath, Operation, PathPattern, Permissions, Phase, Rule, Sensitivity, authorize,
+    Access, AccessRequest, AssetName, Attributes, AuthorizationContext, CapabilityRequest, Denial, DenialRule, Domain, Grant,
+    NodePath, Operation, PathPattern, Permissions, PermittedEffect, Phase, ProgramInputs, Sensitivity, authorize,
 };
 
 use crate::accounts::{NewUser, UserChange, requests as accounts};
 use crate::assets::requests as assets;
 use crate::facts::requests as facts;
-use crate::files::{Content, Detail, requests as files};
+use crate::files::{Detail, FileContent, requests as files};
 use crate::log::requests as log;
-use crate::packages::{Change, ConfigurationFiles, Manager, Subject, Transaction, Verb, requests as packages};
-use crate::processes::{Command, Text, requests as processes};
+use crate::packages::{
+    ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageVerb, Transaction, requests as packages,
+};
+use crate::processes::{Command, CommandText, requests as processes};
 use crate::providers::requests as providers;
 use crate::testing::{STAGING, all_permissions, digest_of, effect};
 
@@ -22,22 +24,22 @@ use crate::testing::{STAGING, all_permissions, digest_of, effect};
 const SECRET: &str = "secret:file.a/password";
 
 fn command() -> Command {
-    Command::new(path("/bin/true"), vec![Text::Plain("-x".into())])
+    Command::new(path("/bin/true"), vec![CommandText::Plain("-x".into())])
 }
 
 fn path(text: &str) -> NodePath {
     NodePath::parse(text.into()).unwrap()
 }
 
-fn demo() -> Subject {
-    Subject { name: "demo".into(), architecture: None }
+fn demo() -> PackageName {
+    PackageName { name: "demo".into(), architecture: None }
 }
 
-fn upgrade(version: Option<&str>) -> Change {
-    Change { subject: demo(), verb: Verb::Upgrade, version: version.map(str::to_owned) }
+fn upgrade(version: Option<&str>) -> PackageChange {
+    PackageChange { subject: demo(), verb: PackageVerb::Upgrade, version: version.map(str::to_owned) }
 }
 
-fn of_packages(changes: Vec<Change>) -> Transaction {
+fn of_packages(changes: Vec<PackageChange>) -> Transaction {
     Transaction {
         changes,
         configuration_files: ConfigurationFiles::Keep,
@@ -52,7 +54,7 @@ fn calls() -> Vec<(&'static str, AccessRequest)> {
     let digest = digest_of(b"x");
     let f = || path("/f");
     let attributes = Attributes::default();
-    let inline = Content::Inline(Arc::new([]));
+    let inline = FileContent::Inline(Arc::new([]));
     vec![
         ("open", files::open(&f())),
         ("observe", files::observe(&f(), Detail::default())),
@@ -73,8 +75,8 @@ fn calls() -> Vec<(&'static str, AccessRequest)> {
         ("asset read", assets::read(&AssetName::Plain(digest))),
         ("find-user", accounts::find_user("root")),
         ("find-group", accounts::find_group("root")),
-        ("query", processes::query(&command(), Inputs::default())),
-        ("run", processes::run(&command(), Inputs::default())),
+        ("query", processes::query(&command(), ProgramInputs::default())),
+        ("run", processes::run(&command(), ProgramInputs::default())),
         ("pause", processes::pause(1)),
         ("user", accounts::read_user("web")),
         ("group", accounts::read_group("web")),
@@ -89,11 +91,11 @@ fn calls() -> Vec<(&'static str, AccessRequest)> {
         ("delete-group", accounts::delete_group("web")),
         ("fact", facts::get("os")),
         ("package query", packages::query(&[demo()])),
-        ("index", packages::index(Manager::Apt)),
-        ("compare", packages::compare_versions(Manager::Apt)),
+        ("index", packages::index(PackageManager::Apt)),
+        ("compare", packages::compare_versions(PackageManager::Apt)),
         ("transaction", packages::apply(&of_packages(vec![upgrade(None)]))),
         ("package file", packages::install_file(&AssetName::Plain(digest), &upgrade(None))),
-        ("refresh-index", packages::refresh_index(Manager::Apt)),
+        ("refresh-index", packages::refresh_index(PackageManager::Apt)),
         ("log", log::write()),
         ("provider selected", providers::selected()),
         ("provider read", providers::read()),
@@ -118,7 +120,7 @@ fn ask(permissions: &Permissions, phase: Phase, intent_open: bool, call: &Access
 /// Returns `permissions()` with all rights on the user and the group `web`.
 fn with_accounts() -> Permissions {
     let mut permissions = permissions();
-    let named = |domain: &str, actions: &[&str]| Effect { domain: domain.into(), ..effect("web", actions) };
+    let named = |domain: &str, actions: &[&str]| PermittedEffect { domain: domain.into(), ..effect("web", actions) };
     permissions.effects.push(named("user", &["create", "modify", "delete"]));
     permissions.effects.push(named("group", &["create", "modify", "delete"]));
     let verbs = ["create", "modify", "delete", "join"];
@@ -173,7 +175,7 @@ fn change_requires_open_intent() {
         let phase = if call.operation == Operation::Maintenance { Phase::Perform } else { Phase::Recover };
         let without = ask(&all_for(name), phase, false, &call);
         if call.operation.changes() {
-            assert_eq!(without.unwrap_err().rule, Rule::NoIntent, "{name}");
+            assert_eq!(without.unwrap_err().rule, DenialRule::NoIntent, "{name}");
         } else {
             without.unwrap();
         }
@@ -183,29 +185,35 @@ fn change_requires_open_intent() {
 #[test]
 fn write_needs_effect_request_and_grant() {
     let stage = |path_text: &str| {
-        let content = Content::Inline(Arc::new([]));
+        let content = FileContent::Inline(Arc::new([]));
         files::stage(&path(path_text), &content, Attributes::default())
     };
     let rule = |permissions: &Permissions, call: &AccessRequest| ask(permissions, Phase::Apply, true, call).unwrap_err().rule;
     let f = stage("/f");
     let without_effect = Permissions { effects: vec![effect("/f", &["read"]), effect("/g", &["write"])], ..permissions() };
-    assert_eq!(rule(&without_effect, &f), Rule::Effects { access: Access::Write });
+    assert_eq!(rule(&without_effect, &f), DenialRule::Effects { access: Access::Write });
     let without_ask =
         Permissions { requested: vec![CapabilityRequest::parse("files", "read", "/**").unwrap()].into(), ..permissions() };
-    assert_eq!(rule(&without_ask, &f), Rule::NotAsked { right: "files.write".into() });
+    assert_eq!(rule(&without_ask, &f), DenialRule::NotAsked { right: "files.write".into() });
     let granted = |write: &[&str], deny: &[&str]| {
         let mut grant = Grant::none();
         let patterns = |texts: &[&str]| texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect();
         (grant.files.write, grant.files.deny) = (patterns(write), patterns(deny));
         Permissions { grant: Arc::new(grant), ..permissions() }
     };
-    let not_granted = Rule::NotGranted { access: Access::Write, path: b"/f".to_vec(), beneath: false };
+    let not_granted = DenialRule::NotGranted { access: Access::Write, path: b"/f".to_vec(), beneath: false };
     assert_eq!(rule(&granted(&["/g"], &[]), &f), not_granted);
-    assert_eq!(rule(&granted(&["/f"], &["/*"]), &f), Rule::PolicyDenies { pattern: "/*".into() });
+    assert_eq!(rule(&granted(&["/f"], &["/*"]), &f), DenialRule::PolicyDenies { pattern: "/*".into() });
     ask(&granted(&["/f"], &["/g"]), Phase::Apply, true, &f).unwrap();
     let read = files::read(&path("/f"));
-    assert!(matches!(rule(&granted(&["/f"], &[]), &read), Rule::NotGranted { access: Access::Read, .. }), "write is not read");
-    assert!(matches!(rule(&permissions(), &stage("/proc/sysrq-trigger")), Rule::Protected { .. }), "not even for a built-in");
+    assert!(
+        matches!(rule(&granted(&["/f"], &[]), &read), DenialRule::NotGranted { access: Access::Read, .. }),
+        "write is not read"
+    );
+    assert!(
+        matches!(rule(&permissions(), &stage("/proc/sysrq-trigger")), DenialRule::Protected { .. }),
+        "not even for a built-in"
+    );
 }
 
 #[test]
@@ -218,8 +226,8 @@ fn reading_directory_needs_everything_beneath() {
         ask(&permissions, Phase::Check, true, &files::read_directory(&path("/f"))).map_err(|denial| denial.rule)
     };
     assert_eq!(rule(&["/f", "/f/**"], &[]), Ok(()));
-    assert_eq!(rule(&["/f"], &[]), Err(Rule::NotGranted { access: Access::Read, path: b"/f".to_vec(), beneath: true }));
-    assert_eq!(rule(&["/f", "/f/**"], &["/f/*/key"]), Err(Rule::PolicyDenies { pattern: "/f/*/key".into() }));
+    assert_eq!(rule(&["/f"], &[]), Err(DenialRule::NotGranted { access: Access::Read, path: b"/f".to_vec(), beneath: true }));
+    assert_eq!(rule(&["/f", "/f/**"], &["/f/*/key"]), Err(DenialRule::PolicyDenies { pattern: "/f/*/key".into() }));
 }
 
 #[test]
@@ -238,7 +246,7 @@ fn link_destination_needs_grant_not_effect() {
     authorize(&standing, &call, Some(b"/b/f")).unwrap();
     let denial = authorize(&standing, &call, Some(b"/c/f")).unwrap_err();
     assert!(!denial.to_string().contains("/c/f"), "the guest is not told where the link leads: {denial}");
-    assert!(matches!(authorize(&standing, &call, Some(b"/proc/f")).unwrap_err().rule, Rule::Protected { .. }));
+    assert!(matches!(authorize(&standing, &call, Some(b"/proc/f")).unwrap_err().rule, DenialRule::Protected { .. }));
 }
 
 #[test]
@@ -267,12 +275,12 @@ fn guest_reads_only_listed_plain_assets() {
     let (listed, other) = (AssetName::Plain(digest_of(b"x")), AssetName::Plain(digest_of(b"y")));
     permissions.assets.insert(listed.clone(), Sensitivity::Sensitive);
     let rule = |call: AccessRequest| ask(&permissions, Phase::Apply, true, &call).map_err(|denial| denial.rule);
-    assert_eq!(rule(assets::size(&other)), Err(Rule::AssetNotListed));
-    assert_eq!(rule(assets::read(&listed)), Err(Rule::SensitiveAsset));
+    assert_eq!(rule(assets::size(&other)), Err(DenialRule::AssetNotListed));
+    assert_eq!(rule(assets::read(&listed)), Err(DenialRule::SensitiveAsset));
     assert_eq!(rule(assets::size(&listed)), Ok(()));
-    let stage = |asset| files::stage(&path("/f"), &Content::Asset(asset), Attributes::default());
+    let stage = |asset| files::stage(&path("/f"), &FileContent::Asset(asset), Attributes::default());
     assert_eq!(rule(stage(listed)), Ok(()), "the host may write it");
-    assert_eq!(rule(stage(other)), Err(Rule::AssetNotListed));
+    assert_eq!(rule(stage(other)), Err(DenialRule::AssetNotListed));
 }
 
 #[test]
@@ -280,18 +288,18 @@ fn guest_cannot_read_secret() {
     let mut permissions = permissions();
     let secret: AssetName = "secret:file.a/content".parse().unwrap();
     let read = files::read(&path("/f"));
-    let content = Content::Asset(secret.clone());
+    let content = FileContent::Asset(secret.clone());
     let stage = files::stage(&path("/f"), &content, Attributes::default());
     let rule = |permissions: &Permissions, call: &AccessRequest| {
         ask(permissions, Phase::Apply, true, call).map_err(|denial| denial.rule)
     };
-    assert_eq!(rule(&permissions, &stage), Err(Rule::AssetNotListed), "another's");
+    assert_eq!(rule(&permissions, &stage), Err(DenialRule::AssetNotListed), "another's");
     assert_eq!(rule(&permissions, &read), Ok(()));
     permissions.assets.insert(secret.clone(), Sensitivity::Sensitive);
     assert_eq!(rule(&permissions, &stage), Ok(()));
-    assert_eq!(rule(&permissions, &assets::size(&secret)), Err(Rule::SensitiveAsset));
-    assert_eq!(rule(&permissions, &assets::read(&secret)), Err(Rule::SensitiveAsset));
-    assert_eq!(rule(&permissions, &read), Err(Rule::SensitiveContent), "its file may hold it");
+    assert_eq!(rule(&permissions, &assets::size(&secret)), Err(DenialRule::SensitiveAsset));
+    assert_eq!(rule(&permissions, &assets::read(&secret)), Err(DenialRule::SensitiveAsset));
+    assert_eq!(rule(&permissions, &read), Err(DenialRule::SensitiveContent), "its file may hold it");
 }
 
 #[test]
@@ -305,22 +313,22 @@ fn joining_group_needs_join_right() {
     };
     let permissions = with_accounts();
     assert_eq!(rule(&permissions, &create(&[])), Ok(()));
-    let not_joined = Rule::ObjectEffects { domain: Domain::Group, verb: "join" };
+    let not_joined = DenialRule::ObjectEffects { domain: Domain::Group, verb: "join" };
     assert_eq!(rule(&permissions, &create(&["docker"])), Err(not_joined.clone()));
     assert_eq!(rule(&permissions, &create(&["web"])), Ok(()), "the group of its own name comes with the user");
     let mut changing = permissions.clone();
-    changing.effects.push(Effect { domain: "group".into(), ..effect("docker", &["modify"]) });
+    changing.effects.push(PermittedEffect { domain: "group".into(), ..effect("docker", &["modify"]) });
     assert_eq!(rule(&changing, &create(&["docker"])), Err(not_joined), "to change a group is not to be in it");
     let mut joining = permissions.clone();
-    joining.effects.push(Effect { domain: "group".into(), ..effect("docker", &["join"]) });
+    joining.effects.push(PermittedEffect { domain: "group".into(), ..effect("docker", &["join"]) });
     assert_eq!(rule(&joining, &create(&["docker"])), Ok(()));
     let primary = NewUser { group: Some("docker".into()), ..NewUser::default() };
     let primary = accounts::create_user("web", &primary);
     assert_eq!((rule(&joining, &primary), rule(&permissions, &primary).is_err()), (Ok(()), true));
     Arc::make_mut(&mut joining.requested).retain(|ask| *ask != CapabilityRequest::parse("accounts", "join", "*").unwrap());
-    assert_eq!(rule(&joining, &create(&["docker"])), Err(Rule::NotAsked { right: "accounts.join".into() }));
+    assert_eq!(rule(&joining, &create(&["docker"])), Err(DenialRule::NotAsked { right: "accounts.join".into() }));
     let mut granted = Permissions { grant: Arc::new(Grant::none()), ..permissions.clone() };
-    let not_granted = Rule::ObjectNotGranted { domain: Domain::User, verb: "create", name: "web".into() };
+    let not_granted = DenialRule::ObjectNotGranted { domain: Domain::User, verb: "create", name: "web".into() };
     assert_eq!(rule(&granted, &create(&[])), Err(not_granted));
     let row = ask(&granted, Phase::Apply, true, &create(&[])).unwrap_err().row.unwrap();
     assert!(row.contains("accounts {\n    users = [\"web\"]\n    verbs = [\"create\"]\n  }"), "{row}");
@@ -328,33 +336,34 @@ fn joining_group_needs_join_right() {
     let login = accounts::read_login("web");
     assert_eq!(
         rule(&granted, &login),
-        Err(Rule::ObjectEffects { domain: Domain::User, verb: "read" }),
+        Err(DenialRule::ObjectEffects { domain: Domain::User, verb: "read" }),
         "how one logs in is not for all"
     );
     let mut other = permissions;
     other.assets.clear();
     let matches = accounts::password_matches("web", &SECRET.parse().unwrap());
-    assert_eq!(rule(&other, &matches), Err(Rule::AssetNotListed));
+    assert_eq!(rule(&other, &matches), Err(DenialRule::AssetNotListed));
 }
 
 #[test]
 fn package_change_needs_verb_and_version() {
-    let call = |change: Change| packages::apply(&of_packages(vec![change]));
-    let rule = |permissions: &Permissions, change: Change| {
+    let call = |change: PackageChange| packages::apply(&of_packages(vec![change]));
+    let rule = |permissions: &Permissions, change: PackageChange| {
         ask(permissions, Phase::Apply, true, &call(change)).map_err(|denial| denial.rule)
     };
-    let only = |verbs: &[&str]| Effect { domain: "package".into(), ..effect("demo", verbs) };
-    let verb = |verb| Rule::ObjectEffects { domain: Domain::Package, verb };
-    let other = Change { subject: Subject { name: "other".into(), architecture: None }, ..upgrade(None) };
+    let only = |verbs: &[&str]| PermittedEffect { domain: "package".into(), ..effect("demo", verbs) };
+    let verb = |verb| DenialRule::ObjectEffects { domain: Domain::Package, verb };
+    let other = PackageChange { subject: PackageName { name: "other".into(), architecture: None }, ..upgrade(None) };
     assert_eq!(rule(&permissions(), other), Err(verb("upgrade")));
     assert_eq!(rule(&Permissions { effects: vec![only(&["install"])], ..permissions() }, upgrade(None)), Err(verb("upgrade")));
-    let at_two = Permissions { effects: vec![Effect { qualifier: Some("2.0".into()), ..only(&["upgrade"]) }], ..permissions() };
+    let at_two =
+        Permissions { effects: vec![PermittedEffect { qualifier: Some("2.0".into()), ..only(&["upgrade"]) }], ..permissions() };
     assert_eq!(rule(&at_two, upgrade(Some("2.0"))), Ok(()));
-    assert_eq!(rule(&at_two, upgrade(Some("3.0"))), Err(Rule::PackageVersion));
-    assert_eq!(rule(&at_two, upgrade(None)), Err(Rule::PackageVersion), "the candidate may be any");
+    assert_eq!(rule(&at_two, upgrade(Some("3.0"))), Err(DenialRule::PackageVersion));
+    assert_eq!(rule(&at_two, upgrade(None)), Err(DenialRule::PackageVersion), "the candidate may be any");
     assert_eq!(
         rule(&Permissions { requested: vec![].into(), ..permissions() }, upgrade(None)),
-        Err(Rule::NotAsked { right: "packages.upgrade".into() })
+        Err(DenialRule::NotAsked { right: "packages.upgrade".into() })
     );
     let held = packages::apply(&Transaction { change_held: true, ..of_packages(vec![upgrade(None)]) });
     let no_word = Permissions { effects: vec![only(&["upgrade"])], ..permissions() };

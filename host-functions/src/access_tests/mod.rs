@@ -4,7 +4,7 @@ mod authorize;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_access::{Permissions, Phase, Verdict};
+use host_access::{AccessVerdict, Permissions, Phase};
 use wasmtime::component::Resource;
 
 use crate::accounts::PasswordAges;
@@ -21,8 +21,8 @@ use crate::bindings::runtime::host::systemd::Host as _;
 use crate::bindings::runtime::host::{
     accounts, archives, assets, files, kernel, openrc, packages, processes, providers, systemd,
 };
-use crate::error::CallError;
-use crate::testing::{Attempt, STAGING, all_permissions, attributes, digest_of, no_rights};
+use crate::error::HostCallError;
+use crate::testing::{STAGING, TestAttempt, all_permissions, attributes, digest_of, no_rights};
 
 /// Returns the functions of the WIT, as `INTERFACE#FUNCTION`.
 pub(crate) fn functions_of_the_wit() -> BTreeSet<String> {
@@ -135,14 +135,14 @@ fn interrupted() -> Interrupted {
 }
 
 /// Calls the generated host method of each function. The map holds true for each denied call.
-fn every_method(attempt: &mut Attempt) -> BTreeMap<&'static str, bool> {
-    fn refused<T>(result: Result<T, CallError>) -> bool {
-        matches!(result, Err(CallError::Denied(_)))
+fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
+    fn refused<T>(result: Result<T, HostCallError>) -> bool {
+        matches!(result, Err(HostCallError::Denied(_)))
     }
     let digest = || digest_of(b"x").to_string();
     let none = || attributes(None, None, None);
     let context = &mut attempt.context;
-    let object = context.table.push(crate::files::Object::at("/f")).unwrap().rep();
+    let object = context.table.push(crate::files::FileHandle::at("/f")).unwrap().rep();
     let object = || Resource::new_borrow(object);
     let inline = || WitContent::Inline(vec![]);
     let (unit, demo) = (|| "demo.service".to_owned(), || "demo".to_owned());
@@ -241,14 +241,14 @@ fn permissions() -> files::Permissions {
 }
 
 /// Stages a file, then replaces the permissions and the phase, and tries to commit it.
-fn staged_without_rights(permissions: Permissions, phase: Phase) -> ([bool; 2], Attempt) {
-    let mut attempt = Attempt::new();
+fn staged_without_rights(permissions: Permissions, phase: Phase) -> ([bool; 2], TestAttempt) {
+    let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/staged");
     let staged = attempt.stage(handle, b"x").unwrap();
     attempt.context.replace_permissions(permissions);
     attempt.context.set_phase(phase);
-    let keeping = matches!(attempt.context.commit_keeping(staged.borrow()), Err(CallError::Denied(_)));
-    let refused = matches!(attempt.context.commit(staged.borrow()), Err(CallError::Denied(_)));
+    let keeping = matches!(attempt.context.commit_keeping(staged.borrow()), Err(HostCallError::Denied(_)));
+    let refused = matches!(attempt.context.commit(staged.borrow()), Err(HostCallError::Denied(_)));
     assert_eq!(attempt.host("/staged").exists(), !refused);
     ([keeping, refused], attempt)
 }
@@ -266,7 +266,7 @@ fn refusals(permissions: Permissions, phase: Phase) -> BTreeSet<String> {
     for (name, refused) in &refused {
         let call = name.replace('#', ".").replace("[static]", "").replace("[method]", "");
         let record = records.iter().rfind(|record| record.call == call).unwrap_or_else(|| panic!("{call} left no record"));
-        assert_eq!(matches!(record.verdict, Verdict::Denied(_)), *refused, "{call} in the audit trail");
+        assert_eq!(matches!(record.verdict, AccessVerdict::Denied(_)), *refused, "{call} in the audit trail");
     }
     refused.into_iter().filter(|(_, refused)| *refused).map(|(name, _)| name.to_owned()).collect()
 }

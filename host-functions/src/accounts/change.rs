@@ -4,7 +4,7 @@ use host_access::AssetName;
 
 use super::entry::PasswordAges;
 use super::name::{Field, check_field, check_group, check_id, check_name};
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Maximum number of groups or members in one list.
 const MAX_LIST: usize = 1_000;
@@ -68,12 +68,12 @@ impl NewUser {
     }
 
     /// Checks that all values are safe to pass to an account tool.
-    pub(crate) fn check(&self) -> Result<(), CallError> {
+    pub(crate) fn check(&self) -> Result<(), HostCallError> {
         let Self { id, group, groups, comment, home, make_home, shell, .. } = self;
         check_account(*id, group.as_deref(), comment.as_deref(), home.as_deref(), shell.as_deref())?;
         check_names(groups)?;
         match *make_home && home.is_none() {
-            true => Err(CallError::invalid("`home` is required to create a home directory")),
+            true => Err(HostCallError::invalid("`home` is required to create a home directory")),
             false => Ok(()),
         }
     }
@@ -86,7 +86,7 @@ impl UserChange {
     }
 
     /// Checks that all values are safe to pass to an account tool.
-    pub(crate) fn check(&self) -> Result<(), CallError> {
+    pub(crate) fn check(&self) -> Result<(), HostCallError> {
         let Self { id, group, join, leave, comment, home, shell, .. } = self;
         check_account(*id, group.as_deref(), comment.as_deref(), home.as_deref(), shell.as_deref())?;
         check_names(join)?;
@@ -96,7 +96,7 @@ impl UserChange {
 
 impl NewGroup {
     /// Checks that all values are safe to pass to an account tool.
-    pub(crate) fn check(&self) -> Result<(), CallError> {
+    pub(crate) fn check(&self) -> Result<(), HostCallError> {
         self.id.map_or(Ok(()), check_id)?;
         check_names(&self.members)
     }
@@ -104,7 +104,7 @@ impl NewGroup {
 
 impl GroupChange {
     /// Checks that all values are safe to pass to an account tool.
-    pub(crate) fn check(&self) -> Result<(), CallError> {
+    pub(crate) fn check(&self) -> Result<(), HostCallError> {
         self.id.map_or(Ok(()), check_id)?;
         self.members.as_deref().map_or(Ok(()), check_names)
     }
@@ -116,7 +116,7 @@ fn check_account(
     comment: Option<&str>,
     home: Option<&str>,
     shell: Option<&str>,
-) -> Result<(), CallError> {
+) -> Result<(), HostCallError> {
     id.map_or(Ok(()), check_id)?;
     group.map_or(Ok(()), check_group)?;
     comment.map_or(Ok(()), |text| check_field(Field::Comment, text))?;
@@ -124,9 +124,9 @@ fn check_account(
     shell.map_or(Ok(()), |text| check_field(Field::Shell, text))
 }
 
-fn check_names(names: &[String]) -> Result<(), CallError> {
+fn check_names(names: &[String]) -> Result<(), HostCallError> {
     if names.len() > MAX_LIST {
-        return Err(CallError::TooLarge(format!("a list of {} accounts exceeds the limit of {MAX_LIST}", names.len())));
+        return Err(HostCallError::TooLarge(format!("a list of {} accounts exceeds the limit of {MAX_LIST}", names.len())));
     }
     names.iter().try_for_each(|name| check_name(name))
 }

@@ -7,9 +7,9 @@
 use host_access::{NodePath, is_beneath};
 use zeroize::Zeroizing;
 
-use super::Kind;
+use super::AccountKind;
 use super::entry::{Group, Login, User};
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Maximum size of an account file, in bytes.
@@ -22,13 +22,13 @@ const SHADOW: &[u8] = b"/etc/shadow";
 
 /// Returns the ID of the first account called `name`, or `None` if the account or the file does
 /// not exist.
-pub(super) fn find(root: &Root, kind: Kind, name: &str) -> Result<Option<u32>, CallError> {
-    let content = read(root, if kind == Kind::User { PASSWD } else { GROUP })?;
+pub(super) fn find(root: &Root, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
+    let content = read(root, if kind == AccountKind::User { PASSWD } else { GROUP })?;
     Ok(line_of(&content, name).and_then(|fields| number(fields.get(2)?)))
 }
 
 /// Returns the user called `name`.
-pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, CallError> {
+pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, HostCallError> {
     let passwd = read(root, PASSWD)?;
     let Some((id, group, fields)) = line_of(&passwd, name).and_then(user_fields) else { return Ok(None) };
     let content = read(root, GROUP)?;
@@ -53,7 +53,7 @@ pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, CallError> {
 }
 
 /// Returns the names of users who have the ID `owner`, or whose home is at `path` or beneath it.
-pub(super) fn users_of_directory(root: &Root, path: &NodePath, owner: u32) -> Result<Vec<String>, CallError> {
+pub(super) fn users_of_directory(root: &Root, path: &NodePath, owner: u32) -> Result<Vec<String>, HostCallError> {
     let passwd = read(root, PASSWD)?;
     let is_there = |home: &[u8]| home == path.as_bytes() || is_beneath(home, path.as_bytes());
     let lines = passwd.split(|byte| *byte == b'\n').map(|line| line.split(|byte| *byte == b':').collect());
@@ -63,7 +63,7 @@ pub(super) fn users_of_directory(root: &Root, path: &NodePath, owner: u32) -> Re
 }
 
 /// Returns the group called `name`.
-pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, CallError> {
+pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallError> {
     let content = read(root, GROUP)?;
     let mut lines = content.split(|byte| *byte == b'\n').filter_map(group_fields).filter(|(found, ..)| *found == name.as_bytes());
     let Some((_, id, members)) = lines.next() else { return Ok(None) };
@@ -77,7 +77,7 @@ pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, CallError>
 }
 
 /// Returns the name of the first user with this ID.
-pub(super) fn user_with_id(root: &Root, id: u32) -> Result<Option<String>, CallError> {
+pub(super) fn user_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     let passwd = read(root, PASSWD)?;
     let mut users =
         passwd.split(|byte| *byte == b'\n').map(|line| line.split(|byte| *byte == b':').collect()).filter_map(user_fields);
@@ -85,7 +85,7 @@ pub(super) fn user_with_id(root: &Root, id: u32) -> Result<Option<String>, CallE
 }
 
 /// Returns the name of the group with this ID.
-pub(super) fn group_with_id(root: &Root, id: u32) -> Result<Option<String>, CallError> {
+pub(super) fn group_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     let content = read(root, GROUP)?;
     let found = content.split(|byte| *byte == b'\n').filter_map(group_fields).find(|(_, found, _)| *found == id);
     Ok(found.map(|(name, ..)| text(name)))
@@ -93,13 +93,13 @@ pub(super) fn group_with_id(root: &Root, id: u32) -> Result<Option<String>, Call
 
 /// Returns the login settings of the user called `name`. Without an entry in `/etc/shadow`, uses
 /// the password field of `/etc/passwd`.
-pub(super) fn login(root: &Root, name: &str) -> Result<Option<Login>, CallError> {
+pub(super) fn login(root: &Root, name: &str) -> Result<Option<Login>, HostCallError> {
     with_password(root, name, Login::of_fields)
 }
 
 /// Calls `ask` with the fields of `/etc/shadow` for the user called `name`. Returns `None` if the user
 /// does not exist. Wipes the fields from memory afterwards.
-pub(super) fn with_password<T>(root: &Root, name: &str, ask: impl FnOnce(&[&str]) -> T) -> Result<Option<T>, CallError> {
+pub(super) fn with_password<T>(root: &Root, name: &str, ask: impl FnOnce(&[&str]) -> T) -> Result<Option<T>, HostCallError> {
     let passwd = Zeroizing::new(read(root, PASSWD)?);
     let Some(fields) = line_of(&passwd, name).filter(|fields| fields.len() >= 7) else { return Ok(None) };
     let shadow = Zeroizing::new(read(root, SHADOW)?);
@@ -109,7 +109,7 @@ pub(super) fn with_password<T>(root: &Root, name: &str, ask: impl FnOnce(&[&str]
     Ok(Some(ask(&fields)))
 }
 
-pub(super) fn read(root: &Root, path: &[u8]) -> Result<Vec<u8>, CallError> {
+pub(super) fn read(root: &Root, path: &[u8]) -> Result<Vec<u8>, HostCallError> {
     Ok(root.read_file(path, MAX_FILE)?.unwrap_or_default())
 }
 
@@ -174,14 +174,14 @@ mod tests {
     #[test]
     fn find_reads_files_of_root() {
         let (_directory, empty) = root();
-        assert_eq!(find(&empty, Kind::User, "alice").unwrap(), None, "no file, no accounts");
+        assert_eq!(find(&empty, AccountKind::User, "alice").unwrap(), None, "no file, no accounts");
         assert_eq!((user(&empty, "alice").unwrap(), group(&empty, "alice").unwrap()), (None, None));
         let (_directory, root) = with_files();
-        assert_eq!(find(&root, Kind::User, "alice").unwrap(), Some(1000));
-        assert_eq!(find(&root, Kind::User, "broken").unwrap(), None);
-        assert_eq!(find(&root, Kind::User, "odd").unwrap(), None);
-        assert_eq!(find(&root, Kind::Group, "wheel").unwrap(), Some(10));
-        assert_eq!(find(&root, Kind::Group, "1000").unwrap(), Some(7), "all digits is looked up as a name");
+        assert_eq!(find(&root, AccountKind::User, "alice").unwrap(), Some(1000));
+        assert_eq!(find(&root, AccountKind::User, "broken").unwrap(), None);
+        assert_eq!(find(&root, AccountKind::User, "odd").unwrap(), None);
+        assert_eq!(find(&root, AccountKind::Group, "wheel").unwrap(), Some(10));
+        assert_eq!(find(&root, AccountKind::Group, "1000").unwrap(), Some(7), "all digits is looked up as a name");
     }
 
     #[test]

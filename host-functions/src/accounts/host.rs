@@ -1,16 +1,16 @@
 //! Host functions of `accounts`.
 
 use host_access::text::truncate;
-use host_access::{AccessRequest, AssetName, AssetNameError, Domain, JOIN, NodePath, Permission, Rule};
+use host_access::{AccessRequest, AssetName, AssetNameError, DenialRule, Domain, JOIN, NodePath, Permission};
 use zeroize::Zeroizing;
 
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
 use super::entry::{Group, Login, PasswordAges, User};
 use super::name::check_name;
-use super::{Kind, MAX_ACCOUNT_NAME, check_lookup, manage, requests};
+use super::{AccountKind, MAX_ACCOUNT_NAME, check_lookup, manage, requests};
 use crate::bindings::runtime::host::accounts;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::trace::Call;
 
 /// ID of the root user and root group. No call creates or removes an account with this ID, or
@@ -18,33 +18,33 @@ use crate::trace::Call;
 const SUPERUSER: u32 = 0;
 
 impl accounts::Host for HostContext {
-    fn find_user(&mut self, name: String) -> Result<Option<u32>, CallError> {
-        self.find_account_traced(Kind::User, &name)
+    fn find_user(&mut self, name: String) -> Result<Option<u32>, HostCallError> {
+        self.find_account_traced(AccountKind::User, &name)
     }
 
-    fn find_group(&mut self, name: String) -> Result<Option<u32>, CallError> {
-        self.find_account_traced(Kind::Group, &name)
+    fn find_group(&mut self, name: String) -> Result<Option<u32>, HostCallError> {
+        self.find_account_traced(AccountKind::Group, &name)
     }
 
-    fn read_user(&mut self, name: String) -> Result<Option<accounts::User>, CallError> {
+    fn read_user(&mut self, name: String) -> Result<Option<accounts::User>, HostCallError> {
         Ok(self.user_traced(&name)?.map(Into::into))
     }
 
-    fn read_group(&mut self, name: String) -> Result<Option<accounts::Group>, CallError> {
+    fn read_group(&mut self, name: String) -> Result<Option<accounts::Group>, HostCallError> {
         Ok(self.group_traced(&name)?.map(Into::into))
     }
 
-    fn users_of_directory(&mut self, path: String, owner: u32) -> Result<Vec<String>, CallError> {
+    fn users_of_directory(&mut self, path: String, owner: u32) -> Result<Vec<String>, HostCallError> {
         let path = NodePath::parse(path.into_bytes())?;
         self.authorize(&requests::users_of_directory(&path))?;
         self.node().accounts().users_of_directory(self.node().root(), &path, owner)
     }
 
-    fn read_login(&mut self, name: String) -> Result<Option<accounts::Login>, CallError> {
+    fn read_login(&mut self, name: String) -> Result<Option<accounts::Login>, HostCallError> {
         Ok(self.login_traced(&name)?.map(Into::into))
     }
 
-    fn password_matches(&mut self, name: String, secret: String) -> Result<bool, CallError> {
+    fn password_matches(&mut self, name: String, secret: String) -> Result<bool, HostCallError> {
         let secret = parse_secret(secret)?;
         self.authorize(&requests::password_matches(&truncate(&name, MAX_ACCOUNT_NAME), &secret))?;
         check_lookup(&name)?;
@@ -52,14 +52,14 @@ impl accounts::Host for HostContext {
         manage::password_matches(self.node().root(), &name, &hash)
     }
 
-    fn create_user(&mut self, name: String, user: accounts::NewUser) -> Result<(), CallError> {
+    fn create_user(&mut self, name: String, user: accounts::NewUser) -> Result<(), HostCallError> {
         let mut user = NewUser::try_from(user)?;
         check_name(&name)?;
         user.check()?;
         let ids = self.groups_with_ids(user.joined())?;
         let mut request = requests::create_user(&name, &user).needs_all(ids);
         self.authorize(&request)?;
-        if user.group.is_none() && self.node().accounts().find(self.node().root(), Kind::Group, &name)?.is_some() {
+        if user.group.is_none() && self.node().accounts().find(self.node().root(), AccountKind::Group, &name)?.is_some() {
             user.group = Some(name.clone());
             request = requests::create_user(&name, &user);
             self.authorize(&request)?;
@@ -78,7 +78,7 @@ impl accounts::Host for HostContext {
         home.map_or(Ok(()), |home| self.record_created(self.tree_paths(home.as_bytes())?))
     }
 
-    fn change_user(&mut self, name: String, change: accounts::UserChange) -> Result<(), CallError> {
+    fn change_user(&mut self, name: String, change: accounts::UserChange) -> Result<(), HostCallError> {
         let change = UserChange::try_from(change)?;
         check_name(&name)?;
         change.check()?;
@@ -87,7 +87,7 @@ impl accounts::Host for HostContext {
         self.authorize(&request)?;
         self.refuse_superuser(&request, change.id)?;
         if change.id.is_some() {
-            self.refuse_superusers_account(&request, Kind::User, &name)?;
+            self.refuse_superusers_account(&request, AccountKind::User, &name)?;
         }
         let hash = change.password.as_ref().map(|secret| self.hash(secret)).transpose()?;
         self.record_user(&name)?;
@@ -97,11 +97,11 @@ impl accounts::Host for HostContext {
         })
     }
 
-    fn delete_user(&mut self, name: String) -> Result<(), CallError> {
+    fn delete_user(&mut self, name: String) -> Result<(), HostCallError> {
         check_name(&name)?;
         let request = requests::delete_user(&name);
         self.authorize(&request)?;
-        self.refuse_superusers_account(&request, Kind::User, &name)?;
+        self.refuse_superusers_account(&request, AccountKind::User, &name)?;
         self.record_user(&name)?;
         self.changing(|context| {
             let (node, deadline) = (context.node(), context.deadline());
@@ -109,7 +109,7 @@ impl accounts::Host for HostContext {
         })
     }
 
-    fn create_group(&mut self, name: String, group: accounts::NewGroup) -> Result<(), CallError> {
+    fn create_group(&mut self, name: String, group: accounts::NewGroup) -> Result<(), HostCallError> {
         let accounts::NewGroup { id, system, members } = group;
         let group = NewGroup { id, system, members };
         check_name(&name)?;
@@ -124,7 +124,7 @@ impl accounts::Host for HostContext {
         })
     }
 
-    fn change_group(&mut self, name: String, change: accounts::GroupChange) -> Result<(), CallError> {
+    fn change_group(&mut self, name: String, change: accounts::GroupChange) -> Result<(), HostCallError> {
         let accounts::GroupChange { id, members } = change;
         let change = GroupChange { id, members };
         check_name(&name)?;
@@ -133,7 +133,7 @@ impl accounts::Host for HostContext {
         self.authorize(&request)?;
         self.refuse_superuser(&request, change.id)?;
         if change.id.is_some() {
-            self.refuse_superusers_account(&request, Kind::Group, &name)?;
+            self.refuse_superusers_account(&request, AccountKind::Group, &name)?;
         }
         self.record_group(&name, change.members.as_deref().unwrap_or_default())?;
         self.changing(|context| {
@@ -142,11 +142,11 @@ impl accounts::Host for HostContext {
         })
     }
 
-    fn delete_group(&mut self, name: String) -> Result<(), CallError> {
+    fn delete_group(&mut self, name: String) -> Result<(), HostCallError> {
         check_name(&name)?;
         let request = requests::delete_group(&name);
         self.authorize(&request)?;
-        self.refuse_superusers_account(&request, Kind::Group, &name)?;
+        self.refuse_superusers_account(&request, AccountKind::Group, &name)?;
         self.record_group(&name, &[])?;
         self.changing(|context| {
             let (node, deadline) = (context.node(), context.deadline());
@@ -157,18 +157,18 @@ impl accounts::Host for HostContext {
 
 /// Calls that a [trace](crate::trace) can repeat.
 impl HostContext {
-    pub(crate) fn find_account_traced(&mut self, kind: Kind, name: &str) -> Result<Option<u32>, CallError> {
+    pub(crate) fn find_account_traced(&mut self, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
         let shown = truncate(name, MAX_ACCOUNT_NAME);
-        self.authorize(&if kind == Kind::User { requests::find_user(&shown) } else { requests::find_group(&shown) })?;
+        self.authorize(&if kind == AccountKind::User { requests::find_user(&shown) } else { requests::find_group(&shown) })?;
         let id = self.node().accounts().find(self.node().root(), kind, name)?;
         let name = || name.to_owned();
         self.trace_answer(&id, || {
-            if kind == Kind::User { Call::FindUser { name: name() } } else { Call::FindGroup { name: name() } }
+            if kind == AccountKind::User { Call::FindUser { name: name() } } else { Call::FindGroup { name: name() } }
         });
         Ok(id)
     }
 
-    pub(crate) fn user_traced(&mut self, name: &str) -> Result<Option<User>, CallError> {
+    pub(crate) fn user_traced(&mut self, name: &str) -> Result<Option<User>, HostCallError> {
         self.authorize(&requests::read_user(&truncate(name, MAX_ACCOUNT_NAME)))?;
         let user = self.node().accounts().user(self.node().root(), name)?;
         self.trace_answer(&user, || Call::ReadUser { name: name.to_owned() });
@@ -178,14 +178,14 @@ impl HostContext {
         Ok(user)
     }
 
-    pub(crate) fn group_traced(&mut self, name: &str) -> Result<Option<Group>, CallError> {
+    pub(crate) fn group_traced(&mut self, name: &str) -> Result<Option<Group>, HostCallError> {
         self.authorize(&requests::read_group(&truncate(name, MAX_ACCOUNT_NAME)))?;
         let group = self.node().accounts().group(self.node().root(), name)?;
         self.trace_answer(&group, || Call::ReadGroup { name: name.to_owned() });
         Ok(group)
     }
 
-    pub(crate) fn login_traced(&mut self, name: &str) -> Result<Option<Login>, CallError> {
+    pub(crate) fn login_traced(&mut self, name: &str) -> Result<Option<Login>, HostCallError> {
         self.authorize(&requests::read_login(&truncate(name, MAX_ACCOUNT_NAME)))?;
         let login = self.node().accounts().login(self.node().root(), name)?;
         self.trace_debug(&login, || Call::ReadLogin { name: name.to_owned() });
@@ -196,7 +196,7 @@ impl HostContext {
 impl HostContext {
     /// Makes a change and marks the node as possibly changed. Removes the mark if the call was
     /// refused before a tool changed anything.
-    fn changing(&mut self, change: impl FnOnce(&Self) -> Result<(), CallError>) -> Result<(), CallError> {
+    fn changing(&mut self, change: impl FnOnce(&Self) -> Result<(), HostCallError>) -> Result<(), HostCallError> {
         let before = self.may_have_changed();
         self.mark_change();
         let result = change(self);
@@ -208,50 +208,50 @@ impl HostContext {
 
     /// Returns the permissions to join the groups that `joined` names by their ID. Policy knows groups
     /// by name.
-    fn groups_with_ids<'g>(&self, joined: impl Iterator<Item = &'g str>) -> Result<Vec<Permission>, CallError> {
-        let name = |id: u32| self.node().accounts().name(self.node().root(), Kind::Group, id);
+    fn groups_with_ids<'g>(&self, joined: impl Iterator<Item = &'g str>) -> Result<Vec<Permission>, HostCallError> {
+        let name = |id: u32| self.node().accounts().name(self.node().root(), AccountKind::Group, id);
         let names = joined.filter_map(|group| name(group.parse().ok()?).transpose());
         names.map(|name| Ok(Permission::ImpliedObject { domain: Domain::Group, verb: JOIN, name: name? })).collect()
     }
 
     /// Returns the value of a secret after checking that it is a password hash. Authorisation has
     /// already found it among the resource's assets.
-    fn hash(&self, secret: &AssetName) -> Result<Zeroizing<Vec<u8>>, CallError> {
+    fn hash(&self, secret: &AssetName) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
         let AssetName::Secret(slot) = secret else {
-            return Err(CallError::invalid("a password must be a sensitive asset, written as `secret:SLOT`"));
+            return Err(HostCallError::invalid("a password must be a sensitive asset, written as `secret:SLOT`"));
         };
         let hash = self.assets().secret(slot);
-        let hash = hash.ok_or_else(|| CallError::Other(format!("the asset `{secret}` has no text value")))?;
+        let hash = hash.ok_or_else(|| HostCallError::Other(format!("the asset `{secret}` has no text value")))?;
         manage::check_hash(&hash)?;
         Ok(hash)
     }
 
     /// Refuses to give an account the ID 0.
-    fn refuse_superuser(&mut self, request: &AccessRequest, id: Option<u32>) -> Result<(), CallError> {
+    fn refuse_superuser(&mut self, request: &AccessRequest, id: Option<u32>) -> Result<(), HostCallError> {
         match id {
-            Some(SUPERUSER) => Err(self.deny(request, Rule::Protected { what: "an account with the id 0".to_owned() })),
+            Some(SUPERUSER) => Err(self.deny(request, DenialRule::Protected { what: "an account with the id 0".to_owned() })),
             _ => Ok(()),
         }
     }
 
     /// Refuses to remove the account with the ID 0, or to change its ID.
-    fn refuse_superusers_account(&mut self, request: &AccessRequest, kind: Kind, name: &str) -> Result<(), CallError> {
+    fn refuse_superusers_account(&mut self, request: &AccessRequest, kind: AccountKind, name: &str) -> Result<(), HostCallError> {
         let found = self.node().accounts().find(self.node().root(), kind, name)?;
         match found {
-            Some(SUPERUSER) => Err(self.deny(request, Rule::Protected { what: "the account with the id 0".to_owned() })),
+            Some(SUPERUSER) => Err(self.deny(request, DenialRule::Protected { what: "the account with the id 0".to_owned() })),
             _ => Ok(()),
         }
     }
 }
 
-fn parse_secret(name: String) -> Result<AssetName, CallError> {
-    name.parse().map_err(|error: AssetNameError| CallError::invalid(error.to_string()))
+fn parse_secret(name: String) -> Result<AssetName, HostCallError> {
+    name.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))
 }
 
 impl TryFrom<accounts::NewUser> for NewUser {
-    type Error = CallError;
+    type Error = HostCallError;
 
-    fn try_from(user: accounts::NewUser) -> Result<Self, CallError> {
+    fn try_from(user: accounts::NewUser) -> Result<Self, HostCallError> {
         let accounts::NewUser { id, system, group, groups, comment, home, make_home, shell, expires, ages, password, locked } =
             user;
         let password = password.map(parse_secret).transpose()?;
@@ -261,9 +261,9 @@ impl TryFrom<accounts::NewUser> for NewUser {
 }
 
 impl TryFrom<accounts::UserChange> for UserChange {
-    type Error = CallError;
+    type Error = HostCallError;
 
-    fn try_from(change: accounts::UserChange) -> Result<Self, CallError> {
+    fn try_from(change: accounts::UserChange) -> Result<Self, HostCallError> {
         let accounts::UserChange { id, group, join, leave, comment, home, shell, expires, ages, password, locked } = change;
         let expires = expires.map(|expiry| match expiry {
             accounts::Expiry::Never => None,

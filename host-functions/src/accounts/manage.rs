@@ -8,13 +8,13 @@ use zeroize::Zeroizing;
 
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
 use super::name::is_digits;
-use super::tools::{self, Job};
-use super::{Accounts, Kind, entry, files};
-use crate::error::CallError;
+use super::tools::{self, AccountChange};
+use super::{AccountKind, Accounts, entry, files};
+use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Returns true if `hash` is the user's current password hash, locked or not.
-pub(super) fn password_matches(root: &Root, name: &str, hash: &[u8]) -> Result<bool, CallError> {
+pub(super) fn password_matches(root: &Root, name: &str, hash: &[u8]) -> Result<bool, HostCallError> {
     let same = files::with_password(root, name, |fields| {
         let own = entry::unlocked(fields.get(1).copied().unwrap_or_default()).as_bytes();
         // Compares all bytes, so that the time does not depend on the number of matching ones. The
@@ -25,11 +25,11 @@ pub(super) fn password_matches(root: &Root, name: &str, hash: &[u8]) -> Result<b
 }
 
 /// Checks that a secret value is a password hash. The error does not reveal the value.
-pub(super) fn check_hash(hash: &[u8]) -> Result<(), CallError> {
+pub(super) fn check_hash(hash: &[u8]) -> Result<(), HostCallError> {
     if std::str::from_utf8(hash).is_ok_and(entry::is_modern_hash) {
         return Ok(());
     }
-    Err(CallError::invalid("the password is not a hash in crypt(5) format (`$6$…`, `$y$…`)"))
+    Err(HostCallError::invalid("the password is not a hash in crypt(5) format (`$6$…`, `$y$…`)"))
 }
 
 impl Accounts {
@@ -41,13 +41,13 @@ impl Accounts {
         user: &NewUser,
         hash: Option<&Zeroizing<Vec<u8>>>,
         deadline: Instant,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let _guard = self.lock();
         if self.user(root, name)?.is_some() {
-            return Err(CallError::AlreadyExists);
+            return Err(HostCallError::AlreadyExists);
         }
         self.check_groups(root, user.joined())?;
-        tools::perform(root, &Job::CreateUser { name, user }, hash, deadline)
+        tools::perform(root, &AccountChange::CreateUser { name, user }, hash, deadline)
     }
 
     /// Changes a user in the account files.
@@ -58,74 +58,80 @@ impl Accounts {
         change: &UserChange,
         hash: Option<&Zeroizing<Vec<u8>>>,
         deadline: Instant,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let _guard = self.lock();
         // Reads the files only: a user cannot leave groups that come from a directory service.
         let (Some(now), Some(login)) = (files::user(root, name)?, files::login(root, name)?) else {
-            return Err(CallError::NotFound);
+            return Err(HostCallError::NotFound);
         };
         self.check_groups(root, change.joined())?;
-        tools::perform(root, &Job::ChangeUser { name, change, now: &now, login }, hash, deadline)
+        tools::perform(root, &AccountChange::ChangeUser { name, change, now: &now, login }, hash, deadline)
     }
 
     /// Deletes a user from the account files. A missing user is not an error.
-    pub(super) fn delete_user(&self, root: &Root, name: &str, deadline: Instant) -> Result<(), CallError> {
+    pub(super) fn delete_user(&self, root: &Root, name: &str, deadline: Instant) -> Result<(), HostCallError> {
         let _guard = self.lock();
         match files::user(root, name)? {
-            Some(_) => tools::perform(root, &Job::DeleteUser { name }, None, deadline),
+            Some(_) => tools::perform(root, &AccountChange::DeleteUser { name }, None, deadline),
             None => Ok(()),
         }
     }
 
     /// Creates a group.
-    pub(crate) fn create_group(&self, root: &Root, name: &str, group: &NewGroup, deadline: Instant) -> Result<(), CallError> {
+    pub(crate) fn create_group(&self, root: &Root, name: &str, group: &NewGroup, deadline: Instant) -> Result<(), HostCallError> {
         let _guard = self.lock();
         if self.group(root, name)?.is_some() {
-            return Err(CallError::AlreadyExists);
+            return Err(HostCallError::AlreadyExists);
         }
         self.check_members(root, &group.members)?;
-        tools::perform(root, &Job::CreateGroup { name, group }, None, deadline)
+        tools::perform(root, &AccountChange::CreateGroup { name, group }, None, deadline)
     }
 
     /// Changes a group in the account files.
-    pub(super) fn change_group(&self, root: &Root, name: &str, change: &GroupChange, deadline: Instant) -> Result<(), CallError> {
+    pub(super) fn change_group(
+        &self,
+        root: &Root,
+        name: &str,
+        change: &GroupChange,
+        deadline: Instant,
+    ) -> Result<(), HostCallError> {
         let _guard = self.lock();
-        let now = files::group(root, name)?.ok_or(CallError::NotFound)?;
+        let now = files::group(root, name)?.ok_or(HostCallError::NotFound)?;
         self.check_members(root, change.members.as_deref().unwrap_or_default())?;
-        tools::perform(root, &Job::ChangeGroup { name, change, now: &now }, None, deadline)
+        tools::perform(root, &AccountChange::ChangeGroup { name, change, now: &now }, None, deadline)
     }
 
     /// Deletes a group from the account files. A missing group is not an error.
-    pub(super) fn delete_group(&self, root: &Root, name: &str, deadline: Instant) -> Result<(), CallError> {
+    pub(super) fn delete_group(&self, root: &Root, name: &str, deadline: Instant) -> Result<(), HostCallError> {
         let _guard = self.lock();
         match files::group(root, name)? {
-            Some(_) => tools::perform(root, &Job::DeleteGroup { name }, None, deadline),
+            Some(_) => tools::perform(root, &AccountChange::DeleteGroup { name }, None, deadline),
             None => Ok(()),
         }
     }
 
     /// Checks that each group exists, by name or ID.
-    fn check_groups<'g>(&self, root: &Root, groups: impl Iterator<Item = &'g str>) -> Result<(), CallError> {
+    fn check_groups<'g>(&self, root: &Root, groups: impl Iterator<Item = &'g str>) -> Result<(), HostCallError> {
         for group in groups {
             let is_there = match group.parse() {
                 Ok(id) if is_digits(group) => match root.is_system() {
                     true => nix::unistd::Group::from_gid(nix::unistd::Gid::from_raw(id)).is_ok_and(|group| group.is_some()),
                     false => files::group_with_id(root, id)?.is_some(),
                 },
-                _ => self.find(root, Kind::Group, group)?.is_some(),
+                _ => self.find(root, AccountKind::Group, group)?.is_some(),
             };
             if !is_there {
-                return Err(CallError::invalid(format!("the group `{}` does not exist on this node", escape(group))));
+                return Err(HostCallError::invalid(format!("the group `{}` does not exist on this node", escape(group))));
             }
         }
         Ok(())
     }
 
     /// Checks that each user exists.
-    fn check_members(&self, root: &Root, members: &[String]) -> Result<(), CallError> {
+    fn check_members(&self, root: &Root, members: &[String]) -> Result<(), HostCallError> {
         for member in members {
-            if self.find(root, Kind::User, member)?.is_none() {
-                return Err(CallError::invalid(format!("the user `{}` does not exist on this node", escape(member))));
+            if self.find(root, AccountKind::User, member)?.is_none() {
+                return Err(HostCallError::invalid(format!("the user `{}` does not exist on this node", escape(member))));
             }
         }
         Ok(())

@@ -2,7 +2,7 @@
 //! groups.
 
 use super::{Accounts, Source, system};
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Maximum size of an account file, in bytes.
@@ -19,7 +19,7 @@ pub(crate) struct Memberships {
 
 impl Accounts {
     /// Returns the groups of the user with this ID, or `None` if the ID has no account.
-    pub(crate) fn memberships(&self, root: &Root, user: u32) -> Result<Option<Memberships>, CallError> {
+    pub(crate) fn memberships(&self, root: &Root, user: u32) -> Result<Option<Memberships>, HostCallError> {
         let passwd = root.read_file(b"/etc/passwd", MAX_FILE)?.unwrap_or_default();
         let group = root.read_file(b"/etc/group", MAX_FILE)?.unwrap_or_default();
         let local = of_files(&passwd, &group, user);

@@ -33,7 +33,7 @@ pub use entry::{Group, Login, Password, PasswordAges, User};
 use host_access::NodePath;
 use host_access::text::{escape, truncate};
 
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::node::Node;
 use crate::tree::root::Root;
 
@@ -63,7 +63,7 @@ enum Source {
 
 /// Kind of account.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum AccountKind {
     User,
     Group,
 }
@@ -75,7 +75,7 @@ impl Accounts {
     }
 
     /// Returns the ID of the account called `name`.
-    pub(crate) fn find(&self, root: &Root, kind: Kind, name: &str) -> Result<Option<u32>, CallError> {
+    pub(crate) fn find(&self, root: &Root, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
         check_lookup(name)?;
         match self.source {
             Source::System => system::find(root, kind, name),
@@ -84,17 +84,17 @@ impl Accounts {
     }
 
     /// Returns the name of the account with this ID.
-    pub(crate) fn name(&self, root: &Root, kind: Kind, id: u32) -> Result<Option<String>, CallError> {
+    pub(crate) fn name(&self, root: &Root, kind: AccountKind, id: u32) -> Result<Option<String>, HostCallError> {
         match (&self.source, kind) {
-            (Source::System, Kind::User) => system::user_with_id(root, id),
-            (Source::System, Kind::Group) => system::group_with_id(root, id),
-            (Source::Files, Kind::User) => files::user_with_id(root, id),
-            (Source::Files, Kind::Group) => files::group_with_id(root, id),
+            (Source::System, AccountKind::User) => system::user_with_id(root, id),
+            (Source::System, AccountKind::Group) => system::group_with_id(root, id),
+            (Source::Files, AccountKind::User) => files::user_with_id(root, id),
+            (Source::Files, AccountKind::Group) => files::group_with_id(root, id),
         }
     }
 
     /// Returns the user called `name`.
-    pub(crate) fn user(&self, root: &Root, name: &str) -> Result<Option<User>, CallError> {
+    pub(crate) fn user(&self, root: &Root, name: &str) -> Result<Option<User>, HostCallError> {
         check_lookup(name)?;
         match self.source {
             Source::System => system::user(root, name),
@@ -103,7 +103,7 @@ impl Accounts {
     }
 
     /// Returns the group called `name`.
-    pub(crate) fn group(&self, root: &Root, name: &str) -> Result<Option<Group>, CallError> {
+    pub(crate) fn group(&self, root: &Root, name: &str) -> Result<Option<Group>, HostCallError> {
         check_lookup(name)?;
         match self.source {
             Source::System => system::group(root, name),
@@ -113,7 +113,7 @@ impl Accounts {
 
     /// Returns the sorted names of users who have the ID `owner`, or whose home is at `path` or
     /// beneath it.
-    pub(crate) fn users_of_directory(&self, root: &Root, path: &NodePath, owner: u32) -> Result<Vec<String>, CallError> {
+    pub(crate) fn users_of_directory(&self, root: &Root, path: &NodePath, owner: u32) -> Result<Vec<String>, HostCallError> {
         let mut names = files::users_of_directory(root, path, owner)?;
         if let Source::System = self.source {
             names.extend(system::user_with_id(root, owner)?);
@@ -125,7 +125,7 @@ impl Accounts {
     }
 
     /// Returns the login settings of the user called `name`. Reads only the account files.
-    pub(crate) fn login(&self, root: &Root, name: &str) -> Result<Option<Login>, CallError> {
+    pub(crate) fn login(&self, root: &Root, name: &str) -> Result<Option<Login>, HostCallError> {
         check_lookup(name)?;
         files::login(root, name)
     }
@@ -141,7 +141,7 @@ impl Node {
     ///
     /// # Errors
     /// If the accounts cannot be read.
-    pub fn user(&self, name: &str) -> Result<Option<User>, CallError> {
+    pub fn user(&self, name: &str) -> Result<Option<User>, HostCallError> {
         self.accounts().user(self.root(), name)
     }
 
@@ -149,7 +149,7 @@ impl Node {
     ///
     /// # Errors
     /// If the accounts cannot be read.
-    pub fn group(&self, name: &str) -> Result<Option<Group>, CallError> {
+    pub fn group(&self, name: &str) -> Result<Option<Group>, HostCallError> {
         self.accounts().group(self.root(), name)
     }
 
@@ -157,17 +157,17 @@ impl Node {
     ///
     /// # Errors
     /// If the accounts cannot be read.
-    pub fn owner_names(&self, user: u32, group: u32) -> Result<(Option<String>, Option<String>), CallError> {
+    pub fn owner_names(&self, user: u32, group: u32) -> Result<(Option<String>, Option<String>), HostCallError> {
         let name = |kind, id| self.accounts().name(self.root(), kind, id);
-        Ok((name(Kind::User, user)?, name(Kind::Group, group)?))
+        Ok((name(AccountKind::User, user)?, name(AccountKind::Group, group)?))
     }
 }
 
 /// Rejects a name that no account can have.
-fn check_lookup(name: &str) -> Result<(), CallError> {
+fn check_lookup(name: &str) -> Result<(), HostCallError> {
     if name.is_empty() || name.len() > MAX_ACCOUNT_NAME || name.contains(['\0', ':', '\n']) {
         let shown: String = truncate(name, 80);
-        return Err(CallError::invalid(format!(
+        return Err(HostCallError::invalid(format!(
             "invalid account name `{}`: expected 1 to {MAX_ACCOUNT_NAME} bytes without NUL, `:` or newline",
             escape(&shown)
         )));

@@ -3,7 +3,7 @@
 
 use host_access::text::{escape, truncate};
 
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Maximum length of the name of an account to create or change, in bytes.
 pub const MAX_NAME: usize = 32;
@@ -29,7 +29,7 @@ pub enum Field {
 ///
 /// # Errors
 /// Fails for an invalid name, and lists the rules for names.
-pub(crate) fn check_name(name: &str) -> Result<(), CallError> {
+pub(crate) fn check_name(name: &str) -> Result<(), HostCallError> {
     let stem = name.strip_suffix('$').unwrap_or(name);
     let begins = stem.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
     let rest = stem.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte));
@@ -37,7 +37,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), CallError> {
         return Ok(());
     }
     let shown: String = truncate(name, 80);
-    Err(CallError::invalid(format!(
+    Err(HostCallError::invalid(format!(
         "invalid user or group name `{}`: expected a letter or `_`, then letters, digits, `_`, `.` or `-`, optionally `$` at the end, \
          and at most {MAX_NAME} bytes",
         escape(&shown)
@@ -45,11 +45,11 @@ pub(crate) fn check_name(name: &str) -> Result<(), CallError> {
 }
 
 /// Checks a group, which is either a name that [`check_name`] accepts or an ID in digits.
-pub(crate) fn check_group(group: &str) -> Result<(), CallError> {
+pub(crate) fn check_group(group: &str) -> Result<(), HostCallError> {
     match is_digits(group) {
         true => match group.parse().is_ok_and(|id: u32| id <= MAX_ID && id.to_string() == group) {
             true => Ok(()),
-            false => Err(CallError::invalid(format!("invalid group id `{}`", truncate(group, 20)))),
+            false => Err(HostCallError::invalid(format!("invalid group id `{}`", truncate(group, 20)))),
         },
         false => check_name(group),
     }
@@ -61,14 +61,14 @@ pub(crate) fn is_digits(text: &str) -> bool {
 }
 
 /// Checks that an ID is valid.
-pub(crate) fn check_id(id: u32) -> Result<(), CallError> {
-    if id <= MAX_ID { Ok(()) } else { Err(CallError::invalid(format!("invalid user or group id {id}"))) }
+pub(crate) fn check_id(id: u32) -> Result<(), HostCallError> {
+    if id <= MAX_ID { Ok(()) } else { Err(HostCallError::invalid(format!("invalid user or group id {id}"))) }
 }
 
 /// Checks that a text fits into one field of an account file. A home directory or shell must be an
 /// absolute path.
-pub(crate) fn check_field(field: Field, text: &str) -> Result<(), CallError> {
-    let refuse = |what: &str| Err(CallError::invalid(format!("the {} of a user {what}", field.as_str())));
+pub(crate) fn check_field(field: Field, text: &str) -> Result<(), HostCallError> {
+    let refuse = |what: &str| Err(HostCallError::invalid(format!("the {} of a user {what}", field.as_str())));
     if text.len() > MAX_FIELD {
         return refuse(&format!("must not exceed {MAX_FIELD} bytes"));
     }
@@ -104,7 +104,7 @@ mod tests {
         let long = "a".repeat(MAX_NAME + 1);
         for bad in ["", "-r", "--help", "a:b", "a\nb", "a b", "0", "1a", "a,b", "a$b", "$", ".", ".a", "ä", "a/b", "a\0", &long]
         {
-            assert!(matches!(check_name(bad), Err(CallError::InvalidArgument(_))), "{bad:?}");
+            assert!(matches!(check_name(bad), Err(HostCallError::InvalidArgument(_))), "{bad:?}");
         }
     }
 

@@ -7,8 +7,8 @@
 use std::time::{Duration, Instant};
 
 use super::entry::{Group, User};
-use super::{Kind, files, tools};
-use crate::error::CallError;
+use super::{AccountKind, files, tools};
+use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Maximum duration of one look-up.
@@ -18,7 +18,7 @@ const DEADLINE: Duration = Duration::from_secs(30);
 const MAX_CONFIGURATION: u64 = 64 * 1024;
 
 /// Returns the ID of the account called `name`.
-pub(super) fn find(root: &Root, kind: Kind, name: &str) -> Result<Option<u32>, CallError> {
+pub(super) fn find(root: &Root, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
     match files::find(root, kind, name)? {
         Some(id) => Ok(Some(id)),
         None => Ok(named(root, kind, name)?.and_then(|fields| number(&fields, 2))),
@@ -26,11 +26,11 @@ pub(super) fn find(root: &Root, kind: Kind, name: &str) -> Result<Option<u32>, C
 }
 
 /// Returns the user called `name`.
-pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, CallError> {
+pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, HostCallError> {
     let local = files::user(root, name)?;
     let found = match local {
         Some(user) => Some(user),
-        None => named(root, Kind::User, name)?.and_then(|fields| directory_user(&fields)),
+        None => named(root, AccountKind::User, name)?.and_then(|fields| directory_user(&fields)),
     };
     let Some(mut user) = found else { return Ok(None) };
     if user.group_name.is_none() {
@@ -45,11 +45,11 @@ pub(super) fn user(root: &Root, name: &str) -> Result<Option<User>, CallError> {
 }
 
 /// Returns the group called `name`.
-pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, CallError> {
+pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, HostCallError> {
     if let Some(group) = files::group(root, name)? {
         return Ok(Some(group));
     }
-    Ok(named(root, Kind::Group, name)?.and_then(|fields| {
+    Ok(named(root, AccountKind::Group, name)?.and_then(|fields| {
         let mut members: Vec<String> = fields.get(3)?.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect();
         members.sort_unstable();
         members.dedup();
@@ -58,26 +58,26 @@ pub(super) fn group(root: &Root, name: &str) -> Result<Option<Group>, CallError>
 }
 
 /// Returns the name of the user with this ID.
-pub(super) fn user_with_id(root: &Root, id: u32) -> Result<Option<String>, CallError> {
+pub(super) fn user_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     match files::user_with_id(root, id)? {
         Some(name) => Ok(Some(name)),
-        None => Ok(entry(root, Kind::User, &id.to_string())?.and_then(|fields| fields.into_iter().next())),
+        None => Ok(entry(root, AccountKind::User, &id.to_string())?.and_then(|fields| fields.into_iter().next())),
     }
 }
 
 /// Returns the name of the group with this ID.
-pub(super) fn group_with_id(root: &Root, id: u32) -> Result<Option<String>, CallError> {
+pub(super) fn group_with_id(root: &Root, id: u32) -> Result<Option<String>, HostCallError> {
     match files::group_with_id(root, id)? {
         Some(name) => Ok(Some(name)),
-        None => Ok(entry(root, Kind::Group, &id.to_string())?.and_then(|fields| fields.into_iter().next())),
+        None => Ok(entry(root, AccountKind::Group, &id.to_string())?.and_then(|fields| fields.into_iter().next())),
     }
 }
 
 /// Returns the IDs of all groups of a user, the primary one first. Returns `None` if no directory
 /// service can add groups to those in the files.
-pub(super) fn groups(root: &Root, name: &str, local: bool) -> Result<Option<Vec<u32>>, CallError> {
+pub(super) fn groups(root: &Root, name: &str, local: bool) -> Result<Option<Vec<u32>>, HostCallError> {
     // systemd adds no groups to a user of `/etc/passwd`.
-    if local && !directories(root, Kind::Group)?.iter().any(|source| source != "systemd") {
+    if local && !directories(root, AccountKind::Group)?.iter().any(|source| source != "systemd") {
         return Ok(None);
     }
     let Some(finished) = tools::query(root, "id", &["-G", name], Instant::now() + DEADLINE)? else { return Ok(None) };
@@ -101,7 +101,7 @@ fn directory_user(fields: &[String]) -> Option<User> {
 }
 
 /// Returns the fields of the account called `name` from a directory service.
-fn named(root: &Root, kind: Kind, name: &str) -> Result<Option<Vec<String>>, CallError> {
+fn named(root: &Root, kind: AccountKind, name: &str) -> Result<Option<Vec<String>>, HostCallError> {
     // `getent` takes a number for an ID, and a `-` for an option.
     if name.starts_with('-') || name.bytes().all(|byte| byte.is_ascii_digit()) {
         return Ok(None);
@@ -110,7 +110,7 @@ fn named(root: &Root, kind: Kind, name: &str) -> Result<Option<Vec<String>>, Cal
 }
 
 /// Returns the fields of the account with this name or ID from a directory service.
-fn entry(root: &Root, kind: Kind, key: &str) -> Result<Option<Vec<String>>, CallError> {
+fn entry(root: &Root, kind: AccountKind, key: &str) -> Result<Option<Vec<String>>, HostCallError> {
     if directories(root, kind)?.is_empty() {
         return Ok(None);
     }
@@ -118,15 +118,15 @@ fn entry(root: &Root, kind: Kind, key: &str) -> Result<Option<Vec<String>>, Call
     Ok(line.and_then(|text| Some(text.lines().next()?.split(':').map(str::to_owned).collect())))
 }
 
-fn database(kind: Kind) -> &'static str {
+fn database(kind: AccountKind) -> &'static str {
     match kind {
-        Kind::User => "passwd",
-        Kind::Group => "group",
+        AccountKind::User => "passwd",
+        AccountKind::Group => "group",
     }
 }
 
 /// Returns the directory services that `/etc/nsswitch.conf` names for users or groups.
-fn directories(root: &Root, kind: Kind) -> Result<Vec<String>, CallError> {
+fn directories(root: &Root, kind: AccountKind) -> Result<Vec<String>, HostCallError> {
     let configuration = root.read_file(b"/etc/nsswitch.conf", MAX_CONFIGURATION)?.unwrap_or_default();
     Ok(sources(&String::from_utf8_lossy(&configuration), database(kind)))
 }
@@ -151,10 +151,10 @@ mod tests {
     #[test]
     fn system_lookup_finds_root() {
         let root = Root::open(std::path::Path::new("/")).unwrap();
-        assert_eq!(find(&root, Kind::User, "root").unwrap(), Some(0));
-        assert_eq!(find(&root, Kind::Group, "root").unwrap(), Some(0));
-        assert_eq!(find(&root, Kind::User, "no-such-user-here").unwrap(), None);
-        assert_eq!(find(&root, Kind::User, "0").unwrap(), None, "a number is a name here");
+        assert_eq!(find(&root, AccountKind::User, "root").unwrap(), Some(0));
+        assert_eq!(find(&root, AccountKind::Group, "root").unwrap(), Some(0));
+        assert_eq!(find(&root, AccountKind::User, "no-such-user-here").unwrap(), None);
+        assert_eq!(find(&root, AccountKind::User, "0").unwrap(), None, "a number is a name here");
         let user = user(&root, "root").unwrap().unwrap();
         assert_eq!((user.id, user.group, user.group_name.as_deref(), user.local), (0, 0, Some("root"), true));
         assert_eq!(super::user(&root, "no-such-user-here").unwrap(), None);

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustix::fs::{FlockOperation, Mode, OFlags};
 use rustix::io::Errno;
 
-use super::{GroupChange, Kind, UserChange, files};
+use super::{AccountKind, GroupChange, UserChange, files};
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::undo::{Bytes, Extent, ObjectName, ObjectState};
+use crate::error::HostCallError;
+use crate::undo::{Extent, ObjectName, ObjectState, TextOrBytes};
 
 const PASSWD: &str = "/etc/passwd";
 const GROUP: &str = "/etc/group";
@@ -55,13 +55,13 @@ fn process_of(user: u32) -> Option<u32> {
     })
 }
 
-fn files_of(kind: Kind) -> &'static [&'static str] {
-    if kind == Kind::User { &USER_FILES } else { &GROUP_FILES }
+fn files_of(kind: AccountKind) -> &'static [&'static str] {
+    if kind == AccountKind::User { &USER_FILES } else { &GROUP_FILES }
 }
 
 impl HostContext {
     /// Records all that a change of this user can affect: its lines, its memberships, and the group with its name.
-    pub(crate) fn record_user(&mut self, name: &str) -> Result<(), CallError> {
+    pub(crate) fn record_user(&mut self, name: &str) -> Result<(), HostCallError> {
         let administers = |line: &&Line| field(line, ADMINISTRATORS_FIELD).split(',').any(|user| user == name);
         // Only root can read that file.
         for line in self.lines(GROUP_FILES[1]).unwrap_or_default().iter().filter(administers) {
@@ -72,37 +72,37 @@ impl HostContext {
     }
 
     /// Records a group, and the memberships of its present and its `future` members.
-    pub(super) fn record_group(&mut self, name: &str, future: &[String]) -> Result<(), CallError> {
+    pub(super) fn record_group(&mut self, name: &str, future: &[String]) -> Result<(), HostCallError> {
         let present = self.lines(GROUP)?.iter().find(|line| field(line, 0) == name).map(members).unwrap_or_default();
         let users = present.into_iter().chain(future.iter().cloned()).map(ObjectName::Memberships);
         let mut objects = [ObjectName::Group(name.to_owned())].into_iter().chain(users);
         objects.try_for_each(|object| self.record_object(object, Extent::Whole).map(drop))
     }
 
-    fn lines(&self, path: &str) -> Result<Vec<Line>, CallError> {
+    fn lines(&self, path: &str) -> Result<Vec<Line>, HostCallError> {
         let text = zeroize::Zeroizing::new(files::read(self.node().root(), path.as_bytes())?);
         Ok(text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).map(fields).collect())
     }
 
-    pub(crate) fn account_state(&self, kind: Kind, name: &str) -> Result<ObjectState, CallError> {
+    pub(crate) fn account_state(&self, kind: AccountKind, name: &str) -> Result<ObjectState, HostCallError> {
         let mut state = BTreeMap::new();
         for path in files_of(kind) {
             for mut line in self.lines(path)?.into_iter().filter(|line| field(line, 0) == name) {
-                if kind == Kind::Group {
+                if kind == AccountKind::Group {
                     line.truncate(MEMBERS_FIELD);
                 }
-                state.entry((*path).to_owned()).or_insert_with(Vec::new).push(Bytes(line.join(&b':')));
+                state.entry((*path).to_owned()).or_insert_with(Vec::new).push(TextOrBytes(line.join(&b':')));
             }
         }
         Ok(if state.is_empty() { ObjectState::Absent } else { ObjectState::Account(state) })
     }
 
-    pub(crate) fn groups_of(&self, user: &str) -> Result<BTreeSet<String>, CallError> {
+    pub(crate) fn groups_of(&self, user: &str) -> Result<BTreeSet<String>, HostCallError> {
         let lines = self.lines(GROUP)?;
         Ok(lines.iter().filter(|line| members(line).iter().any(|member| member == user)).map(|line| field(line, 0)).collect())
     }
 
-    pub(crate) fn restore_groups_of(&self, user: &str, groups: &BTreeSet<String>) -> Result<(), CallError> {
+    pub(crate) fn restore_groups_of(&self, user: &str, groups: &BTreeSet<String>) -> Result<(), HostCallError> {
         self.edit_files(&GROUP_FILES, |_, lines| {
             for line in lines.iter_mut().filter(|line| line.len() > MEMBERS_FIELD) {
                 let (mut members, belongs) = (members(line), groups.contains(&field(line, 0)));
@@ -115,7 +115,7 @@ impl HostContext {
         })
     }
 
-    pub(crate) fn restore_account(&mut self, kind: Kind, name: &str, state: &ObjectState) -> Result<(), CallError> {
+    pub(crate) fn restore_account(&mut self, kind: AccountKind, name: &str, state: &ObjectState) -> Result<(), HostCallError> {
         let main = files_of(kind)[0];
         let earlier = |path: &str| match state {
             ObjectState::Account(lines) => lines.get(path).into_iter().flatten().map(|line| fields(&line.0)).collect(),
@@ -127,15 +127,15 @@ impl HostContext {
             (Some(earlier), present) if present.is_none_or(|present| field(present, ID_FIELD) != field(earlier, ID_FIELD)) => {
                 let id = field(earlier, ID_FIELD);
                 if let Some(other) = all.iter().find(|line| field(line, ID_FIELD) == id) {
-                    return Err(CallError::invalid(format!("`{}` has its id {id} now", field(other, 0))));
+                    return Err(HostCallError::invalid(format!("`{}` has its id {id} now", field(other, 0))));
                 }
                 // The tools also change the files in a home, and the users whose primary group it is.
                 let (root, accounts, id) = (self.node().root(), self.node().accounts(), id.parse().ok());
                 match present.map(|_| kind) {
-                    Some(Kind::User) => {
+                    Some(AccountKind::User) => {
                         accounts.change_user(root, name, &UserChange { id, ..UserChange::default() }, None, self.deadline())?
                     }
-                    Some(Kind::Group) => {
+                    Some(AccountKind::Group) => {
                         accounts.change_group(root, name, &GroupChange { id, members: None }, self.deadline())?
                     }
                     None => {}
@@ -143,7 +143,7 @@ impl HostContext {
             }
             _ => {}
         }
-        let primary_group = |line: Option<&Line>| line.map(|line| field(line, GROUP_FIELD)).filter(|_| kind == Kind::User);
+        let primary_group = |line: Option<&Line>| line.map(|line| field(line, GROUP_FIELD)).filter(|_| kind == AccountKind::User);
         let (group, present) =
             (primary_group(earlier(main).first()), primary_group(all.iter().find(|line| field(line, 0) == name)));
         if group.is_some() && present.is_some() && group != present {
@@ -154,7 +154,7 @@ impl HostContext {
             let position = lines.iter().position(|line| field(line, 0) == name);
             let members = position.and_then(|position| lines[position].get(MEMBERS_FIELD).cloned()).unwrap_or_default();
             let mut earlier: Vec<Line> = earlier(path);
-            earlier.iter_mut().filter(|_| kind == Kind::Group).for_each(|line| line.push(members.clone()));
+            earlier.iter_mut().filter(|_| kind == AccountKind::Group).for_each(|line| line.push(members.clone()));
             lines.retain(|line| field(line, 0) != name);
             let position = position.unwrap_or(lines.len());
             lines.splice(position..position, earlier);
@@ -162,17 +162,17 @@ impl HostContext {
     }
 
     /// Fails if a group is still in use. Takes a user out of its groups, and closes its home.
-    fn prepare_removal(&mut self, kind: Kind, name: &str, line: &Line) -> Result<(), CallError> {
+    fn prepare_removal(&mut self, kind: AccountKind, name: &str, line: &Line) -> Result<(), HostCallError> {
         let id = field(line, ID_FIELD);
-        if kind == Kind::Group {
+        if kind == AccountKind::Group {
             let user = self.lines(PASSWD)?.into_iter().find(|user| field(user, GROUP_FIELD) == id).map(|user| field(&user, 0));
             let user = user.or_else(|| members(line).into_iter().next());
-            return user.map_or(Ok(()), |user| Err(CallError::invalid(format!("the user `{user}` is in it"))));
+            return user.map_or(Ok(()), |user| Err(HostCallError::invalid(format!("the user `{user}` is in it"))));
         }
         if self.node().root().is_system()
             && let Some(process) = id.parse().ok().and_then(process_of)
         {
-            return Err(CallError::Busy(format!("process {process} runs as this user; end it, and run the undo again")));
+            return Err(HostCallError::Busy(format!("process {process} runs as this user; end it, and run the undo again")));
         }
         self.record_object(ObjectName::Memberships(name.to_owned()), Extent::Whole)?;
         self.restore_groups_of(name, &BTreeSet::new())?;
@@ -180,12 +180,12 @@ impl HostContext {
     }
 
     /// Calls `edit` with the lines of each existing file, and writes those that it changes.
-    fn edit_files(&self, paths: &[&str], edit: impl Fn(&str, &mut Vec<Line>)) -> Result<(), CallError> {
-        let failed = |errno| CallError::system(errno, "locking the account files");
+    fn edit_files(&self, paths: &[&str], edit: impl Fn(&str, &mut Vec<Line>)) -> Result<(), HostCallError> {
+        let failed = |errno| HostCallError::system(errno, "locking the account files");
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let crate::tree::resolve::Target::Opened { fd, .. } = crate::tree::resolve::open_directory(self.node().root(), b"/etc")?
         else {
-            return Err(CallError::NotFound);
+            return Err(HostCallError::NotFound);
         };
         let lock = rustix::fs::openat(&fd, ".pwd.lock", flags, Mode::RUSR | Mode::WUSR).map_err(failed)?;
         while let Err(errno) = rustix::fs::fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive) {

@@ -6,13 +6,13 @@ use host_access::{AccessRequest, NodePath};
 use rustix::fs::Stat;
 use rustix::io::Errno;
 
-use super::directory::{Directory, Fingerprint};
-use super::entry::Content;
-use super::listing::{Listing, Member, parse, shown};
+use super::directory::{MembersFingerprint, OpenDirectory};
+use super::entry::MemberContent;
+use super::listing::{ListedMember, Listing, parse, shown};
 use super::{Archive, Comparison, Observation};
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::files::object::Kind;
+use crate::error::HostCallError;
+use crate::files::object::FileKind;
 use crate::files::{CHUNK, is_reliable};
 
 /// Files whose content is that of the archive, with their metadata from before they were read.
@@ -34,7 +34,7 @@ impl HostContext {
         path: &NodePath,
         archive: &Archive,
         recorded: &[String],
-    ) -> Result<Comparison, CallError> {
+    ) -> Result<Comparison, HostCallError> {
         let recorded = recorded.iter().map(|name| parse(name)).collect::<Result<BTreeSet<_>, _>>()?;
         let (_, directory) = self.open_archive_directory(request, path)?;
         let mut listing = Listing::new(archive.strip, &archive.include);
@@ -44,7 +44,7 @@ impl HostContext {
         let (mut same, mut buffers) = (SameFiles::new(), [vec![0; CHUNK], vec![0; CHUNK]]);
         self.read_archive(archive, &mut |entry| {
             let added = listing.add(&entry.name, &entry.kind, entry.mode)?;
-            if let (Some((name, Member::File { .. })), Some(directory)) = (added, &directory)
+            if let (Some((name, ListedMember::File { .. })), Some(directory)) = (added, &directory)
                 && let Some(stat) = same_content(directory, &name, &mut entry.content, &mut buffers)?
             {
                 same.insert(name, stat);
@@ -53,7 +53,7 @@ impl HostContext {
         })?;
         let members = listing.finish()?;
         let mut comparison = Comparison::default();
-        let mut fingerprint = Fingerprint::default();
+        let mut fingerprint = MembersFingerprint::default();
         for (name, member) in &members {
             self.check_deadline()?;
             let full = shown(name, member.is_directory());
@@ -100,11 +100,11 @@ impl HostContext {
         request: &AccessRequest,
         path: &NodePath,
         members: &[String],
-    ) -> Result<Observation, CallError> {
+    ) -> Result<Observation, HostCallError> {
         let mut members = members.iter().map(|name| parse(name)).collect::<Result<Vec<_>, _>>()?;
         members.sort_unstable();
         let (_, directory) = self.open_archive_directory(request, path)?;
-        let (mut missing, mut fingerprint) = (Vec::new(), Fingerprint::default());
+        let (mut missing, mut fingerprint) = (Vec::new(), MembersFingerprint::default());
         for (name, is_directory) in members {
             self.check_deadline()?;
             let stat = directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
@@ -112,7 +112,7 @@ impl HostContext {
             fingerprint.add(&full, stat.as_ref(), is_left);
             if is_left
                 || self.is_in_other_tree(path, name)
-                || stat.is_none_or(|stat| is_directory != is_kind(&stat, Kind::Directory))
+                || stat.is_none_or(|stat| is_directory != is_kind(&stat, FileKind::Directory))
             {
                 missing.push(full);
             }
@@ -125,21 +125,21 @@ impl HostContext {
 }
 
 /// Returns true if an object of the recorded type is at `name`.
-fn has(directory: &Directory, name: &str, is_directory: bool) -> Result<bool, CallError> {
-    Ok(directory.stat(name)?.is_some_and(|stat| is_kind(&stat, Kind::Directory) == is_directory))
+fn has(directory: &OpenDirectory, name: &str, is_directory: bool) -> Result<bool, HostCallError> {
+    Ok(directory.stat(name)?.is_some_and(|stat| is_kind(&stat, FileKind::Directory) == is_directory))
 }
 
-fn is_kind(stat: &Stat, kind: Kind) -> bool {
-    Kind::of(stat).is_ok_and(|found| found == kind)
+fn is_kind(stat: &Stat, kind: FileKind) -> bool {
+    FileKind::of(stat).is_ok_and(|found| found == kind)
 }
 
 /// Compares a file with its content in the archive. Returns its metadata if they are the same.
 fn same_content(
-    directory: &Directory,
+    directory: &OpenDirectory,
     name: &str,
-    content: &mut Content<'_>,
+    content: &mut MemberContent<'_>,
     [wanted, found]: &mut [Vec<u8>; 2],
-) -> Result<Option<Stat>, CallError> {
+) -> Result<Option<Stat>, HostCallError> {
     let Some((file, stat)) = directory.open_file(name)? else { return Ok(None) };
     loop {
         let count = content.fill(wanted)?;
@@ -173,39 +173,41 @@ fn read(file: &rustix::fd::OwnedFd, buffer: &mut [u8]) -> Result<usize, Errno> {
 /// Fails if a directory is where the archive has something else, or the other way round. Only members that
 /// earlier runs have created may be replaced like that.
 fn refuse_other_kind(
-    directory: &Directory,
+    directory: &OpenDirectory,
     name: &str,
-    member: &Member,
+    member: &ListedMember,
     stat: &Stat,
     recorded: &BTreeSet<(&str, bool)>,
-) -> Result<(), CallError> {
-    let found = Kind::of(stat)?;
-    let (is_directory, wants_directory) = (found == Kind::Directory, member.is_directory());
+) -> Result<(), HostCallError> {
+    let found = FileKind::of(stat)?;
+    let (is_directory, wants_directory) = (found == FileKind::Directory, member.is_directory());
     if is_directory == wants_directory || recorded.contains(&(name, is_directory)) {
         return Ok(());
     }
     let wanted = if wants_directory { "a directory" } else { "a file" };
-    Err(CallError::WrongKind(format!("`{}` is {}, but the archive has {wanted} there", directory.path(name), found.a())))
+    Err(HostCallError::WrongKind(format!("`{}` is {}, but the archive has {wanted} there", directory.path(name), found.a())))
 }
 
 fn differs(
-    directory: &Directory,
+    directory: &OpenDirectory,
     name: &str,
-    member: &Member,
+    member: &ListedMember,
     stat: &Stat,
     compared: Compared,
     same: &SameFiles,
     is_own: bool,
-) -> Result<bool, CallError> {
+) -> Result<bool, HostCallError> {
     let (mode, owners) = (stat.st_mode & 0o7777, [(compared.owner, stat.st_uid), (compared.group, stat.st_gid)]);
     let has_owners = owners.iter().all(|(wanted, found)| wanted.is_none_or(|wanted| wanted == *found));
     Ok(match member {
-        Member::Directory { .. } if !is_kind(stat, Kind::Directory) => true,
+        ListedMember::Directory { .. } if !is_kind(stat, FileKind::Directory) => true,
         // A directory that somebody else has made keeps its attributes. That includes the top.
-        Member::Directory { mode: wanted } => is_own && !name.is_empty() && !(has_owners && (mode == *wanted || !compared.mode)),
-        Member::File { mode: wanted } => !(has_owners && (mode == *wanted || !compared.mode) && same.contains_key(name)),
-        Member::Symlink { target } => !(has_owners && directory.read_link(name)?.as_deref() == Some(target.as_bytes())),
-        Member::HardLink { file } => {
+        ListedMember::Directory { mode: wanted } => {
+            is_own && !name.is_empty() && !(has_owners && (mode == *wanted || !compared.mode))
+        }
+        ListedMember::File { mode: wanted } => !(has_owners && (mode == *wanted || !compared.mode) && same.contains_key(name)),
+        ListedMember::Symlink { target } => !(has_owners && directory.read_link(name)?.as_deref() == Some(target.as_bytes())),
+        ListedMember::HardLink { file } => {
             directory.stat(file)?.is_none_or(|file| (file.st_dev, file.st_ino) != (stat.st_dev, stat.st_ino))
         }
     })

@@ -14,8 +14,8 @@ use sha2::{Digest as _, Sha256};
 
 use super::listing::parse;
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::files::object::Kind;
+use crate::error::HostCallError;
+use crate::files::object::FileKind;
 use crate::files::resolved_path::ResolvedPath;
 use crate::tree::Holder;
 use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
@@ -28,7 +28,7 @@ const OPEN_DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFl
 
 /// Open directory. Names in it are relative, and empty for the directory itself.
 #[derive(Debug)]
-pub(crate) struct Directory {
+pub(crate) struct OpenDirectory {
     fd: OwnedFd,
     /// Path for messages.
     shown: String,
@@ -40,9 +40,9 @@ impl HostContext {
         &mut self,
         request: &AccessRequest,
         path: &NodePath,
-    ) -> Result<(Option<ResolvedPath>, Option<Directory>), CallError> {
+    ) -> Result<(Option<ResolvedPath>, Option<OpenDirectory>), HostCallError> {
         let Some(resolved) = self.locate(request, path)?.existing() else { return Ok((None, None)) };
-        let directory = Directory::open(&resolved)?;
+        let directory = OpenDirectory::open(&resolved)?;
         if let Some(directory) = &directory {
             let stat = rustix::fs::fstat(&directory.fd).map_err(|errno| directory.failed("accessing", "", errno))?;
             self.guard(request, &stat)?;
@@ -74,21 +74,25 @@ impl HostContext {
     }
 }
 
-impl Directory {
+impl OpenDirectory {
     /// Opens the directory at a resolved path, or returns `None` if nothing exists there.
-    pub(crate) fn open(resolved: &ResolvedPath) -> Result<Option<Self>, CallError> {
+    pub(crate) fn open(resolved: &ResolvedPath) -> Result<Option<Self>, HostCallError> {
         let shown = resolved.shown.clone();
         match rustix::fs::openat(&resolved.parent, &resolved.name, OPEN_DIRECTORY, Mode::empty()) {
             Ok(fd) => Ok(Some(Self { fd, shown })),
             Err(Errno::NOENT) => Ok(None),
-            Err(Errno::NOTDIR | Errno::LOOP) => Err(CallError::WrongKind(format!("`{shown}` is not a directory"))),
+            Err(Errno::NOTDIR | Errno::LOOP) => Err(HostCallError::WrongKind(format!("`{shown}` is not a directory"))),
             Err(errno) => Err(resolved.failed("opening", errno)),
         }
     }
 
     /// Returns the links at the top that lead to a subdirectory, with their targets, such as `man` in `/usr/local`. Leaves out
     /// those of the resource itself, and all if another user could have made them.
-    pub(crate) fn inner_links(&self, root: &Root, is_own: impl Fn(&str) -> bool) -> Result<BTreeMap<String, String>, CallError> {
+    pub(crate) fn inner_links(
+        &self,
+        root: &Root,
+        is_own: impl Fn(&str) -> bool,
+    ) -> Result<BTreeMap<String, String>, HostCallError> {
         let (mut links, failed) = (BTreeMap::new(), |errno| self.failed("listing", "", errno));
         if !is_trusted_directory(root, &rustix::fs::fstat(&self.fd).map_err(failed)?) {
             return Ok(links);
@@ -115,16 +119,16 @@ impl Directory {
 
     /// Returns the metadata of a member, or `None` if it does not exist. Something that is no directory
     /// above the member counts as missing.
-    pub(crate) fn stat(&self, name: &str) -> Result<Option<Stat>, CallError> {
+    pub(crate) fn stat(&self, name: &str) -> Result<Option<Stat>, HostCallError> {
         let Some(fd) = self.open_member(name, OFlags::PATH | OFlags::NOFOLLOW)? else { return Ok(None) };
         rustix::fs::fstat(&fd).map(Some).map_err(|errno| self.failed("accessing", name, errno))
     }
 
     /// Opens a regular file for reading, or returns `None` if another object or nothing is there.
-    pub(crate) fn open_file(&self, name: &str) -> Result<Option<(OwnedFd, Stat)>, CallError> {
+    pub(crate) fn open_file(&self, name: &str) -> Result<Option<(OwnedFd, Stat)>, HostCallError> {
         // A pipe or device must neither block nor acquire a terminal.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY;
-        let Some(stat) = self.stat(name)?.filter(|stat| Kind::of(stat).is_ok_and(|kind| kind == Kind::File)) else {
+        let Some(stat) = self.stat(name)?.filter(|stat| FileKind::of(stat).is_ok_and(|kind| kind == FileKind::File)) else {
             return Ok(None);
         };
         let Some(fd) = self.open_member(name, flags)? else { return Ok(None) };
@@ -133,7 +137,7 @@ impl Directory {
     }
 
     /// Returns the target of a symbolic link, or `None` if there is none.
-    pub(crate) fn read_link(&self, name: &str) -> Result<Option<Vec<u8>>, CallError> {
+    pub(crate) fn read_link(&self, name: &str) -> Result<Option<Vec<u8>>, HostCallError> {
         let Some(fd) = self.open_member(name, OFlags::PATH | OFlags::NOFOLLOW)? else { return Ok(None) };
         match rustix::fs::readlinkat(&fd, "", Vec::new()) {
             Ok(target) => Ok(Some(target.into_bytes())),
@@ -144,29 +148,31 @@ impl Directory {
 
     /// Opens the parent directory of a member, or returns `None` if it does not exist. Also returns the last
     /// part of the name.
-    pub(crate) fn parent<'n>(&self, name: &'n str) -> Result<Option<(OwnedFd, &'n str)>, CallError> {
+    pub(crate) fn parent<'n>(&self, name: &'n str) -> Result<Option<(OwnedFd, &'n str)>, HostCallError> {
         let (parent, last) = name.rsplit_once('/').unwrap_or(("", name));
         Ok(self.open_member(parent, OFlags::PATH | OFlags::DIRECTORY)?.map(|fd| (fd, last)))
     }
 
     /// Opens a directory in it, or returns `None` if it does not exist.
-    pub(crate) fn subdirectory(&self, name: &str) -> Result<Option<OwnedFd>, CallError> {
+    pub(crate) fn subdirectory(&self, name: &str) -> Result<Option<OwnedFd>, HostCallError> {
         self.open_member(name, OPEN_DIRECTORY)
     }
 
-    fn open_member(&self, name: &str, flags: OFlags) -> Result<Option<OwnedFd>, CallError> {
+    fn open_member(&self, name: &str, flags: OFlags) -> Result<Option<OwnedFd>, HostCallError> {
         let path = if name.is_empty() { "." } else { name };
         match rustix::fs::openat2(&self.fd, path, flags | OFlags::CLOEXEC, Mode::empty(), WITHIN) {
             Ok(fd) => Ok(Some(fd)),
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NXIO) => Ok(None),
-            Err(Errno::XDEV) => Err(CallError::UnsafePath(format!("a file system is mounted at or above `{}`", self.path(name)))),
+            Err(Errno::XDEV) => {
+                Err(HostCallError::UnsafePath(format!("a file system is mounted at or above `{}`", self.path(name))))
+            }
             Err(errno) => Err(self.failed("opening", name, errno)),
         }
     }
 
     /// Removes a member of the expected type. Returns false if another object is there, or a directory that
     /// is not empty.
-    pub(crate) fn remove(&self, name: &str, is_directory: bool) -> Result<bool, CallError> {
+    pub(crate) fn remove(&self, name: &str, is_directory: bool) -> Result<bool, HostCallError> {
         let Some((parent, last)) = self.parent(name)? else { return Ok(false) };
         let flags = if is_directory { AtFlags::REMOVEDIR } else { AtFlags::empty() };
         match rustix::fs::unlinkat(&parent, last, flags) {
@@ -179,12 +185,12 @@ impl Directory {
     }
 
     /// Writes everything that was changed to disk.
-    pub(crate) fn sync(&self) -> Result<(), CallError> {
+    pub(crate) fn sync(&self) -> Result<(), HostCallError> {
         rustix::fs::syncfs(&self.fd).map_err(|errno| self.failed("syncing", "", errno))
     }
 
-    pub(crate) fn failed(&self, doing: &str, name: &str, errno: Errno) -> CallError {
-        CallError::system(errno, &format!("{doing} `{}`", self.path(name)))
+    pub(crate) fn failed(&self, doing: &str, name: &str, errno: Errno) -> HostCallError {
+        HostCallError::system(errno, &format!("{doing} `{}`", self.path(name)))
     }
 
     /// Returns the path of a member, for messages.
@@ -198,16 +204,17 @@ impl Directory {
 
 /// Hash over the metadata of members, in the order of their names.
 #[derive(Default)]
-pub(crate) struct Fingerprint(Sha256);
+pub(crate) struct MembersFingerprint(Sha256);
 
-impl Fingerprint {
+impl MembersFingerprint {
     /// Adds a member. Only the existence counts for one that is left to another resource. The times and size
     /// of a directory change with the files of others in it.
     pub(crate) fn add(&mut self, name: &str, stat: Option<&Stat>, is_left: bool) {
         let exists = stat.is_some();
         let state = stat.filter(|_| !is_left).map(|stat| {
             let times = (stat.st_mtime, stat.st_mtime_nsec, stat.st_ctime, stat.st_ctime_nsec);
-            let own = (!Kind::of(stat).is_ok_and(|kind| kind == Kind::Directory)).then_some((stat.st_ino, stat.st_size, times));
+            let own =
+                (!FileKind::of(stat).is_ok_and(|kind| kind == FileKind::Directory)).then_some((stat.st_ino, stat.st_size, times));
             (stat.st_mode, stat.st_uid, stat.st_gid, own)
         });
         self.0.update(format!("{name}\n{exists} {state:?}\n"));

@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use super::meter::Meter;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Type of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,27 +19,27 @@ pub(super) enum EntryKind {
 }
 
 /// Member whose content can be read once.
-pub(super) struct Entry<'e> {
+pub(super) struct ArchiveEntry<'e> {
     pub(super) name: Vec<u8>,
     pub(super) kind: EntryKind,
     pub(super) mode: u32,
-    pub(super) content: Content<'e>,
+    pub(super) content: MemberContent<'e>,
 }
 
 /// Content of a file.
-pub(super) struct Content<'e> {
+pub(super) struct MemberContent<'e> {
     reader: &'e mut dyn Read,
     meter: &'e Meter,
     read: u64,
 }
 
-impl<'e> Content<'e> {
+impl<'e> MemberContent<'e> {
     pub(super) fn new(reader: &'e mut dyn Read, meter: &'e Meter) -> Self {
         Self { reader, meter, read: 0 }
     }
 
     /// Fills `buffer` as far as the content goes, and returns the number of bytes.
-    pub(super) fn fill(&mut self, buffer: &mut [u8]) -> Result<usize, CallError> {
+    pub(super) fn fill(&mut self, buffer: &mut [u8]) -> Result<usize, HostCallError> {
         let mut filled = 0;
         while filled < buffer.len() {
             match self.reader.read(&mut buffer[filled..]) {
@@ -54,11 +54,11 @@ impl<'e> Content<'e> {
     }
 
     /// Reads the rest, so that damaged content is always found. Returns the size of the whole content.
-    pub(super) fn finish(mut self, buffer: &mut [u8]) -> Result<u64, CallError> {
+    pub(super) fn finish(mut self, buffer: &mut [u8]) -> Result<u64, HostCallError> {
         while self.fill(buffer)? == buffer.len() {}
         Ok(self.read)
     }
 }
 
 /// Function that gets each member, in the order of the archive. It may leave content unread.
-pub(super) type Visit<'v> = &'v mut dyn FnMut(&mut Entry<'_>) -> Result<(), CallError>;
+pub(super) type Visit<'v> = &'v mut dyn FnMut(&mut ArchiveEntry<'_>) -> Result<(), HostCallError>;

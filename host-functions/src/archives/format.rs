@@ -13,7 +13,7 @@ use super::entry::Visit;
 use super::meter::{Meter, Metered};
 use super::{tar, zip};
 use crate::assets::AssetSource;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::files::CHUNK;
 
 /// Number of bytes that show the format: a header of tar.
@@ -49,12 +49,12 @@ impl Format {
 
 /// Reads a whole archive, and passes each member to `visit`. Also verifies the digest of the asset and
 /// the checksums of the archive, after the last member.
-pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, visit: Visit<'_>) -> Result<(), CallError> {
-    let unreadable = |error: io::Error| CallError::Other(format!("reading asset {digest}: {}", error.kind()));
+pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, visit: Visit<'_>) -> Result<(), HostCallError> {
+    let unreadable = |error: io::Error| HostCallError::Other(format!("reading asset {digest}: {}", error.kind()));
     let mut asset = assets.open(digest).map_err(unreadable)?;
     let mut head = Vec::new();
     asset.by_ref().take(HEAD as u64).read_to_end(&mut head).map_err(unreadable)?;
-    let format = Format::of(&head).ok_or_else(|| CallError::invalid("the file is neither a tar nor a zip archive"))?;
+    let format = Format::of(&head).ok_or_else(|| HostCallError::invalid("the file is neither a tar nor a zip archive"))?;
     let mut source = BufReader::with_capacity(CHUNK, Cursor::new(head).chain(asset));
     match format {
         Format::Zip => return zip::read(assets, digest, meter, visit),

@@ -5,7 +5,7 @@ use host_access::{AssetNameError, Attributes, NodePath};
 use super::{Archive, requests};
 use crate::bindings::runtime::host::archives;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 impl archives::Host for HostContext {
     fn compare(
@@ -13,7 +13,7 @@ impl archives::Host for HostContext {
         directory: Vec<u8>,
         archive: archives::Archive,
         recorded: Vec<String>,
-    ) -> Result<archives::Comparison, CallError> {
+    ) -> Result<archives::Comparison, HostCallError> {
         let (path, archive) = (NodePath::parse(directory)?, Archive::try_from(archive)?);
         let request = requests::compare(&path, &archive);
         self.authorize(&request)?;
@@ -22,7 +22,7 @@ impl archives::Host for HostContext {
         Ok(archives::Comparison { members, missing, changed, obsolete, fingerprint })
     }
 
-    fn observe(&mut self, directory: Vec<u8>, members: Vec<String>) -> Result<archives::Observation, CallError> {
+    fn observe(&mut self, directory: Vec<u8>, members: Vec<String>) -> Result<archives::Observation, HostCallError> {
         let path = NodePath::parse(directory)?;
         let request = requests::observe(&path);
         self.authorize(&request)?;
@@ -36,7 +36,7 @@ impl archives::Host for HostContext {
         archive: archives::Archive,
         members: Vec<String>,
         obsolete: Vec<String>,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let (path, archive) = (NodePath::parse(directory)?, Archive::try_from(archive)?);
         let request = requests::unpack(&path, &archive);
         self.authorize(&request)?;
@@ -45,7 +45,7 @@ impl archives::Host for HostContext {
         unpacked
     }
 
-    fn remove(&mut self, directory: Vec<u8>, members: Vec<String>) -> Result<(), CallError> {
+    fn remove(&mut self, directory: Vec<u8>, members: Vec<String>) -> Result<(), HostCallError> {
         let path = NodePath::parse(directory)?;
         let request = requests::remove(&path);
         self.authorize(&request)?;
@@ -54,7 +54,7 @@ impl archives::Host for HostContext {
         removed
     }
 
-    fn discard_staged(&mut self, directory: Vec<u8>, staging_name: String) -> Result<(), CallError> {
+    fn discard_staged(&mut self, directory: Vec<u8>, staging_name: String) -> Result<(), HostCallError> {
         let path = NodePath::parse(directory)?;
         let request = requests::discard_staged(&path, &staging_name);
         self.authorize(&request)?;
@@ -63,12 +63,12 @@ impl archives::Host for HostContext {
 }
 
 impl TryFrom<archives::Archive> for Archive {
-    type Error = CallError;
+    type Error = HostCallError;
 
-    fn try_from(archive: archives::Archive) -> Result<Self, CallError> {
+    fn try_from(archive: archives::Archive) -> Result<Self, HostCallError> {
         let archives::Archive { asset, strip, include, owner, group } = archive;
         crate::files::attributes::check_attributes(Attributes { owner, group, mode: None })?;
-        let asset = asset.parse().map_err(|error: AssetNameError| CallError::invalid(error.to_string()))?;
+        let asset = asset.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
         Ok(Self { asset, strip, include, owner, group })
     }
 }

@@ -9,7 +9,7 @@ use host_access::text::escape_bytes;
 
 use super::DIRECTORY_MODE;
 use super::entry::EntryKind;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::staging::STAGING_PREFIX;
 
 /// Maximum number of members.
@@ -31,14 +31,14 @@ const MODE: u32 = 0o755;
 pub(super) const TOP: &str = "./";
 
 /// Returns the error for an archive with too many members or too long names.
-pub(super) fn too_many_members() -> CallError {
+pub(super) fn too_many_members() -> HostCallError {
     let names = MAX_NAMES >> 20;
-    CallError::TooLarge(format!("the archive has more than {MAX_MEMBERS} members, or names of more than {names} MiB"))
+    HostCallError::TooLarge(format!("the archive has more than {MAX_MEMBERS} members, or names of more than {names} MiB"))
 }
 
 /// Member to unpack.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Member {
+pub(super) enum ListedMember {
     File {
         mode: u32,
     },
@@ -54,7 +54,7 @@ pub(super) enum Member {
     },
 }
 
-impl Member {
+impl ListedMember {
     pub(super) fn is_directory(&self) -> bool {
         matches!(self, Self::Directory { .. })
     }
@@ -65,7 +65,7 @@ impl Member {
 pub(super) struct Listing {
     strip: usize,
     include: Vec<String>,
-    members: BTreeMap<String, Member>,
+    members: BTreeMap<String, ListedMember>,
     names: usize,
     /// Subdirectories by the name of a link to them.
     links: BTreeMap<String, String>,
@@ -90,19 +90,24 @@ impl Listing {
     }
 
     /// Adds a member. Returns its name and type, or `None` if it is not to be unpacked.
-    pub(super) fn add(&mut self, name: &[u8], kind: &EntryKind, mode: u32) -> Result<Option<(String, Member)>, CallError> {
+    pub(super) fn add(
+        &mut self,
+        name: &[u8],
+        kind: &EntryKind,
+        mode: u32,
+    ) -> Result<Option<(String, ListedMember)>, HostCallError> {
         // A file whose whole name is stripped has no place in the directory.
         let Some(own) = self.name(name)?.filter(|own| !own.is_empty() || *kind == EntryKind::Directory) else {
             return Ok(None);
         };
         let own = self.behind_link(own, *kind == EntryKind::Directory);
         let member = match kind {
-            EntryKind::File => Member::File { mode: mode & MODE },
+            EntryKind::File => ListedMember::File { mode: mode & MODE },
             // The owner must always be able to enter it.
-            EntryKind::Directory => Member::Directory { mode: mode & MODE | 0o700 },
-            EntryKind::Symlink(target) => Member::Symlink { target: link_target(&own, name, target)? },
+            EntryKind::Directory => ListedMember::Directory { mode: mode & MODE | 0o700 },
+            EntryKind::Symlink(target) => ListedMember::Symlink { target: link_target(&own, name, target)? },
             EntryKind::HardLink(target) => match self.name(target)? {
-                Some(file) => Member::HardLink { file: self.behind_link(file, false) },
+                Some(file) => ListedMember::HardLink { file: self.behind_link(file, false) },
                 None => return Err(leaves(name, "is a link to a member that is not unpacked")),
             },
             EntryKind::Special => return Err(leaves(name, "is a device, pipe or socket")),
@@ -112,29 +117,29 @@ impl Listing {
     }
 
     /// Returns all members with their parent directories, after the last one was added.
-    pub(super) fn finish(mut self) -> Result<BTreeMap<String, Member>, CallError> {
+    pub(super) fn finish(mut self) -> Result<BTreeMap<String, ListedMember>, HostCallError> {
         let is_missing = |name: &&String| {
             let places = [(*name).clone(), self.behind_link((*name).clone(), true)];
             !self.members.keys().any(|member| places.iter().any(|place| is_within(member, place)))
         };
         if let Some(name) = self.include.iter().find(is_missing) {
-            return Err(CallError::invalid(format!("the archive has no `{}`", escape_bytes(name.as_bytes()))));
+            return Err(HostCallError::invalid(format!("the archive has no `{}`", escape_bytes(name.as_bytes()))));
         }
         if self.members.is_empty() {
-            return Err(CallError::invalid("the archive has no members to unpack"));
+            return Err(HostCallError::invalid("the archive has no members to unpack"));
         }
         let parents = |name: &String| name.match_indices('/').map(|(end, _)| name[..end].to_owned()).collect::<Vec<_>>();
         let parents: Vec<String> = self.members.keys().flat_map(parents).chain([String::new()]).collect();
         for parent in parents {
             match self.members.get(&parent) {
-                None => self.insert(parent, Member::Directory { mode: DIRECTORY_MODE })?,
-                Some(Member::Directory { .. }) => {}
+                None => self.insert(parent, ListedMember::Directory { mode: DIRECTORY_MODE })?,
+                Some(ListedMember::Directory { .. }) => {}
                 Some(_) => return Err(leaves(parent.as_bytes(), "is a directory and something else in the archive")),
             }
         }
         for (name, member) in &self.members {
-            if let Member::HardLink { file } = member
-                && !matches!(self.members.get(file), Some(Member::File { .. }))
+            if let ListedMember::HardLink { file } = member
+                && !matches!(self.members.get(file), Some(ListedMember::File { .. }))
             {
                 return Err(leaves(name.as_bytes(), "is a link to something that is no file of the archive"));
             }
@@ -142,7 +147,7 @@ impl Listing {
         Ok(self.members)
     }
 
-    fn insert(&mut self, name: String, member: Member) -> Result<(), CallError> {
+    fn insert(&mut self, name: String, member: ListedMember) -> Result<(), HostCallError> {
         self.names += name.len() + 1;
         if self.members.len() >= MAX_MEMBERS || self.names > MAX_NAMES {
             return Err(too_many_members());
@@ -151,7 +156,7 @@ impl Listing {
         let is_directory = member.is_directory();
         match self.members.get(&name) {
             Some(earlier) if !(is_directory && earlier.is_directory()) => {
-                Err(CallError::invalid(format!("the archive has `{}` twice", escape_bytes(name.as_bytes()))))
+                Err(HostCallError::invalid(format!("the archive has `{}` twice", escape_bytes(name.as_bytes()))))
             }
             _ => {
                 self.members.insert(name, member);
@@ -161,7 +166,7 @@ impl Listing {
     }
 
     /// Returns the name in the directory, or `None` if the member is left out.
-    fn name(&self, name: &[u8]) -> Result<Option<String>, CallError> {
+    fn name(&self, name: &[u8]) -> Result<Option<String>, HostCallError> {
         let parts = parts(name)?;
         let Some(parts) = parts.get(self.strip..) else { return Ok(None) };
         let name = parts.join("/");
@@ -176,9 +181,9 @@ fn is_within(name: &str, directory: &str) -> bool {
 }
 
 /// Splits a name into its parts. Fails if they are not all names of files in the directory.
-fn parts(name: &[u8]) -> Result<Vec<&str>, CallError> {
+fn parts(name: &[u8]) -> Result<Vec<&str>, HostCallError> {
     let text = std::str::from_utf8(name);
-    let text = text.map_err(|_| CallError::invalid(format!("the name `{}` is not UTF-8 text", escape_bytes(name))))?;
+    let text = text.map_err(|_| HostCallError::invalid(format!("the name `{}` is not UTF-8 text", escape_bytes(name))))?;
     if text.starts_with('/') {
         return Err(leaves(name, "is an absolute path"));
     }
@@ -199,7 +204,7 @@ fn parts(name: &[u8]) -> Result<Vec<&str>, CallError> {
 ///
 /// `..` is allowed only at the start, where it leads up from a real directory. After a name, it could
 /// lead up from wherever another link points.
-fn link_target(own: &str, name: &[u8], target: &[u8]) -> Result<String, CallError> {
+fn link_target(own: &str, name: &[u8], target: &[u8]) -> Result<String, HostCallError> {
     let escapes = || leaves(name, "is a link out of the directory");
     let text = std::str::from_utf8(target).map_err(|_| escapes())?;
     let parts: Vec<&str> = text.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
@@ -211,9 +216,9 @@ fn link_target(own: &str, name: &[u8], target: &[u8]) -> Result<String, CallErro
     Ok(text.to_owned())
 }
 
-fn leaves(name: &[u8], why: &str) -> CallError {
+fn leaves(name: &[u8], why: &str) -> HostCallError {
     let name = host_access::text::truncate(escape_bytes(name), 200);
-    CallError::UnsafePath(format!("the archive is unsafe: `{name}` {why}"))
+    HostCallError::UnsafePath(format!("the archive is unsafe: `{name}` {why}"))
 }
 
 /// Returns a name as the WIT shows it.
@@ -227,11 +232,11 @@ pub(super) fn shown(name: &str, is_directory: bool) -> String {
 
 /// Checks the name of a member that the guest passes. Returns it without the final `/`, and true for a
 /// directory.
-pub(super) fn parse(name: &str) -> Result<(&str, bool), CallError> {
+pub(super) fn parse(name: &str) -> Result<(&str, bool), HostCallError> {
     if name == TOP {
         return Ok(("", true));
     }
     let (plain, is_directory) = name.strip_suffix('/').map_or((name, false), |plain| (plain, true));
     let is_normal = parts(plain.as_bytes()).is_ok_and(|parts| !parts.is_empty() && parts.join("/") == plain);
-    if is_normal { Ok((plain, is_directory)) } else { Err(CallError::invalid("a name of a member is not a relative path")) }
+    if is_normal { Ok((plain, is_directory)) } else { Err(HostCallError::invalid("a name of a member is not a relative path")) }
 }

@@ -7,7 +7,7 @@ use std::time::Instant;
 use host_access::text::escape;
 
 use crate::context::check_deadline;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Maximum size of the whole content, in bytes.
 const MAX_CONTENT: u64 = 64 << 30;
@@ -28,7 +28,7 @@ pub(super) struct Meter {
     /// Bytes left for the headers of the next member. `None` while content is read.
     headers: Cell<Option<u64>>,
     /// Reason why a read was stopped. Decoders only pass on the message of an error.
-    stopped: RefCell<Option<CallError>>,
+    stopped: RefCell<Option<HostCallError>>,
 }
 
 impl Meter {
@@ -54,15 +54,15 @@ impl Meter {
     }
 
     /// Converts an error from reading the archive.
-    pub(super) fn failed(&self, error: impl std::fmt::Display) -> CallError {
-        let damaged = || CallError::invalid(format!("the archive is damaged or truncated: {}", escape(&error.to_string())));
+    pub(super) fn failed(&self, error: impl std::fmt::Display) -> HostCallError {
+        let damaged = || HostCallError::invalid(format!("the archive is damaged or truncated: {}", escape(&error.to_string())));
         self.stopped.take().unwrap_or_else(damaged)
     }
 
-    fn count(&self, bytes: usize) -> Result<(), CallError> {
+    fn count(&self, bytes: usize) -> Result<(), HostCallError> {
         check_deadline(self.deadline)?;
         let bytes = bytes as u64;
-        let too_large = |what: &str| CallError::TooLarge(format!("the archive has {what}"));
+        let too_large = |what: &str| HostCallError::TooLarge(format!("the archive has {what}"));
         let left = self.left.get().checked_sub(bytes).ok_or_else(|| too_large("too much content for its size"))?;
         self.left.set(left);
         if let Some(headers) = self.headers.get() {

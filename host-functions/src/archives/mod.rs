@@ -24,7 +24,7 @@ use host_access::AssetName;
 use meter::Meter;
 
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Mode of a directory that the archive does not list.
 const DIRECTORY_MODE: u32 = 0o755;
@@ -58,11 +58,11 @@ struct Observation {
 
 impl HostContext {
     /// Reads the whole archive, and passes each member to `visit`.
-    fn read_archive(&self, archive: &Archive, visit: Visit<'_>) -> Result<(), CallError> {
+    fn read_archive(&self, archive: &Archive, visit: Visit<'_>) -> Result<(), HostCallError> {
         let AssetName::Plain(digest) = &archive.asset else {
-            return Err(CallError::Other("the archive is sensitive".to_owned()));
+            return Err(HostCallError::Other("the archive is sensitive".to_owned()));
         };
-        let missing = || CallError::Other(format!("asset {digest} is not in the bundle"));
+        let missing = || HostCallError::Other(format!("asset {digest} is not in the bundle"));
         let size = self.assets().size(digest).ok_or_else(missing)?;
         format::read(self.assets().as_ref(), digest, &Meter::new(size, self.deadline()), visit)
     }

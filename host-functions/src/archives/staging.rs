@@ -7,10 +7,10 @@ use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, Gid, Mode, OFlags, Uid};
 use rustix::io::Errno;
 
-use super::directory::Directory;
-use super::entry::Content;
+use super::directory::OpenDirectory;
+use super::entry::MemberContent;
 use super::listing::{TOP, parse};
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::files::resolved_path::ResolvedPath;
 
 /// Name of the file that lists the members which did not exist before.
@@ -52,16 +52,16 @@ impl Ownership {
 
 /// Open staging directory.
 #[derive(Debug)]
-pub(super) struct Staging {
+pub(super) struct StagingDirectory {
     fd: OwnedFd,
     name: String,
     /// Number of staged files, which is the name of the next one.
     files: usize,
 }
 
-impl Staging {
+impl StagingDirectory {
     /// Creates the directory.
-    pub(super) fn create(directory: &Directory, name: &str) -> Result<Self, CallError> {
+    pub(super) fn create(directory: &OpenDirectory, name: &str) -> Result<Self, HostCallError> {
         let failed = |errno| directory.failed("creating a staging directory in", "", errno);
         rustix::fs::mkdirat(directory.fd(), name, Mode::RWXU).map_err(failed)?;
         let fd = directory.subdirectory(name)?.ok_or_else(|| failed(Errno::NOENT))?;
@@ -69,20 +69,25 @@ impl Staging {
     }
 
     /// Opens the directory that an earlier operation has left, or returns `None` if there is none.
-    pub(super) fn left(directory: &Directory, name: &str, run_as: u32) -> Result<Option<Self>, CallError> {
+    pub(super) fn left(directory: &OpenDirectory, name: &str, run_as: u32) -> Result<Option<Self>, HostCallError> {
         let Some(fd) = directory.subdirectory(name)? else { return Ok(None) };
         let stat = rustix::fs::fstat(&fd).map_err(|errno| directory.failed("accessing", name, errno))?;
         if stat.st_uid != run_as {
-            return Err(CallError::UnsafePath(format!("another user has created `{}`", directory.path(name))));
+            return Err(HostCallError::UnsafePath(format!("another user has created `{}`", directory.path(name))));
         }
         Ok(Some(Self { fd, name: name.to_owned(), files: 0 }))
     }
 
     /// Writes a new file, and returns its name in the staging directory.
-    pub(super) fn write(&mut self, content: &mut Content<'_>, ownership: Ownership, mode: u32) -> Result<String, CallError> {
+    pub(super) fn write(
+        &mut self,
+        content: &mut MemberContent<'_>,
+        ownership: Ownership,
+        mode: u32,
+    ) -> Result<String, HostCallError> {
         let name = self.files.to_string();
         self.files += 1;
-        let failed = |errno| CallError::system(errno, "writing a staged file");
+        let failed = |errno| HostCallError::system(errno, "writing a staged file");
         let file = self.new_file(&name).map_err(failed)?;
         let mut buffer = vec![0; crate::files::CHUNK];
         loop {
@@ -97,14 +102,14 @@ impl Staging {
     }
 
     /// Records the members that the operation is about to create. Replaces an earlier list as a whole.
-    pub(super) fn record_created(&self, members: &[String]) -> Result<(), CallError> {
+    pub(super) fn record_created(&self, members: &[String]) -> Result<(), HostCallError> {
         let text: String = members.iter().flat_map(|member| [member, "\n"]).collect();
         let written = self.new_file(NEW_LIST).and_then(|file| {
             write_all(&file, text.as_bytes())?;
             rustix::fs::fsync(&file)?;
             rustix::fs::renameat(&self.fd, NEW_LIST, &self.fd, CREATED)
         });
-        written.map_err(|errno| CallError::system(errno, "writing the list of new files"))
+        written.map_err(|errno| HostCallError::system(errno, "writing the list of new files"))
     }
 
     fn new_file(&self, name: &str) -> Result<OwnedFd, Errno> {
@@ -148,7 +153,7 @@ impl Staging {
     }
 
     /// Removes the staging directory with everything in it.
-    pub(super) fn remove(self, directory: &Directory) -> Result<(), CallError> {
+    pub(super) fn remove(self, directory: &OpenDirectory) -> Result<(), HostCallError> {
         let removed = Dir::read_from(&self.fd).and_then(|entries| {
             for entry in entries {
                 let entry = entry?;
@@ -162,7 +167,7 @@ impl Staging {
     }
 
     /// Removes the staging directory, and the members that its operation has created.
-    pub(super) fn undo(self, directory: &Directory, resolved: &ResolvedPath) -> Result<(), CallError> {
+    pub(super) fn undo(self, directory: &OpenDirectory, resolved: &ResolvedPath) -> Result<(), HostCallError> {
         let created = self.created().map_err(|errno| directory.failed("reading", &self.name, errno))?;
         remove_members(directory, created.lines().filter(|name| *name != TOP))?;
         self.remove(directory)?;
@@ -185,14 +190,14 @@ impl Staging {
 
 /// Removes members, each before its parent directory. Keeps directories that are not empty, and objects of
 /// another type.
-pub(super) fn remove_members<'n>(directory: &Directory, members: impl Iterator<Item = &'n str>) -> Result<(), CallError> {
+pub(super) fn remove_members<'n>(directory: &OpenDirectory, members: impl Iterator<Item = &'n str>) -> Result<(), HostCallError> {
     let mut members = members.map(parse).collect::<Result<Vec<_>, _>>()?;
     members.sort_unstable();
     members.iter().rev().try_for_each(|(name, is_directory)| directory.remove(name, *is_directory).map(drop))
 }
 
 /// Removes the directory of an archive if it is empty.
-pub(super) fn remove_top(resolved: &ResolvedPath) -> Result<(), CallError> {
+pub(super) fn remove_top(resolved: &ResolvedPath) -> Result<(), HostCallError> {
     match rustix::fs::unlinkat(&resolved.parent, &resolved.name, AtFlags::REMOVEDIR) {
         Ok(()) => resolved.sync_directory(),
         Err(Errno::NOENT | Errno::NOTEMPTY | Errno::EXIST | Errno::BUSY) => Ok(()),

@@ -4,9 +4,9 @@ use std::io::{self, Read};
 
 use tar::{Archive, EntryType, Header};
 
-use super::entry::{Content, Entry, EntryKind, Visit};
+use super::entry::{ArchiveEntry, EntryKind, MemberContent, Visit};
 use super::meter::{Meter, Metered};
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::files::CHUNK;
 
 /// Size of a header, in bytes.
@@ -22,7 +22,7 @@ pub(super) fn is_header(head: &[u8]) -> bool {
 }
 
 /// Passes each member of the archive to `visit`. Reads the stream to its end.
-pub(super) fn read<R: Read>(stream: Metered<'_, R>, meter: &Meter, visit: Visit<'_>) -> Result<(), CallError> {
+pub(super) fn read<R: Read>(stream: Metered<'_, R>, meter: &Meter, visit: Visit<'_>) -> Result<(), HostCallError> {
     let mut archive = Archive::new(stream);
     let mut buffer = vec![0; CHUNK];
     let mut entries = archive.entries().map_err(|error| meter.failed(error))?;
@@ -34,7 +34,7 @@ pub(super) fn read<R: Read>(stream: Metered<'_, R>, meter: &Meter, visit: Visit<
         let Some(kind) = kind_of(&entry) else { continue };
         let (name, size) = (entry.path_bytes().into_owned(), entry.size());
         let mode = entry.header().mode().map_err(|error| meter.failed(error))?;
-        let mut member = Entry { name, kind, mode, content: Content::new(&mut entry, meter) };
+        let mut member = ArchiveEntry { name, kind, mode, content: MemberContent::new(&mut entry, meter) };
         visit(&mut member)?;
         if member.content.finish(&mut buffer)? != size {
             return Err(meter.failed("it ends within a member"));

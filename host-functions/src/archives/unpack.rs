@@ -7,19 +7,19 @@ use rustix::fd::AsFd as _;
 use rustix::fs::{Dir, FileType, Mode};
 use rustix::io::Errno;
 
-use super::directory::Directory;
-use super::listing::{Listing, Member, parse, shown};
-use super::staging::{Ownership, Staging, remove_members, remove_top};
+use super::directory::OpenDirectory;
+use super::listing::{ListedMember, Listing, parse, shown};
+use super::staging::{Ownership, StagingDirectory, remove_members, remove_top};
 use super::{Archive, DIRECTORY_MODE};
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::files::resolved_path::ResolvedPath;
 use crate::files::takeover::inherits_from_other;
 use crate::undo::Extent;
 
 /// Archive whose files are complete in the staging directory.
 struct Prepared {
-    members: BTreeMap<String, Member>,
+    members: BTreeMap<String, ListedMember>,
     /// Name of each staged file.
     files: BTreeMap<String, String>,
 }
@@ -33,14 +33,14 @@ impl HostContext {
         archive: &Archive,
         wanted: &[String],
         obsolete: &[String],
-    ) -> Result<(), CallError> {
-        let wanted = wanted.iter().map(|name| Ok(parse(name)?.0)).collect::<Result<BTreeSet<_>, CallError>>()?;
+    ) -> Result<(), HostCallError> {
+        let wanted = wanted.iter().map(|name| Ok(parse(name)?.0)).collect::<Result<BTreeSet<_>, HostCallError>>()?;
         obsolete.iter().try_for_each(|name| parse(name).map(drop))?;
         let changed_before = self.may_have_changed();
         let resolved = self.locate(request, path)?.needed()?;
         self.record_path(path.as_bytes(), Extent::Attributes).inspect_err(|_| self.clear_change_mark(changed_before))?;
         let (directory, is_new) = open_or_create(&resolved, archive)?;
-        let staged = self.staging_name().map(ToOwned::to_owned).and_then(|name| Staging::create(&directory, &name));
+        let staged = self.staging_name().map(ToOwned::to_owned).and_then(|name| StagingDirectory::create(&directory, &name));
         let mut staging = match staged {
             Ok(staging) => staging,
             Err(error) => {
@@ -59,7 +59,7 @@ impl HostContext {
             Ok(prepared) => {
                 let placed = place(&directory, staging, &prepared, archive, &wanted, obsolete);
                 // Any other error would say that nothing has changed.
-                placed.map_err(|error| CallError::Other(error.to_string()))
+                placed.map_err(|error| HostCallError::Other(error.to_string()))
             }
             Err(error) => {
                 staging.undo(&directory, &resolved)?;
@@ -75,7 +75,7 @@ impl HostContext {
         request: &AccessRequest,
         path: &NodePath,
         members: &[String],
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         members.iter().try_for_each(|name| parse(name).map(drop))?;
         let (resolved, directory) = self.open_archive_directory(request, path)?;
         let (Some(resolved), Some(directory)) = (resolved, directory) else { return Ok(()) };
@@ -87,7 +87,11 @@ impl HostContext {
         if members.iter().any(|name| is_top(&name)) { remove_top(&resolved) } else { Ok(()) }
     }
 
-    fn record_members<'n>(&mut self, directory: &NodePath, mut names: impl Iterator<Item = &'n String>) -> Result<(), CallError> {
+    fn record_members<'n>(
+        &mut self,
+        directory: &NodePath,
+        mut names: impl Iterator<Item = &'n String>,
+    ) -> Result<(), HostCallError> {
         names.try_for_each(|name| {
             self.check_deadline()?;
             match name.trim_end_matches('/') {
@@ -98,11 +102,11 @@ impl HostContext {
     }
 
     /// Implements `discard-staged`. The caller has authorized the request.
-    pub(super) fn discard_unpacked(&mut self, request: &AccessRequest, path: &NodePath, name: &str) -> Result<(), CallError> {
+    pub(super) fn discard_unpacked(&mut self, request: &AccessRequest, path: &NodePath, name: &str) -> Result<(), HostCallError> {
         let run_as = self.node().run_as().0;
         let (resolved, directory) = self.open_archive_directory(request, path)?;
         let (Some(resolved), Some(directory)) = (resolved, directory) else { return Ok(()) };
-        match Staging::left(&directory, name, run_as)? {
+        match StagingDirectory::left(&directory, name, run_as)? {
             Some(staging) => staging.undo(&directory, &resolved),
             None => Ok(()),
         }
@@ -111,19 +115,19 @@ impl HostContext {
     /// Writes all wanted files to the staging directory, and records what will be created.
     fn prepare(
         &self,
-        directory: &Directory,
-        staging: &mut Staging,
+        directory: &OpenDirectory,
+        staging: &mut StagingDirectory,
         is_new: bool,
         archive: &Archive,
         wanted: &BTreeSet<&str>,
         obsolete: &[String],
-    ) -> Result<Prepared, CallError> {
+    ) -> Result<Prepared, HostCallError> {
         let top = is_new.then(|| shown("", true));
         staging.record_created(top.as_slice())?;
         let (mut listing, mut files) = (Listing::new(archive.strip, &archive.include), BTreeMap::new());
         listing.follow(directory.inner_links(self.node().root(), |name| obsolete.iter().any(|own| own == name))?);
         self.read_archive(archive, &mut |entry| {
-            if let Some((name, Member::File { mode })) = listing.add(&entry.name, &entry.kind, entry.mode)?
+            if let Some((name, ListedMember::File { mode })) = listing.add(&entry.name, &entry.kind, entry.mode)?
                 && wanted.contains(name.as_str())
             {
                 let staged = staging.write(&mut entry.content, ownership(directory, &name, archive)?, mode)?;
@@ -149,7 +153,7 @@ impl HostContext {
 }
 
 /// Fails unless removing the obsolete members leaves the directory `name` empty.
-fn check_emptied(directory: &Directory, name: &str, obsolete: &BTreeSet<&str>) -> Result<(), CallError> {
+fn check_emptied(directory: &OpenDirectory, name: &str, obsolete: &BTreeSet<&str>) -> Result<(), HostCallError> {
     let failed = |errno| directory.failed("reading", name, errno);
     let Some(opened) = directory.subdirectory(name)? else { return Ok(()) };
     for entry in Dir::read_from(&opened).map_err(failed)? {
@@ -158,7 +162,7 @@ fn check_emptied(directory: &Directory, name: &str, obsolete: &BTreeSet<&str>) -
             check_emptied(directory, &member, obsolete)?;
         } else if !obsolete.contains(member.as_str()) && !member.ends_with("/.") && !member.ends_with("/..") {
             let path = directory.path(&member);
-            return Err(CallError::invalid(format!(
+            return Err(HostCallError::invalid(format!(
                 "a file of the archive replaces the directory with `{path}`; move that first"
             )));
         }
@@ -167,13 +171,13 @@ fn check_emptied(directory: &Directory, name: &str, obsolete: &BTreeSet<&str>) -
 }
 
 /// Opens the directory of the archive, or creates it. Returns true if it is new.
-fn open_or_create(resolved: &ResolvedPath, archive: &Archive) -> Result<(Directory, bool), CallError> {
-    if let Some(directory) = Directory::open(resolved)? {
+fn open_or_create(resolved: &ResolvedPath, archive: &Archive) -> Result<(OpenDirectory, bool), HostCallError> {
+    if let Some(directory) = OpenDirectory::open(resolved)? {
         return Ok((directory, false));
     }
     let failed = |errno| resolved.failed("creating", errno);
     rustix::fs::mkdirat(&resolved.parent, &resolved.name, Mode::RWXU).map_err(failed)?;
-    let directory = Directory::open(resolved)?.ok_or_else(|| failed(Errno::NOENT))?;
+    let directory = OpenDirectory::open(resolved)?.ok_or_else(|| failed(Errno::NOENT))?;
     let ownership = Ownership {
         owner: archive.owner,
         group: archive.group,
@@ -184,7 +188,7 @@ fn open_or_create(resolved: &ResolvedPath, archive: &Archive) -> Result<(Directo
 }
 
 /// Returns the owner and group of a new object, which replaces the one at `name`.
-fn ownership(directory: &Directory, name: &str, archive: &Archive) -> Result<Ownership, CallError> {
+fn ownership(directory: &OpenDirectory, name: &str, archive: &Archive) -> Result<Ownership, HostCallError> {
     let stat = directory.stat(name)?;
     let owner = archive.owner.or(stat.map(|stat| stat.st_uid));
     Ok(Ownership {
@@ -195,25 +199,25 @@ fn ownership(directory: &Directory, name: &str, archive: &Archive) -> Result<Own
 }
 
 /// Returns true if unpacking the `wanted` members writes this one.
-fn is_placed(name: &str, member: &Member, wanted: &BTreeSet<&str>) -> bool {
+fn is_placed(name: &str, member: &ListedMember, wanted: &BTreeSet<&str>) -> bool {
     match member {
         // The new file has no other names yet.
-        Member::HardLink { file } => wanted.contains(name) || wanted.contains(file.as_str()),
+        ListedMember::HardLink { file } => wanted.contains(name) || wanted.contains(file.as_str()),
         _ => !name.is_empty() && wanted.contains(name),
     }
 }
 
 /// Changes the directory: removes the obsolete members, and puts the others in place.
 fn place(
-    directory: &Directory,
-    staging: Staging,
+    directory: &OpenDirectory,
+    staging: StagingDirectory,
     prepared: &Prepared,
     archive: &Archive,
     wanted: &BTreeSet<&str>,
     obsolete: &[String],
-) -> Result<(), CallError> {
+) -> Result<(), HostCallError> {
     remove_members(directory, obsolete.iter().map(String::as_str))?;
-    let is_link = |member: &Member| matches!(member, Member::HardLink { .. });
+    let is_link = |member: &ListedMember| matches!(member, ListedMember::HardLink { .. });
     let all = || prepared.members.iter().filter(|(name, member)| is_placed(name, member, wanted));
     // A link comes after the file that it is a name of.
     for (name, member) in all().filter(|(_, member)| !is_link(member)).chain(all().filter(|(_, member)| is_link(member))) {
@@ -221,19 +225,19 @@ fn place(
         let (parent, last) = directory.parent(name)?.ok_or_else(|| failed(Errno::NOENT))?;
         let ownership = ownership(directory, name, archive)?;
         let placed = match member {
-            Member::Directory { mode } => match rustix::fs::mkdirat(&parent, last, Mode::RWXU) {
+            ListedMember::Directory { mode } => match rustix::fs::mkdirat(&parent, last, Mode::RWXU) {
                 Ok(()) | Err(Errno::EXIST) => {
                     let made = directory.subdirectory(name)?.ok_or_else(|| failed(Errno::NOTDIR))?;
                     ownership.set(made.as_fd(), *mode)
                 }
                 Err(errno) => Err(errno),
             },
-            Member::File { .. } => match prepared.files.get(name) {
+            ListedMember::File { .. } => match prepared.files.get(name) {
                 Some(staged) => staging.put(staged, parent.as_fd(), last),
                 None => Err(Errno::NOENT),
             },
-            Member::Symlink { target } => staging.put_symlink(target, ownership, parent.as_fd(), last),
-            Member::HardLink { file } => {
+            ListedMember::Symlink { target } => staging.put_symlink(target, ownership, parent.as_fd(), last),
+            ListedMember::HardLink { file } => {
                 let (from, file) = directory.parent(file)?.ok_or_else(|| failed(Errno::NOENT))?;
                 staging.put_hard_link((from.as_fd(), file), parent.as_fd(), last)
             }

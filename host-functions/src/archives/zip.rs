@@ -8,11 +8,11 @@ use flate2::read::DeflateDecoder;
 use host_access::digest::Digest;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ReaderAt, ZipArchive, ZipArchiveEntryWayfinder, ZipLocator};
 
-use super::entry::{Content, Entry, EntryKind, Visit};
+use super::entry::{ArchiveEntry, EntryKind, MemberContent, Visit};
 use super::listing::{MAX_MEMBERS, MAX_NAMES, too_many_members};
 use super::meter::{Meter, Metered};
 use crate::assets::AssetSource;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::files::CHUNK;
 
 /// Maximum length of the target of a link, in bytes.
@@ -32,7 +32,7 @@ struct Member {
 }
 
 /// Passes each member of the archive to `visit`, in the order of their content.
-pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, visit: Visit<'_>) -> Result<(), CallError> {
+pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, visit: Visit<'_>) -> Result<(), HostCallError> {
     let source = Blocks::open(assets, digest).map_err(|error| meter.failed(error))?;
     let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
     let archive = ZipLocator::new().locate_in_reader(&source, &mut buffer, source.size);
@@ -50,17 +50,17 @@ pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, vis
         let decoder: Box<dyn Read + '_> = match method {
             CompressionMethod::STORE => Box::new(entry.reader()),
             CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
-            _ => return Err(CallError::Unsupported(format!("the compression {method} of a zip archive"))),
+            _ => return Err(HostCallError::Unsupported(format!("the compression {method} of a zip archive"))),
         };
         let mut reader = entry.verifying_reader(Metered { reader: decoder, meter });
-        let mut content = Content::new(&mut reader, meter);
+        let mut content = MemberContent::new(&mut reader, meter);
         if let EntryKind::Symlink(target) = &mut kind {
             let mut bytes = vec![0; MAX_TARGET + 1];
             let length = content.fill(&mut bytes)?;
             bytes.truncate(length);
             *target = bytes;
         }
-        let mut member = Entry { name, kind, mode, content };
+        let mut member = ArchiveEntry { name, kind, mode, content };
         visit(&mut member)?;
         member.content.finish(&mut chunk)?;
     }
@@ -68,7 +68,7 @@ pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, vis
 }
 
 /// Returns the members, in the order of their content.
-fn members(archive: &ZipArchive<&Blocks<'_>>, buffer: &mut [u8], meter: &Meter) -> Result<Vec<Member>, CallError> {
+fn members(archive: &ZipArchive<&Blocks<'_>>, buffer: &mut [u8], meter: &Meter) -> Result<Vec<Member>, HostCallError> {
     let (mut members, mut names) = (Vec::new(), 0);
     let mut entries = archive.entries(buffer);
     while let Some(entry) = entries.next_entry().map_err(|error| meter.failed(error))? {
@@ -77,7 +77,7 @@ fn members(archive: &ZipArchive<&Blocks<'_>>, buffer: &mut [u8], meter: &Meter) 
             return Err(too_many_members());
         }
         if entry.flags().is_encrypted() {
-            return Err(CallError::Unsupported("encrypted archives".to_owned()));
+            return Err(HostCallError::Unsupported("encrypted archives".to_owned()));
         }
         // Some programs on Windows separate the parts with `\`.
         let name: Vec<u8> = entry.file_path().as_bytes().iter().map(|byte| if *byte == b'\\' { b'/' } else { *byte }).collect();

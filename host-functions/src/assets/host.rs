@@ -8,25 +8,25 @@ use host_access::{AssetName, AssetNameError};
 use super::requests;
 use crate::bindings::runtime::host::assets;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::files::{CHUNK, MAX_READ};
 
 impl assets::Host for HostContext {
-    fn size(&mut self, name: String) -> Result<u64, CallError> {
+    fn size(&mut self, name: String) -> Result<u64, HostCallError> {
         let asset = parse(&name)?;
         self.authorize(&requests::size(&asset))?;
         let digest = plain(&asset)?;
         self.assets().size(&digest).ok_or_else(|| missing(&digest))
     }
 
-    fn read(&mut self, name: String, offset: u64, length: u32) -> Result<Vec<u8>, CallError> {
+    fn read(&mut self, name: String, offset: u64, length: u32) -> Result<Vec<u8>, HostCallError> {
         let asset = parse(&name)?;
         if let (AssetName::Secret(slot), true) = (&asset, self.permissions().reads_secret_files) {
             return self.read_own_secret(slot, offset, length);
         }
         self.authorize(&requests::read(&asset))?;
         let digest = plain(&asset)?;
-        let failed = |error: io::Error| CallError::Other(format!("reading asset {digest}: {}", error.kind()));
+        let failed = |error: io::Error| HostCallError::Other(format!("reading asset {digest}: {}", error.kind()));
         let size = self.assets().size(&digest).ok_or_else(|| missing(&digest))?;
         if offset >= size {
             return Ok(Vec::new());
@@ -42,12 +42,12 @@ impl assets::Host for HostContext {
 
 /// Error of the host, such as a passed deadline, or of reading the asset.
 enum SkipError {
-    Call(CallError),
+    Call(HostCallError),
     Read(io::Error),
 }
 
 impl SkipError {
-    fn unwrap_or_else(self, failed: impl FnOnce(io::Error) -> CallError) -> CallError {
+    fn unwrap_or_else(self, failed: impl FnOnce(io::Error) -> HostCallError) -> HostCallError {
         match self {
             SkipError::Call(error) => error,
             SkipError::Read(error) => failed(error),
@@ -58,12 +58,12 @@ impl SkipError {
 impl HostContext {
     /// Returns a sensitive value to a built-in editor, which could read it from its file as well. All that the editor then
     /// writes is a secret.
-    fn read_own_secret(&mut self, slot: &str, offset: u64, length: u32) -> Result<Vec<u8>, CallError> {
+    fn read_own_secret(&mut self, slot: &str, offset: u64, length: u32) -> Result<Vec<u8>, HostCallError> {
         self.authorize(&requests::read_secret(slot))?;
         let secret = self
             .assets()
             .secret(slot)
-            .ok_or_else(|| CallError::invalid("the sensitive value is no text, or no longer declared"))?;
+            .ok_or_else(|| HostCallError::invalid("the sensitive value is no text, or no longer declared"))?;
         (self.has_read_secret, self.adds_secret) = (true, true);
         self.spoil_trace();
         Ok(secret.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)).take(length as usize).copied().collect())
@@ -84,19 +84,19 @@ impl HostContext {
     }
 }
 
-fn parse(name: &str) -> Result<AssetName, CallError> {
-    name.parse().map_err(|error: AssetNameError| CallError::invalid(error.to_string()))
+fn parse(name: &str) -> Result<AssetName, HostCallError> {
+    name.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))
 }
 
 /// Returns the digest of an asset that is not sensitive. Authorisation has already refused
 /// sensitive ones.
-fn plain(asset: &AssetName) -> Result<Digest, CallError> {
+fn plain(asset: &AssetName) -> Result<Digest, HostCallError> {
     match asset {
         AssetName::Plain(digest) => Ok(*digest),
-        AssetName::Secret(_) => Err(CallError::Other(format!("the asset {asset} is sensitive"))),
+        AssetName::Secret(_) => Err(HostCallError::Other(format!("the asset {asset} is sensitive"))),
     }
 }
 
-fn missing(digest: &Digest) -> CallError {
-    CallError::Other(format!("asset {digest} is listed but not in the bundle"))
+fn missing(digest: &Digest) -> HostCallError {
+    HostCallError::Other(format!("asset {digest} is listed but not in the bundle"))
 }

@@ -18,7 +18,7 @@ use serde_json::{Map, Value as Json};
 
 use super::MAX_FILE;
 use super::program::{self, FactFileError};
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::processes::native::{RunError, Runner};
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
@@ -41,7 +41,7 @@ const MAX_INTEGER: u64 = 1 << 53;
 pub enum CustomError {
     /// The directory cannot be read.
     #[error("cannot read the directory of custom facts `{DIRECTORY}`")]
-    Directory(#[source] CallError),
+    Directory(#[source] HostCallError),
     /// A file cannot be read.
     #[error("cannot read the custom fact `{path}`")]
     Read {
@@ -49,7 +49,7 @@ pub enum CustomError {
         path: String,
         /// Cause of the failure.
         #[source]
-        source: CallError,
+        source: HostCallError,
     },
     /// A program cannot be run.
     #[error("cannot run the custom fact `{path}`")]
@@ -109,22 +109,22 @@ enum Format {
 
 /// Returns the sorted names in the directory, or an empty list if it does not exist. Skips hidden
 /// files, such as those of editors.
-fn names(root: &Root) -> Result<Vec<Vec<u8>>, CallError> {
+fn names(root: &Root) -> Result<Vec<Vec<u8>>, HostCallError> {
     let doing = "listing its files";
     let opened = match resolve::open(root, DIRECTORY.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)? {
         Target::Opened { fd, .. } => fd,
         Target::Missing { .. } => return Ok(Vec::new()),
-        Target::NotDirectory { .. } => return Err(CallError::WrongKind("not a directory".to_owned())),
+        Target::NotDirectory { .. } => return Err(HostCallError::WrongKind("not a directory".to_owned())),
     };
     let mut names = Vec::new();
-    for entry in Dir::new(opened).map_err(|errno| CallError::system(errno, doing))? {
-        let entry = entry.map_err(|errno| CallError::system(errno, doing))?;
+    for entry in Dir::new(opened).map_err(|errno| HostCallError::system(errno, doing))? {
+        let entry = entry.map_err(|errno| HostCallError::system(errno, doing))?;
         let name = entry.file_name().to_bytes();
         if name.starts_with(b".") {
             continue;
         }
         if names.len() == MAX_FILES {
-            return Err(CallError::TooLarge(format!("it contains more than {MAX_FILES} files")));
+            return Err(HostCallError::TooLarge(format!("it contains more than {MAX_FILES} files")));
         }
         names.push(name.to_vec());
     }
@@ -171,10 +171,11 @@ struct File {
 fn open(root: &Root, name: &[u8]) -> Result<File, FactFileError> {
     let path = [DIRECTORY.as_bytes(), b"/", name].concat();
     let target = resolve::open(root, &path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY).map_err(FactFileError::Call)?;
-    let Target::Opened { fd, path } = target else { return Err(FactFileError::Call(CallError::NotFound)) };
-    let stat = rustix::fs::fstat(&fd).map_err(|errno| FactFileError::Call(CallError::system(errno, "reading its attributes")))?;
+    let Target::Opened { fd, path } = target else { return Err(FactFileError::Call(HostCallError::NotFound)) };
+    let stat =
+        rustix::fs::fstat(&fd).map_err(|errno| FactFileError::Call(HostCallError::system(errno, "reading its attributes")))?;
     if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
-        return Err(FactFileError::Call(CallError::WrongKind("not a regular file".to_owned())));
+        return Err(FactFileError::Call(HostCallError::WrongKind("not a regular file".to_owned())));
     }
     let mode = Mode::from_raw_mode(stat.st_mode);
     if mode.intersects(Mode::WGRP | Mode::WOTH) || !resolve::is_trusted_owner(root, stat.st_uid) {
@@ -188,7 +189,7 @@ fn open(root: &Root, name: &[u8]) -> Result<File, FactFileError> {
 fn read(file: File) -> Result<Vec<u8>, FactFileError> {
     let mut content = Vec::new();
     let read = io::Read::read_to_end(&mut io::Read::take(std::fs::File::from(file.fd), MAX_FILE + 1), &mut content);
-    read.map_err(|error| FactFileError::Call(CallError::Other(error.kind().to_string())))?;
+    read.map_err(|error| FactFileError::Call(HostCallError::Other(error.kind().to_string())))?;
     match content.len() as u64 > MAX_FILE {
         true => Err(FactFileError::Refused(format!("the file exceeds the limit of {MAX_FILE} bytes"))),
         false => Ok(content),

@@ -30,7 +30,7 @@ pub use custom::{CustomError, DIRECTORY as CUSTOM_DIRECTORY};
 use host_access::text::escape;
 use serde_json::{Map, Value as Json, json};
 
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::processes::native::Runner;
 use crate::tree::root::Root;
 
@@ -47,7 +47,7 @@ pub enum FactsError {
         path: &'static str,
         /// Cause of the failure.
         #[source]
-        source: CallError,
+        source: HostCallError,
     },
     /// A custom fact is invalid.
     #[error(transparent)]

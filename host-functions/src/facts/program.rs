@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use host_access::split;
 
 use super::MAX_FILE;
-use crate::error::CallError;
-use crate::processes::native::{Ended, RunError, Runner};
+use crate::error::HostCallError;
+use crate::processes::native::{ProcessStatus, RunError, Runner};
 use crate::processes::own::run_query;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
@@ -25,7 +25,7 @@ pub(super) const ALL_TIME: Duration = Duration::from_secs(30);
 /// Error of reading a fact file or running its program.
 pub(super) enum FactFileError {
     /// The file cannot be read.
-    Call(CallError),
+    Call(HostCallError),
     /// The program cannot be run.
     Run(RunError),
     /// The file is not a valid fact, for this reason.
@@ -46,13 +46,13 @@ pub(super) fn ask(root: &Root, runner: &Runner, path: &[u8], until: Instant) -> 
     let program = String::from_utf8_lossy(path).into_owned();
     let mut report = run_query(root, runner, program, time).map_err(FactFileError::Run)?;
     match report.ended {
-        Ended::Exited(0) if report.cut || report.stdout.len() as u64 > MAX_FILE => {
+        ProcessStatus::Exited(0) if report.cut || report.stdout.len() as u64 > MAX_FILE => {
             refused(format!("the output exceeds the limit of {MAX_FILE} bytes"))
         }
-        Ended::Exited(0) => Ok(std::mem::take(&mut *report.stdout)),
-        Ended::Exited(code) => refused(format!("the program exited with code {code}")),
-        Ended::Killed(signal) => refused(format!("the program was killed by signal {signal}")),
-        Ended::TimedOut => refused(format!(
+        ProcessStatus::Exited(0) => Ok(std::mem::take(&mut *report.stdout)),
+        ProcessStatus::Exited(code) => refused(format!("the program exited with code {code}")),
+        ProcessStatus::Killed(signal) => refused(format!("the program was killed by signal {signal}")),
+        ProcessStatus::TimedOut => refused(format!(
             "the program timed out: the limit is {} s for each program, and {} s for all together",
             TIME.as_secs(),
             ALL_TIME.as_secs()
@@ -61,11 +61,12 @@ pub(super) fn ask(root: &Root, runner: &Runner, path: &[u8], until: Instant) -> 
 }
 
 /// Returns true if no other user can replace the program at `path` or a directory above it.
-fn is_in_safe_directories(root: &Root, path: &[u8]) -> Result<bool, CallError> {
+fn is_in_safe_directories(root: &Root, path: &[u8]) -> Result<bool, HostCallError> {
     let mut at = path;
     while let Some((directory, _)) = split(at) {
         let Target::Opened { fd, .. } = resolve::open_directory(root, directory)? else { return Ok(false) };
-        let stat = rustix::fs::fstat(&fd).map_err(|errno| CallError::system(errno, "reading the attributes of its directory"))?;
+        let stat =
+            rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, "reading the attributes of its directory"))?;
         if !resolve::is_trusted_directory(root, &stat) {
             return Ok(false);
         }

@@ -11,10 +11,10 @@ use rustix::fd::{AsFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
 
-use super::object::{Sameness, Seen};
+use super::object::{LastObservation, Sameness};
 use super::resolved_path::ResolvedPath;
-use crate::error::CallError;
-use crate::tree::identity::{Fingerprint, Identity};
+use crate::error::HostCallError;
+use crate::tree::identity::{FileIdentity, StatFingerprint};
 
 /// Maximum number of attempts to undo an exchange while another process keeps replacing the
 /// target.
@@ -23,28 +23,28 @@ const MAX_PUT_BACK: u32 = 100;
 /// Object created next to its target, under the staging name. Dropping it removes the object if it
 /// is neither in place nor replaced by another process.
 #[derive(Debug)]
-pub(super) struct Staging {
+pub(super) struct StagedObject {
     pub resolved: ResolvedPath,
     name: Vec<u8>,
-    made: Identity,
+    made: FileIdentity,
     /// Kept open so that the kernel does not reuse the inode number.
     object: Option<OwnedFd>,
     is_directory: bool,
     in_place: bool,
 }
 
-impl Staging {
+impl StagedObject {
     /// Takes ownership of the object that was just created under `name`, next to `resolved`.
-    pub(super) fn new(resolved: ResolvedPath, name: &str, stat: &Stat) -> Result<Self, CallError> {
+    pub(super) fn new(resolved: ResolvedPath, name: &str, stat: &Stat) -> Result<Self, HostCallError> {
         let is_directory = FileType::from_raw_mode(stat.st_mode) == FileType::Directory;
-        let made = Identity::of(stat);
+        let made = FileIdentity::of(stat);
         let mut staging = Self { resolved, name: name.as_bytes().to_vec(), made, object: None, is_directory, in_place: false };
         let resolved = &staging.resolved;
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let opened = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty());
         let object = opened.map_err(|errno| resolved.failed("opening the staged file next to", errno))?;
         if !staging.is(&object) {
-            return Err(CallError::Changed(format!("another process replaced the staged file next to `{}`", resolved.shown)));
+            return Err(HostCallError::Changed(format!("another process replaced the staged file next to `{}`", resolved.shown)));
         }
         staging.object = Some(object);
         Ok(staging)
@@ -52,12 +52,12 @@ impl Staging {
 
     /// Returns true if `object` refers to the staged object.
     pub(super) fn is(&self, object: impl AsFd) -> bool {
-        Identity::of_fd(object).is_ok_and(|identity| identity == self.made)
+        FileIdentity::of_fd(object).is_ok_and(|identity| identity == self.made)
     }
 
     /// Returns the state of the target, if it is the staged object.
-    pub(super) fn seen(&self) -> Result<Seen, CallError> {
-        Ok(Seen::from(self.resolved.stat()?.filter(|stat| Identity::of(stat) == self.made).as_ref()))
+    pub(super) fn seen(&self) -> Result<LastObservation, HostCallError> {
+        Ok(LastObservation::from(self.resolved.stat()?.filter(|stat| FileIdentity::of(stat) == self.made).as_ref()))
     }
 
     pub(super) fn is_in_place(&self) -> bool {
@@ -65,7 +65,7 @@ impl Staging {
     }
 
     /// Puts the object in place, where nothing may exist.
-    pub(super) fn create(&mut self) -> Result<(), CallError> {
+    pub(super) fn create(&mut self) -> Result<(), HostCallError> {
         let resolved = &self.resolved;
         let renamed = rename(resolved, &self.name, &resolved.name, RenameFlags::NOREPLACE);
         renamed.map_err(|errno| resolved.failed("renaming the staged file to", errno))?;
@@ -75,20 +75,20 @@ impl Staging {
 
     /// Puts the object in place if the target is still in the state `seen`. An existing object is
     /// replaced.
-    pub(super) fn replace(&mut self, seen: Seen) -> Result<(), CallError> {
+    pub(super) fn replace(&mut self, seen: LastObservation) -> Result<(), HostCallError> {
         let now = self.resolved.stat()?;
         seen.expect(now.as_ref(), Sameness::State, &self.resolved.shown)?;
         match seen {
-            Seen::There(seen) => self.exchange(seen),
-            Seen::Nothing | Seen::Never => self.create().map_err(|error| match error {
-                CallError::AlreadyExists => appeared(&self.resolved),
+            LastObservation::There(seen) => self.exchange(seen),
+            LastObservation::Nothing | LastObservation::Never => self.create().map_err(|error| match error {
+                HostCallError::AlreadyExists => appeared(&self.resolved),
                 error => error,
             }),
         }
     }
 
     /// Exchanges the object with the existing one, which was just compared with `seen`.
-    fn exchange(&mut self, seen: Fingerprint) -> Result<(), CallError> {
+    fn exchange(&mut self, seen: StatFingerprint) -> Result<(), HostCallError> {
         let resolved = &self.resolved;
         match rename(resolved, &self.name, &resolved.name, RenameFlags::EXCHANGE) {
             Ok(()) => {}
@@ -113,9 +113,9 @@ impl Staging {
 
     /// Undoes an exchange that returned `held` instead of the observed object. Another process may
     /// keep replacing the target at the same time. Its last version stays.
-    fn put_back(&self, mut held: Fingerprint) -> Result<(), CallError> {
+    fn put_back(&self, mut held: StatFingerprint) -> Result<(), HostCallError> {
         let resolved = &self.resolved;
-        let mut placed: Option<Fingerprint> = None;
+        let mut placed: Option<StatFingerprint> = None;
         for _ in 0..MAX_PUT_BACK {
             match rename(resolved, &self.name, &resolved.name, RenameFlags::EXCHANGE) {
                 Ok(()) => {}
@@ -146,13 +146,13 @@ impl Staging {
     }
 
     /// Returns the state of the object under the staging name.
-    fn held(&self) -> Result<Fingerprint, CallError> {
+    fn held(&self) -> Result<StatFingerprint, HostCallError> {
         let stat = self.resolved.stat_name(&self.name)?;
-        stat.map(|stat| Fingerprint::of(&stat)).ok_or_else(|| changed(&self.resolved))
+        stat.map(|stat| StatFingerprint::of(&stat)).ok_or_else(|| changed(&self.resolved))
     }
 }
 
-impl Staging {
+impl StagedObject {
     /// Removes the staged object if it is not in place. Returns true if it is certainly gone.
     pub(super) fn undo(mut self) -> bool {
         !self.in_place && self.remove()
@@ -160,7 +160,7 @@ impl Staging {
 
     fn remove(&mut self) -> bool {
         let Ok(Some(stat)) = self.resolved.stat_name(&self.name) else { return false };
-        if Identity::of(&stat) != self.made {
+        if FileIdentity::of(&stat) != self.made {
             return false;
         }
         let flags = if self.is_directory { AtFlags::REMOVEDIR } else { AtFlags::empty() };
@@ -174,7 +174,7 @@ impl Staging {
     }
 }
 
-impl Drop for Staging {
+impl Drop for StagedObject {
     fn drop(&mut self) {
         if !self.in_place {
             self.remove();
@@ -184,16 +184,16 @@ impl Drop for Staging {
 
 /// Removes the object at `resolved`, which must not be a directory. The object is renamed first
 /// and compared with `seen`. If it differs, it is put back.
-pub(super) fn take_out(resolved: &ResolvedPath, staging: &str, seen: Seen) -> Result<(), CallError> {
+pub(super) fn take_out(resolved: &ResolvedPath, staging: &str, seen: LastObservation) -> Result<(), HostCallError> {
     let name = staging.as_bytes();
     rename(resolved, &resolved.name, name, RenameFlags::NOREPLACE).map_err(|errno| match errno {
         Errno::NOENT => changed(resolved),
         Errno::EXIST => occupied(resolved),
         _ => resolved.failed("removing", errno),
     })?;
-    let came_out = resolved.stat_name(name)?.map(|stat| Fingerprint::of(&stat));
+    let came_out = resolved.stat_name(name)?.map(|stat| StatFingerprint::of(&stat));
     let same = match (seen, came_out) {
-        (Seen::There(seen), Some(came_out)) => seen.same_but_renamed(&came_out),
+        (LastObservation::There(seen), Some(came_out)) => seen.same_but_renamed(&came_out),
         _ => false,
     };
     if !same {
@@ -210,7 +210,7 @@ pub(super) fn take_out(resolved: &ResolvedPath, staging: &str, seen: Seen) -> Re
     resolved.sync_directory()
 }
 
-pub(super) fn remove_name(resolved: &ResolvedPath, name: &[u8]) -> Result<(), CallError> {
+pub(super) fn remove_name(resolved: &ResolvedPath, name: &[u8]) -> Result<(), HostCallError> {
     rustix::fs::unlinkat(&resolved.parent, name, AtFlags::empty()).map_err(|errno| {
         let doing = format!("removing `{}` next to", host_access::text::escape_bytes(name));
         resolved.failed(&doing, errno)
@@ -239,25 +239,27 @@ fn is_unsupported(errno: Errno) -> bool {
 }
 
 /// Returns the error for a staging name that is already in use.
-pub(super) fn occupied(resolved: &ResolvedPath) -> CallError {
-    CallError::Busy(format!("a staged file for `{}` already exists: commit or drop it first", resolved.shown))
+pub(super) fn occupied(resolved: &ResolvedPath) -> HostCallError {
+    HostCallError::Busy(format!("a staged file for `{}` already exists: commit or drop it first", resolved.shown))
 }
 
-fn changed(resolved: &ResolvedPath) -> CallError {
-    CallError::Changed(format!("`{}` was changed since it was observed", resolved.shown))
+fn changed(resolved: &ResolvedPath) -> HostCallError {
+    HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.shown))
 }
 
-fn appeared(resolved: &ResolvedPath) -> CallError {
-    CallError::Changed(format!("`{}` was created since it was observed", resolved.shown))
+fn appeared(resolved: &ResolvedPath) -> HostCallError {
+    HostCallError::Changed(format!("`{}` was created since it was observed", resolved.shown))
 }
 
 /// Returns the error for an object of another process that could not be put back. The object is
 /// intact, but still has the staging name.
-fn stranded(resolved: &ResolvedPath, name: &[u8], errno: Errno) -> CallError {
+fn stranded(resolved: &ResolvedPath, name: &[u8], errno: Errno) -> HostCallError {
     let name = host_access::text::escape_bytes(name);
     let doing = format!("restoring the file of another process, which is now named `{name}`, to");
     match resolved.failed(&doing, errno) {
-        CallError::AlreadyExists | CallError::NotFound => CallError::Other(format!("{doing} `{}` failed", resolved.shown)),
+        HostCallError::AlreadyExists | HostCallError::NotFound => {
+            HostCallError::Other(format!("{doing} `{}` failed", resolved.shown))
+        }
         error => error,
     }
 }
@@ -275,14 +277,14 @@ mod tests {
         ResolvedPath { parent: parent.into(), name: b"f".to_vec(), shown: "/f".into() }
     }
 
-    fn seen(directory: &Path, name: &str) -> Fingerprint {
-        Fingerprint::of(&rustix::fs::lstat(directory.join(name)).unwrap())
+    fn seen(directory: &Path, name: &str) -> StatFingerprint {
+        StatFingerprint::of(&rustix::fs::lstat(directory.join(name)).unwrap())
     }
 
     /// Creates a staged file with the content `ours`.
-    fn staged(directory: &Path) -> Staging {
+    fn staged(directory: &Path) -> StagedObject {
         fs::write(directory.join(STAGING), "ours").unwrap();
-        Staging::new(resolved(directory), STAGING, &rustix::fs::lstat(directory.join(STAGING)).unwrap()).unwrap()
+        StagedObject::new(resolved(directory), STAGING, &rustix::fs::lstat(directory.join(STAGING)).unwrap()).unwrap()
     }
 
     /// Returns the names and contents of all files in the directory.
@@ -310,7 +312,7 @@ mod tests {
         fs::write(directory.join("g"), "theirs").unwrap();
         fs::rename(directory.join("g"), directory.join("f")).unwrap();
         let mut staging = staged(directory);
-        assert_error!(staging.exchange(old), CallError::Changed(_));
+        assert_error!(staging.exchange(old), HostCallError::Changed(_));
         drop(staging);
         assert_eq!(content(directory), only("theirs"));
     }
@@ -337,11 +339,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
         fs::write(directory.join("f"), "old").unwrap();
-        let old = Seen::There(seen(directory, "f"));
+        let old = LastObservation::There(seen(directory, "f"));
         fs::write(directory.join("f"), "theirs").unwrap();
-        assert_error!(take_out(&resolved(directory), STAGING, old), CallError::Changed(_));
+        assert_error!(take_out(&resolved(directory), STAGING, old), HostCallError::Changed(_));
         assert_eq!(content(directory), only("theirs"));
-        take_out(&resolved(directory), STAGING, Seen::There(seen(directory, "f"))).unwrap();
+        take_out(&resolved(directory), STAGING, LastObservation::There(seen(directory, "f"))).unwrap();
         assert!(content(directory).is_empty());
     }
 }

@@ -1,32 +1,32 @@
 //! Sets owner, group and mode. Works on open objects, never on a path that could have changed.
 
-use host_access::{AccessRequest, Attributes, Rule};
+use host_access::{AccessRequest, Attributes, DenialRule};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
 use super::extended::Extended;
 use super::labels::Label;
-use super::object::{Kind, Object, SET_ID_BITS, Sameness, Seen};
+use super::object::{FileHandle, FileKind, LastObservation, SET_ID_BITS, Sameness};
 use super::proc_link::ProcLink;
 use super::resolved_path::ResolvedPath;
 use super::takeover::{clear_access_lists, is_takeover, label_closed_directory};
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::tree::identity::{Fingerprint, Identity};
+use crate::error::HostCallError;
+use crate::tree::identity::{FileIdentity, StatFingerprint};
 use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
 use crate::undo::Extent;
 
 const STICKY: u32 = 0o1000;
 
 /// Fails for invalid values.
-pub(crate) fn check_attributes(attributes: Attributes) -> Result<(), CallError> {
+pub(crate) fn check_attributes(attributes: Attributes) -> Result<(), HostCallError> {
     if let Some(mode) = attributes.mode.filter(|mode| *mode > 0o7777) {
-        return Err(CallError::invalid(format!("mode {mode:o} exceeds the maximum of 7777")));
+        return Err(HostCallError::invalid(format!("mode {mode:o} exceeds the maximum of 7777")));
     }
     // For `chown`, this id means "unchanged".
     if attributes.owner == Some(u32::MAX) || attributes.group == Some(u32::MAX) {
-        return Err(CallError::invalid(format!("invalid id {} of an owner or group", u32::MAX)));
+        return Err(HostCallError::invalid(format!("invalid id {} of an owner or group", u32::MAX)));
     }
     Ok(())
 }
@@ -48,47 +48,47 @@ impl HostContext {
     pub(super) fn set_object_attributes(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
+        object: &FileHandle,
         wanted: Attributes,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
-        let resolved = self.locate(request, &object.path)?.existing().ok_or(CallError::NotFound)?;
-        let (handle, stat) = resolved.handle()?.ok_or(CallError::NotFound)?;
+        let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
+        let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         object.seen.get().expect(Some(&stat), Sameness::Identity, &resolved.shown)?;
         self.guard(request, &stat)?;
-        let kind = Kind::of(&stat)?;
-        if kind != Kind::Symlink {
+        let kind = FileKind::of(&stat)?;
+        if kind != FileKind::Symlink {
             self.allow_mode(request, filled_from(wanted, &stat).mode)?;
             self.allow_secret_readers(request, filled_from(wanted, &stat))?;
         }
-        if kind == Kind::File && ownership(&stat, wanted).is_some() {
+        if kind == FileKind::File && ownership(&stat, wanted).is_some() {
             self.allow_capabilities(request, &resolved, handle.as_fd())?;
         }
         self.refuse_hard_links(&resolved, kind, &stat)?;
         self.allow_exposing(request, &resolved, &stat, wanted)?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Attributes)?;
         let set = set_on_handle(&resolved, handle.as_fd(), &stat, wanted);
-        if set.is_err() && rustix::fs::fstat(&handle).is_ok_and(|now| Fingerprint::of(&now) == Fingerprint::of(&stat)) {
+        if set.is_err() && rustix::fs::fstat(&handle).is_ok_and(|now| StatFingerprint::of(&now) == StatFingerprint::of(&stat)) {
             // Any change of an attribute updates the change time, so nothing has changed.
             self.clear_change_mark(changed_before);
         }
         set?;
         resolved.sync_directory()?;
         let now = rustix::fs::fstat(&handle).map_err(|errno| resolved.failed("accessing", errno))?;
-        object.seen.set(Seen::from(Some(&now)));
+        object.seen.set(LastObservation::from(Some(&now)));
         Ok(())
     }
 
     /// Fails if policy does not allow the mode that the object would have after the change. Set-ID bits need the
     /// `setuid` flag, because the module could otherwise choose what runs with those rights.
-    pub(super) fn allow_mode(&mut self, request: &AccessRequest, mode: Option<u32>) -> Result<(), CallError> {
+    pub(super) fn allow_mode(&mut self, request: &AccessRequest, mode: Option<u32>) -> Result<(), HostCallError> {
         let allowed = self.permissions().grant.files.setuid || mode.is_none_or(|mode| mode & SET_ID_BITS == 0);
         if allowed {
             return Ok(());
         }
         Err(self.deny(
             request,
-            Rule::PrivilegeFlag { flag: "setuid", what: "changing a file that has set-user-ID or set-group-ID bits" },
+            DenialRule::PrivilegeFlag { flag: "setuid", what: "changing a file that has set-user-ID or set-group-ID bits" },
         ))
     }
 
@@ -99,34 +99,34 @@ impl HostContext {
         request: &AccessRequest,
         resolved: &ResolvedPath,
         handle: BorrowedFd<'_>,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         if self.permissions().grant.files.setuid || !Extended::of(resolved, handle)?.raises_rights() {
             return Ok(());
         }
-        Err(self.deny(request, Rule::PrivilegeFlag { flag: "setuid", what: "changing a file that has capabilities" }))
+        Err(self.deny(request, DenialRule::PrivilegeFlag { flag: "setuid", what: "changing a file that has capabilities" }))
     }
 
     /// Fails if the file has other hard links that must not change with it. In a directory that
     /// others can write, a link may lead to a foreign file. A module that is not built in could
     /// reach files outside its paths.
-    pub(super) fn refuse_hard_links(&self, resolved: &ResolvedPath, kind: Kind, stat: &Stat) -> Result<(), CallError> {
-        if kind != Kind::File || stat.st_nlink < 2 {
+    pub(super) fn refuse_hard_links(&self, resolved: &ResolvedPath, kind: FileKind, stat: &Stat) -> Result<(), HostCallError> {
+        if kind != FileKind::File || stat.st_nlink < 2 {
             return Ok(());
         }
         if self.permissions().grant.builtin && self.is_in_trusted_directory(resolved)? {
             return Ok(());
         }
-        Err(CallError::UnsafePath(format!("`{}` has other hard links, so it may be any file", resolved.shown)))
+        Err(HostCallError::UnsafePath(format!("`{}` has other hard links, so it may be any file", resolved.shown)))
     }
 
     /// Returns true if another user could have created the object or moved a directory above it, now or before a run closed
     /// that directory.
-    pub(super) fn may_be_planted(&self, resolved: &ResolvedPath) -> Result<bool, CallError> {
+    pub(super) fn may_be_planted(&self, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
         let (root, failed) = (self.node().root(), |errno| resolved.failed("accessing a directory above", errno));
         let (mut name, mut below) = (if resolved.name == b"." { b"..".to_vec() } else { b".".to_vec() }, None);
         loop {
             let stat = rustix::fs::statat(&resolved.parent, name.as_slice(), AtFlags::empty()).map_err(failed)?;
-            if below == Some(Identity::of(&stat)) {
+            if below == Some(FileIdentity::of(&stat)) {
                 return Ok(false);
             }
             // In a sticky directory, nobody can move a directory of root.
@@ -134,23 +134,23 @@ impl HostContext {
             if !(is_fixed || is_trusted_directory(root, &stat)) || Label::TakenOver.read(resolved, &name).is_some() {
                 return Ok(true);
             }
-            below = Some(Identity::of(&stat));
+            below = Some(FileIdentity::of(&stat));
             name.extend(b"/..");
         }
     }
 
     /// Returns true if no other user can write to the directory of the object.
-    fn is_in_trusted_directory(&self, resolved: &ResolvedPath) -> Result<bool, CallError> {
+    fn is_in_trusted_directory(&self, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
         let failed = |errno| resolved.failed("accessing the parent directory of", errno);
         Ok(is_trusted_directory(self.node().root(), &rustix::fs::fstat(&resolved.parent).map_err(failed)?))
     }
 }
 
 /// Sets the attributes of the object behind `handle` and flushes them to disk.
-fn set_on_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, wanted: Attributes) -> Result<(), CallError> {
-    let kind = Kind::of(stat)?;
+fn set_on_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, wanted: Attributes) -> Result<(), HostCallError> {
+    let kind = FileKind::of(stat)?;
     match (kind, reopen(resolved, kind, stat)?) {
-        (Kind::Symlink, _) => chown_handle(resolved, handle, stat, wanted),
+        (FileKind::Symlink, _) => chown_handle(resolved, handle, stat, wanted),
         (_, Some(open)) => {
             set_on_open(resolved, open.as_fd(), wanted)?;
             rustix::fs::fsync(&open).map_err(|errno| resolved.failed("syncing", errno))
@@ -165,17 +165,17 @@ fn set_on_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, w
 
 /// Opens a regular file or directory to set its attributes. Returns `None` for other kinds, which
 /// are never opened, and for objects that this user may not read.
-fn reopen(resolved: &ResolvedPath, kind: Kind, stat: &Stat) -> Result<Option<OwnedFd>, CallError> {
+fn reopen(resolved: &ResolvedPath, kind: FileKind, stat: &Stat) -> Result<Option<OwnedFd>, HostCallError> {
     let more = match kind {
-        Kind::File => OFlags::empty(),
-        Kind::Directory => OFlags::DIRECTORY,
+        FileKind::File => OFlags::empty(),
+        FileKind::Directory => OFlags::DIRECTORY,
         _ => return Ok(None),
     };
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC | more;
-    let replaced = || CallError::Changed(format!("`{}` was changed since it was observed", resolved.shown));
+    let replaced = || HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.shown));
     match rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty()) {
         Ok(open) => {
-            let same = Identity::of_fd(&open).map_err(|errno| resolved.failed("opening", errno))? == Identity::of(stat);
+            let same = FileIdentity::of_fd(&open).map_err(|errno| resolved.failed("opening", errno))? == FileIdentity::of(stat);
             if same { Ok(Some(open)) } else { Err(replaced()) }
         }
         Err(Errno::ACCESS) => Ok(None),
@@ -186,7 +186,7 @@ fn reopen(resolved: &ResolvedPath, kind: Kind, stat: &Stat) -> Result<Option<Own
 
 /// Sets the attributes of an open object. The owner comes first, because changing it clears set-ID
 /// bits and capabilities.
-pub(super) fn set_on_open(resolved: &ResolvedPath, open: BorrowedFd<'_>, wanted: Attributes) -> Result<(), CallError> {
+pub(super) fn set_on_open(resolved: &ResolvedPath, open: BorrowedFd<'_>, wanted: Attributes) -> Result<(), HostCallError> {
     let before = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
     if let Some((owner, group)) = ownership(&before, wanted) {
         rustix::fs::fchown(open, owner, group).map_err(|errno| resolved.failed("changing the owner of", errno))?;
@@ -209,7 +209,7 @@ pub(super) fn ownership(stat: &Stat, wanted: Attributes) -> Option<(Option<Uid>,
     (owner.is_some() || group.is_some()).then_some((owner, group))
 }
 
-fn chown_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, wanted: Attributes) -> Result<(), CallError> {
+fn chown_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, wanted: Attributes) -> Result<(), HostCallError> {
     let Some((owner, group)) = ownership(stat, wanted) else { return Ok(()) };
     rustix::fs::chownat(handle, "", owner, group, AtFlags::EMPTY_PATH)
         .map_err(|errno| resolved.failed("changing the owner of", errno))
@@ -217,7 +217,7 @@ fn chown_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, wa
 
 /// Sets the mode of an object that has only an `O_PATH` handle, through its link in
 /// `/proc/self/fd`.
-fn chmod_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, mode: Option<u32>) -> Result<(), CallError> {
+fn chmod_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, mode: Option<u32>) -> Result<(), HostCallError> {
     let Some(mode) = mode else { return Ok(()) };
     let link = ProcLink::to(resolved, handle)?;
     rustix::fs::chmod(link.path(), Mode::from_raw_mode(mode)).map_err(|errno| resolved.failed("changing the mode of", errno))

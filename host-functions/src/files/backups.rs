@@ -20,19 +20,19 @@ use super::atomic_replace::{remove_name, rename};
 use super::attributes::set_on_open;
 use super::copy::copy_file;
 use super::extended::CAPABILITY;
-use super::object::{SET_ID_BITS, Sameness, Seen};
+use super::object::{LastObservation, SET_ID_BITS, Sameness};
 use super::proc_link::ProcLink;
 use super::requests;
 use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::tree::identity::{Fingerprint, Identity};
+use crate::error::HostCallError;
+use crate::tree::identity::{FileIdentity, StatFingerprint};
 use crate::undo::Extent;
 
 impl HostContext {
     /// Implements `staged.commit-keeping`. The caller has authorized the request.
-    pub(super) fn commit_staged_keeping(&mut self, request: &AccessRequest, staged: &mut Staged) -> Result<(), CallError> {
+    pub(super) fn commit_staged_keeping(&mut self, request: &AccessRequest, staged: &mut Staged) -> Result<(), HostCallError> {
         let resolved = self.ready_to_commit(request, staged)?;
         let kept = self.second_name(resolved, staged)?;
         let replaced = staged.replace(kept.as_ref().map(|kept| kept.seen));
@@ -44,12 +44,12 @@ impl HostContext {
 
     /// Gives the file that is about to be replaced a second name. Returns `None` if there is
     /// nothing to keep: no regular file was observed, or it may hold a sensitive value.
-    fn second_name(&mut self, resolved: ResolvedPath, staged: &Staged) -> Result<Option<Kept>, CallError> {
+    fn second_name(&mut self, resolved: ResolvedPath, staged: &Staged) -> Result<Option<Kept>, HostCallError> {
         if resolved.stat()?.is_some_and(|stat| self.may_hold_secret(&resolved, &stat)) {
             tracing::info!(path = %resolved.shown, "no backup is kept, because the file may contain a sensitive value");
             return Ok(None);
         }
-        let Seen::There(seen) = staged.seen() else { return Ok(None) };
+        let LastObservation::There(seen) = staged.seen() else { return Ok(None) };
         if seen.kind != FileType::RegularFile {
             return Ok(None);
         }
@@ -64,7 +64,7 @@ impl HostContext {
 
     /// Copies the file at `resolved`, which is about to be written in place. Does nothing if the
     /// effects name no backups, or if the file may hold a sensitive value.
-    pub(super) fn keep_copy(&mut self, path: &NodePath, resolved: &ResolvedPath, stat: &Stat) -> Result<(), CallError> {
+    pub(super) fn keep_copy(&mut self, path: &NodePath, resolved: &ResolvedPath, stat: &Stat) -> Result<(), HostCallError> {
         if backup_count(&self.permissions().effects, path.as_bytes()) == 0 || self.may_hold_secret(resolved, stat) {
             return Ok(());
         }
@@ -84,7 +84,7 @@ impl HostContext {
 
     /// Completes a backup that an interrupted run left without a number. Returns true if there was
     /// one.
-    pub(super) fn settle_kept(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<bool, CallError> {
+    pub(super) fn settle_kept(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
         let none = backup_count(&self.permissions().effects, path.as_bytes()) == 0;
         if none || resolved.stat_name(&backup_name(&resolved.name, 0))?.is_none() {
             return Ok(false);
@@ -95,10 +95,10 @@ impl HostContext {
 
     /// Checks access to each backup name, which must be free or a regular file. Returns the number
     /// of backups to keep.
-    fn allow_kept(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<u32, CallError> {
+    fn allow_kept(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<u32, HostCallError> {
         let count = backup_count(&self.permissions().effects, path.as_bytes());
         let directory = |resolved: &ResolvedPath| {
-            Identity::of_fd(&resolved.parent).map_err(|errno| resolved.failed("accessing the parent directory of", errno))
+            FileIdentity::of_fd(&resolved.parent).map_err(|errno| resolved.failed("accessing the parent directory of", errno))
         };
         for number in 0..=count {
             let path = NodePath::parse(backup_name(path.as_bytes(), number))?;
@@ -106,13 +106,13 @@ impl HostContext {
             let kept = self.locate(&request, &path)?.needed()?;
             self.record_resolved(path.as_bytes(), &kept, Extent::Whole)?;
             if directory(&kept)? != directory(resolved)? {
-                return Err(CallError::Changed(format!(
+                return Err(HostCallError::Changed(format!(
                     "the parent directory of `{}` was replaced since the file was staged",
                     resolved.shown
                 )));
             }
             if kept.stat()?.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile) {
-                return Err(CallError::WrongKind(format!("the backup path `{}` is not a regular file", kept.shown)));
+                return Err(HostCallError::WrongKind(format!("the backup path `{}` is not a regular file", kept.shown)));
             }
         }
         Ok(count)
@@ -126,29 +126,29 @@ struct Kept {
     resolved: ResolvedPath,
     count: u32,
     /// State of the file after it got the second name.
-    seen: Fingerprint,
+    seen: StatFingerprint,
     replaced: bool,
 }
 
 impl Kept {
-    fn new(resolved: ResolvedPath, count: u32, seen: Fingerprint) -> Result<Self, CallError> {
-        Seen::There(seen).expect(resolved.stat()?.as_ref(), Sameness::State, &resolved.shown)?;
+    fn new(resolved: ResolvedPath, count: u32, seen: StatFingerprint) -> Result<Self, HostCallError> {
+        LastObservation::There(seen).expect(resolved.stat()?.as_ref(), Sameness::State, &resolved.shown)?;
         let second = backup_name(&resolved.name, 0);
         rustix::fs::linkat(&resolved.parent, &resolved.name, &resolved.parent, &second, AtFlags::empty())
             .map_err(|errno| resolved.failed("creating a hard link for the backup of", errno))?;
         let changed =
-            |resolved: &ResolvedPath| CallError::Changed(format!("`{}` was changed since it was observed", resolved.shown));
+            |resolved: &ResolvedPath| HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.shown));
         let stat = resolved.stat_name(&second)?.ok_or_else(|| changed(&resolved))?;
-        let kept = Self { resolved, count, seen: Fingerprint::of(&stat), replaced: false };
+        let kept = Self { resolved, count, seen: StatFingerprint::of(&stat), replaced: false };
         if seen.same_but_renamed(&kept.seen) { Ok(kept) } else { Err(changed(&kept.resolved)) }
     }
 
     /// Gives the backup its number, after the file was replaced.
-    fn number(mut self) -> Result<(), CallError> {
+    fn number(mut self) -> Result<(), HostCallError> {
         self.replaced = true;
         number(&self.resolved, self.count).map_err(|error| {
             let shown = &self.resolved.shown;
-            CallError::Other(format!("`{shown}` was replaced, but its backup is still named `{shown}.~0~`: {error}"))
+            HostCallError::Other(format!("`{shown}` was replaced, but its backup is still named `{shown}.~0~`: {error}"))
         })
     }
 }
@@ -156,7 +156,7 @@ impl Kept {
 impl Drop for Kept {
     fn drop(&mut self) {
         let second = backup_name(&self.resolved.name, 0);
-        let is_it = |stat: &Stat| Identity::of(stat) == self.seen.identity;
+        let is_it = |stat: &Stat| FileIdentity::of(stat) == self.seen.identity;
         if !self.replaced
             && self.resolved.stat_name(&second).is_ok_and(|stat| stat.as_ref().is_some_and(is_it))
             && let Err(error) = remove_name(&self.resolved, &second)
@@ -168,10 +168,10 @@ impl Drop for Kept {
 
 /// Completes the backup under the name `NAME.~0~`. If it is still the current file, the extra name
 /// is removed. Otherwise it was replaced and gets its number. Returns true if the name existed.
-fn settle(resolved: &ResolvedPath, count: u32) -> Result<bool, CallError> {
+fn settle(resolved: &ResolvedPath, count: u32) -> Result<bool, HostCallError> {
     let second = backup_name(&resolved.name, 0);
     let Some(stat) = resolved.stat_name(&second)? else { return Ok(false) };
-    if resolved.stat()?.is_some_and(|now| Identity::of(&now) == Identity::of(&stat)) {
+    if resolved.stat()?.is_some_and(|now| FileIdentity::of(&now) == FileIdentity::of(&stat)) {
         remove_name(resolved, &second)?;
         resolved.sync_directory()?;
     } else {
@@ -182,7 +182,7 @@ fn settle(resolved: &ResolvedPath, count: u32) -> Result<bool, CallError> {
 
 /// Moves existing backups up by one, as far as the first free number, and gives number 1 to
 /// `NAME.~0~`.
-fn number(resolved: &ResolvedPath, count: u32) -> Result<(), CallError> {
+fn number(resolved: &ResolvedPath, count: u32) -> Result<(), HostCallError> {
     let name = |number| backup_name(&resolved.name, number);
     let failed = |errno| resolved.failed("renaming the backups of", errno);
     take_rights(resolved, &name(0))?;
@@ -207,7 +207,7 @@ fn number(resolved: &ResolvedPath, count: u32) -> Result<(), CallError> {
 /// Removes set-ID bits and capabilities from a backup, so that an outdated program no longer runs
 /// with them. A file with other hard links keeps them, because it is still in use under those
 /// names.
-fn take_rights(resolved: &ResolvedPath, name: &[u8]) -> Result<(), CallError> {
+fn take_rights(resolved: &ResolvedPath, name: &[u8]) -> Result<(), HostCallError> {
     let failed = |errno| resolved.failed("removing set-id bits and capabilities from the backup of", errno);
     let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let handle = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty()).map_err(failed)?;

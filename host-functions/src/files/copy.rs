@@ -12,38 +12,39 @@ use sha2::{Digest as _, Sha256};
 
 use super::observe::open_file;
 use super::resolved_path::ResolvedPath;
-use super::{CHUNK, Content, MIN_CHUNK};
+use super::{CHUNK, FileContent, MIN_CHUNK};
 use crate::assets::AssetSource;
 use crate::context::check_deadline;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 pub(super) fn copy_content(
     resolved: &ResolvedPath,
     file: BorrowedFd<'_>,
-    content: &Content,
+    content: &FileContent,
     assets: &dyn AssetSource,
     deadline: Instant,
-) -> Result<(), CallError> {
+) -> Result<(), HostCallError> {
     each_chunk(content, assets, deadline, |chunk| write_all(resolved, file, chunk))
 }
 
 /// Passes the bytes of `content` to `take`, in chunks. The digest of an asset is verified after
 /// its last chunk.
 pub(super) fn each_chunk(
-    content: &Content,
+    content: &FileContent,
     assets: &dyn AssetSource,
     deadline: Instant,
-    mut take: impl FnMut(&[u8]) -> Result<(), CallError>,
-) -> Result<(), CallError> {
+    mut take: impl FnMut(&[u8]) -> Result<(), HostCallError>,
+) -> Result<(), HostCallError> {
     let mut take = |chunk: &[u8]| {
         check_deadline(deadline)?;
         take(chunk)
     };
     match content {
-        Content::Inline(bytes) => bytes.chunks(CHUNK).try_for_each(take),
-        Content::Asset(AssetName::Plain(digest)) => each_chunk_of_asset(digest, assets, &mut take),
-        Content::Asset(asset @ AssetName::Secret(slot)) => {
-            let bytes = assets.secret(slot).ok_or_else(|| CallError::Other(format!("the asset `{asset}` has no text value")))?;
+        FileContent::Inline(bytes) => bytes.chunks(CHUNK).try_for_each(take),
+        FileContent::Asset(AssetName::Plain(digest)) => each_chunk_of_asset(digest, assets, &mut take),
+        FileContent::Asset(asset @ AssetName::Secret(slot)) => {
+            let bytes =
+                assets.secret(slot).ok_or_else(|| HostCallError::Other(format!("the asset `{asset}` has no text value")))?;
             bytes.chunks(CHUNK).try_for_each(take)
         }
     }
@@ -52,9 +53,9 @@ pub(super) fn each_chunk(
 fn each_chunk_of_asset(
     digest: &Digest,
     assets: &dyn AssetSource,
-    take: &mut dyn FnMut(&[u8]) -> Result<(), CallError>,
-) -> Result<(), CallError> {
-    let failed = |error: std::io::Error| CallError::Other(format!("reading asset {digest}: {}", error.kind()));
+    take: &mut dyn FnMut(&[u8]) -> Result<(), HostCallError>,
+) -> Result<(), HostCallError> {
+    let failed = |error: std::io::Error| HostCallError::Other(format!("reading asset {digest}: {}", error.kind()));
     let mut source = assets.open(digest).map_err(failed)?;
     let mut hash = Sha256::new();
     let mut buffer = vec![0; MIN_CHUNK];
@@ -75,14 +76,19 @@ fn each_chunk_of_asset(
     if Digest(hash.finalize().into()) == *digest {
         Ok(())
     } else {
-        Err(CallError::Other(format!("digest mismatch for asset {digest}")))
+        Err(HostCallError::Other(format!("digest mismatch for asset {digest}")))
     }
 }
 
 /// Copies the regular file at `resolved` into the new file `copy`. Fails if it is no longer the
 /// file that `stat` describes.
-pub(super) fn copy_file(resolved: &ResolvedPath, stat: &Stat, copy: BorrowedFd<'_>, deadline: Instant) -> Result<(), CallError> {
-    let changed = || CallError::Changed(format!("another process replaced `{}`", resolved.shown));
+pub(super) fn copy_file(
+    resolved: &ResolvedPath,
+    stat: &Stat,
+    copy: BorrowedFd<'_>,
+    deadline: Instant,
+) -> Result<(), HostCallError> {
+    let changed = || HostCallError::Changed(format!("another process replaced `{}`", resolved.shown));
     let file = open_file(resolved, stat)?.ok_or_else(changed)?;
     let mut buffer = vec![0; CHUNK];
     loop {
@@ -96,10 +102,10 @@ pub(super) fn copy_file(resolved: &ResolvedPath, stat: &Stat, copy: BorrowedFd<'
     }
 }
 
-fn write_all(resolved: &ResolvedPath, file: BorrowedFd<'_>, mut bytes: &[u8]) -> Result<(), CallError> {
+fn write_all(resolved: &ResolvedPath, file: BorrowedFd<'_>, mut bytes: &[u8]) -> Result<(), HostCallError> {
     while !bytes.is_empty() {
         match rustix::io::write(file, bytes) {
-            Ok(0) => return Err(CallError::NoSpace),
+            Ok(0) => return Err(HostCallError::NoSpace),
             Ok(count) => bytes = &bytes[count..],
             Err(Errno::INTR) => {}
             Err(errno) => return Err(resolved.failed("writing the new content of", errno)),

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use host_access::PathPattern;
 use rustix::fs::OFlags;
 
-use crate::tree::identity::Identity;
+use crate::tree::identity::FileIdentity;
 use crate::tree::resolve::{self, Target};
 use crate::tree::root::Root;
 
@@ -13,8 +13,8 @@ use crate::tree::root::Root;
 /// their pattern.
 #[derive(Debug, Default)]
 pub(crate) struct DeniedObjects {
-    pub(super) named: HashMap<Identity, String>,
-    pub(super) directories: HashMap<Identity, String>,
+    pub(super) named: HashMap<FileIdentity, String>,
+    pub(super) directories: HashMap<FileIdentity, String>,
 }
 
 impl DeniedObjects {
@@ -27,7 +27,7 @@ impl DeniedObjects {
                 continue;
             }
             let Ok(Target::Opened { fd, .. }) = resolve::open(root, path.as_bytes(), OFlags::PATH) else { continue };
-            let Ok(identity) = Identity::of_fd(&fd) else { continue };
+            let Ok(identity) = FileIdentity::of_fd(&fd) else { continue };
             let objects = if is_tree { &mut found.directories } else { &mut found.named };
             objects.insert(identity, text.to_owned());
         }

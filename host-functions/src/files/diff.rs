@@ -13,11 +13,11 @@ use similar::TextDiff as Difference;
 use wasmtime::component::Resource;
 
 use super::secret_files::has_private_key;
-use super::{Content, MAX_READ, Object, requests};
+use super::{FileContent, FileHandle, MAX_READ, requests};
 use crate::bindings::runtime::host::assets;
 use crate::bindings::runtime::host::files::{Detail as WitDetail, HostObject, Kind as WitKind};
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Maximum size of each side of a text difference, in bytes.
 pub const MAX_SIDE: u64 = MAX_READ as u64;
@@ -53,7 +53,7 @@ impl fmt::Display for TextDiff {
 /// # Errors
 /// Fails if the attempt may not read one of them, or if reading fails. The difference is optional,
 /// so a plan should not fail because of this error.
-pub fn text_diff(context: &mut HostContext, path: &[u8], content: &Content) -> Result<TextDiff, CallError> {
+pub fn text_diff(context: &mut HostContext, path: &[u8], content: &FileContent) -> Result<TextDiff, HostCallError> {
     let phase = context.phase();
     context.set_phase(Phase::Display);
     let difference = difference(context, path, content);
@@ -61,19 +61,19 @@ pub fn text_diff(context: &mut HostContext, path: &[u8], content: &Content) -> R
     difference
 }
 
-fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Result<TextDiff, CallError> {
+fn difference(context: &mut HostContext, path: &[u8], content: &FileContent) -> Result<TextDiff, HostCallError> {
     let permissions = context.permissions();
     let is_sensitive = match content {
-        Content::Asset(asset) => permissions.assets.get(asset) == Some(&Sensitivity::Sensitive),
-        Content::Inline(_) => context.is_secret(content),
+        FileContent::Asset(asset) => permissions.assets.get(asset) == Some(&Sensitivity::Sensitive),
+        FileContent::Inline(_) => context.is_secret(content),
     };
     // The current content may be sensitive too, not only the new one.
     if is_sensitive || permissions.conceals_content() || holds_secret(context, path)? {
         return Ok(concealed());
     }
     let after_size = match content {
-        Content::Asset(asset) => assets::Host::size(context, asset.to_string())?,
-        Content::Inline(bytes) => bytes.len() as u64,
+        FileContent::Asset(asset) => assets::Host::size(context, asset.to_string())?,
+        FileContent::Inline(bytes) => bytes.len() as u64,
     };
     let object = context.open(path.to_vec())?;
     let before = before(context, &object);
@@ -84,8 +84,8 @@ fn difference(context: &mut HostContext, path: &[u8], content: &Content) -> Resu
     };
     let after = match content {
         _ if after_size > MAX_SIDE => None,
-        Content::Asset(asset) => Some(assets::Host::read(context, asset.to_string(), 0, MAX_READ)?),
-        Content::Inline(bytes) => Some(bytes.to_vec()),
+        FileContent::Asset(asset) => Some(assets::Host::read(context, asset.to_string(), 0, MAX_READ)?),
+        FileContent::Inline(bytes) => Some(bytes.to_vec()),
     };
     if before.iter().chain(&after).any(|content| has_private_key(content)) {
         return Ok(concealed());
@@ -109,7 +109,7 @@ fn concealed() -> TextDiff {
     TextDiff::Summary("sensitive, not shown".to_owned())
 }
 
-fn holds_secret(context: &mut HostContext, path: &[u8]) -> Result<bool, CallError> {
+fn holds_secret(context: &mut HostContext, path: &[u8]) -> Result<bool, HostCallError> {
     let object = context.open_traced(path.to_vec())?;
     context.holds_secret(&requests::open(&object.path), &object)
 }
@@ -126,7 +126,7 @@ enum Before {
     Other(&'static str),
 }
 
-fn before(context: &mut HostContext, object: &Resource<Object>) -> Result<Before, CallError> {
+fn before(context: &mut HostContext, object: &Resource<FileHandle>) -> Result<Before, HostCallError> {
     let handle = || Resource::new_borrow(object.rep());
     let Some(observation) = context.observe(handle(), WitDetail::empty())? else {
         return Ok(Before::File { size: 0, content: Some(Vec::new()), is_public: true });

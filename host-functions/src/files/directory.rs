@@ -6,15 +6,15 @@ use rustix::fd::AsFd as _;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
-use super::atomic_replace::{Staging, occupied};
+use super::atomic_replace::{StagedObject, occupied};
 use super::attributes::set_on_open;
 use super::new_mode::mode_of_new;
-use super::object::Object;
+use super::object::FileHandle;
 use super::requests;
 use super::resolved_path::ResolvedPath;
 use super::takeover::{clear_access_lists, inherits_from_other};
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
 use crate::undo::Extent;
@@ -28,7 +28,7 @@ impl HostContext {
     /// Checks that a program of the node may create the directory `path` for the user `owner`. The
     /// rules are those of `object.make-directory`. Such a program resolves names instead of using
     /// open descriptors, so nobody else may be able to change the directories above.
-    pub(crate) fn allow_made_directory(&mut self, path: &NodePath, owner: Option<u32>) -> Result<(), CallError> {
+    pub(crate) fn allow_made_directory(&mut self, path: &NodePath, owner: Option<u32>) -> Result<(), HostCallError> {
         // A new user has no id yet. This placeholder differs from the id of the run, so the check
         // requires the right to change owners.
         let attributes = Attributes { owner: owner.or(Some(u32::MAX - 1)), ..Attributes::default() };
@@ -37,24 +37,24 @@ impl HostContext {
         if let Some(resolved) = self.locate(&request, path)?.existing()
             && resolved.stat()?.is_some()
         {
-            return Err(CallError::AlreadyExists);
+            return Err(HostCallError::AlreadyExists);
         }
         self.check_directories_above(path.as_bytes())
     }
 
     /// Fails unless every existing directory above `path` belongs to root or the user of this
     /// process, and only its owner can write to it.
-    pub(crate) fn check_directories_above(&self, path: &[u8]) -> Result<(), CallError> {
+    pub(crate) fn check_directories_above(&self, path: &[u8]) -> Result<(), HostCallError> {
         let root = self.node().root();
         let ends = path.iter().enumerate().filter(|(_, byte)| **byte == b'/').map(|(index, _)| index.max(1));
         for end in ends {
             let directory = &path[..end];
             let Target::Opened { fd, .. } = resolve::open_directory(root, directory)? else { return Ok(()) };
             let doing = || format!("accessing `{}`", escape_bytes(directory));
-            let stat = rustix::fs::fstat(&fd).map_err(|errno| CallError::system(errno, &doing()))?;
+            let stat = rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, &doing()))?;
             let others = Mode::from_raw_mode(stat.st_mode).intersects(Mode::WGRP | Mode::WOTH);
             if others || (stat.st_uid != 0 && stat.st_uid != root.run_as().0) {
-                return Err(CallError::UnsafePath(format!(
+                return Err(HostCallError::UnsafePath(format!(
                     "`{}` can be changed by users other than root, who could make `{}` lead anywhere",
                     escape_bytes(directory),
                     escape_bytes(path)
@@ -68,23 +68,23 @@ impl HostContext {
     pub(super) fn make_object_directory(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
+        object: &FileHandle,
         attributes: Attributes,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
         let staged = self.stage_directory(request, object, attributes);
-        self.put_in_place(request, object, changed_before, staged, Staging::create)
+        self.put_in_place(request, object, changed_before, staged, StagedObject::create)
     }
 
     fn stage_directory(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
+        object: &FileHandle,
         attributes: Attributes,
-    ) -> Result<Staging, CallError> {
+    ) -> Result<StagedObject, HostCallError> {
         let resolved = self.locate(request, &object.path)?.needed()?;
         if resolved.stat()?.is_some() {
-            return Err(CallError::AlreadyExists);
+            return Err(HostCallError::AlreadyExists);
         }
         resolved.refuse_append_only()?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
@@ -94,14 +94,14 @@ impl HostContext {
             _ => resolved.failed("creating a staged directory next to", errno),
         })?;
         let replaced = |resolved: &ResolvedPath| {
-            CallError::Changed(format!("another process replaced the staged directory next to `{}`", resolved.shown))
+            HostCallError::Changed(format!("another process replaced the staged directory next to `{}`", resolved.shown))
         };
         let stat = resolved.stat_name(name.as_bytes())?.ok_or_else(|| replaced(&resolved))?;
         // If others can write to the parent, one of them may already have replaced the directory.
         if stat.st_uid != self.node().run_as().0 {
             return Err(replaced(&resolved));
         }
-        let staging = Staging::new(resolved, name, &stat)?;
+        let staging = StagedObject::new(resolved, name, &stat)?;
         let resolved = &staging.resolved;
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let directory = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty())

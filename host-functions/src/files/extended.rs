@@ -10,7 +10,7 @@ use rustix::io::Errno;
 
 use super::proc_link::ProcLink;
 use super::resolved_path::ResolvedPath;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Maximum size of one value, and of all names together, in bytes. These are the limits of the
 /// kernel.
@@ -36,7 +36,7 @@ pub(super) struct Extended(pub(super) Vec<(Vec<u8>, Vec<u8>)>);
 
 impl Extended {
     /// Reads the attributes of the object behind `handle`, which need not be open for reading.
-    pub(super) fn of(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<Self, CallError> {
+    pub(super) fn of(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<Self, HostCallError> {
         let failed = |errno| resolved.failed("reading the extended attributes of", errno);
         let link = ProcLink::to(resolved, handle)?;
         let mut names = vec![0; MAX_BYTES];
@@ -77,7 +77,7 @@ impl Extended {
 
     /// Sets the attributes on a new file. Set the owner before this call and the mode after it,
     /// because an access list affects both.
-    pub(super) fn give(&self, resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<(), CallError> {
+    pub(super) fn give(&self, resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<(), HostCallError> {
         if !self.has_access_list() {
             remove_access_list(resolved, file)?;
         }
@@ -99,7 +99,7 @@ impl Capabilities {
     /// Maximum size of the value, with room to spare, in bytes.
     const MAX_BYTES: usize = 64;
 
-    pub(super) fn of(resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<Self, CallError> {
+    pub(super) fn of(resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<Self, HostCallError> {
         let mut value = vec![0; Self::MAX_BYTES];
         match rustix::fs::fgetxattr(file, CAPABILITY, value.as_mut_slice()) {
             Ok(length) => {
@@ -117,7 +117,7 @@ impl Capabilities {
 
     /// Sets the capabilities again. If the run may not set capabilities, the file loses them, as
     /// its observation has reported.
-    pub(super) fn give_back(&self, resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<(), CallError> {
+    pub(super) fn give_back(&self, resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<(), HostCallError> {
         let Some(value) = &self.0 else { return Ok(()) };
         match rustix::fs::fsetxattr(file, CAPABILITY, value, XattrFlags::empty()) {
             Ok(()) => Ok(()),
@@ -135,7 +135,7 @@ fn is_carried(name: &[u8]) -> bool {
 }
 
 /// Removes the access list that a new file may have inherited from its directory.
-fn remove_access_list(resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<(), CallError> {
+fn remove_access_list(resolved: &ResolvedPath, file: BorrowedFd<'_>) -> Result<(), HostCallError> {
     match rustix::fs::fremovexattr(file, ACCESS_LIST) {
         Ok(()) | Err(Errno::NODATA | Errno::OPNOTSUPP) => Ok(()),
         Err(errno) => Err(resolved.failed("removing the inherited access list of", errno)),

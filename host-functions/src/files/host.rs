@@ -8,21 +8,21 @@ use wasmtime::component::Resource;
 
 use super::permissions::{Differing, PermissionChange};
 use super::symlink::check_target;
-use super::{Content, Detail, Object, Observation, Staged, requests};
+use super::{Detail, FileContent, FileHandle, Observation, Staged, requests};
 use crate::bindings::runtime::host::files;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::trace::Call;
 
 impl files::Host for HostContext {
-    fn discard_staged(&mut self, path: Vec<u8>, staging_name: String) -> Result<bool, CallError> {
+    fn discard_staged(&mut self, path: Vec<u8>, staging_name: String) -> Result<bool, HostCallError> {
         let path = NodePath::parse(path)?;
         let request = requests::discard_staged(&path, &staging_name);
         self.authorize(&request)?;
         self.discard(&request, &path, &staging_name)
     }
 
-    fn compare_permissions(&mut self, directory: Vec<u8>, change: files::Permissions) -> Result<files::Differing, CallError> {
+    fn compare_permissions(&mut self, directory: Vec<u8>, change: files::Permissions) -> Result<files::Differing, HostCallError> {
         let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
         let request = requests::compare_permissions(&path);
         self.authorize(&request)?;
@@ -30,7 +30,7 @@ impl files::Host for HostContext {
         Ok(files::Differing { count, first })
     }
 
-    fn set_permissions(&mut self, directory: Vec<u8>, change: files::Permissions) -> Result<(), CallError> {
+    fn set_permissions(&mut self, directory: Vec<u8>, change: files::Permissions) -> Result<(), HostCallError> {
         let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
         let mode = Some(change.add | change.add_execute).filter(|mode| *mode != 0);
         let attributes = Attributes { owner: change.owner, group: change.group, mode };
@@ -43,51 +43,55 @@ impl files::Host for HostContext {
 }
 
 impl TryFrom<files::Permissions> for PermissionChange {
-    type Error = CallError;
+    type Error = HostCallError;
 
-    fn try_from(from: files::Permissions) -> Result<Self, CallError> {
+    fn try_from(from: files::Permissions) -> Result<Self, HostCallError> {
         let files::Permissions { owner, group, remove, add, add_execute } = from;
         if (remove | (add & !0o2000) | add_execute) > 0o777 {
-            return Err(CallError::invalid("permission bits must be from 0 to 0o777"));
+            return Err(HostCallError::invalid("permission bits must be from 0 to 0o777"));
         }
         Ok(Self { owner, group, remove, add, add_execute })
     }
 }
 
 impl files::HostObject for HostContext {
-    fn open(&mut self, path: Vec<u8>) -> Result<Resource<Object>, CallError> {
+    fn open(&mut self, path: Vec<u8>) -> Result<Resource<FileHandle>, HostCallError> {
         let object = self.open_traced(path)?;
         Ok(self.table.push(object)?)
     }
 
-    fn observe(&mut self, object: Resource<Object>, detail: files::Detail) -> Result<Option<files::Observation>, CallError> {
+    fn observe(
+        &mut self,
+        object: Resource<FileHandle>,
+        detail: files::Detail,
+    ) -> Result<Option<files::Observation>, HostCallError> {
         let object = self.object(&object)?;
         Ok(self.observe_traced(&object, detail.into())?.map(Into::into))
     }
 
-    fn destination(&mut self, object: Resource<Object>) -> Result<Vec<u8>, CallError> {
+    fn destination(&mut self, object: Resource<FileHandle>) -> Result<Vec<u8>, HostCallError> {
         let object = self.object(&object)?;
         self.destination_traced(&object)
     }
 
-    fn read(&mut self, object: Resource<Object>, offset: u64, length: u32) -> Result<Vec<u8>, CallError> {
+    fn read(&mut self, object: Resource<FileHandle>, offset: u64, length: u32) -> Result<Vec<u8>, HostCallError> {
         let object = self.object(&object)?;
         self.read_traced(&object, offset, length)
     }
 
-    fn read_directory(&mut self, object: Resource<Object>) -> Result<Vec<Vec<u8>>, CallError> {
+    fn read_directory(&mut self, object: Resource<FileHandle>) -> Result<Vec<Vec<u8>>, HostCallError> {
         let object = self.object(&object)?;
         self.read_directory_traced(&object)
     }
 
     fn stage(
         &mut self,
-        object: Resource<Object>,
+        object: Resource<FileHandle>,
         content: files::Content,
         attributes: files::Attributes,
-    ) -> Result<Resource<Staged>, CallError> {
+    ) -> Result<Resource<Staged>, HostCallError> {
         let object = self.object(&object)?;
-        let content = Content::try_from(content)?;
+        let content = FileContent::try_from(content)?;
         let attributes = checked(attributes)?;
         let request = requests::stage(&object.path, &content, attributes);
         self.authorize(&request)?;
@@ -97,12 +101,12 @@ impl files::HostObject for HostContext {
 
     fn write_in_place(
         &mut self,
-        object: Resource<Object>,
+        object: Resource<FileHandle>,
         content: files::Content,
         attributes: files::Attributes,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
-        let content = Content::try_from(content)?;
+        let content = FileContent::try_from(content)?;
         let attributes = checked(attributes)?;
         let request = requests::write_in_place(&object.path, &content, attributes);
         self.authorize(&request)?;
@@ -111,7 +115,7 @@ impl files::HostObject for HostContext {
         written
     }
 
-    fn set_attributes(&mut self, object: Resource<Object>, attributes: files::Attributes) -> Result<(), CallError> {
+    fn set_attributes(&mut self, object: Resource<FileHandle>, attributes: files::Attributes) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
         let attributes = checked(attributes)?;
         let request = requests::set_attributes(&object.path, attributes);
@@ -119,7 +123,7 @@ impl files::HostObject for HostContext {
         self.set_object_attributes(&request, &object, attributes)
     }
 
-    fn make_directory(&mut self, object: Resource<Object>, attributes: files::Attributes) -> Result<(), CallError> {
+    fn make_directory(&mut self, object: Resource<FileHandle>, attributes: files::Attributes) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
         let attributes = checked(attributes)?;
         let request = match self.permissions().grant.builtin && attributes.mode.is_none() {
@@ -133,10 +137,10 @@ impl files::HostObject for HostContext {
 
     fn make_symlink(
         &mut self,
-        object: Resource<Object>,
+        object: Resource<FileHandle>,
         target: Vec<u8>,
         attributes: files::Attributes,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
         check_target(&target)?;
         // Symbolic links have no mode.
@@ -148,7 +152,7 @@ impl files::HostObject for HostContext {
         made
     }
 
-    fn remove(&mut self, object: Resource<Object>, recursive: bool) -> Result<(), CallError> {
+    fn remove(&mut self, object: Resource<FileHandle>, recursive: bool) -> Result<(), HostCallError> {
         let object = self.object(&object)?;
         let request = requests::remove(&object.path, recursive);
         self.authorize(&request)?;
@@ -157,20 +161,20 @@ impl files::HostObject for HostContext {
         removed
     }
 
-    fn drop(&mut self, object: Resource<Object>) -> wasmtime::Result<()> {
+    fn drop(&mut self, object: Resource<FileHandle>) -> wasmtime::Result<()> {
         self.table.delete(object)?;
         Ok(())
     }
 }
 
 impl files::HostStaged for HostContext {
-    fn commit(&mut self, staged: Resource<Staged>) -> Result<(), CallError> {
+    fn commit(&mut self, staged: Resource<Staged>) -> Result<(), HostCallError> {
         let request = requests::commit(&self.table.get(&staged)?.path);
         self.authorize(&request)?;
         self.commit_by(&staged, |context, staged| context.commit_staged(&request, staged))
     }
 
-    fn commit_keeping(&mut self, staged: Resource<Staged>) -> Result<(), CallError> {
+    fn commit_keeping(&mut self, staged: Resource<Staged>) -> Result<(), HostCallError> {
         let request = requests::commit_keeping(&self.table.get(&staged)?.path);
         self.authorize(&request)?;
         self.commit_by(&staged, |context, staged| context.commit_staged_keeping(&request, staged))
@@ -191,14 +195,14 @@ impl files::HostStaged for HostContext {
 
 /// Calls that a [trace](crate::trace) can repeat.
 impl HostContext {
-    pub(crate) fn open_traced(&mut self, path: Vec<u8>) -> Result<Object, CallError> {
+    pub(crate) fn open_traced(&mut self, path: Vec<u8>) -> Result<FileHandle, HostCallError> {
         let path = NodePath::parse(path)?;
         self.authorize(&requests::open(&path))?;
         self.trace_answer(&(), || Call::Open { path: path.as_bytes().to_vec() });
-        Ok(Object::new(path))
+        Ok(FileHandle::new(path))
     }
 
-    pub(crate) fn observe_traced(&mut self, object: &Object, detail: Detail) -> Result<Option<Observation>, CallError> {
+    pub(crate) fn observe_traced(&mut self, object: &FileHandle, detail: Detail) -> Result<Option<Observation>, HostCallError> {
         let request = requests::observe(&object.path, detail);
         self.authorize(&request)?;
         let found = self.observe_object(&request, object, detail)?;
@@ -207,7 +211,7 @@ impl HostContext {
         Ok(found)
     }
 
-    pub(crate) fn destination_traced(&mut self, object: &Object) -> Result<Vec<u8>, CallError> {
+    pub(crate) fn destination_traced(&mut self, object: &FileHandle) -> Result<Vec<u8>, HostCallError> {
         let request = requests::destination(&object.path);
         self.authorize(&request)?;
         let destination = self.destination_of(&request, object)?;
@@ -215,7 +219,7 @@ impl HostContext {
         Ok(destination)
     }
 
-    pub(crate) fn read_traced(&mut self, object: &Object, offset: u64, length: u32) -> Result<Vec<u8>, CallError> {
+    pub(crate) fn read_traced(&mut self, object: &FileHandle, offset: u64, length: u32) -> Result<Vec<u8>, HostCallError> {
         let request = requests::read(&object.path);
         self.authorize(&request)?;
         let bytes = self.read_object(&request, object, offset, length)?;
@@ -223,7 +227,7 @@ impl HostContext {
         Ok(bytes)
     }
 
-    pub(crate) fn read_directory_traced(&mut self, object: &Object) -> Result<Vec<Vec<u8>>, CallError> {
+    pub(crate) fn read_directory_traced(&mut self, object: &FileHandle) -> Result<Vec<Vec<u8>>, HostCallError> {
         let request = requests::read_directory(&object.path);
         self.authorize(&request)?;
         let names = self.read_object_directory(&request, object)?;
@@ -234,20 +238,20 @@ impl HostContext {
 
 impl HostContext {
     /// Returns a copy of the handle, which shares the observed state with the original.
-    fn object(&self, object: &Resource<Object>) -> Result<Object, CallError> {
-        let Object { path, seen } = self.table.get(object)?;
-        Ok(Object { path: path.clone(), seen: seen.clone() })
+    fn object(&self, object: &Resource<FileHandle>) -> Result<FileHandle, HostCallError> {
+        let FileHandle { path, seen } = self.table.get(object)?;
+        Ok(FileHandle { path: path.clone(), seen: seen.clone() })
     }
 
     /// Calls `commit` with both the context and the staged file.
     fn commit_by(
         &mut self,
         staged: &Resource<Staged>,
-        commit: impl FnOnce(&mut Self, &mut Staged) -> Result<(), CallError>,
-    ) -> Result<(), CallError> {
+        commit: impl FnOnce(&mut Self, &mut Staged) -> Result<(), HostCallError>,
+    ) -> Result<(), HostCallError> {
         // The table is taken out while both are borrowed. The handle stays valid.
         let mut table = std::mem::take(&mut self.table);
-        let result = table.get_mut(staged).map_err(CallError::from).and_then(|staged| {
+        let result = table.get_mut(staged).map_err(HostCallError::from).and_then(|staged| {
             let changes = self.changes();
             let committed = commit(self, staged);
             if staged.is_in_place() && !staged.is_secret {
@@ -266,7 +270,7 @@ impl HostContext {
     }
 }
 
-fn checked(attributes: files::Attributes) -> Result<Attributes, CallError> {
+fn checked(attributes: files::Attributes) -> Result<Attributes, HostCallError> {
     let attributes = Attributes::from(attributes);
     super::attributes::check_attributes(attributes)?;
     Ok(attributes)

@@ -5,21 +5,21 @@
 //! asset is read once to verify it, and disk space is reserved. An interrupted run can leave a mix
 //! of old and new content. The next run detects this and writes the file again.
 
-use host_access::{AccessRequest, Attributes, Rule};
+use host_access::{AccessRequest, Attributes, DenialRule};
 use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{FallocateFlags, Mode, OFlags, Stat};
 use rustix::io::Errno;
 
-use super::Content;
+use super::FileContent;
 use super::attributes::{filled_from, ownership, set_on_open};
 use super::copy::{copy_content, each_chunk};
 use super::extended::{Capabilities, Extended};
 use super::labels::Label;
-use super::object::{Kind, Object, SET_ID_BITS, Sameness, Seen};
+use super::object::{FileHandle, FileKind, LastObservation, SET_ID_BITS, Sameness};
 use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::tree::identity::Identity;
+use crate::error::HostCallError;
+use crate::tree::identity::FileIdentity;
 use crate::tree::protected;
 use crate::tree::resolve::is_trusted_owner;
 use crate::undo::Extent;
@@ -38,10 +38,10 @@ impl HostContext {
     pub(super) fn write_object_in_place(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
-        content: &Content,
+        object: &FileHandle,
+        content: &FileContent,
         wanted: Attributes,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
         let target =
             self.target_in_place(request, object, content, wanted).inspect_err(|_| self.clear_change_mark(changed_before))?;
@@ -59,7 +59,7 @@ impl HostContext {
         }
         rustix::fs::fsync(&file).map_err(|errno| resolved.failed("syncing the new content of", errno))?;
         let now = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("accessing", errno))?;
-        object.seen.set(Seen::from(Some(&now)));
+        object.seen.set(LastObservation::from(Some(&now)));
         if !self.is_secret(content) {
             Label::Secret.remove(file.as_fd());
             self.unmark(&resolved, Some(&now));
@@ -72,18 +72,18 @@ impl HostContext {
     fn target_in_place(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
-        content: &Content,
+        object: &FileHandle,
+        content: &FileContent,
         wanted: Attributes,
-    ) -> Result<Target, CallError> {
-        let resolved = self.locate(request, &object.path)?.existing().ok_or(CallError::NotFound)?;
+    ) -> Result<Target, HostCallError> {
+        let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
-        let (handle, stat) = resolved.handle()?.ok_or(CallError::NotFound)?;
+        let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
-        let kind = Kind::of(&stat)?;
-        if kind != Kind::File {
+        let kind = FileKind::of(&stat)?;
+        if kind != FileKind::File {
             let shown = &resolved.shown;
-            return Err(CallError::WrongKind(format!("`{shown}` is {}, not a file", kind.a())));
+            return Err(HostCallError::WrongKind(format!("`{shown}` is {}, not a file", kind.a())));
         }
         object.seen.get().expect(Some(&stat), Sameness::State, &resolved.shown)?;
         self.allow_mode(request, filled_from(wanted, &stat).mode)?;
@@ -96,7 +96,7 @@ impl HostContext {
             self.refuse_open_file(&resolved, handle.as_fd(), &stat, wanted)?;
         }
         if protected::is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
-            return Err(self.deny(request, Rule::Protected { what: "a kernel file system".to_owned() }));
+            return Err(self.deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
         }
         let file = open_to_write(&resolved, &stat)?;
         let capabilities = Capabilities::of(&resolved, file.as_fd())?;
@@ -121,7 +121,7 @@ impl HostContext {
         handle: BorrowedFd<'_>,
         stat: &Stat,
         wanted: Attributes,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let shown = &resolved.shown;
         let is_planted = self.may_be_planted(resolved)?;
         let Attributes { owner, group, mode } =
@@ -129,14 +129,14 @@ impl HostContext {
         let keeps_owner = owner == Some(stat.st_uid) || is_trusted_owner(self.node().root(), stat.st_uid);
         let keeps_group = group == Some(stat.st_gid) || stat.st_mode & 0o040 == 0;
         if !keeps_owner || !keeps_group || mode.is_some_and(|mode| stat.st_mode & 0o044 & !mode != 0) {
-            return Err(CallError::UnsafePath(format!(
+            return Err(HostCallError::UnsafePath(format!(
                 "other users can read `{shown}` and may have it open, so a secret is not written into it; replace or remove the file"
             )));
         }
         // The owner of a planted file may have changed since its maker opened it.
         let is_known = Label::Secret.is_from_root(resolved) || !is_trusted_owner(self.node().root(), stat.st_uid);
         if is_planted && (!is_known || Extended::of(resolved, handle)?.has_access_list()) {
-            return Err(CallError::UnsafePath(format!(
+            return Err(HostCallError::UnsafePath(format!(
                 "another user could have planted `{shown}`, so a secret is not written into it; replace or remove the file"
             )));
         }
@@ -145,16 +145,16 @@ impl HostContext {
 }
 
 /// Opens the regular file that `stat` describes for writing, without truncating it.
-fn open_to_write(resolved: &ResolvedPath, stat: &Stat) -> Result<OwnedFd, CallError> {
+fn open_to_write(resolved: &ResolvedPath, stat: &Stat) -> Result<OwnedFd, HostCallError> {
     let flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     let file = rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty())
         .map_err(|errno| resolved.failed("writing to", errno))?;
-    let same = Identity::of_fd(&file).map_err(|errno| resolved.failed("writing to", errno))? == Identity::of(stat);
-    if same { Ok(file) } else { Err(CallError::Changed(format!("another process replaced `{}`", resolved.shown))) }
+    let same = FileIdentity::of_fd(&file).map_err(|errno| resolved.failed("writing to", errno))? == FileIdentity::of(stat);
+    if same { Ok(file) } else { Err(HostCallError::Changed(format!("another process replaced `{}`", resolved.shown))) }
 }
 
 /// Reserves disk space for `length` bytes, so that a full disk is detected before the first write.
-fn make_room(resolved: &ResolvedPath, file: BorrowedFd<'_>, length: u64) -> Result<(), CallError> {
+fn make_room(resolved: &ResolvedPath, file: BorrowedFd<'_>, length: u64) -> Result<(), HostCallError> {
     if length == 0 {
         return Ok(());
     }

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use host_access::{Access, CapabilityRequest, Effect, Grant, Module, PATH, PathPattern, Permissions, Phase, Rule};
+use host_access::{
+    Access, CapabilityRequest, DenialRule, Grant, ModuleLabel, PATH, PathPattern, Permissions, PermittedEffect, Phase,
+};
 
-use super::object::{Detail, Kind, Observation, Sameness};
+use super::object::{Detail, FileKind, Observation, Sameness};
 use super::secret_files::has_private_key;
 use super::{MAX_READ, requests};
 use crate::assets::NoAssets;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::node::Node;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,23 +30,23 @@ pub struct Inspected {
 ///
 /// # Errors
 /// If the path is protected or denied, if another user could have redirected it, or if the file holds a secret.
-pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Option<Inspected>, CallError> {
+pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Option<Inspected>, HostCallError> {
     let mut context =
         HostContext::new(Arc::clone(node), host_permissions(deny, path), Arc::new(NoAssets), Instant::now() + TIMEOUT);
     context.set_phase(Phase::Display);
     let object = context.open_traced(path.to_vec())?;
     let Some(observation) = context.observe_traced(&object, Detail::default())? else { return Ok(None) };
-    if observation.kind != Kind::File || observation.size > MAX_READ.into() {
+    if observation.kind != FileKind::File || observation.size > MAX_READ.into() {
         return Ok(Some(Inspected { observation, content: None }));
     }
     let (content, request) = (context.read_traced(&object, 0, MAX_READ)?, requests::read(&object.path));
     if node.known_secrets().are_in(&content) || has_private_key(&content) {
-        return Err(context.deny(&request, Rule::SecretFile { path: path.to_vec() }));
+        return Err(context.deny(&request, DenialRule::SecretFile { path: path.to_vec() }));
     }
     let resolved = context.locate(&request, &object.path)?.needed()?;
-    let stat = resolved.stat()?.ok_or(CallError::NotFound)?;
+    let stat = resolved.stat()?.ok_or(HostCallError::NotFound)?;
     object.seen.get().expect(Some(&stat), Sameness::State, &resolved.shown)?;
-    context.refuse_hard_links(&resolved, Kind::File, &stat)?;
+    context.refuse_hard_links(&resolved, FileKind::File, &stat)?;
     Ok(Some(Inspected { observation, content: Some(content) }))
 }
 
@@ -56,10 +58,10 @@ pub(crate) fn host_permissions(deny: &[PathPattern], path: &[u8]) -> Permissions
     Permissions {
         resource: String::new(),
         slots: String::new(),
-        module: Module { name: String::new(), digest: String::new() },
+        module: ModuleLabel { name: String::new(), digest: String::new() },
         requested: Arc::new(requested),
         grant: Arc::new(grant),
-        effects: vec![Effect { domain: PATH.into(), key: path.to_vec(), actions, qualifier: None }],
+        effects: vec![PermittedEffect { domain: PATH.into(), key: path.to_vec(), actions, qualifier: None }],
         assets: [].into(),
         reads_secret_files: false,
         secret_limit: None,

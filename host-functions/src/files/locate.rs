@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use host_access::text::escape_bytes;
-use host_access::{AccessRequest, NodePath, Rule, join, paths};
+use host_access::{AccessRequest, DenialRule, NodePath, join, paths};
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::Stat;
 use rustix::io::Errno;
 
 use super::resolved_path::{CheckedDirectory, ResolvedPath};
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::tree::identity::{DirectoryIdentity, Identity};
+use crate::error::HostCallError;
+use crate::tree::identity::{DirectoryIdentity, FileIdentity};
 use crate::tree::protected::Touch;
 use crate::tree::registry::Holder;
 use crate::tree::resolve::{self, Target};
@@ -29,11 +29,11 @@ pub(crate) enum Located {
 
 impl Located {
     /// Returns the resolved path. Fails if its parent directory does not exist.
-    pub(crate) fn needed(self) -> Result<ResolvedPath, CallError> {
+    pub(crate) fn needed(self) -> Result<ResolvedPath, HostCallError> {
         match self {
             Located::At(resolved, _) => Ok(resolved),
-            Located::Nowhere => Err(CallError::NotFound),
-            Located::Blocked(at) => Err(CallError::WrongKind(format!("`{at}` is not a directory"))),
+            Located::Nowhere => Err(HostCallError::NotFound),
+            Located::Blocked(at) => Err(HostCallError::WrongKind(format!("`{at}` is not a directory"))),
         }
     }
 
@@ -49,11 +49,11 @@ impl Located {
 impl HostContext {
     /// Resolves `path` for an authorized `request`, and authorizes the request again for the
     /// resolved path.
-    pub(crate) fn locate(&mut self, request: &AccessRequest, path: &NodePath) -> Result<Located, CallError> {
+    pub(crate) fn locate(&mut self, request: &AccessRequest, path: &NodePath) -> Result<Located, HostCallError> {
         let at = |parent, name: &[u8]| ResolvedPath { parent, name: name.to_vec(), shown: path.to_string() };
         let Some((named, name)) = path.split() else {
             let root = self.node().root().fd().try_clone_to_owned();
-            let resolved = at(Arc::new(root.map_err(|_| CallError::system(Errno::MFILE, "accessing `/`"))?), b".");
+            let resolved = at(Arc::new(root.map_err(|_| HostCallError::system(Errno::MFILE, "accessing `/`"))?), b".");
             self.check_path(request, b"/")?;
             self.check_parents(request, &resolved)?;
             return self.check_object(request, resolved, b"/");
@@ -90,36 +90,41 @@ impl HostContext {
 
     /// Reopens the directory in a way that cannot leave the granted directory. Returns `None` for
     /// built-in modules, which are not confined.
-    fn confine(&self, request: &AccessRequest, real_path: &[u8], directory: &[u8]) -> Result<Option<OwnedFd>, CallError> {
+    fn confine(&self, request: &AccessRequest, real_path: &[u8], directory: &[u8]) -> Result<Option<OwnedFd>, HostCallError> {
         let Some((_, operation)) = request.path() else { return Ok(None) };
         let Some(within) = paths::confinement(&self.authorization(), operation.access(), real_path) else { return Ok(None) };
         resolve::open_confined(self.node().root(), &within, directory).map(Some)
     }
 
     /// Fails if the path is protected, also if nothing exists there.
-    fn check_path(&mut self, request: &AccessRequest, real_path: &[u8]) -> Result<(), CallError> {
+    fn check_path(&mut self, request: &AccessRequest, real_path: &[u8]) -> Result<(), HostCallError> {
         let protected = self.node().protected().find_path(real_path, touch(request));
-        protected.map_or(Ok(()), |what| Err(self.deny(request, Rule::Protected { what })))
+        protected.map_or(Ok(()), |what| Err(self.deny(request, DenialRule::Protected { what })))
     }
 
     /// Fails if a parent directory is protected or denied under any path. A bind mount gives a
     /// directory another one.
-    fn check_parents(&mut self, request: &AccessRequest, resolved: &ResolvedPath) -> Result<(), CallError> {
+    fn check_parents(&mut self, request: &AccessRequest, resolved: &ResolvedPath) -> Result<(), HostCallError> {
         let (protected, parent) = (self.node().protected(), resolved.parent.as_fd());
         let failed = |errno| resolved.failed("accessing the parent directories of", errno);
         if let Some(what) = protected.find_parent(parent).map_err(failed)? {
-            return Err(self.deny(request, Rule::Protected { what }));
+            return Err(self.deny(request, DenialRule::Protected { what }));
         }
         let denied = &self.denied_objects().directories;
         if denied.is_empty() {
             return Ok(());
         }
         let pattern = protected.find_above(parent, |directory| denied.get(&directory).cloned()).map_err(failed)?;
-        pattern.map_or(Ok(()), |pattern| Err(self.deny(request, Rule::PolicyDenies { pattern })))
+        pattern.map_or(Ok(()), |pattern| Err(self.deny(request, DenialRule::PolicyDenies { pattern })))
     }
 
     /// Fails if the existing object is protected or denied, or if another resource holds it.
-    fn check_object(&mut self, request: &AccessRequest, resolved: ResolvedPath, real_path: &[u8]) -> Result<Located, CallError> {
+    fn check_object(
+        &mut self,
+        request: &AccessRequest,
+        resolved: ResolvedPath,
+        real_path: &[u8],
+    ) -> Result<Located, HostCallError> {
         let stat = self.guarded_stat(request, &resolved)?;
         self.hold(request, &resolved, real_path)?;
         if request.operation.changes() {
@@ -130,7 +135,7 @@ impl HostContext {
 
     /// Registers the resource as the holder of the object. This is needed before a change, and
     /// before reading an object behind a symbolic link. Fails if another resource holds it.
-    fn hold(&mut self, request: &AccessRequest, resolved: &ResolvedPath, real_path: &[u8]) -> Result<(), CallError> {
+    fn hold(&mut self, request: &AccessRequest, resolved: &ResolvedPath, real_path: &[u8]) -> Result<(), HostCallError> {
         let Some((declared, _)) = request.path() else { return Ok(()) };
         let is_linked = declared.as_bytes() != real_path;
         if !(request.operation.changes() || is_linked) || !paths::holds(&self.authorization(), declared.as_bytes()) {
@@ -147,23 +152,27 @@ impl HostContext {
                 node.registry().hold(directory, &resolved.name, holder)
             }
         };
-        first.map_err(|first| self.deny(request, Rule::Held { by: first.resource, path: escape_bytes(&first.path) }))
+        first.map_err(|first| self.deny(request, DenialRule::Held { by: first.resource, path: escape_bytes(&first.path) }))
     }
 
     /// Returns the metadata of the existing object. Fails if it is protected or denied.
-    pub(super) fn guarded_stat(&mut self, request: &AccessRequest, resolved: &ResolvedPath) -> Result<Option<Stat>, CallError> {
+    pub(super) fn guarded_stat(
+        &mut self,
+        request: &AccessRequest,
+        resolved: &ResolvedPath,
+    ) -> Result<Option<Stat>, HostCallError> {
         resolved.stat()?.map(|stat| self.guard(request, &stat).map(|()| stat)).transpose()
     }
 
     /// Fails if the opened object is protected or denied. It may have appeared after its path was
     /// checked.
-    pub(crate) fn guard(&mut self, request: &AccessRequest, stat: &Stat) -> Result<(), CallError> {
+    pub(crate) fn guard(&mut self, request: &AccessRequest, stat: &Stat) -> Result<(), HostCallError> {
         let touch = touch(request);
-        if let Some(what) = self.node().protected().find_object(Identity::of(stat), touch) {
-            return Err(self.deny(request, Rule::Protected { what }));
+        if let Some(what) = self.node().protected().find_object(FileIdentity::of(stat), touch) {
+            return Err(self.deny(request, DenialRule::Protected { what }));
         }
-        match self.denied_objects().named.get(&Identity::of(stat)).cloned() {
-            Some(pattern) => Err(self.deny(request, Rule::PolicyDenies { pattern })),
+        match self.denied_objects().named.get(&FileIdentity::of(stat)).cloned() {
+            Some(pattern) => Err(self.deny(request, DenialRule::PolicyDenies { pattern })),
             None => Ok(()),
         }
     }

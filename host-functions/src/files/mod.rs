@@ -46,7 +46,7 @@ pub(crate) use inspect::host_permissions;
 pub use inspect::{Inspected, inspect};
 pub use known_content::KnownContent;
 pub(crate) use known_content::is_reliable;
-pub use object::{Content, ContentName, Detail, Kind, Object, Observation, Obstacles};
+pub use object::{ContentName, Detail, FileContent, FileHandle, FileKind, Observation, Obstacles};
 pub use staged::Staged;
 
 pub use crate::tree::secret_files::{SaveSecretFiles, SecretFile, SecretFiles};

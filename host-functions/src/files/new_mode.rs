@@ -6,18 +6,18 @@ use rustix::io::Errno;
 use super::extended::{DEFAULT_ACCESS_LIST, MAX_BYTES};
 use super::proc_link::ProcLink;
 use super::resolved_path::ResolvedPath;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Usual umask. The umask of this process is ignored.
 const UMASK: u32 = 0o022;
 
 /// Returns the mode of a new object at `resolved`, based on the mode `asked`. The default access
 /// list of the directory limits it. Without such a list, the umask does.
-pub(super) fn mode_of_new(resolved: &ResolvedPath, asked: u32) -> Result<u32, CallError> {
+pub(super) fn mode_of_new(resolved: &ResolvedPath, asked: u32) -> Result<u32, HostCallError> {
     Ok(asked & default_mode(resolved)?.unwrap_or(!UMASK))
 }
 
-fn default_mode(resolved: &ResolvedPath) -> Result<Option<u32>, CallError> {
+fn default_mode(resolved: &ResolvedPath) -> Result<Option<u32>, HostCallError> {
     let link = ProcLink::to(resolved, resolved.parent.as_fd())?;
     let mut list = vec![0; MAX_BYTES];
     match rustix::fs::getxattr(link.path(), DEFAULT_ACCESS_LIST, list.as_mut_slice()) {

@@ -7,8 +7,8 @@ use host_access::{AssetName, NodePath};
 use rustix::fs::{FileType, Stat};
 use serde::Serialize;
 
-use crate::error::CallError;
-use crate::tree::identity::Fingerprint;
+use crate::error::HostCallError;
+use crate::tree::identity::StatFingerprint;
 
 /// Set-user-ID and set-group-ID bits.
 pub(super) const SET_ID_BITS: u32 = 0o6000;
@@ -24,7 +24,7 @@ pub struct Detail {
 
 /// Source of a staged file's content.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Content {
+pub enum FileContent {
     /// Asset of the resource.
     Asset(AssetName),
     /// Bytes from the guest.
@@ -33,12 +33,12 @@ pub enum Content {
 
 /// Handle of a guest on a path. It keeps no file open.
 #[derive(Debug)]
-pub struct Object {
+pub struct FileHandle {
     pub(super) path: NodePath,
     pub(super) seen: SharedSeen,
 }
 
-impl Object {
+impl FileHandle {
     pub(crate) fn new(path: NodePath) -> Self {
         Self { path, seen: SharedSeen::default() }
     }
@@ -51,7 +51,7 @@ impl Object {
 
 /// Kind of a file system object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub enum Kind {
+pub enum FileKind {
     /// A regular file.
     File,
     /// A directory.
@@ -72,7 +72,7 @@ pub enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[allow(missing_docs, reason = "each field is named after its field in the WIT")]
 pub struct Observation {
-    pub kind: Kind,
+    pub kind: FileKind,
     pub owner: u32,
     pub group: u32,
     pub mode: u32,
@@ -109,44 +109,44 @@ impl fmt::Display for ContentName {
     }
 }
 
-impl Kind {
-    pub(crate) fn of(stat: &Stat) -> Result<Self, CallError> {
+impl FileKind {
+    pub(crate) fn of(stat: &Stat) -> Result<Self, HostCallError> {
         match FileType::from_raw_mode(stat.st_mode) {
-            FileType::RegularFile => Ok(Kind::File),
-            FileType::Directory => Ok(Kind::Directory),
-            FileType::Symlink => Ok(Kind::Symlink),
-            FileType::Fifo => Ok(Kind::Fifo),
-            FileType::Socket => Ok(Kind::Socket),
-            FileType::BlockDevice => Ok(Kind::BlockDevice),
-            FileType::CharacterDevice => Ok(Kind::CharacterDevice),
-            FileType::Unknown => Err(CallError::Other("unknown file type".to_owned())),
+            FileType::RegularFile => Ok(FileKind::File),
+            FileType::Directory => Ok(FileKind::Directory),
+            FileType::Symlink => Ok(FileKind::Symlink),
+            FileType::Fifo => Ok(FileKind::Fifo),
+            FileType::Socket => Ok(FileKind::Socket),
+            FileType::BlockDevice => Ok(FileKind::BlockDevice),
+            FileType::CharacterDevice => Ok(FileKind::CharacterDevice),
+            FileType::Unknown => Err(HostCallError::Other("unknown file type".to_owned())),
         }
     }
 
     /// Returns the kind with its article, for messages.
     pub(crate) fn a(self) -> &'static str {
         match self {
-            Kind::File => "a file",
-            Kind::Directory => "a directory",
-            Kind::Symlink => "a symbolic link",
-            Kind::Fifo => "a named pipe",
-            Kind::Socket => "a socket",
-            Kind::BlockDevice => "a block device",
-            Kind::CharacterDevice => "a character device",
+            FileKind::File => "a file",
+            FileKind::Directory => "a directory",
+            FileKind::Symlink => "a symbolic link",
+            FileKind::Fifo => "a named pipe",
+            FileKind::Socket => "a socket",
+            FileKind::BlockDevice => "a block device",
+            FileKind::CharacterDevice => "a character device",
         }
     }
 }
 
 /// Last observation through a handle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Seen {
+pub(super) enum LastObservation {
     /// The path was never observed.
     #[default]
     Never,
     /// No object existed at the path.
     Nothing,
     /// An object existed, in this state.
-    There(Fingerprint),
+    There(StatFingerprint),
 }
 
 /// Required match between the observed and the current object.
@@ -158,23 +158,23 @@ pub(super) enum Sameness {
     State,
 }
 
-impl Seen {
+impl LastObservation {
     /// Converts the result of a `stat` call.
     pub(super) fn from(stat: Option<&Stat>) -> Self {
-        stat.map_or(Seen::Nothing, |stat| Seen::There(Fingerprint::of(stat)))
+        stat.map_or(LastObservation::Nothing, |stat| LastObservation::There(StatFingerprint::of(stat)))
     }
 
     /// Fails unless the current object matches the observed one.
-    pub(super) fn expect(self, now: Option<&Stat>, sameness: Sameness, shown: &str) -> Result<(), CallError> {
-        let changed = |what: &str| Err(CallError::Changed(format!("`{shown}` {what} since it was observed")));
-        match (self, now.map(Fingerprint::of)) {
-            (Seen::Never, _) => {
-                Err(CallError::invalid(format!("`{shown}` must be observed through the same handle before it is changed")))
+    pub(super) fn expect(self, now: Option<&Stat>, sameness: Sameness, shown: &str) -> Result<(), HostCallError> {
+        let changed = |what: &str| Err(HostCallError::Changed(format!("`{shown}` {what} since it was observed")));
+        match (self, now.map(StatFingerprint::of)) {
+            (LastObservation::Never, _) => {
+                Err(HostCallError::invalid(format!("`{shown}` must be observed through the same handle before it is changed")))
             }
-            (Seen::Nothing, None) => Ok(()),
-            (Seen::Nothing, Some(_)) => changed("was created"),
-            (Seen::There(_), None) => changed("was removed"),
-            (Seen::There(seen), Some(now)) => {
+            (LastObservation::Nothing, None) => Ok(()),
+            (LastObservation::Nothing, Some(_)) => changed("was created"),
+            (LastObservation::There(_), None) => changed("was removed"),
+            (LastObservation::There(seen), Some(now)) => {
                 let same = match sameness {
                     Sameness::Identity => seen.identity == now.identity && seen.kind == now.kind,
                     Sameness::State => seen == now,
@@ -187,14 +187,14 @@ impl Seen {
 
 /// Last observation of a handle, shared with the files staged through it.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SharedSeen(Arc<Mutex<Seen>>);
+pub(super) struct SharedSeen(Arc<Mutex<LastObservation>>);
 
 impl SharedSeen {
-    pub(super) fn get(&self) -> Seen {
+    pub(super) fn get(&self) -> LastObservation {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn set(&self, seen: Seen) {
+    pub(super) fn set(&self, seen: LastObservation) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = seen;
     }
 }

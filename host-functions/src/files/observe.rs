@@ -12,12 +12,12 @@ use sha2::{Digest as _, Sha256};
 use super::extended::Extended;
 use super::known_content::KnownContent;
 use super::locate::Located;
-use super::object::{ContentName, Kind, Object, Observation, Obstacles, Seen};
+use super::object::{ContentName, FileHandle, FileKind, LastObservation, Observation, Obstacles};
 use super::resolved_path::ResolvedPath;
 use super::{CHUNK, Detail, MAX_READ, MIN_CHUNK};
 use crate::context::{HostContext, check_deadline};
-use crate::error::CallError;
-use crate::tree::identity::{Fingerprint, Identity};
+use crate::error::HostCallError;
+use crate::tree::identity::{FileIdentity, StatFingerprint};
 
 /// Maximum number of attempts to read a file that keeps changing.
 const MAX_TRIES: u32 = 3;
@@ -27,20 +27,20 @@ impl HostContext {
     pub(super) fn observe_object(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
+        object: &FileHandle,
         detail: Detail,
-    ) -> Result<Option<Observation>, CallError> {
+    ) -> Result<Option<Observation>, HostCallError> {
         let Located::At(resolved, mut found) = self.locate(request, &object.path)? else {
-            object.seen.set(Seen::Nothing);
+            object.seen.set(LastObservation::Nothing);
             return Ok(None);
         };
         for _ in 0..MAX_TRIES {
             let Some(stat) = found else {
-                object.seen.set(Seen::Nothing);
+                object.seen.set(LastObservation::Nothing);
                 return Ok(None);
             };
             if let Some(observation) = self.describe(&resolved, &stat, detail)? {
-                object.seen.set(Seen::from(Some(&stat)));
+                object.seen.set(LastObservation::from(Some(&stat)));
                 self.note_exposed_secret(&object.path, &resolved, &observation)?;
                 if detail.removal {
                     let _ = self.find_removable(request, object, true)?;
@@ -49,21 +49,21 @@ impl HostContext {
             }
             found = self.guarded_stat(request, &resolved)?;
         }
-        Err(CallError::Busy(format!("`{}` keeps changing while it is read", resolved.shown)))
+        Err(HostCallError::Busy(format!("`{}` keeps changing while it is read", resolved.shown)))
     }
 
     /// Returns the observation of the object that `stat` describes, or `None` if it has changed since.
-    fn describe(&mut self, resolved: &ResolvedPath, stat: &Stat, detail: Detail) -> Result<Option<Observation>, CallError> {
-        let kind = Kind::of(stat)?;
+    fn describe(&mut self, resolved: &ResolvedPath, stat: &Stat, detail: Detail) -> Result<Option<Observation>, HostCallError> {
+        let kind = FileKind::of(stat)?;
         let mut found = observation(kind, stat);
         found.obstacles.mounted = resolved.has(&resolved.name, StatxAttributes::MOUNT_ROOT);
         let handle = || resolved.handle().map(|opened| opened.filter(|(_, now)| is_same_object(now, stat)));
-        if kind == Kind::Symlink {
+        if kind == FileKind::Symlink {
             let Some((link, _)) = handle()? else { return Ok(None) };
             let target = rustix::fs::readlinkat(&link, "", Vec::new());
             found.target = Some(target.map_err(|errno| resolved.failed("reading the symbolic link", errno))?.into_bytes());
         }
-        if kind != Kind::File {
+        if kind != FileKind::File {
             return Ok(Some(found));
         }
         let secret = self.secret_file(resolved, stat);
@@ -84,7 +84,7 @@ impl HostContext {
 
     /// Returns the digest of the regular file that `stat` describes, or `None` if it has changed since. A
     /// repeated check does not read a file that has not changed.
-    fn digest(&mut self, resolved: &ResolvedPath, stat: &Stat) -> Result<Option<Digest>, CallError> {
+    fn digest(&mut self, resolved: &ResolvedPath, stat: &Stat) -> Result<Option<Digest>, HostCallError> {
         let known = self.tracer.as_ref().and_then(|tracer| tracer.content?.digest_of(stat));
         if known.is_some() {
             return Ok(known);
@@ -120,19 +120,19 @@ impl HostContext {
     pub(super) fn read_object(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
+        object: &FileHandle,
         offset: u64,
         length: u32,
-    ) -> Result<Vec<u8>, CallError> {
-        let resolved = self.locate(request, &object.path)?.existing().ok_or(CallError::NotFound)?;
-        let (_handle, stat) = resolved.handle()?.ok_or(CallError::NotFound)?;
+    ) -> Result<Vec<u8>, HostCallError> {
+        let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
+        let (_handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
-        let kind = Kind::of(&stat)?;
-        if kind != Kind::File {
-            return Err(CallError::WrongKind(format!("`{}` is {}, not a file", resolved.shown, kind.a())));
+        let kind = FileKind::of(&stat)?;
+        if kind != FileKind::File {
+            return Err(HostCallError::WrongKind(format!("`{}` is {}, not a file", resolved.shown, kind.a())));
         }
         let file = open_file(&resolved, &stat)?
-            .ok_or_else(|| CallError::Busy(format!("another process replaced `{}`", resolved.shown)))?;
+            .ok_or_else(|| HostCallError::Busy(format!("another process replaced `{}`", resolved.shown)))?;
         self.node().note_read(&stat);
         self.allow_reading(request, &resolved, &stat)?;
         let bytes = read_at(&resolved, &file, offset, length.min(MAX_READ) as usize)?;
@@ -141,16 +141,16 @@ impl HostContext {
     }
 
     /// Returns true if the object is a file that holds a secret. The caller has authorized the request.
-    pub(super) fn holds_secret(&mut self, request: &AccessRequest, object: &Object) -> Result<bool, CallError> {
+    pub(super) fn holds_secret(&mut self, request: &AccessRequest, object: &FileHandle) -> Result<bool, HostCallError> {
         let Located::At(resolved, Some(stat)) = self.locate(request, &object.path)? else { return Ok(false) };
         Ok(self.secret_file(&resolved, &stat).is_some())
     }
 }
 
 #[allow(clippy::useless_conversion, reason = "the number of links is narrower on some machines")]
-fn observation(kind: Kind, stat: &Stat) -> Observation {
+fn observation(kind: FileKind, stat: &Stat) -> Observation {
     // Both change with the entries of a directory, and each such change would invalidate its trace.
-    let (size, links) = if kind == Kind::Directory { (0, 1) } else { (stat.st_size, stat.st_nlink) };
+    let (size, links) = if kind == FileKind::Directory { (0, 1) } else { (stat.st_size, stat.st_nlink) };
     Observation {
         kind,
         owner: stat.st_uid,
@@ -165,7 +165,7 @@ fn observation(kind: Kind, stat: &Stat) -> Observation {
 }
 
 /// Returns the digest of the regular file that `stat` describes, or `None` if it has changed since.
-fn digest_of(resolved: &ResolvedPath, file: &OwnedFd, stat: &Stat, deadline: Instant) -> Result<Option<Digest>, CallError> {
+fn digest_of(resolved: &ResolvedPath, file: &OwnedFd, stat: &Stat, deadline: Instant) -> Result<Option<Digest>, HostCallError> {
     let mut hash = Sha256::new();
     // The file may have grown, or not report its size.
     let mut buffer = vec![0; usize::try_from(stat.st_size).unwrap_or(CHUNK).clamp(MIN_CHUNK, CHUNK)];
@@ -179,12 +179,12 @@ fn digest_of(resolved: &ResolvedPath, file: &OwnedFd, stat: &Stat, deadline: Ins
         }
     }
     let after = rustix::fs::fstat(file).map_err(|errno| resolved.failed("reading", errno))?;
-    let same = Fingerprint::of(&after) == Fingerprint::of(stat);
+    let same = StatFingerprint::of(&after) == StatFingerprint::of(stat);
     Ok(same.then(|| Digest(hash.finalize().into())))
 }
 
 /// Opens the regular file that `stat` describes for reading. Returns `None` if it was replaced.
-pub(super) fn open_file(resolved: &ResolvedPath, stat: &Stat) -> Result<Option<OwnedFd>, CallError> {
+pub(super) fn open_file(resolved: &ResolvedPath, stat: &Stat) -> Result<Option<OwnedFd>, HostCallError> {
     // If a pipe or device has replaced the file, opening it must neither block nor acquire a
     // terminal.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
@@ -207,10 +207,11 @@ pub(super) fn open_file(resolved: &ResolvedPath, stat: &Stat) -> Result<Option<O
 
 /// Also compares the kind, because a new object can get the inode number of a deleted one.
 fn is_same_object(one: &Stat, other: &Stat) -> bool {
-    Identity::of(one) == Identity::of(other) && FileType::from_raw_mode(one.st_mode) == FileType::from_raw_mode(other.st_mode)
+    FileIdentity::of(one) == FileIdentity::of(other)
+        && FileType::from_raw_mode(one.st_mode) == FileType::from_raw_mode(other.st_mode)
 }
 
-fn read_at(resolved: &ResolvedPath, file: &OwnedFd, offset: u64, length: usize) -> Result<Vec<u8>, CallError> {
+fn read_at(resolved: &ResolvedPath, file: &OwnedFd, offset: u64, length: usize) -> Result<Vec<u8>, HostCallError> {
     // No file can be this long, so there is nothing to read.
     if offset.checked_add(length as u64).is_none_or(|end| end > i64::MAX as u64) {
         return Ok(Vec::new());

@@ -9,11 +9,11 @@ use rustix::fd::AsFd as _;
 use rustix::fs::{Dir, Stat};
 
 use super::attributes::{filled_from, set_on_open};
-use super::object::{Kind, SET_ID_BITS};
+use super::object::{FileKind, SET_ID_BITS};
 use super::resolved_path::ResolvedPath;
-use crate::archives::directory::Directory;
+use crate::archives::directory::OpenDirectory;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::undo::Extent;
 
 /// Maximum number of names that a comparison returns.
@@ -69,17 +69,17 @@ impl HostContext {
         path: &NodePath,
         change: PermissionChange,
         set: bool,
-    ) -> Result<Differing, CallError> {
+    ) -> Result<Differing, HostCallError> {
         let (_, directory) = self.open_archive_directory(request, path)?;
-        let directory = directory.ok_or(CallError::NotFound)?;
+        let directory = directory.ok_or(HostCallError::NotFound)?;
         let (mut pending, mut differing) = (vec![String::new()], Differing::default());
         let secret_files = self.node().secret_files().existing(self.node().root());
         while let Some(name) = pending.pop() {
             self.check_deadline()?;
             let Some(stat) = directory.stat(&name)? else { continue };
-            let is_directory = match Kind::of(&stat)? {
-                Kind::Directory => true,
-                Kind::File => false,
+            let is_directory = match FileKind::of(&stat)? {
+                FileKind::Directory => true,
+                FileKind::File => false,
                 _ => continue,
             };
             self.guard(request, &stat)?;
@@ -112,11 +112,11 @@ impl HostContext {
     fn correct(
         &mut self,
         request: &AccessRequest,
-        directory: &Directory,
+        directory: &OpenDirectory,
         name: &str,
         is_directory: bool,
         change: PermissionChange,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let fd = match is_directory {
             true => directory.subdirectory(name)?,
             false => directory.open_file(name)?.map(|(fd, _)| fd),
@@ -131,7 +131,7 @@ impl HostContext {
             if stat.st_nlink > 1 {
                 let message =
                     format!("`{}` has several hard links, and another may lie outside of the directory", resolved.shown);
-                return Err(CallError::UnsafePath(message));
+                return Err(HostCallError::UnsafePath(message));
             }
             self.allow_mode(request, Some(stat.st_mode & SET_ID_BITS))?;
             self.allow_capabilities(request, &resolved, fd.as_fd())?;
@@ -150,7 +150,7 @@ fn shorten(names: &mut Vec<String>) {
     names.truncate(MAX_NAMED);
 }
 
-fn names_in(directory: &Directory, above: &str) -> Result<Vec<String>, CallError> {
+fn names_in(directory: &OpenDirectory, above: &str) -> Result<Vec<String>, HostCallError> {
     let Some(fd) = directory.subdirectory(above)? else { return Ok(Vec::new()) };
     let failed = |errno| directory.failed("listing", above, errno);
     let mut names = Vec::new();
@@ -160,7 +160,7 @@ fn names_in(directory: &Directory, above: &str) -> Result<Vec<String>, CallError
             continue;
         }
         let Ok(name) = entry.file_name().to_str() else {
-            return Err(CallError::invalid(format!("`{}` has a name that is not UTF-8", directory.path(above))));
+            return Err(HostCallError::invalid(format!("`{}` has a name that is not UTF-8", directory.path(above))));
         };
         names.push(if above.is_empty() { name.to_owned() } else { format!("{above}/{name}") });
     }

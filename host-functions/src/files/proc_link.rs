@@ -5,7 +5,7 @@ use rustix::fd::{AsFd as _, AsRawFd as _, BorrowedFd};
 use rustix::fs::{Mode, OFlags};
 
 use super::resolved_path::ResolvedPath;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::resolve::PROC_MAGIC;
 
 /// Path that leads to the object while its handle is open.
@@ -16,12 +16,12 @@ pub(super) struct ProcLink<'h> {
 
 impl<'h> ProcLink<'h> {
     /// Returns the link to the object behind `handle`, which is at `resolved`.
-    pub(super) fn to(resolved: &ResolvedPath, handle: BorrowedFd<'h>) -> Result<Self, CallError> {
+    pub(super) fn to(resolved: &ResolvedPath, handle: BorrowedFd<'h>) -> Result<Self, HostCallError> {
         let failed = |errno| resolved.failed("accessing", errno);
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let links = rustix::fs::open("/proc/self/fd", flags, Mode::empty()).map_err(failed)?;
         if rustix::fs::fstatfs(links.as_fd()).map_err(failed)?.f_type as u64 != PROC_MAGIC {
-            return Err(CallError::Other(format!("accessing `{}`: `/proc` is not a procfs mount", resolved.shown)));
+            return Err(HostCallError::Other(format!("accessing `{}`: `/proc` is not a procfs mount", resolved.shown)));
         }
         Ok(Self { path: format!("/proc/self/fd/{}", handle.as_raw_fd()), _handle: handle })
     }

@@ -5,24 +5,29 @@ use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Stat, StatxAttributes};
 use rustix::io::Errno;
 
-use super::object::{Kind, Object, Sameness, Seen};
+use super::object::{FileHandle, FileKind, LastObservation, Sameness};
 use super::resolved_path::ResolvedPath;
 use super::{atomic_replace, requests, tree};
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::tree::identity::Identity;
+use crate::error::HostCallError;
+use crate::tree::identity::FileIdentity;
 use crate::undo::Extent;
 
 impl HostContext {
     /// Implements `object.remove`. The caller has authorized the request.
-    pub(super) fn remove_object(&mut self, request: &AccessRequest, object: &Object, recursive: bool) -> Result<(), CallError> {
+    pub(super) fn remove_object(
+        &mut self,
+        request: &AccessRequest,
+        object: &FileHandle,
+        recursive: bool,
+    ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
         let found = self.find_removable(request, object, recursive).inspect_err(|_| self.clear_change_mark(changed_before))?;
         let Some((resolved, directory, stat)) = found else {
-            object.seen.set(Seen::Nothing);
+            object.seen.set(LastObservation::Nothing);
             return Ok(());
         };
-        let is_directory = Kind::of(&stat)? == Kind::Directory;
+        let is_directory = FileKind::of(&stat)? == FileKind::Directory;
         let path = object.path.as_bytes();
         let recorded =
             if recursive { self.record_tree(path, &resolved) } else { self.record_resolved(path, &resolved, Extent::Whole) };
@@ -34,14 +39,14 @@ impl HostContext {
             true => remove_directory(&resolved),
             false => atomic_replace::take_out(&resolved, self.staging_name()?, object.seen.get()),
         };
-        let is_there = |now: Stat| Identity::of(&now) == Identity::of(&stat);
+        let is_there = |now: Stat| FileIdentity::of(&now) == FileIdentity::of(&stat);
         if removed.is_err() && !(is_directory && recursive) && resolved.stat().is_ok_and(|now| now.is_some_and(is_there)) {
             self.clear_change_mark(changed_before);
         }
         removed?;
         self.unmark(&resolved, None);
         self.node().secret_files().unmark_beneath(object.path.as_bytes());
-        object.seen.set(Seen::Nothing);
+        object.seen.set(LastObservation::Nothing);
         Ok(())
     }
 
@@ -50,14 +55,14 @@ impl HostContext {
     pub(super) fn find_removable(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
+        object: &FileHandle,
         recursive: bool,
-    ) -> Result<Option<(ResolvedPath, OwnedFd, Stat)>, CallError> {
+    ) -> Result<Option<(ResolvedPath, OwnedFd, Stat)>, HostCallError> {
         let Some(resolved) = self.locate(request, &object.path)?.existing() else { return Ok(None) };
         let Some((handle, stat)) = resolved.handle()? else { return Ok(None) };
         self.guard(request, &stat)?;
         // The content of a directory may change while it stays the observed directory.
-        let is_directory = Kind::of(&stat)? == Kind::Directory;
+        let is_directory = FileKind::of(&stat)? == FileKind::Directory;
         let sameness = if is_directory { Sameness::Identity } else { Sameness::State };
         object.seen.get().expect(Some(&stat), sameness, &resolved.shown)?;
         if resolved.has(&resolved.name, StatxAttributes::MOUNT_ROOT) {
@@ -90,7 +95,7 @@ impl HostContext {
 
     /// Implements `discard-staged`. The caller has authorized the request. A staged directory is
     /// empty, so at most one staged object is removed.
-    pub(super) fn discard(&mut self, request: &AccessRequest, path: &NodePath, staging: &str) -> Result<bool, CallError> {
+    pub(super) fn discard(&mut self, request: &AccessRequest, path: &NodePath, staging: &str) -> Result<bool, HostCallError> {
         let Some(resolved) = self.locate(request, path)?.existing() else { return Ok(false) };
         if resolved.is_root() {
             return Ok(false);
@@ -100,7 +105,7 @@ impl HostContext {
     }
 }
 
-fn remove_staged(resolved: &ResolvedPath, staging: &str) -> Result<bool, CallError> {
+fn remove_staged(resolved: &ResolvedPath, staging: &str) -> Result<bool, HostCallError> {
     let Some(stat) = resolved.stat_name(staging.as_bytes())? else { return Ok(false) };
     let is_directory = FileType::from_raw_mode(stat.st_mode) == FileType::Directory;
     let flags = if is_directory { AtFlags::REMOVEDIR } else { AtFlags::empty() };
@@ -111,10 +116,10 @@ fn remove_staged(resolved: &ResolvedPath, staging: &str) -> Result<bool, CallErr
     }
 }
 
-fn remove_directory(resolved: &ResolvedPath) -> Result<(), CallError> {
+fn remove_directory(resolved: &ResolvedPath) -> Result<(), HostCallError> {
     match rustix::fs::unlinkat(&resolved.parent, &resolved.name, AtFlags::REMOVEDIR) {
         Ok(()) => resolved.sync_directory(),
-        Err(Errno::EXIST | Errno::NOTEMPTY) => Err(CallError::NotEmpty),
+        Err(Errno::EXIST | Errno::NOTEMPTY) => Err(HostCallError::NotEmpty),
         Err(Errno::NOENT) => Ok(()),
         Err(errno) => Err(resolved.failed("removing", errno)),
     }

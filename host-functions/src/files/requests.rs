@@ -2,7 +2,7 @@
 
 use host_access::{AccessRequest, AssetUse, Attributes, NodePath, Operation, PathOperation, Permission};
 
-use super::{Content, Detail};
+use super::{Detail, FileContent};
 
 pub(crate) fn open(path: &NodePath) -> AccessRequest {
     about("files.object.open", Operation::Metadata, path, PathOperation::Read)
@@ -25,11 +25,11 @@ pub(crate) fn read_directory(path: &NodePath) -> AccessRequest {
     about("files.object.read-directory", Operation::Content, path, PathOperation::ReadDirectory)
 }
 
-pub(crate) fn stage(path: &NodePath, content: &Content, attributes: Attributes) -> AccessRequest {
+pub(crate) fn stage(path: &NodePath, content: &FileContent, attributes: Attributes) -> AccessRequest {
     write("files.object.stage", path, PathOperation::Replace, content, attributes)
 }
 
-pub(crate) fn write_in_place(path: &NodePath, content: &Content, attributes: Attributes) -> AccessRequest {
+pub(crate) fn write_in_place(path: &NodePath, content: &FileContent, attributes: Attributes) -> AccessRequest {
     write("files.object.write-in-place", path, PathOperation::Modify, content, attributes)
 }
 
@@ -79,12 +79,12 @@ fn write(
     function: &'static str,
     path: &NodePath,
     operation: PathOperation,
-    content: &Content,
+    content: &FileContent,
     attributes: Attributes,
 ) -> AccessRequest {
     let asset = match content {
-        Content::Asset(name) => Some(Permission::Asset { name: name.clone(), wanted: AssetUse::Write }),
-        Content::Inline(_) => None,
+        FileContent::Asset(name) => Some(Permission::Asset { name: name.clone(), wanted: AssetUse::Write }),
+        FileContent::Inline(_) => None,
     };
     change(function, path, operation).needs(Permission::Attributes(attributes)).needs_all(asset)
 }

@@ -6,7 +6,7 @@ use rustix::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Mode, OFlags, Stat, StatxAttributes, StatxFlags};
 use rustix::io::Errno;
 
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Open directory that lies in nothing that is protected or denied.
 #[derive(Debug)]
@@ -31,12 +31,12 @@ pub(crate) struct ResolvedPath {
 
 impl ResolvedPath {
     /// Returns the metadata of the object without following a link, or `None` if nothing exists.
-    pub(crate) fn stat(&self) -> Result<Option<Stat>, CallError> {
+    pub(crate) fn stat(&self) -> Result<Option<Stat>, HostCallError> {
         self.stat_name(&self.name)
     }
 
     /// Returns the metadata of another entry in the same directory.
-    pub(crate) fn stat_name(&self, name: &[u8]) -> Result<Option<Stat>, CallError> {
+    pub(crate) fn stat_name(&self, name: &[u8]) -> Result<Option<Stat>, HostCallError> {
         match rustix::fs::statat(&self.parent, name, AtFlags::SYMLINK_NOFOLLOW) {
             Ok(stat) => Ok(Some(stat)),
             Err(Errno::NOENT) => Ok(None),
@@ -46,7 +46,7 @@ impl ResolvedPath {
 
     /// Returns a handle on the object with its metadata. The handle pins the object without
     /// opening it.
-    pub(crate) fn handle(&self) -> Result<Option<(OwnedFd, Stat)>, CallError> {
+    pub(crate) fn handle(&self) -> Result<Option<(OwnedFd, Stat)>, HostCallError> {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let handle = match rustix::fs::openat(&self.parent, &self.name, flags, Mode::empty()) {
             Ok(handle) => handle,
@@ -64,12 +64,12 @@ impl ResolvedPath {
 
     /// Fails if the directory is append-only. A staged object could be created there, but never
     /// renamed or removed.
-    pub(crate) fn refuse_append_only(&self) -> Result<(), CallError> {
+    pub(crate) fn refuse_append_only(&self) -> Result<(), HostCallError> {
         let statx = rustix::fs::statx(&self.parent, "", AtFlags::EMPTY_PATH, StatxFlags::empty());
         let statx = statx.map_err(|errno| self.failed("accessing the parent directory of", errno))?;
         if statx.stx_attributes.contains(StatxAttributes::APPEND) {
             let shown = &self.shown;
-            return Err(CallError::PermissionDenied(format!(
+            return Err(HostCallError::PermissionDenied(format!(
                 "the parent directory of `{shown}` is append-only (chattr +a), so staged files in it cannot be renamed"
             )));
         }
@@ -77,12 +77,12 @@ impl ResolvedPath {
     }
 
     /// Converts `errno` to an error. If a flag or a mount forbids the change, the error names it.
-    pub(crate) fn failed(&self, doing: &str, errno: Errno) -> CallError {
+    pub(crate) fn failed(&self, doing: &str, errno: Errno) -> HostCallError {
         let doing = format!("{doing} `{}`", self.shown);
         match self.obstacle(errno) {
-            Some(why) if errno == Errno::BUSY => CallError::Busy(format!("{doing}: {why}")),
-            Some(why) => CallError::PermissionDenied(format!("{doing}: {why}")),
-            None => CallError::system(errno, &doing),
+            Some(why) if errno == Errno::BUSY => HostCallError::Busy(format!("{doing}: {why}")),
+            Some(why) => HostCallError::PermissionDenied(format!("{doing}: {why}")),
+            None => HostCallError::system(errno, &doing),
         }
     }
 
@@ -107,17 +107,17 @@ impl ResolvedPath {
     }
 
     /// Flushes changed names in the directory to disk.
-    pub(crate) fn sync_directory(&self) -> Result<(), CallError> {
+    pub(crate) fn sync_directory(&self) -> Result<(), HostCallError> {
         self.sync_through_directory(|directory| rustix::fs::fsync(directory))
     }
 
     /// Flushes the whole file system to disk. Needed for objects that cannot be opened, and so not
     /// synced alone.
-    pub(crate) fn sync_file_system(&self) -> Result<(), CallError> {
+    pub(crate) fn sync_file_system(&self) -> Result<(), HostCallError> {
         self.sync_through_directory(|directory| rustix::fs::syncfs(directory))
     }
 
-    fn sync_through_directory(&self, sync: impl FnOnce(BorrowedFd<'_>) -> Result<(), Errno>) -> Result<(), CallError> {
+    fn sync_through_directory(&self, sync: impl FnOnce(BorrowedFd<'_>) -> Result<(), Errno>) -> Result<(), HostCallError> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let synced = match rustix::fs::openat(&self.parent, ".", flags, Mode::empty()) {
             Ok(directory) => sync(directory.as_fd()),

@@ -5,17 +5,17 @@
 
 use std::sync::Arc;
 
-use host_access::{Access, AccessRequest, AssetName, Attributes, NodePath, Rule, SecretLimit, split};
+use host_access::{Access, AccessRequest, AssetName, Attributes, DenialRule, NodePath, SecretLimit, split};
 use rustix::fd::BorrowedFd;
 use rustix::fs::{Dir, FileType, Mode, OFlags, Stat};
 
 use super::attributes::ownership;
 use super::labels::Label;
-use super::object::{Content, ContentName, Kind as FileKind, Observation};
+use super::object::{ContentName, FileContent, FileKind, Observation};
 use super::resolved_path::ResolvedPath;
-use crate::accounts::Kind;
+use crate::accounts::AccountKind;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::resolve::{Target, open_directory};
 use crate::tree::secret_files::SecretFile;
 
@@ -54,10 +54,10 @@ impl HostContext {
         request: &AccessRequest,
         resolved: &ResolvedPath,
         stat: &Stat,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let Some(SecretFile { path, .. }) = self.secret_file(resolved, stat) else { return Ok(()) };
         if !self.may_read_secret(&path) {
-            return Err(self.deny(request, Rule::SecretFile { path }));
+            return Err(self.deny(request, DenialRule::SecretFile { path }));
         }
         self.has_read_secret = true;
         Ok(())
@@ -70,27 +70,27 @@ impl HostContext {
         resolved: &ResolvedPath,
         stat: &Stat,
         wanted: Attributes,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let gained = wanted.mode.map_or(0, |mode| mode & 0o777 & !stat.st_mode);
         // Another user may have moved a secret, or its closed directory, to a path that the manifest opens to them.
         if (gained != 0 || ownership(stat, wanted).is_some()) && self.has_moved_secret(resolved, stat)? {
-            return Err(self.deny(request, Rule::SecretExposed));
+            return Err(self.deny(request, DenialRule::SecretExposed));
         }
         let Some(SecretFile { path, widest_mode }) = self.secret_file(resolved, stat) else { return Ok(()) };
         let permissions = self.permissions();
         if !permissions.grant.builtin && !permissions.conceals_content() && !self.may_read_secret(&path) {
-            return Err(self.deny(request, Rule::SecretFile { path }));
+            return Err(self.deny(request, DenialRule::SecretFile { path }));
         }
         let Some(widest) = widest_mode.filter(|widest| *widest != SecretLimit::ANY_MODE) else { return Ok(()) };
         // Only a resource that may use the secret has a row that names accounts.
         let is_own = permissions.secret_limit.is_some() && self.node().secret_files().at(self.node().root(), resolved).is_some();
         let is_given_away = !is_own && ownership(stat, wanted).is_some();
         let is_widened = gained & !widest != 0;
-        if is_given_away || is_widened { Err(self.deny(request, Rule::SecretExposed)) } else { Ok(()) }
+        if is_given_away || is_widened { Err(self.deny(request, DenialRule::SecretExposed)) } else { Ok(()) }
     }
 
     /// Returns true if the object is a secret that another user could have moved here, or a closed directory with one.
-    fn has_moved_secret(&self, resolved: &ResolvedPath, stat: &Stat) -> Result<bool, CallError> {
+    fn has_moved_secret(&self, resolved: &ResolvedPath, stat: &Stat) -> Result<bool, HostCallError> {
         let is_found = match FileType::from_raw_mode(stat.st_mode) {
             FileType::RegularFile => self.node().secret_files().moved(self.node().root(), resolved).is_some(),
             FileType::Directory if stat.st_mode & 0o001 == 0 => {
@@ -115,7 +115,7 @@ impl HostContext {
         })
     }
 
-    fn contains_moved_secret(&self, resolved: &ResolvedPath, depth: usize) -> Result<bool, CallError> {
+    fn contains_moved_secret(&self, resolved: &ResolvedPath, depth: usize) -> Result<bool, HostCallError> {
         /// Maximum depth of a secret that a manifest has put into the directory.
         const MAX_DEPTH: usize = 32;
         self.check_deadline()?;
@@ -135,7 +135,7 @@ impl HostContext {
     }
 
     /// Fails if policy does not allow a file with the resource's secrets to have these attributes.
-    pub(super) fn allow_secret_readers(&mut self, request: &AccessRequest, attributes: Attributes) -> Result<(), CallError> {
+    pub(super) fn allow_secret_readers(&mut self, request: &AccessRequest, attributes: Attributes) -> Result<(), HostCallError> {
         self.broken_secret_rule(attributes)?.map_or(Ok(()), |rule| Err(self.deny(request, rule)))
     }
 
@@ -145,7 +145,7 @@ impl HostContext {
         path: &NodePath,
         resolved: &ResolvedPath,
         found: &Observation,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         if self.permissions().secret_limit.is_none() || found.kind != FileKind::File {
             return Ok(());
         }
@@ -163,38 +163,38 @@ impl HostContext {
         Ok(())
     }
 
-    fn broken_secret_rule(&self, attributes: Attributes) -> Result<Option<Rule>, CallError> {
+    fn broken_secret_rule(&self, attributes: Attributes) -> Result<Option<DenialRule>, HostCallError> {
         let Some(SecretLimit { mode: widest, accounts }) = self.permissions().secret_limit.clone() else { return Ok(None) };
         if attributes.mode.is_some_and(|mode| mode & 0o777 & !widest != 0) {
-            return Ok(Some(Rule::SecretMode { widest }));
+            return Ok(Some(DenialRule::SecretMode { widest }));
         }
         let (Some(accounts), (own_user, own_group)) = (accounts, self.node().run_as()) else { return Ok(None) };
         let owner = attributes.owner.filter(|owner| *owner != own_user);
         let group = attributes.group.filter(|group| *group != own_group && widest & 0o070 != 0);
-        for (kind, id) in owner.map(|id| (Kind::User, id)).into_iter().chain(group.map(|id| (Kind::Group, id))) {
+        for (kind, id) in owner.map(|id| (AccountKind::User, id)).into_iter().chain(group.map(|id| (AccountKind::Group, id))) {
             let name = self.node().accounts().name(self.node().root(), kind, id)?.unwrap_or_else(|| id.to_string());
             if !accounts.contains(&name) && !accounts.contains(&id.to_string()) {
-                return Ok(Some(Rule::SecretAccount { name }));
+                return Ok(Some(DenialRule::SecretAccount { name }));
             }
         }
         Ok(None)
     }
 
     /// Returns true if `content` is a secret, or if the guest may have made it from one.
-    pub(super) fn is_secret(&self, content: &Content) -> bool {
+    pub(super) fn is_secret(&self, content: &FileContent) -> bool {
         match content {
-            Content::Asset(asset) => matches!(asset, AssetName::Secret(_)),
-            Content::Inline(bytes) => self.has_read_secret || has_private_key(bytes),
+            FileContent::Asset(asset) => matches!(asset, AssetName::Secret(_)),
+            FileContent::Inline(bytes) => self.has_read_secret || has_private_key(bytes),
         }
     }
 
     /// Returns true if `content` is a secret that the old file did not hold.
-    pub(super) fn is_new_secret(&self, content: &Content) -> bool {
+    pub(super) fn is_new_secret(&self, content: &FileContent) -> bool {
         match content {
-            Content::Asset(_) => self.is_secret(content),
-            Content::Inline(_) if self.adds_secret => true,
+            FileContent::Asset(_) => self.is_secret(content),
+            FileContent::Inline(_) if self.adds_secret => true,
             // An editor of a file with a key has read it.
-            Content::Inline(bytes) => !self.has_read_secret && bytes.starts_with(b"-----BEGIN ") && has_private_key(bytes),
+            FileContent::Inline(bytes) => !self.has_read_secret && bytes.starts_with(b"-----BEGIN ") && has_private_key(bytes),
         }
     }
 
@@ -204,8 +204,8 @@ impl HostContext {
         path: &NodePath,
         resolved: &ResolvedPath,
         file: BorrowedFd<'_>,
-        content: &Content,
-    ) -> Result<(), CallError> {
+        content: &FileContent,
+    ) -> Result<(), HostCallError> {
         if !self.is_secret(content) {
             return Ok(());
         }
@@ -215,12 +215,12 @@ impl HostContext {
         let widest_mode = self.permissions().secret_limit.as_ref().map(|limit| limit.mode).or_else(|| old()?.widest_mode);
         let mark = SecretFile { path: path.as_bytes().to_vec(), widest_mode };
         // An edit of a moved secret leaves it one.
-        let moved = marks.moved(root, resolved).filter(|_| matches!(content, Content::Inline(_)) && self.has_read_secret);
+        let moved = marks.moved(root, resolved).filter(|_| matches!(content, FileContent::Inline(_)) && self.has_read_secret);
         let label =
             moved.map_or_else(|| mark.label(), |widest| SecretFile { path: Vec::new(), widest_mode: Some(widest) }.label());
         Label::Secret.set(file, label.as_bytes());
         let marked = marks.add([mark]);
-        marked.map_err(|error| CallError::Other(format!("recording that `{path}` holds a secret: {error}")))
+        marked.map_err(|error| HostCallError::Other(format!("recording that `{path}` holds a secret: {error}")))
     }
 
     /// Removes the mark at `resolved`, after the file was removed or `plain` has taken its place.

@@ -5,21 +5,21 @@ use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{Mode, OFlags, Stat};
 use rustix::io::Errno;
 
-use super::Content;
-use super::atomic_replace::{Staging, occupied};
+use super::FileContent;
+use super::atomic_replace::{StagedObject, occupied};
 use super::attributes::{filled_from, ownership, set_on_open};
 use super::copy::copy_content;
 use super::directory::SET_GROUP_ID;
 use super::extended::{ACCESS_LIST, CAPABILITY, Extended};
 use super::locate::Located;
 use super::new_mode::mode_of_new;
-use super::object::{Kind, Object, Sameness};
+use super::object::{FileHandle, FileKind, Sameness};
 use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
 use super::takeover::{clear_access_lists, inherits_from_other, is_takeover};
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::tree::identity::Identity;
+use crate::error::HostCallError;
+use crate::tree::identity::FileIdentity;
 use crate::undo::Extent;
 
 /// Mode that programs pass when they create a file, before the umask applies.
@@ -29,10 +29,10 @@ const NEW_FILE_MODE: u32 = 0o666;
 const NEW_SECRET_MODE: u32 = 0o600;
 
 /// Returns the mode of a new file for which no mode is set.
-fn usual_mode(resolved: &ResolvedPath, content: &Content) -> Result<u32, CallError> {
+fn usual_mode(resolved: &ResolvedPath, content: &FileContent) -> Result<u32, HostCallError> {
     match content {
-        Content::Asset(AssetName::Secret(_)) => Ok(NEW_SECRET_MODE),
-        Content::Asset(AssetName::Plain(_)) | Content::Inline(_) => mode_of_new(resolved, NEW_FILE_MODE),
+        FileContent::Asset(AssetName::Secret(_)) => Ok(NEW_SECRET_MODE),
+        FileContent::Asset(AssetName::Plain(_)) | FileContent::Inline(_) => mode_of_new(resolved, NEW_FILE_MODE),
     }
 }
 
@@ -41,10 +41,10 @@ impl HostContext {
     pub(super) fn stage_file(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
-        content: &Content,
+        object: &FileHandle,
+        content: &FileContent,
         attributes: Attributes,
-    ) -> Result<Staged, CallError> {
+    ) -> Result<Staged, HostCallError> {
         let changed_before = self.may_have_changed();
         let staged = self.stage_beside(request, object, content, attributes, changed_before);
         if let Err(error) = &staged
@@ -60,11 +60,11 @@ impl HostContext {
     pub(super) fn put_in_place(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
+        object: &FileHandle,
         changed_before: bool,
-        staged: Result<Staging, CallError>,
-        put: impl FnOnce(&mut Staging) -> Result<(), CallError>,
-    ) -> Result<(), CallError> {
+        staged: Result<StagedObject, HostCallError>,
+        put: impl FnOnce(&mut StagedObject) -> Result<(), HostCallError>,
+    ) -> Result<(), HostCallError> {
         let mut staging = match staged {
             Ok(staging) => staging,
             Err(error) => {
@@ -86,8 +86,8 @@ impl HostContext {
 
     /// Returns true if nothing exists under the staging name next to the object. A failed attempt
     /// to stage has then changed nothing.
-    fn has_nothing_staged(&mut self, request: &AccessRequest, object: &Object, error: &CallError) -> bool {
-        if matches!(error, CallError::Denied(_)) {
+    fn has_nothing_staged(&mut self, request: &AccessRequest, object: &FileHandle, error: &HostCallError) -> bool {
+        if matches!(error, HostCallError::Denied(_)) {
             // Another lookup would be denied again.
             return false;
         }
@@ -100,11 +100,11 @@ impl HostContext {
     fn stage_beside(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
-        content: &Content,
+        object: &FileHandle,
+        content: &FileContent,
         attributes: Attributes,
         changed_before: bool,
-    ) -> Result<Staged, CallError> {
+    ) -> Result<Staged, HostCallError> {
         let resolved = self.locate(request, &object.path)?.needed()?;
         let now = resolved.stat()?;
         let is_new_secret = self.is_new_secret(content);
@@ -113,7 +113,7 @@ impl HostContext {
         let attributes = if may_be_planted { self.attributes_of_secret(declared) } else { declared };
         // The program that owns the file could no longer read it.
         if self.adds_secret && now.as_ref().is_some_and(|stat| filled_from(attributes, stat) != filled_from(declared, stat)) {
-            return Err(CallError::UnsafePath(format!(
+            return Err(HostCallError::UnsafePath(format!(
                 "another user could have planted `{}`, so its readers do not get a secret; declare `owner`, `group` and `mode`",
                 resolved.shown
             )));
@@ -166,15 +166,18 @@ impl HostContext {
         resolved: &ResolvedPath,
         now: Option<&Stat>,
         attributes: Attributes,
-        content: &Content,
-    ) -> Result<Attributes, CallError> {
-        let (kind, has_mode) = (now.map(Kind::of).transpose()?, attributes.mode.is_some());
+        content: &FileContent,
+    ) -> Result<Attributes, HostCallError> {
+        let (kind, has_mode) = (now.map(FileKind::of).transpose()?, attributes.mode.is_some());
         let attributes = match (kind, now) {
-            (Some(Kind::Directory), _) => {
-                return Err(CallError::WrongKind(format!("`{}` is a directory, which a file cannot replace", resolved.shown)));
+            (Some(FileKind::Directory), _) => {
+                return Err(HostCallError::WrongKind(format!(
+                    "`{}` is a directory, which a file cannot replace",
+                    resolved.shown
+                )));
             }
-            (Some(Kind::File), Some(stat)) => {
-                if matches!(content, Content::Inline(_)) && self.has_read_secret {
+            (Some(FileKind::File), Some(stat)) => {
+                if matches!(content, FileContent::Inline(_)) && self.has_read_secret {
                     self.allow_exposing(request, resolved, stat, attributes)?;
                 }
                 let attributes = filled_from(attributes, stat);
@@ -195,16 +198,20 @@ impl HostContext {
     }
 
     /// Returns the extended attributes of the existing file, or `None` if there is no file.
-    fn extended_of_replaced(&mut self, request: &AccessRequest, resolved: &ResolvedPath) -> Result<Option<Extended>, CallError> {
+    fn extended_of_replaced(
+        &mut self,
+        request: &AccessRequest,
+        resolved: &ResolvedPath,
+    ) -> Result<Option<Extended>, HostCallError> {
         let Some((handle, stat)) = resolved.handle()? else { return Ok(None) };
-        if Kind::of(&stat)? != Kind::File {
+        if FileKind::of(&stat)? != FileKind::File {
             return Ok(None);
         }
         self.allow_capabilities(request, resolved, handle.as_fd())?;
         Extended::of(resolved, handle.as_fd()).map(Some)
     }
 
-    pub(super) fn create_staged(&self, resolved: ResolvedPath) -> Result<(OwnedFd, Staging), CallError> {
+    pub(super) fn create_staged(&self, resolved: ResolvedPath) -> Result<(OwnedFd, StagedObject), HostCallError> {
         resolved.refuse_append_only()?;
         let name = self.staging_name()?;
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
@@ -213,33 +220,33 @@ impl HostContext {
             _ => resolved.failed("creating a staged file next to", errno),
         })?;
         let stat = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("creating a staged file next to", errno))?;
-        let staging = Staging::new(resolved, name, &stat)?;
+        let staging = StagedObject::new(resolved, name, &stat)?;
         Ok((file, staging))
     }
 
     /// Returns the name to stage under. An authorized change always has one.
-    pub(crate) fn staging_name(&self) -> Result<&str, CallError> {
-        let missing = || CallError::Other("the host has no staging name for this operation".to_owned());
+    pub(crate) fn staging_name(&self) -> Result<&str, HostCallError> {
+        let missing = || HostCallError::Other("the host has no staging name for this operation".to_owned());
         self.staging().map(crate::tree::staging::StagingName::as_str).ok_or_else(missing)
     }
 
     /// Implements `staged.commit`. The caller has authorized the request.
-    pub(super) fn commit_staged(&mut self, request: &AccessRequest, staged: &mut Staged) -> Result<(), CallError> {
+    pub(super) fn commit_staged(&mut self, request: &AccessRequest, staged: &mut Staged) -> Result<(), HostCallError> {
         self.ready_to_commit(request, staged)?;
         staged.replace(None)
     }
 
     /// Returns the target of the staged file. Fails if the file can no longer be put there.
-    pub(super) fn ready_to_commit(&mut self, request: &AccessRequest, staged: &Staged) -> Result<ResolvedPath, CallError> {
+    pub(super) fn ready_to_commit(&mut self, request: &AccessRequest, staged: &Staged) -> Result<ResolvedPath, HostCallError> {
         if staged.staging.is_in_place() {
-            return Err(CallError::invalid(format!("`{}` is already committed", staged.path)));
+            return Err(HostCallError::invalid(format!("`{}` is already committed", staged.path)));
         }
         let resolved = self.locate(request, &staged.path)?.needed()?;
         let directory = |resolved: &ResolvedPath| {
-            Identity::of_fd(&resolved.parent).map_err(|errno| resolved.failed("accessing the parent directory of", errno))
+            FileIdentity::of_fd(&resolved.parent).map_err(|errno| resolved.failed("accessing the parent directory of", errno))
         };
         if directory(&resolved)? != directory(&staged.staging.resolved)? {
-            return Err(CallError::Changed(format!(
+            return Err(HostCallError::Changed(format!(
                 "the parent directory of `{}` was replaced since the file was staged",
                 resolved.shown
             )));

@@ -3,10 +3,10 @@
 use host_access::NodePath;
 use rustix::fd::OwnedFd;
 
-use super::atomic_replace::Staging;
-use super::object::{Seen, SharedSeen};
-use crate::error::CallError;
-use crate::tree::identity::Fingerprint;
+use super::atomic_replace::StagedObject;
+use super::object::{LastObservation, SharedSeen};
+use crate::error::HostCallError;
+use crate::tree::identity::StatFingerprint;
 
 /// File that is written but not yet in place. Dropping it without a commit removes it.
 #[derive(Debug)]
@@ -14,7 +14,7 @@ pub struct Staged {
     pub(super) path: NodePath,
     pub(super) seen: SharedSeen,
     pub(super) file: OwnedFd,
-    pub(super) staging: Staging,
+    pub(super) staging: StagedObject,
     /// True if the content is a secret.
     pub(super) is_secret: bool,
     /// Change mark of the attempt from before the file was staged.
@@ -31,7 +31,7 @@ impl Staged {
     }
 
     /// Returns the last observation of the target.
-    pub(super) fn seen(&self) -> Seen {
+    pub(super) fn seen(&self) -> LastObservation {
         self.seen.get()
     }
 
@@ -41,10 +41,10 @@ impl Staged {
 
     /// Puts the file in place. `seen` is the current state of the target, if it differs from the
     /// last observation.
-    pub(super) fn replace(&mut self, seen: Option<Fingerprint>) -> Result<(), CallError> {
-        self.staging.replace(seen.map_or_else(|| self.seen.get(), Seen::There))?;
+    pub(super) fn replace(&mut self, seen: Option<StatFingerprint>) -> Result<(), HostCallError> {
+        self.staging.replace(seen.map_or_else(|| self.seen.get(), LastObservation::There))?;
         let now = rustix::fs::fstat(&self.file).map_err(|errno| self.staging.resolved.failed("accessing", errno))?;
-        self.seen.set(Seen::from(Some(&now)));
+        self.seen.set(LastObservation::from(Some(&now)));
         Ok(())
     }
 }

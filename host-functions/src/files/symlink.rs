@@ -6,12 +6,12 @@ use host_access::{AccessRequest, Attributes, MAX_PATH};
 use rustix::fs::{AtFlags, OFlags, Stat};
 use rustix::io::Errno;
 
-use super::atomic_replace::{Staging, occupied};
+use super::atomic_replace::{StagedObject, occupied};
 use super::attributes::{filled_from, ownership};
-use super::object::{Kind, Object, Sameness};
+use super::object::{FileHandle, FileKind, Sameness};
 use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
 use crate::undo::Extent;
@@ -19,7 +19,7 @@ use crate::undo::Extent;
 impl HostContext {
     /// Implements `object.destination`. The caller has authorized the request. The result is only
     /// a path. Any access to it needs a handle of its own.
-    pub(super) fn destination_of(&mut self, request: &AccessRequest, object: &Object) -> Result<Vec<u8>, CallError> {
+    pub(super) fn destination_of(&mut self, request: &AccessRequest, object: &FileHandle) -> Result<Vec<u8>, HostCallError> {
         let (path, blocked) = match resolve::open(self.node().root(), object.path.as_bytes(), OFlags::PATH)? {
             Target::Opened { path, .. } | Target::Missing { path } => (path, None),
             Target::NotDirectory { at, path } => (path, Some(at)),
@@ -27,7 +27,7 @@ impl HostContext {
         self.authorize_resolved(request, &path)?;
         match blocked {
             None => Ok(path),
-            Some(at) => Err(CallError::WrongKind(format!("`{}` is not a directory", escape_bytes(&at)))),
+            Some(at) => Err(HostCallError::WrongKind(format!("`{}` is not a directory", escape_bytes(&at)))),
         }
     }
 
@@ -35,10 +35,10 @@ impl HostContext {
     pub(super) fn make_object_symlink(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
+        object: &FileHandle,
         target: &[u8],
         attributes: Attributes,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
         let staged = self.stage_symlink(request, object, target, attributes);
         self.put_in_place(request, object, changed_before, staged, |staging| staging.replace(object.seen.get()))
@@ -47,19 +47,19 @@ impl HostContext {
     fn stage_symlink(
         &mut self,
         request: &AccessRequest,
-        object: &Object,
+        object: &FileHandle,
         target: &[u8],
         attributes: Attributes,
-    ) -> Result<Staging, CallError> {
+    ) -> Result<StagedObject, HostCallError> {
         let resolved = self.locate(request, &object.path)?.needed()?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let now = resolved.stat()?;
-        let attributes = match now.as_ref().map(|stat| Kind::of(stat).map(|kind| (kind, stat))).transpose()? {
+        let attributes = match now.as_ref().map(|stat| FileKind::of(stat).map(|kind| (kind, stat))).transpose()? {
             // A link that replaces a link keeps its owner.
-            Some((Kind::Symlink, stat)) => filled_from(attributes, stat),
-            None | Some((Kind::File, _)) => attributes,
+            Some((FileKind::Symlink, stat)) => filled_from(attributes, stat),
+            None | Some((FileKind::File, _)) => attributes,
             Some((kind, _)) => {
-                return Err(CallError::WrongKind(format!(
+                return Err(HostCallError::WrongKind(format!(
                     "`{}` is {}, which a symbolic link cannot replace",
                     resolved.shown,
                     kind.a()
@@ -72,7 +72,7 @@ impl HostContext {
 }
 
 /// Creates the link next to its target.
-fn stage_link(resolved: ResolvedPath, name: &str, target: &[u8], attributes: Attributes) -> Result<Staging, CallError> {
+fn stage_link(resolved: ResolvedPath, name: &str, target: &[u8], attributes: Attributes) -> Result<StagedObject, HostCallError> {
     resolved.refuse_append_only()?;
     rustix::fs::symlinkat(target, &resolved.parent, name).map_err(|errno| match errno {
         Errno::EXIST => occupied(&resolved),
@@ -80,9 +80,9 @@ fn stage_link(resolved: ResolvedPath, name: &str, target: &[u8], attributes: Att
     })?;
     let stat: Stat = match resolved.stat_name(name.as_bytes())? {
         Some(stat) => stat,
-        None => return Err(CallError::Changed(format!("the staged link next to `{}` was removed", resolved.shown))),
+        None => return Err(HostCallError::Changed(format!("the staged link next to `{}` was removed", resolved.shown))),
     };
-    let staging = Staging::new(resolved, name, &stat)?;
+    let staging = StagedObject::new(resolved, name, &stat)?;
     let resolved = &staging.resolved;
     if let Some((owner, group)) = ownership(&stat, attributes) {
         rustix::fs::chownat(&resolved.parent, name, owner, group, AtFlags::SYMLINK_NOFOLLOW)
@@ -92,12 +92,15 @@ fn stage_link(resolved: ResolvedPath, name: &str, target: &[u8], attributes: Att
 }
 
 /// Fails for a target that no link can have.
-pub(super) fn check_target(target: &[u8]) -> Result<(), CallError> {
+pub(super) fn check_target(target: &[u8]) -> Result<(), HostCallError> {
     if target.is_empty() || target.contains(&0) {
-        return Err(CallError::invalid("the target of a symbolic link must not be empty or contain a NUL byte"));
+        return Err(HostCallError::invalid("the target of a symbolic link must not be empty or contain a NUL byte"));
     }
     if target.len() >= MAX_PATH {
-        return Err(CallError::TooLarge(format!("the target of a symbolic link exceeds the limit of {} bytes", MAX_PATH - 1)));
+        return Err(HostCallError::TooLarge(format!(
+            "the target of a symbolic link exceeds the limit of {} bytes",
+            MAX_PATH - 1
+        )));
     }
     Ok(())
 }

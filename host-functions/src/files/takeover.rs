@@ -7,7 +7,7 @@ use rustix::io::Errno;
 use super::extended::{ACCESS_LIST, DEFAULT_ACCESS_LIST, MAX_BYTES};
 use super::labels::Label;
 use super::resolved_path::ResolvedPath;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Tags of the entries of an access list that name a user or a group.
 const NAMED_TAGS: [u8; 2] = [0x02, 0x08];
@@ -28,7 +28,7 @@ pub(crate) fn inherits_from_other(directory: impl AsFd, owner: Option<u32>) -> b
 }
 
 /// Removes the users and groups that the access list names, and the default list of a directory.
-pub(super) fn clear_access_lists(resolved: &ResolvedPath, object: BorrowedFd<'_>) -> Result<(), CallError> {
+pub(super) fn clear_access_lists(resolved: &ResolvedPath, object: BorrowedFd<'_>) -> Result<(), HostCallError> {
     remove_named_entries(object).map_err(|errno| resolved.failed("clearing the access list of", errno))
 }
 

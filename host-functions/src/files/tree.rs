@@ -7,16 +7,16 @@
 
 use std::ffi::CString;
 
-use host_access::{AccessRequest, Rule};
+use host_access::{AccessRequest, DenialRule};
 use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
-use super::object::{Kind, Object};
+use super::object::{FileHandle, FileKind};
 use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::tree::identity::Identity;
+use crate::error::HostCallError;
+use crate::tree::identity::FileIdentity;
 use crate::tree::protected::{Touch, is_of_kernel};
 
 /// Maximum depth of a directory tree to remove. Each level keeps one file descriptor open.
@@ -27,16 +27,20 @@ const MAX_NAMES: usize = 1024 * 1024;
 
 impl HostContext {
     /// Implements `object.read-directory`. The caller has authorized the request.
-    pub(super) fn read_object_directory(&mut self, request: &AccessRequest, object: &Object) -> Result<Vec<Vec<u8>>, CallError> {
-        let resolved = self.locate(request, &object.path)?.existing().ok_or(CallError::NotFound)?;
-        let (handle, stat) = resolved.handle()?.ok_or(CallError::NotFound)?;
+    pub(super) fn read_object_directory(
+        &mut self,
+        request: &AccessRequest,
+        object: &FileHandle,
+    ) -> Result<Vec<Vec<u8>>, HostCallError> {
+        let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
+        let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
-        let kind = Kind::of(&stat)?;
-        if kind != Kind::Directory {
-            return Err(CallError::WrongKind(format!("`{}` is {}, not a directory", resolved.shown, kind.a())));
+        let kind = FileKind::of(&stat)?;
+        if kind != FileKind::Directory {
+            return Err(HostCallError::WrongKind(format!("`{}` is {}, not a directory", resolved.shown, kind.a())));
         }
         if is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
-            return Err(self.deny(request, Rule::Protected { what: "a kernel file system".to_owned() }));
+            return Err(self.deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
         }
         let (mut names, mut size) = (Vec::new(), 0);
         for name in names_in(&resolved, &top(&resolved, handle.as_fd())?)? {
@@ -44,7 +48,7 @@ impl HostContext {
             let name = name?.into_bytes();
             size += name.len();
             if size > MAX_NAMES {
-                return Err(CallError::TooLarge(format!("the file names in `{}` exceed the limit of 1 MiB", resolved.shown)));
+                return Err(HostCallError::TooLarge(format!("the file names in `{}` exceed the limit of 1 MiB", resolved.shown)));
             }
             names.push(name);
         }
@@ -75,7 +79,7 @@ pub(super) fn judge(
     request: &AccessRequest,
     resolved: &ResolvedPath,
     handle: BorrowedFd<'_>,
-) -> Result<(), CallError> {
+) -> Result<(), HostCallError> {
     walk(context, request, resolved, top(resolved, handle)?, Pass::Judge)
 }
 
@@ -85,11 +89,11 @@ pub(super) fn empty(
     request: &AccessRequest,
     resolved: &ResolvedPath,
     handle: BorrowedFd<'_>,
-) -> Result<(), CallError> {
+) -> Result<(), HostCallError> {
     walk(context, request, resolved, top(resolved, handle)?, Pass::Remove)
 }
 
-fn top(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<OwnedFd, CallError> {
+fn top(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<OwnedFd, HostCallError> {
     rustix::fs::openat(handle, ".", FLAGS, Mode::empty()).map_err(|errno| resolved.failed("opening", errno))
 }
 
@@ -101,7 +105,7 @@ fn walk(
     resolved: &ResolvedPath,
     top: OwnedFd,
     pass: Pass,
-) -> Result<(), CallError> {
+) -> Result<(), HostCallError> {
     let mut levels = vec![level(resolved, top, None)?];
     while let Some(current) = levels.last_mut() {
         context.check_deadline()?;
@@ -111,14 +115,14 @@ fn walk(
         };
         let Some(directory) = visit(context, request, resolved, current.directory.as_fd(), &name, pass)? else { continue };
         if levels.len() == MAX_DEPTH {
-            return Err(CallError::TooLarge(format!("`{}` is more than {MAX_DEPTH} directories deep", resolved.shown)));
+            return Err(HostCallError::TooLarge(format!("`{}` is more than {MAX_DEPTH} directories deep", resolved.shown)));
         }
         levels.push(level(resolved, directory, Some(name))?);
     }
     Ok(())
 }
 
-fn level(resolved: &ResolvedPath, directory: OwnedFd, name: Option<CString>) -> Result<Level, CallError> {
+fn level(resolved: &ResolvedPath, directory: OwnedFd, name: Option<CString>) -> Result<Level, HostCallError> {
     let names = names_in(resolved, &directory)?.collect::<Result<_, _>>()?;
     Ok(Level { directory, names, name })
 }
@@ -127,7 +131,7 @@ fn level(resolved: &ResolvedPath, directory: OwnedFd, name: Option<CString>) -> 
 fn names_in<'r>(
     resolved: &'r ResolvedPath,
     directory: &OwnedFd,
-) -> Result<impl Iterator<Item = Result<CString, CallError>> + use<'r>, CallError> {
+) -> Result<impl Iterator<Item = Result<CString, HostCallError>> + use<'r>, HostCallError> {
     let failed = |errno| resolved.failed("listing", errno);
     let entries = Dir::read_from(directory).map_err(failed)?;
     let is_own = |name: &CString| !matches!(name.to_bytes(), b"." | b"..");
@@ -136,7 +140,7 @@ fn names_in<'r>(
 }
 
 /// Leaves a directory after its last entry. The second walk also removes it.
-fn finish(resolved: &ResolvedPath, levels: &mut Vec<Level>, pass: Pass) -> Result<(), CallError> {
+fn finish(resolved: &ResolvedPath, levels: &mut Vec<Level>, pass: Pass) -> Result<(), HostCallError> {
     let done = levels.pop().and_then(|level| level.name);
     if pass == Pass::Judge {
         return Ok(());
@@ -145,7 +149,7 @@ fn finish(resolved: &ResolvedPath, levels: &mut Vec<Level>, pass: Pass) -> Resul
     match rustix::fs::unlinkat(&above.directory, &name, AtFlags::REMOVEDIR) {
         Ok(()) | Err(Errno::NOENT) => Ok(()),
         // Another process is adding entries.
-        Err(Errno::EXIST | Errno::NOTEMPTY) => Err(CallError::NotEmpty),
+        Err(Errno::EXIST | Errno::NOTEMPTY) => Err(HostCallError::NotEmpty),
         Err(errno) => Err(resolved.failed("removing a directory beneath", errno)),
     }
 }
@@ -158,14 +162,14 @@ fn visit(
     directory: BorrowedFd<'_>,
     name: &CString,
     pass: Pass,
-) -> Result<Option<OwnedFd>, CallError> {
+) -> Result<Option<OwnedFd>, HostCallError> {
     let stat = match rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW) {
         Ok(stat) => stat,
         Err(Errno::NOENT) => return Ok(None),
         Err(errno) => return Err(resolved.failed("accessing an object beneath", errno)),
     };
-    if let Some(what) = context.node().protected().find_object(Identity::of(&stat), Touch::Displace) {
-        return Err(context.deny(request, Rule::Protected { what }));
+    if let Some(what) = context.node().protected().find_object(FileIdentity::of(&stat), Touch::Displace) {
+        return Err(context.deny(request, DenialRule::Protected { what }));
     }
     if FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
         return enter(resolved, directory, name).map(Some);
@@ -180,12 +184,12 @@ fn visit(
 }
 
 /// Opens a directory for the walk. Fails if something is mounted there.
-fn enter(resolved: &ResolvedPath, directory: BorrowedFd<'_>, name: &CString) -> Result<OwnedFd, CallError> {
+fn enter(resolved: &ResolvedPath, directory: BorrowedFd<'_>, name: &CString) -> Result<OwnedFd, HostCallError> {
     let within = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_MAGICLINKS | ResolveFlags::NO_XDEV;
     rustix::fs::openat2(directory, name, FLAGS, Mode::empty(), within).map_err(|errno| match errno {
-        Errno::XDEV => CallError::UnsafePath(format!("`{}` contains a mount point", resolved.shown)),
+        Errno::XDEV => HostCallError::UnsafePath(format!("`{}` contains a mount point", resolved.shown)),
         Errno::LOOP | Errno::NOTDIR | Errno::NOENT => {
-            CallError::Busy(format!("another process changed `{}` during its removal", resolved.shown))
+            HostCallError::Busy(format!("another process changed `{}` during its removal", resolved.shown))
         }
         _ => resolved.failed("opening a directory beneath", errno),
     })

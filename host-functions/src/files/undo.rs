@@ -19,29 +19,29 @@ use super::resolved_path::ResolvedPath;
 use super::secret_files::has_private_key;
 use super::{MAX_READ, diff};
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::protected::Touch;
 use crate::tree::resolve::{Target, open_directory};
-use crate::undo::{Bytes, Extent, ObjectName, ObjectState, PathKind, PathState};
+use crate::undo::{Extent, ObjectName, ObjectState, PathKind, PathState, TextOrBytes};
 
 /// Name under which an undo stages objects. It makes one step at a time, and a later one removes what a crash has left.
 const STAGING_NAME: &str = ".runtime-undo";
 
 impl HostContext {
     /// Returns the open directory of a recorded path, or `None` if it is missing. Fails if a link leads there now.
-    fn recorded_place(&self, path: &[u8]) -> Result<Option<ResolvedPath>, CallError> {
-        let (directory, name) = split(path).ok_or_else(|| CallError::invalid("`/` has no record"))?;
+    fn recorded_place(&self, path: &[u8]) -> Result<Option<ResolvedPath>, HostCallError> {
+        let (directory, name) = split(path).ok_or_else(|| HostCallError::invalid("`/` has no record"))?;
         match open_directory(self.node().root(), directory)? {
             Target::Opened { fd, path: real } if real == directory => {
                 Ok(Some(ResolvedPath { parent: Arc::new(fd), name: name.to_vec(), shown: escape_bytes(path) }))
             }
-            Target::Opened { .. } => Err(CallError::UnsafePath(format!("a link leads to `{}` now", escape_bytes(path)))),
+            Target::Opened { .. } => Err(HostCallError::UnsafePath(format!("a link leads to `{}` now", escape_bytes(path)))),
             Target::Missing { .. } | Target::NotDirectory { .. } => Ok(None),
         }
     }
 
     /// Returns the state of the object at `path`. With `stores`, it has all that restoring the object needs.
-    pub(crate) fn path_state(&self, path: &[u8], extent: Extent, stores: bool) -> Result<ObjectState, CallError> {
+    pub(crate) fn path_state(&self, path: &[u8], extent: Extent, stores: bool) -> Result<ObjectState, HostCallError> {
         let Some(resolved) = self.recorded_place(path)? else { return Ok(ObjectState::Absent) };
         let Some((handle, stat)) = resolved.handle()? else { return Ok(ObjectState::Absent) };
         let file_type = FileType::from_raw_mode(stat.st_mode);
@@ -59,12 +59,12 @@ impl HostContext {
             FileType::Symlink => {
                 let target =
                     rustix::fs::readlinkat(&handle, "", Vec::new()).map_err(|errno| resolved.failed("reading", errno))?;
-                PathKind::Symlink(Bytes(target.into_bytes()))
+                PathKind::Symlink(TextOrBytes(target.into_bytes()))
             }
             _ => PathKind::Special,
         };
         let secret = file_type.is_file().then(|| self.node().secret_files().find(self.node().root(), &resolved, &stat)).flatten();
-        let mut extended: Vec<_> = extended.0.into_iter().map(|(name, value)| (Bytes(name), Bytes(value))).collect();
+        let mut extended: Vec<_> = extended.0.into_iter().map(|(name, value)| (TextOrBytes(name), TextOrBytes(value))).collect();
         extended.sort();
         let (owner, group, mode) = (stat.st_uid, stat.st_gid, stat.st_mode & 0o7777);
         Ok(ObjectState::Path(Box::new(PathState { kind, owner, group, mode, identity: identity(&stat), extended, secret })))
@@ -85,7 +85,7 @@ impl HostContext {
     }
 
     /// Returns the real paths of the object at `path` and all beneath it, each directory before its contents.
-    pub(crate) fn tree_paths(&self, path: &[u8]) -> Result<Vec<Vec<u8>>, CallError> {
+    pub(crate) fn tree_paths(&self, path: &[u8]) -> Result<Vec<Vec<u8>>, HostCallError> {
         let real = split(path).and_then(|(directory, name)| Some(join(&self.node().real_directory(directory)?, name)));
         let (mut found, mut next) = (Vec::from_iter(real), 0);
         while let Some(path) = found.get(next).cloned() {
@@ -97,27 +97,27 @@ impl HostContext {
     }
 
     /// Returns the real path of the object that `path` has led to. Fails if a link on the way leads elsewhere by now.
-    fn real_path_of(&self, path: &[u8], resolved: &ResolvedPath) -> Result<Option<Vec<u8>>, CallError> {
+    fn real_path_of(&self, path: &[u8], resolved: &ResolvedPath) -> Result<Option<Vec<u8>>, HostCallError> {
         let path = path.strip_suffix(b"/").unwrap_or(path);
         let real = split(path).and_then(|(directory, name)| Some(join(&self.node().real_directory(directory)?, name)));
         let Some(real) = real else { return Ok(None) };
         let directory_of = |place: &ResolvedPath| rustix::fs::fstat(&place.parent).ok().map(|stat| identity(&stat));
         match self.recorded_place(&real)?.is_some_and(|place| directory_of(&place) == directory_of(resolved)) {
             true => Ok(Some(real)),
-            false => Err(CallError::UnsafePath(format!("another process replaced a directory above `{}`", resolved.shown))),
+            false => Err(HostCallError::UnsafePath(format!("another process replaced a directory above `{}`", resolved.shown))),
         }
     }
 
     /// Records the object that `path` has led to.
-    pub(super) fn record_resolved(&mut self, path: &[u8], resolved: &ResolvedPath, extent: Extent) -> Result<(), CallError> {
+    pub(super) fn record_resolved(&mut self, path: &[u8], resolved: &ResolvedPath, extent: Extent) -> Result<(), HostCallError> {
         match self.real_path_of(path, resolved)? {
-            Some(real) => self.record_object(ObjectName::Path(Bytes(real)), extent).map(drop),
+            Some(real) => self.record_object(ObjectName::Path(TextOrBytes(real)), extent).map(drop),
             None => self.record_unreachable(path),
         }
     }
 
     /// Records the object that `path` has led to and all beneath it, contents first.
-    pub(super) fn record_tree(&mut self, path: &[u8], resolved: &ResolvedPath) -> Result<(), CallError> {
+    pub(super) fn record_tree(&mut self, path: &[u8], resolved: &ResolvedPath) -> Result<(), HostCallError> {
         let Some(real) = self.real_path_of(path, resolved)? else { return self.record_unreachable(path) };
         let found = self.tree_paths(&real)?;
         found.iter().rev().try_for_each(|path| self.check_deadline().and_then(|()| self.record_path(path, Extent::Whole)))
@@ -139,14 +139,14 @@ impl HostContext {
 
     /// Gives the object at `path` this state. `contents` is the directory with the copies of old contents.
     #[expect(clippy::disallowed_methods, reason = "the copy lies in the program's own state directory")]
-    pub(crate) fn restore_path(&self, path: &[u8], state: &ObjectState, contents: &Path) -> Result<(), CallError> {
+    pub(crate) fn restore_path(&self, path: &[u8], state: &ObjectState, contents: &Path) -> Result<(), HostCallError> {
         let Some(resolved) = self.recorded_place(path)? else {
-            let missing = || CallError::WrongKind(format!("the directory of `{}` does not exist", escape_bytes(path)));
+            let missing = || HostCallError::WrongKind(format!("the directory of `{}` does not exist", escape_bytes(path)));
             return if *state == ObjectState::Absent { Ok(()) } else { Err(missing()) };
         };
         let touch = if state == &ObjectState::Absent { Touch::Displace } else { Touch::InPlace };
         if self.node().protected().find_path(path, touch).is_some() {
-            return Err(CallError::PermissionDenied(format!("`{}` belongs to this program now", resolved.shown)));
+            return Err(HostCallError::PermissionDenied(format!("`{}` belongs to this program now", resolved.shown)));
         }
         self.node().packages().file_changed(path);
         let ObjectState::Path(state) = state else {
@@ -160,7 +160,7 @@ impl HostContext {
                 let read = |error| failed(&resolved, "reading the old content of", &error);
                 let mut copy = File::open(contents.join(digest)).map_err(read)?;
                 if self.node().recorder().digest(&copy, false).map_err(read)? != *digest {
-                    return Err(CallError::Other(format!("the copy of the old content of `{}` is damaged", resolved.shown)));
+                    return Err(HostCallError::Other(format!("the copy of the old content of `{}` is damaged", resolved.shown)));
                 }
                 copy.rewind().map_err(read)?;
                 self.put_file(&resolved, path, state, &mut copy)
@@ -178,7 +178,7 @@ impl HostContext {
                     open_subdirectory(&resolved, &resolved.name).map_err(|errno| resolved.failed("opening", errno))?;
                 give(&resolved, &directory.into(), state).and_then(|()| resolved.sync_directory())
             }
-            (PathKind::Symlink(Bytes(target)), _) => {
+            (PathKind::Symlink(TextOrBytes(target)), _) => {
                 remove(&resolved, STAGING_NAME.as_bytes())?;
                 let (owner, group) = (Some(Uid::from_raw(state.owner)), Some(Gid::from_raw(state.group)));
                 rustix::fs::symlinkat(target, &resolved.parent, STAGING_NAME)
@@ -186,21 +186,27 @@ impl HostContext {
                     .map_err(|errno| resolved.failed("creating the link", errno))?;
                 commit(&resolved)
             }
-            _ => Err(CallError::UnsafePath(format!("`{}` is another object now, or has other hard links", resolved.shown))),
+            _ => Err(HostCallError::UnsafePath(format!("`{}` is another object now, or has other hard links", resolved.shown))),
         }
     }
 
     /// Replaces the content of an existing file of the host, and keeps its attributes.
-    pub(crate) fn rewrite_file(&self, path: &[u8], content: &[u8]) -> Result<(), CallError> {
+    pub(crate) fn rewrite_file(&self, path: &[u8], content: &[u8]) -> Result<(), HostCallError> {
         let (ObjectState::Path(state), Some(resolved)) =
             (self.path_state(path, Extent::Attributes, true)?, self.recorded_place(path)?)
         else {
-            return Err(CallError::NotFound);
+            return Err(HostCallError::NotFound);
         };
         self.put_file(&resolved, path, &PathState { secret: None, ..*state }, &mut &*content)
     }
 
-    fn put_file(&self, resolved: &ResolvedPath, path: &[u8], state: &PathState, content: &mut dyn Read) -> Result<(), CallError> {
+    fn put_file(
+        &self,
+        resolved: &ResolvedPath,
+        path: &[u8],
+        state: &PathState,
+        content: &mut dyn Read,
+    ) -> Result<(), HostCallError> {
         // A mounted file cannot be replaced, and the other names of a file that was overwritten need the old content too.
         let is_file = |stat: &Stat| FileType::from_raw_mode(stat.st_mode).is_file();
         let is_shared =
@@ -235,7 +241,7 @@ impl HostContext {
     }
 
     /// Gives a directory or file of this `owner` to root alone, so that a later user with that id cannot use it.
-    pub(crate) fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), CallError> {
+    pub(crate) fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), HostCallError> {
         let Some(path) = self.node().real_directory(path).filter(|real| real != b"/") else { return Ok(()) };
         let ObjectState::Path(state) = self.path_state(&path, Extent::Attributes, false)? else { return Ok(()) };
         let mode = match state.kind {
@@ -253,9 +259,9 @@ fn identity(stat: &Stat) -> (u64, u64) {
     (stat.st_dev, stat.st_ino)
 }
 
-fn opened(resolved: &ResolvedPath, stat: &Stat) -> Result<File, CallError> {
+fn opened(resolved: &ResolvedPath, stat: &Stat) -> Result<File, HostCallError> {
     let file = open_file(resolved, stat)?;
-    file.map(File::from).ok_or_else(|| CallError::Busy(format!("another process replaced `{}`", resolved.shown)))
+    file.map(File::from).ok_or_else(|| HostCallError::Busy(format!("another process replaced `{}`", resolved.shown)))
 }
 
 fn open_subdirectory(resolved: &ResolvedPath, name: &[u8]) -> Result<rustix::fd::OwnedFd, Errno> {
@@ -268,7 +274,7 @@ fn open_subdirectory(resolved: &ResolvedPath, name: &[u8]) -> Result<rustix::fd:
 }
 
 /// Sets owner, extended attributes and mode, in the order in which none undoes another, and syncs the object.
-fn give(resolved: &ResolvedPath, object: &File, state: &PathState) -> Result<(), CallError> {
+fn give(resolved: &ResolvedPath, object: &File, state: &PathState) -> Result<(), HostCallError> {
     let attributes = Attributes { owner: Some(state.owner), group: Some(state.group), mode: Some(state.mode) };
     set_on_open(resolved, object.as_fd(), Attributes { mode: None, ..attributes })?;
     Extended(state.extended.iter().map(|(name, value)| (name.0.clone(), value.0.clone())).collect())
@@ -278,7 +284,7 @@ fn give(resolved: &ResolvedPath, object: &File, state: &PathState) -> Result<(),
 }
 
 /// Removes the entry `name`, if it is there and no directory with contents.
-fn remove(resolved: &ResolvedPath, name: &[u8]) -> Result<(), CallError> {
+fn remove(resolved: &ResolvedPath, name: &[u8]) -> Result<(), HostCallError> {
     let removed = match rustix::fs::unlinkat(&resolved.parent, name, AtFlags::empty()) {
         Err(Errno::ISDIR) => rustix::fs::unlinkat(&resolved.parent, name, AtFlags::REMOVEDIR),
         removed => removed,
@@ -290,7 +296,7 @@ fn remove(resolved: &ResolvedPath, name: &[u8]) -> Result<(), CallError> {
 }
 
 /// Puts the staged object in place.
-fn commit(resolved: &ResolvedPath) -> Result<(), CallError> {
+fn commit(resolved: &ResolvedPath) -> Result<(), HostCallError> {
     if resolved.stat()?.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode).is_dir()) {
         remove(resolved, &resolved.name)?;
     }
@@ -299,6 +305,6 @@ fn commit(resolved: &ResolvedPath) -> Result<(), CallError> {
     resolved.sync_directory()
 }
 
-fn failed(resolved: &ResolvedPath, doing: &str, error: &io::Error) -> CallError {
+fn failed(resolved: &ResolvedPath, doing: &str, error: &io::Error) -> HostCallError {
     resolved.failed(doing, Errno::from_io_error(error).unwrap_or(Errno::IO))
 }

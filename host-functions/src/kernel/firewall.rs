@@ -1,8 +1,8 @@
 //! Tables of the firewall, read and replaced with the system's `nft`.
 
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::packages::tools::{Finished, Mode, NodeTools, Order, Tools as _};
+use crate::error::HostCallError;
+use crate::packages::tools::{Finished, Mode, NodeTools, ToolInvocation, Tools as _};
 
 /// Maximum size of the rules, in bytes.
 const MAX_RULES: usize = 100 << 10;
@@ -18,18 +18,18 @@ const UNSHARE: &[&str] = &["/usr/bin/unshare"];
 const NFT: &[&str] = &["/usr/sbin/nft", "/sbin/nft"];
 
 /// Name of a table in the family `inet`: letters, digits, `_` and `-`, starting with a letter.
-pub(super) fn check_name(name: &str) -> Result<(), CallError> {
+pub(super) fn check_name(name: &str) -> Result<(), HostCallError> {
     let is_known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-');
     if name.len() <= MAX_NAME && name.starts_with(|first: char| first.is_ascii_alphabetic()) && name.chars().all(is_known) {
         return Ok(());
     }
-    Err(CallError::invalid("the name of a firewall table needs letters, digits, `_` or `-`, starting with a letter"))
+    Err(HostCallError::invalid("the name of a firewall table needs letters, digits, `_` or `-`, starting with a letter"))
 }
 
 /// Checks that the rules cannot reach beyond the braces of their table.
-pub(super) fn check_rules(rules: &str) -> Result<(), CallError> {
+pub(super) fn check_rules(rules: &str) -> Result<(), HostCallError> {
     if rules.len() > MAX_RULES {
-        return Err(CallError::TooLarge(format!("the rules exceed the limit of {MAX_RULES} bytes")));
+        return Err(HostCallError::TooLarge(format!("the rules exceed the limit of {MAX_RULES} bytes")));
     }
     let (mut depth, mut plain, mut is_quoted, mut is_comment) = (0_i32, String::new(), false, false);
     for c in rules.chars() {
@@ -44,16 +44,16 @@ pub(super) fn check_rules(rules: &str) -> Result<(), CallError> {
             _ => {}
         }
         if depth < 0 {
-            return Err(CallError::invalid("the rules have a `}` without its `{`"));
+            return Err(HostCallError::invalid("the rules have a `}` without its `{`"));
         }
         plain.push(c);
     }
     if depth != 0 || is_quoted {
-        return Err(CallError::invalid("the rules have a `{` without its `}`, or an open quotation mark"));
+        return Err(HostCallError::invalid("the rules have a `{` without its `}`, or an open quotation mark"));
     }
     let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
     if plain.split(|c| !is_word(c)).any(|word| word == "include") || rules.contains('\0') {
-        return Err(CallError::invalid("the rules cannot include other files"));
+        return Err(HostCallError::invalid("the rules cannot include other files"));
     }
     Ok(())
 }
@@ -66,8 +66,8 @@ fn script(name: &str, rules: Option<&str>) -> String {
 
 impl HostContext {
     /// Returns the rules of a table, or `None` if it does not exist.
-    pub(crate) fn firewall_table(&self, name: &str) -> Result<Option<String>, CallError> {
-        let order = Order::new(Mode::Fetch, NFT, &["--stateless", "list", "table", "inet", name]);
+    pub(crate) fn firewall_table(&self, name: &str) -> Result<Option<String>, HostCallError> {
+        let order = ToolInvocation::new(Mode::Fetch, NFT, &["--stateless", "list", "table", "inet", name]);
         let finished = self.nft(&order)?;
         match finished.code {
             Some(0) => Ok(Some(rules_of(&finished))),
@@ -77,26 +77,26 @@ impl HostContext {
     }
 
     /// Returns the rules as the kernel lists them. Tries them in a network of its own. The caller has checked them.
-    pub(super) fn tried_firewall_table(&self, name: &str, rules: &str) -> Result<String, CallError> {
+    pub(super) fn tried_firewall_table(&self, name: &str, rules: &str) -> Result<String, HostCallError> {
         let script = script(name, Some(rules));
-        let order = Order::new(Mode::Fetch, UNSHARE, &["--net", "--", SHELL[0], "-c", TRY, "sh", name, &script]);
+        let order = ToolInvocation::new(Mode::Fetch, UNSHARE, &["--net", "--", SHELL[0], "-c", TRY, "sh", name, &script]);
         let finished = self.nft(&order)?;
         match finished.code {
             Some(0) => Ok(rules_of(&finished)),
-            Some(127) => Err(CallError::Unsupported("`nft` is not installed".to_owned())),
+            Some(127) => Err(HostCallError::Unsupported("`nft` is not installed".to_owned())),
             // The output quotes only the rules themselves.
-            _ => Err(CallError::invalid(host_access::text::with_output("nft rejects the rules", &finished.stderr))),
+            _ => Err(HostCallError::invalid(host_access::text::with_output("nft rejects the rules", &finished.stderr))),
         }
     }
 
     /// Replaces the table, or removes it.
-    pub(crate) fn replace_firewall_table(&self, name: &str, rules: Option<&str>) -> Result<(), CallError> {
+    pub(crate) fn replace_firewall_table(&self, name: &str, rules: Option<&str>) -> Result<(), HostCallError> {
         rules.map_or(Ok(()), check_rules)?;
-        let finished = self.nft(&Order::new(Mode::Fetch, NFT, &[&script(name, rules)]))?;
+        let finished = self.nft(&ToolInvocation::new(Mode::Fetch, NFT, &[&script(name, rules)]))?;
         if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("nft")) }
     }
 
-    fn nft(&self, order: &Order) -> Result<Finished, CallError> {
+    fn nft(&self, order: &ToolInvocation) -> Result<Finished, HostCallError> {
         let node = self.node();
         NodeTools { root: node.root(), systemd: node.systemd(), interrupt: node.interrupt(), deadline: self.deadline() }
             .run(order)

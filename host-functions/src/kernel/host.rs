@@ -5,12 +5,12 @@ use host_access::NodePath;
 use super::{ParameterName, firewall, mounts, requests};
 use crate::bindings::runtime::host::kernel;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::trace::Call;
 use crate::undo::{Extent, ObjectName};
 
 impl kernel::Host for HostContext {
-    fn read_parameter(&mut self, name: String) -> Result<Option<String>, CallError> {
+    fn read_parameter(&mut self, name: String) -> Result<Option<String>, HostCallError> {
         let parameter = ParameterName::parse(&name)?;
         self.authorize(&requests::read(&parameter))?;
         self.require_running_kernel()?;
@@ -19,7 +19,7 @@ impl kernel::Host for HostContext {
         Ok(found)
     }
 
-    fn set_parameter(&mut self, name: String, value: String) -> Result<(), CallError> {
+    fn set_parameter(&mut self, name: String, value: String) -> Result<(), HostCallError> {
         let name = ParameterName::parse(&name)?;
         self.authorize(&requests::set(&name))?;
         self.require_running_kernel()?;
@@ -30,7 +30,7 @@ impl kernel::Host for HostContext {
         super::set(&name, &value)
     }
 
-    fn read_mount(&mut self, path: Vec<u8>, source: String) -> Result<Option<kernel::Mount>, CallError> {
+    fn read_mount(&mut self, path: Vec<u8>, source: String) -> Result<Option<kernel::Mount>, HostCallError> {
         let path = NodePath::parse(path)?;
         let request = requests::read_mount("kernel.read-mount", &path);
         self.authorize(&request)?;
@@ -43,21 +43,21 @@ impl kernel::Host for HostContext {
         }))
     }
 
-    fn is_same_mount_point(&mut self, path: Vec<u8>, other: Vec<u8>) -> Result<bool, CallError> {
+    fn is_same_mount_point(&mut self, path: Vec<u8>, other: Vec<u8>) -> Result<bool, HostCallError> {
         let path = NodePath::parse(path)?;
         self.authorize(&requests::read_mount("kernel.is-same-mount-point", &path))?;
         let other = NodePath::parse(other)?;
         Ok(self.real_mount_point(&path).is_some_and(|real| self.real_mount_point(&other) == Some(real)))
     }
 
-    fn read_firewall(&mut self, table: String) -> Result<Option<String>, CallError> {
+    fn read_firewall(&mut self, table: String) -> Result<Option<String>, HostCallError> {
         firewall::check_name(&table)?;
         self.authorize(&requests::read_firewall(&table))?;
         self.require_running_kernel()?;
         self.firewall_table(&table)
     }
 
-    fn try_firewall(&mut self, table: String, rules: String) -> Result<String, CallError> {
+    fn try_firewall(&mut self, table: String, rules: String) -> Result<String, HostCallError> {
         firewall::check_name(&table)?;
         self.authorize(&requests::try_firewall(&table))?;
         // Also for another root, whose rules are loaded at its boot.
@@ -66,7 +66,7 @@ impl kernel::Host for HostContext {
         self.tried_firewall_table(&table, &rules)
     }
 
-    fn set_firewall(&mut self, table: String, rules: Option<String>) -> Result<(), CallError> {
+    fn set_firewall(&mut self, table: String, rules: Option<String>) -> Result<(), HostCallError> {
         firewall::check_name(&table)?;
         self.authorize(&requests::set_firewall(&table))?;
         self.require_running_kernel()?;
@@ -75,15 +75,16 @@ impl kernel::Host for HostContext {
         self.replace_firewall_table(&table, rules.as_deref())
     }
 
-    fn local_time(&mut self) -> Result<String, CallError> {
+    fn local_time(&mut self) -> Result<String, HostCallError> {
         self.authorize(&requests::local_time())?;
         Ok(jiff::ZonedDateTime::now().strftime("%Y-%m-%dT%H:%M:%S").to_string())
     }
 }
 
 impl HostContext {
-    fn require_running_kernel(&self) -> Result<(), CallError> {
-        let unsupported = || CallError::Unsupported("the kernel belongs to the running system, not to another root".to_owned());
+    fn require_running_kernel(&self) -> Result<(), HostCallError> {
+        let unsupported =
+            || HostCallError::Unsupported("the kernel belongs to the running system, not to another root".to_owned());
         if self.node().root().is_system() { Ok(()) } else { Err(unsupported()) }
     }
 }

@@ -12,7 +12,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
 use std::path::PathBuf;
 
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 pub(crate) const MOUNT: &str = "/usr/bin/mount";
 pub(crate) const UNMOUNT: &str = "/usr/bin/umount";
@@ -32,13 +32,13 @@ impl ParameterName {
     ///
     /// # Errors
     /// If it is no such name.
-    pub fn parse(name: &str) -> Result<Self, CallError> {
+    pub fn parse(name: &str) -> Result<Self, HostCallError> {
         let is_part = |part: &str| !part.is_empty() && !matches!(part, "/" | "//");
         let is_known = |c: char| c.is_ascii_alphanumeric() || "_-./:@".contains(c);
         if name.len() <= 255 && name.chars().all(is_known) && name.split('.').all(is_part) {
             return Ok(Self(name.to_owned()));
         }
-        Err(CallError::invalid("invalid name of a kernel parameter, expected one such as `net.ipv4.ip_forward`"))
+        Err(HostCallError::invalid("invalid name of a kernel parameter, expected one such as `net.ipv4.ip_forward`"))
     }
 
     /// Returns the name.
@@ -60,7 +60,7 @@ impl fmt::Display for ParameterName {
 
 /// Returns the value, or `None` if the kernel does not have the parameter.
 #[expect(clippy::disallowed_methods, reason = "a parameter is a file of the kernel")]
-fn read(name: &ParameterName) -> Result<Option<String>, CallError> {
+fn read(name: &ParameterName) -> Result<Option<String>, HostCallError> {
     let mut bytes = Vec::new();
     let read = File::open(name.path()).and_then(|file| file.take(MAX_VALUE as u64).read_to_end(&mut bytes));
     match read {
@@ -71,9 +71,9 @@ fn read(name: &ParameterName) -> Result<Option<String>, CallError> {
 }
 
 #[expect(clippy::disallowed_methods, reason = "a parameter is a file of the kernel")]
-fn set(name: &ParameterName, value: &str) -> Result<(), CallError> {
+fn set(name: &ParameterName, value: &str) -> Result<(), HostCallError> {
     if value.len() > MAX_VALUE || value.contains(['\n', '\0']) {
-        return Err(CallError::invalid("a value has one line of at most 64 KiB"));
+        return Err(HostCallError::invalid("a value has one line of at most 64 KiB"));
     }
     // This also works in a container, where `/proc/sys` is read-only.
     if name.as_str() == "kernel.hostname" {
@@ -85,12 +85,12 @@ fn set(name: &ParameterName, value: &str) -> Result<(), CallError> {
     written.map_err(|error| failed(&error, name))
 }
 
-fn failed(error: &io::Error, name: &ParameterName) -> CallError {
+fn failed(error: &io::Error, name: &ParameterName) -> HostCallError {
     match error.kind() {
-        io::ErrorKind::InvalidInput => CallError::invalid(format!("the kernel rejects the value of `{name}`")),
+        io::ErrorKind::InvalidInput => HostCallError::invalid(format!("the kernel rejects the value of `{name}`")),
         _ => match error.raw_os_error() {
-            Some(code) => CallError::system(rustix::io::Errno::from_raw_os_error(code), &format!("the parameter `{name}`")),
-            None => CallError::Other(format!("the parameter `{name}`: {error}")),
+            Some(code) => HostCallError::system(rustix::io::Errno::from_raw_os_error(code), &format!("the parameter `{name}`")),
+            None => HostCallError::Other(format!("the parameter `{name}`: {error}")),
         },
     }
 }

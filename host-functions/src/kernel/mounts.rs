@@ -5,11 +5,11 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use host_access::paths::is_kernel_path;
-use host_access::{AccessRequest, NodePath, Rule, is_beneath, join};
+use host_access::{AccessRequest, DenialRule, NodePath, is_beneath, join};
 use rustix::fs::{FileType, OFlags};
 
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::facts::mounts::{Mount, read};
 use crate::tree::protected::Touch;
 use crate::tree::resolve::{self, Target};
@@ -25,14 +25,19 @@ const TAGS: [(&str, &str); 4] = [
 impl HostContext {
     /// Checks a mount point and its source like the paths of file functions. mount(8) takes both by name, now and at each
     /// boot, so no other user may be able to redirect them.
-    pub(super) fn check_mount_paths(&mut self, request: &AccessRequest, path: &NodePath, source: &str) -> Result<(), CallError> {
+    pub(super) fn check_mount_paths(
+        &mut self,
+        request: &AccessRequest,
+        path: &NodePath,
+        source: &str,
+    ) -> Result<(), HostCallError> {
         if !is_kernel_path(path.as_bytes()) && path.as_bytes() != b"/" {
             self.locate(request, path)?;
         }
         let real_path = self.resolve_fixed(path.as_bytes())?;
         let names = source.split('/').filter(|name| !matches!(*name, "" | "."));
         if names.clone().any(|name| name == "..") {
-            return Err(CallError::invalid("the source of a mount must not contain `..`"));
+            return Err(HostCallError::invalid("the source of a mount must not contain `..`"));
         }
         // mount(8) starts in `/`, so `etc` may be a directory. `tmpfs` names nothing there.
         let source_path = NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
@@ -53,13 +58,13 @@ impl HostContext {
     }
 
     /// Fails if `path` is protected or denied, or contains such a path. Under an overlay, they would have another identity.
-    fn refuse_guarded_tree(&mut self, request: &AccessRequest, path: &[u8]) -> Result<(), CallError> {
+    fn refuse_guarded_tree(&mut self, request: &AccessRequest, path: &[u8]) -> Result<(), HostCallError> {
         if let Some(what) = self.node().protected().find_path(path, Touch::Displace) {
-            return Err(self.deny(request, Rule::Protected { what }));
+            return Err(self.deny(request, DenialRule::Protected { what }));
         }
         let denied =
             self.permissions().grant.files.deny.iter().find(|pattern| pattern.matches(path) || pattern.touches_beneath(path));
-        denied.map(ToString::to_string).map_or(Ok(()), |pattern| Err(self.deny(request, Rule::PolicyDenies { pattern })))
+        denied.map(ToString::to_string).map_or(Ok(()), |pattern| Err(self.deny(request, DenialRule::PolicyDenies { pattern })))
     }
 
     /// Returns `path` without symbolic links, or `None` if another user could redirect it.
@@ -70,7 +75,7 @@ impl HostContext {
     }
 
     /// Returns `path` without symbolic links. Fails if another user can write to a directory above it.
-    fn resolve_fixed(&self, path: &[u8]) -> Result<Vec<u8>, CallError> {
+    fn resolve_fixed(&self, path: &[u8]) -> Result<Vec<u8>, HostCallError> {
         let root = self.node().root();
         let (Target::Opened { path: real, .. } | Target::Missing { path: real } | Target::NotDirectory { path: real, .. }) =
             resolve::open(root, path, OFlags::PATH)?;

@@ -4,9 +4,9 @@ use host_access::text::with_output;
 
 use super::{MOUNT, ParameterName, UNMOUNT};
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::facts::mounts::{self, Mount};
-use crate::processes::native::Ended;
+use crate::processes::native::ProcessStatus;
 use crate::processes::own::run_tool;
 use crate::undo::ObjectState;
 
@@ -14,15 +14,15 @@ use crate::undo::ObjectState;
 const FLAGS: [(&str, &str); 5] =
     [("nosuid", "suid"), ("nodev", "dev"), ("noexec", "exec"), ("noatime", "atime"), ("nodiratime", "diratime")];
 
-pub(crate) fn parameter_value(name: &str) -> Result<Option<String>, CallError> {
+pub(crate) fn parameter_value(name: &str) -> Result<Option<String>, HostCallError> {
     match super::read(&ParameterName::parse(name)?) {
         // Some can only be written.
-        Err(CallError::PermissionDenied(_)) => Ok(None),
+        Err(HostCallError::PermissionDenied(_)) => Ok(None),
         value => value,
     }
 }
 
-pub(crate) fn restore_parameter(name: &str, value: &str) -> Result<(), CallError> {
+pub(crate) fn restore_parameter(name: &str, value: &str) -> Result<(), HostCallError> {
     super::set(&ParameterName::parse(name)?, value)
 }
 
@@ -52,7 +52,7 @@ impl HostContext {
     }
 
     /// Takes a file system from `/etc/fstab`, which is restored before. Only that knows the source of a bind mount.
-    pub(crate) fn restore_mount(&self, path: &str, earlier: &ObjectState) -> Result<(), CallError> {
+    pub(crate) fn restore_mount(&self, path: &str, earlier: &ObjectState) -> Result<(), HostCallError> {
         self.check_directories_above(path.as_bytes())?;
         let origin = |state: &ObjectState| match state {
             ObjectState::Mount { source, kind, .. } => Some((source.clone(), kind.clone())),
@@ -80,14 +80,14 @@ impl HostContext {
         self.mount_tool(&[MOUNT, "-o", &options.join(","), path])
     }
 
-    fn mount_tool(&self, command: &[&str]) -> Result<(), CallError> {
+    fn mount_tool(&self, command: &[&str]) -> Result<(), HostCallError> {
         let words: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
         let report = run_tool(self.node().root(), self.node().runner(), &words, self.remaining());
-        let report = report.map_err(|error| CallError::Other(format!("cannot run `{}`: {error}", command[0])))?;
-        if report.ended == Ended::Exited(0) {
+        let report = report.map_err(|error| HostCallError::Other(format!("cannot run `{}`: {error}", command[0])))?;
+        if report.ended == ProcessStatus::Exited(0) {
             Ok(())
         } else {
-            Err(CallError::Other(with_output(&format!("`{}` failed", command[0]), &report.stderr)))
+            Err(HostCallError::Other(with_output(&format!("`{}` failed", command[0]), &report.stderr)))
         }
     }
 }

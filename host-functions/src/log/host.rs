@@ -3,7 +3,7 @@
 use super::{Level, Panic, WITHHELD, requests};
 use crate::bindings::runtime::host::log;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 impl log::Host for HostContext {
     fn write(&mut self, level: log::Level, message: String) -> wasmtime::Result<()> {
@@ -11,7 +11,7 @@ impl log::Host for HostContext {
         // The WIT has no error for a refusal, so it traps. A message after the deadline is still
         // worth keeping.
         match self.authorize(&requests::write()) {
-            Ok(()) | Err(CallError::Deadline) => {}
+            Ok(()) | Err(HostCallError::Deadline) => {}
             Err(error) => return Err(error.into_trap()),
         }
         let mut message = if self.has_read_secret { WITHHELD.to_owned() } else { message };
@@ -30,7 +30,7 @@ impl log::Host for HostContext {
 
     fn panic(&mut self, message: String) -> wasmtime::Result<()> {
         match self.authorize(&requests::panic()) {
-            Ok(()) | Err(CallError::Deadline) => {
+            Ok(()) | Err(HostCallError::Deadline) => {
                 Err(Panic(if self.has_read_secret { WITHHELD.to_owned() } else { message }).into())
             }
             Err(error) => Err(error.into_trap()),

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 pub use name::{ServiceName, ServiceNameError};
-pub use state::{Service, State};
+pub use state::{OpenrcState, Service};
 
 /// Error of an OpenRC operation.
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +40,7 @@ pub enum OpenrcError {
 /// Change that OpenRC's tools can make to a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(missing_docs, reason = "named after the commands of rc-service and rc-update")]
-pub enum Change {
+pub enum OpenrcChange {
     Start,
     Stop,
     Restart,
@@ -97,17 +97,17 @@ impl Openrc {
     /// # Errors
     /// Fails if the tool cannot be run. Kills the tool at the deadline and fails, but processes
     /// that it started may continue.
-    pub fn change(&self, change: &Change, name: &ServiceName, deadline: Instant) -> Result<Option<String>, OpenrcError> {
+    pub fn change(&self, change: &OpenrcChange, name: &ServiceName, deadline: Instant) -> Result<Option<String>, OpenrcError> {
         self.require()?;
         let name = name.as_str();
         let (program, arguments): (&str, &[&str]) = match change {
-            Change::Start => (SERVICE, &[name, "start"]),
-            Change::Stop => (SERVICE, &[name, "stop"]),
-            Change::Restart => (SERVICE, &[name, "restart"]),
-            Change::Reload => (SERVICE, &[name, "reload"]),
-            Change::Zap => (SERVICE, &[name, "zap"]),
-            Change::Add(runlevel) => (UPDATE, &["add", name, runlevel.as_str()]),
-            Change::Remove(runlevel) => (UPDATE, &["del", name, runlevel.as_str()]),
+            OpenrcChange::Start => (SERVICE, &[name, "start"]),
+            OpenrcChange::Stop => (SERVICE, &[name, "stop"]),
+            OpenrcChange::Restart => (SERVICE, &[name, "restart"]),
+            OpenrcChange::Reload => (SERVICE, &[name, "reload"]),
+            OpenrcChange::Zap => (SERVICE, &[name, "zap"]),
+            OpenrcChange::Add(runlevel) => (UPDATE, &["add", name, runlevel.as_str()]),
+            OpenrcChange::Remove(runlevel) => (UPDATE, &["del", name, runlevel.as_str()]),
         };
         tool::run(program, &[&["--nocolor", "--quiet"], arguments].concat(), deadline)
     }

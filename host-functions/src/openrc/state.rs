@@ -20,14 +20,14 @@ const MAX_RECORD: usize = 16 * 1024;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Service {
     /// Current state.
-    pub state: State,
+    pub state: OpenrcState,
     /// Sorted names of the runlevels that start it.
     pub runlevels: Vec<String>,
 }
 
 /// State of a service in OpenRC's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub enum OpenrcState {
     /// The service does not run.
     Stopped,
     /// The service runs.
@@ -51,17 +51,17 @@ pub(super) fn read(base: &Path, name: &ServiceName) -> Result<Option<Service>, O
     let is_in = |state: &str| exists(&records.join(state).join(name));
     // The order matters: a service that is starting or stopping is in two directories.
     let state = if is_in("stopping")? {
-        State::Stopping
+        OpenrcState::Stopping
     } else if is_in("starting")? {
-        State::Starting
+        OpenrcState::Starting
     } else if is_in("inactive")? {
-        State::Inactive
+        OpenrcState::Inactive
     } else if !is_in("started")? {
-        State::Stopped
+        OpenrcState::Stopped
     } else if has_crashed(base, &records.join("daemons").join(name))? {
-        State::Crashed
+        OpenrcState::Crashed
     } else {
-        State::Started
+        OpenrcState::Started
     };
     Ok(Some(Service { state, runlevels: runlevels(&base.join("etc/runlevels"), name)? }))
 }
@@ -182,7 +182,7 @@ mod tests {
             symlink("/etc/init.d/demo", path).unwrap();
         }
 
-        fn state(&self) -> State {
+        fn state(&self) -> OpenrcState {
             read(self.0.path(), &ServiceName::parse("demo").unwrap()).unwrap().unwrap().state
         }
     }
@@ -190,12 +190,12 @@ mod tests {
     #[test]
     fn state_follows_record_directory() {
         let root = Root::new();
-        assert_eq!(root.state(), State::Stopped);
+        assert_eq!(root.state(), OpenrcState::Stopped);
         for (directory, state) in [
-            ("started", State::Started),
-            ("inactive", State::Inactive),
-            ("starting", State::Starting),
-            ("stopping", State::Stopping),
+            ("started", OpenrcState::Started),
+            ("inactive", OpenrcState::Inactive),
+            ("starting", OpenrcState::Starting),
+            ("stopping", OpenrcState::Stopping),
         ] {
             root.link(&format!("run/openrc/{directory}/demo"));
             assert_eq!(root.state(), state);
@@ -207,13 +207,13 @@ mod tests {
         let root = Root::new();
         root.link("run/openrc/started/demo");
         root.write("run/openrc/daemons/demo/001", "exec=/bin/sleep\npidfile=/run/demo.pid\n");
-        assert_eq!(root.state(), State::Crashed, "there is no file with its process");
+        assert_eq!(root.state(), OpenrcState::Crashed, "there is no file with its process");
         root.write("run/demo.pid", "17\n");
-        assert_eq!(root.state(), State::Crashed);
+        assert_eq!(root.state(), OpenrcState::Crashed);
         root.write("proc/17/status", "Name:\tsleep\nState:\tZ (zombie)\n");
-        assert_eq!(root.state(), State::Crashed);
+        assert_eq!(root.state(), OpenrcState::Crashed);
         root.write("proc/17/status", "Name:\tsleep\nState:\tS (sleeping)\n");
-        assert_eq!(root.state(), State::Started);
+        assert_eq!(root.state(), OpenrcState::Started);
     }
 
     #[test]

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::driver::{Driver, PackageFile};
 use super::index::{Dated, Index};
 use super::table::Table;
-use super::tools::{Finished, Mode, Order, Tools};
-use super::verify_transaction::{Step, removed_besides};
-use super::{Change, Offer, Package, State, Subject, Transaction, Verb};
-use crate::error::CallError;
+use super::tools::{Finished, Mode, ToolInvocation, Tools};
+use super::verify_transaction::{TransactionStep, removed_besides};
+use super::{Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction};
+use crate::error::HostCallError;
 
 const APK: &[&str] = &["/sbin/apk", "/usr/sbin/apk", "/usr/bin/apk"];
 
@@ -30,7 +30,7 @@ const MAX_DATABASE: u64 = 256 * 1024 * 1024;
 pub(super) struct Apk;
 
 impl Driver for Apk {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, CallError> {
+    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
         for path in DATABASES {
             if let Some(content) = tools.root().read_file(path, MAX_DATABASE)? {
                 let mut table = table(&String::from_utf8_lossy(&content));
@@ -41,15 +41,15 @@ impl Driver for Apk {
                 return Ok(table);
             }
         }
-        Err(CallError::Unsupported("`apk` is not installed on this node: its database does not exist".into()))
+        Err(HostCallError::Unsupported("`apk` is not installed on this node: its database does not exist".into()))
     }
 
-    fn names(&self, tools: &dyn Tools) -> Result<String, CallError> {
-        Ok(tools.run(&Order::new(Mode::Read, APK, &["--no-network", "search", "--quiet"]))?.text().into_owned())
+    fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
+        Ok(tools.run(&ToolInvocation::new(Mode::Read, APK, &["--no-network", "search", "--quiet"]))?.text().into_owned())
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<Vec<Offer>, CallError> {
-        let order = Order::new(Mode::Read, APK, &["--no-network", "policy"]);
+    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
+        let order = ToolInvocation::new(Mode::Read, APK, &["--no-network", "policy"]);
         let finished = tools.run(&order.and(subjects.iter().map(|subject| subject.name.clone())))?;
         let mut offers = policy(&finished.text());
         if finished.code.is_none() {
@@ -58,20 +58,27 @@ impl Driver for Apk {
         Ok(subjects.iter().map(|subject| offers.remove(&subject.name).unwrap_or_default()).collect())
     }
 
-    fn simulate(&self, tools: &dyn Tools, transaction: &Transaction, _before: &Table) -> Result<Vec<Step>, CallError> {
+    fn simulate(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        _before: &Table,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
         let mut steps = Vec::new();
         for (arguments, words) in commands(transaction) {
-            let order = Order::new(Mode::Read, APK, &["--no-network", "--no-progress"]).and(arguments).and(["--simulate"]);
+            let order =
+                ToolInvocation::new(Mode::Read, APK, &["--no-network", "--no-progress"]).and(arguments).and(["--simulate"]);
             steps.extend(simulated(tools, order.and(words))?);
         }
         Ok(steps)
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[Step]) -> Result<(), CallError> {
-        if transaction.changes.iter().any(|change| matches!(change.verb, Verb::Hold | Verb::Unhold)) {
-            return Err(CallError::Unsupported("apk does not support holding packages".into()));
+    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
+        if transaction.changes.iter().any(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold)) {
+            return Err(HostCallError::Unsupported("apk does not support holding packages".into()));
         }
-        let change = |arguments: Vec<&str>| Order::new(Mode::Change, APK, &["--no-progress"]).and(wait(tools)).and(arguments);
+        let change =
+            |arguments: Vec<&str>| ToolInvocation::new(Mode::Change, APK, &["--no-progress"]).and(wait(tools)).and(arguments);
         let excluded: Vec<&str> = removed_besides(transaction, steps).collect();
         for (arguments, words) in commands(transaction) {
             let constraints = excluded.iter().filter(|_| arguments[0] == "add").map(|name| format!("!{name}"));
@@ -82,13 +89,13 @@ impl Driver for Apk {
     }
 
     /// Adds the packages to `/etc/apk/world`. apk never removes packages in this file by itself.
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<(), CallError> {
-        let order = Order::new(Mode::Change, APK, &["--no-network", "--no-progress"]).and(wait(tools)).and(["add"]);
+    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+        let order = ToolInvocation::new(Mode::Change, APK, &["--no-network", "--no-progress"]).and(wait(tools)).and(["add"]);
         changed(tools, order.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), CallError> {
-        changed(tools, Order::new(Mode::Fetch, APK, &["--no-progress"]).and(wait(tools)).and(["update"]))
+    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
+        changed(tools, ToolInvocation::new(Mode::Fetch, APK, &["--no-progress"]).and(wait(tools)).and(["update"]))
     }
 
     fn index(&self) -> Index {
@@ -102,16 +109,21 @@ impl Driver for Apk {
         &[]
     }
 
-    fn inspect_file(&self, _tools: &dyn Tools, _path: &str) -> Result<PackageFile, CallError> {
-        Err(CallError::Unsupported("package files are not supported with apk".into()))
+    fn inspect_file(&self, _tools: &dyn Tools, _path: &str) -> Result<PackageFile, HostCallError> {
+        Err(HostCallError::Unsupported("package files are not supported with apk".into()))
     }
 
-    fn simulate_file(&self, _tools: &dyn Tools, _path: &str, _transaction: &Transaction) -> Result<Vec<Step>, CallError> {
-        Err(CallError::Unsupported("package files are not supported with apk".into()))
+    fn simulate_file(
+        &self,
+        _tools: &dyn Tools,
+        _path: &str,
+        _transaction: &Transaction,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
+        Err(HostCallError::Unsupported("package files are not supported with apk".into()))
     }
 
-    fn execute_file(&self, _tools: &dyn Tools, _path: &str, _transaction: &Transaction) -> Result<(), CallError> {
-        Err(CallError::Unsupported("package files are not supported with apk".into()))
+    fn execute_file(&self, _tools: &dyn Tools, _path: &str, _transaction: &Transaction) -> Result<(), HostCallError> {
+        Err(HostCallError::Unsupported("package files are not supported with apk".into()))
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -132,19 +144,19 @@ fn name_of(word: &str) -> &str {
 /// Returns apk's commands for a transaction, in order, each with its package arguments. apk does
 /// not support `--`, but no valid argument starts with `-`.
 fn commands(transaction: &Transaction) -> Vec<(Vec<&'static str>, Vec<String>)> {
-    let of = |wanted: &dyn Fn(&Change) -> bool| -> Vec<String> {
+    let of = |wanted: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
         transaction.changes.iter().filter(|change| wanted(change)).map(change_word).collect()
     };
     let commands = [
-        (vec!["del"], of(&|change| change.verb == Verb::Remove)),
-        (vec!["del", "--purge"], of(&|change| change.verb == Verb::Purge)),
-        (vec!["add"], of(&|change| change.verb.installs() && (change.verb == Verb::Install || change.version.is_some()))),
-        (vec!["add", "--upgrade"], of(&|change| change.verb == Verb::Upgrade && change.version.is_none())),
+        (vec!["del"], of(&|change| change.verb == PackageVerb::Remove)),
+        (vec!["del", "--purge"], of(&|change| change.verb == PackageVerb::Purge)),
+        (vec!["add"], of(&|change| change.verb.installs() && (change.verb == PackageVerb::Install || change.version.is_some()))),
+        (vec!["add", "--upgrade"], of(&|change| change.verb == PackageVerb::Upgrade && change.version.is_none())),
     ];
     commands.into_iter().filter(|(_, words)| !words.is_empty()).collect()
 }
 
-fn change_word(change: &Change) -> String {
+fn change_word(change: &PackageChange) -> String {
     let version = change.version.as_ref().map(|version| format!("={version}")).unwrap_or_default();
     format!("{}{version}", change.subject.name)
 }
@@ -162,7 +174,7 @@ fn table(text: &str) -> Table {
             name: field("P:")?.to_owned(),
             architecture: field("A:").unwrap_or_default().to_owned(),
             version: field("V:")?.to_owned(),
-            state: if broken.is_some() { State::Partial } else { State::Installed },
+            state: if broken.is_some() { PackageState::Partial } else { PackageState::Installed },
             detail: broken.map(|flags| format!("broken: {flags}")),
             held: false,
             automatic: false,
@@ -174,8 +186,8 @@ fn table(text: &str) -> Table {
 /// Parses the output of `apk policy`: the versions of each package that a repository offers. The
 /// output lists the sources below each version. The database of installed packages is also listed
 /// as a source, and is ignored.
-fn policy(text: &str) -> BTreeMap<String, Offer> {
-    let mut offers: BTreeMap<String, Offer> = BTreeMap::new();
+fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
+    let mut offers: BTreeMap<String, PackageOffer> = BTreeMap::new();
     let (mut package, mut version) = (None, None);
     for line in text.lines() {
         if let Some(name) = line.strip_suffix(" policy:") {
@@ -186,7 +198,7 @@ fn policy(text: &str) -> BTreeMap<String, Offer> {
             version = Some(found.to_owned());
         } else if !line.trim().ends_with("apk/db/installed") {
             let (Some(package), Some(version)) = (&package, &version) else { continue };
-            let Offer { candidate, versions } = offers.entry(package.clone()).or_default();
+            let PackageOffer { candidate, versions } = offers.entry(package.clone()).or_default();
             if candidate.as_ref().is_none_or(|best| super::versions::apk::compare(version, best).is_gt()) {
                 *candidate = Some(version.clone());
             }
@@ -197,14 +209,14 @@ fn policy(text: &str) -> BTreeMap<String, Offer> {
 }
 
 /// Parses the steps of a simulation: `(1/2) Upgrading NAME (BEFORE -> AFTER)`.
-fn steps(text: &str) -> Result<Vec<Step>, CallError> {
+fn steps(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     let lines = text.lines().filter(|line| line.starts_with('('));
     lines
-        .map(|line| step(line).ok_or_else(|| CallError::Other("unexpected line in the output of `apk --simulate`".into())))
+        .map(|line| step(line).ok_or_else(|| HostCallError::Other("unexpected line in the output of `apk --simulate`".into())))
         .collect()
 }
 
-fn step(line: &str) -> Option<Step> {
+fn step(line: &str) -> Option<TransactionStep> {
     let [_, action, name, versions] = line.splitn(4, ' ').collect::<Vec<_>>()[..] else { return None };
     let versions = versions.split_once('(')?.1.split_once(')')?.0;
     let (before, after) = match action {
@@ -216,12 +228,12 @@ fn step(line: &str) -> Option<Step> {
         _ => return None,
     };
     let owned = |version: Option<&str>| version.map(str::to_owned);
-    Some(Step { name: name.to_owned(), before: owned(before), after: owned(after), ..Step::default() })
+    Some(TransactionStep { name: name.to_owned(), before: owned(before), after: owned(after), ..TransactionStep::default() })
 }
 
 /// Simulates a command. apk never removes a package that is in `/etc/apk/world`. If such a package
 /// conflicts, this repeats the simulation with a constraint that excludes it.
-fn simulated(tools: &dyn Tools, order: Order) -> Result<Vec<Step>, CallError> {
+fn simulated(tools: &dyn Tools, order: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
     let mut finished = tools.run(&order)?;
     let excluded = excluded(&finished.everything());
     if finished.code != Some(0) && !excluded.is_empty() {
@@ -229,7 +241,7 @@ fn simulated(tools: &dyn Tools, order: Order) -> Result<Vec<Step>, CallError> {
     }
     match finished.code {
         Some(0) => steps(&finished.text()),
-        _ if is_unknown(&finished) => Err(CallError::NotFound),
+        _ if is_unknown(&finished) => Err(HostCallError::NotFound),
         _ => Err(finished.failure("apk")),
     }
 }
@@ -247,12 +259,12 @@ fn is_unknown(finished: &Finished) -> bool {
     finished.everything().contains("no such package")
 }
 
-fn changed(tools: &dyn Tools, order: Order) -> Result<(), CallError> {
+fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
     let finished = tools.run(&order)?;
     match finished.code {
         Some(0) => Ok(()),
         _ if finished.everything().contains("Unable to lock database") => {
-            Err(CallError::Busy(finished.failure("apk").to_string()))
+            Err(HostCallError::Busy(finished.failure("apk").to_string()))
         }
         _ => Err(finished.failure("apk")),
     }
@@ -267,11 +279,11 @@ mod tests {
         let table = table("C:Q1\nP:busybox\nV:1.37-r1\nA:x86_64\nf:S\nF:etc\nR:motd\n\nP:half\nV:1-r0\nA:x86_64\nf:s\n\n");
         let find = |name: &str| {
             table
-                .find(super::super::Manager::Apk, &Subject { name: name.into(), architecture: None })
+                .find(super::super::PackageManager::Apk, &PackageName { name: name.into(), architecture: None })
                 .map(|p| (p.version.clone(), p.state))
         };
-        assert_eq!(find("busybox"), Some(("1.37-r1".into(), State::Installed)));
-        assert_eq!(find("half"), Some(("1-r0".into(), State::Partial)));
+        assert_eq!(find("busybox"), Some(("1.37-r1".into(), PackageState::Installed)));
+        assert_eq!(find("half"), Some(("1-r0".into(), PackageState::Partial)));
     }
 
     #[test]

@@ -16,13 +16,13 @@ use std::time::Instant;
 use super::table::Table;
 use super::tools::Tools;
 use super::transaction::Work;
-use super::{Changed, MAX_PACKAGES, Manager, Subject, Transaction, transaction};
-use crate::error::CallError;
+use super::{Changed, MAX_PACKAGES, PackageManager, PackageName, Transaction, transaction};
+use crate::error::HostCallError;
 
 /// Requested transaction of one resource.
 #[derive(Debug)]
 pub(crate) struct Ticket {
-    pub(super) manager: Manager,
+    pub(super) manager: PackageManager,
     pub(super) transaction: Transaction,
     pub(super) deadline: Instant,
     answer: Mutex<Answer>,
@@ -44,7 +44,7 @@ enum Answer {
 }
 
 impl Ticket {
-    pub(super) fn new(manager: Manager, transaction: Transaction, deadline: Instant) -> Arc<Self> {
+    pub(super) fn new(manager: PackageManager, transaction: Transaction, deadline: Instant) -> Arc<Self> {
         Arc::new(Self { manager, transaction, deadline, answer: Mutex::new(Answer::Waiting), installations: OnceLock::new() })
     }
 
@@ -58,10 +58,10 @@ impl Ticket {
     }
 
     /// Returns the packages that changed, or `None` if the owner must run the transaction.
-    pub(super) fn made(&self) -> Option<Result<Vec<Changed>, CallError>> {
+    pub(super) fn made(&self) -> Option<Result<Vec<Changed>, HostCallError>> {
         match &*self.answer.lock().unwrap_or_else(PoisonError::into_inner) {
             Answer::Made(changed) => Some(Ok(changed.clone())),
-            Answer::StillAtWork(told) => Some(Err(CallError::StillAtWork(told.clone()))),
+            Answer::StillAtWork(told) => Some(Err(HostCallError::StillAtWork(told.clone()))),
             Answer::Waiting | Answer::Alone => None,
         }
     }
@@ -83,7 +83,7 @@ impl Ticket {
                 == (b.configuration_files, b.change_held, b.recommends, b.start_services)
     }
 
-    fn names(&self) -> impl Iterator<Item = &Subject> {
+    fn names(&self) -> impl Iterator<Item = &PackageName> {
         self.transaction.changes.iter().map(|change| &change.subject)
     }
 
@@ -166,7 +166,7 @@ pub(super) fn make(tools: &dyn Tools, group: &[Arc<Ticket>]) -> bool {
     }
     let begun = Cell::new(false);
     let answers = if group.len() > 1 { made(tools, group, &begun) } else { Ok(Vec::new()) };
-    if group.len() > 2 && !begun.get() && !matches!(answers, Ok(_) | Err(CallError::Deadline | CallError::Busy(_))) {
+    if group.len() > 2 && !begun.get() && !matches!(answers, Ok(_) | Err(HostCallError::Deadline | HostCallError::Busy(_))) {
         let (first, second) = group.split_at(group.len() / 2);
         // Both must run.
         return make(tools, first) | make(tools, second);
@@ -174,7 +174,7 @@ pub(super) fn make(tools: &dyn Tools, group: &[Arc<Ticket>]) -> bool {
     for (at, ticket) in group.iter().enumerate() {
         ticket.answer(match &answers {
             Ok(answers) => answers.get(at).cloned().flatten().map_or(Answer::Alone, Answer::Made),
-            Err(CallError::StillAtWork(told)) => Answer::StillAtWork(told.clone()),
+            Err(HostCallError::StillAtWork(told)) => Answer::StillAtWork(told.clone()),
             Err(_) => Answer::Alone,
         });
     }
@@ -182,16 +182,17 @@ pub(super) fn make(tools: &dyn Tools, group: &[Arc<Ticket>]) -> bool {
 }
 
 /// Returns the changes of each ticket, or `None` for a ticket whose changes are not in place.
-fn made(tools: &dyn Tools, group: &[Arc<Ticket>], begun: &Cell<bool>) -> Result<Vec<Option<Vec<Changed>>>, CallError> {
-    let first = group.first().ok_or_else(|| CallError::Other("the batch has no transactions".into()))?;
+fn made(tools: &dyn Tools, group: &[Arc<Ticket>], begun: &Cell<bool>) -> Result<Vec<Option<Vec<Changed>>>, HostCallError> {
+    let first = group.first().ok_or_else(|| HostCallError::Other("the batch has no transactions".into()))?;
     let changes = group.iter().flat_map(|ticket| ticket.transaction.changes.iter().cloned()).collect();
     let transaction = Transaction { changes, ..first.transaction.clone() };
     let before = first.manager.driver().read(tools)?;
     let work = Work { manager: first.manager, transaction: &transaction, file: None, begun };
     // An extra change, such as a removal, needs a permission. It is unknown which resource has to
     // provide it, so this refuses all extra changes. Each ticket then runs alone.
-    let all =
-        transaction::apply(tools, &work, &mut |_| Err(CallError::Unsupported("the batch needs an additional permission".into())));
+    let all = transaction::apply(tools, &work, &mut |_| {
+        Err(HostCallError::Unsupported("the batch needs an additional permission".into()))
+    });
     // One report lists the dependencies, always the same.
     let with_dependencies = group.iter().min_by_key(|ticket| ticket.names().next().cloned());
     let share = |ticket: &Arc<Ticket>, changed: &[Changed]| {
@@ -200,7 +201,7 @@ fn made(tools: &dyn Tools, group: &[Arc<Ticket>], begun: &Cell<bool>) -> Result<
     if let Ok(changed) = all {
         return Ok(group.iter().map(|ticket| Some(share(ticket, &changed))).collect());
     }
-    if matches!(all, Err(CallError::StillAtWork(_))) || !begun.get() {
+    if matches!(all, Err(HostCallError::StillAtWork(_))) || !begun.get() {
         return all.map(|_| Vec::new());
     }
     let after = first.manager.driver().read(tools)?;
@@ -213,25 +214,25 @@ mod tests {
     use std::cell::RefCell;
     use std::time::Duration;
 
-    use super::super::tools::{Finished, Mode, Order};
+    use super::super::tools::{Finished, Mode, ToolInvocation};
     use super::*;
-    use crate::packages::{Change, ConfigurationFiles, Package, State, Verb};
+    use crate::packages::{ConfigurationFiles, Package, PackageChange, PackageState, PackageVerb};
     use crate::tree::root::Root;
 
-    fn change(verb: Verb, name: &str, version: Option<&str>) -> Change {
-        let subject = Subject { name: name.into(), architecture: None };
-        Change { subject, verb, version: version.map(str::to_owned) }
+    fn change(verb: PackageVerb, name: &str, version: Option<&str>) -> PackageChange {
+        let subject = PackageName { name: name.into(), architecture: None };
+        PackageChange { subject, verb, version: version.map(str::to_owned) }
     }
 
     fn ticket(names: &[&str], change_held: bool) -> Arc<Ticket> {
-        let changes = names.iter().map(|name| change(Verb::Install, name, None)).collect();
+        let changes = names.iter().map(|name| change(PackageVerb::Install, name, None)).collect();
         let configuration_files = ConfigurationFiles::Keep;
         let transaction = Transaction { changes, configuration_files, change_held, recommends: None, start_services: true };
-        Ticket::new(Manager::Apt, transaction, Instant::now() + Duration::from_secs(60))
+        Ticket::new(PackageManager::Apt, transaction, Instant::now() + Duration::from_secs(60))
     }
 
-    fn table(packages: &[(&str, &str, State)]) -> Table {
-        let package = |(name, version, state): &(&str, &str, State)| Package {
+    fn table(packages: &[(&str, &str, PackageState)]) -> Table {
+        let package = |(name, version, state): &(&str, &str, PackageState)| Package {
             name: (*name).to_owned(),
             architecture: "amd64".into(),
             version: (*version).to_owned(),
@@ -293,7 +294,7 @@ mod tests {
     }
 
     impl Tools for Refusing {
-        fn run(&self, order: &Order) -> Result<Finished, CallError> {
+        fn run(&self, order: &ToolInvocation) -> Result<Finished, HostCallError> {
             let names: Vec<&String> = order.arguments.iter().skip_while(|word| *word != "--").skip(1).collect();
             let (code, lines) = match order.name() {
                 "dpkg-query" => {
@@ -336,19 +337,20 @@ mod tests {
 
     #[test]
     fn is_done_compares_package_tables() {
-        use State::{ConfigurationFiles, Installed, Partial};
+        use PackageState::{ConfigurationFiles, Installed, Partial};
         let before = table(&[("a", "1", Installed), ("r", "1", Installed)]);
-        let done =
-            |verb, name, version, after: &Table| transaction::is_done(Manager::Apt, &change(verb, name, version), &before, after);
+        let done = |verb, name, version, after: &Table| {
+            transaction::is_done(PackageManager::Apt, &change(verb, name, version), &before, after)
+        };
         let after = table(&[("a", "1", Installed), ("b", "2", Installed), ("c", "1", Partial), ("r", "1", ConfigurationFiles)]);
-        assert!(done(Verb::Install, "b", None, &after));
-        assert!(done(Verb::Install, "b", Some("2"), &after));
-        assert!(!done(Verb::Install, "b", Some("3"), &after));
-        assert!(!done(Verb::Install, "c", None, &after), "it broke off");
-        assert!(!done(Verb::Upgrade, "a", None, &after), "it is as it was");
-        assert!(done(Verb::Upgrade, "a", None, &table(&[("a", "2", Installed)])));
-        assert!(done(Verb::Remove, "r", None, &after));
-        assert!(!done(Verb::Purge, "r", None, &after));
-        assert!(!done(Verb::Hold, "a", None, &after) && done(Verb::Unhold, "a", None, &after));
+        assert!(done(PackageVerb::Install, "b", None, &after));
+        assert!(done(PackageVerb::Install, "b", Some("2"), &after));
+        assert!(!done(PackageVerb::Install, "b", Some("3"), &after));
+        assert!(!done(PackageVerb::Install, "c", None, &after), "it broke off");
+        assert!(!done(PackageVerb::Upgrade, "a", None, &after), "it is as it was");
+        assert!(done(PackageVerb::Upgrade, "a", None, &table(&[("a", "2", Installed)])));
+        assert!(done(PackageVerb::Remove, "r", None, &after));
+        assert!(!done(PackageVerb::Purge, "r", None, &after));
+        assert!(!done(PackageVerb::Hold, "a", None, &after) && done(PackageVerb::Unhold, "a", None, &after));
     }
 }

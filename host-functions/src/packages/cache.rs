@@ -16,11 +16,11 @@ use std::time::{Duration, Instant, SystemTime};
 use host_access::Domain;
 
 use super::batch::{Queue, Ticket};
-use super::declared::Declared;
+use super::declared::DeclaredPackageChanges;
 use super::table::Table;
 use super::tools::Tools;
-use super::{Changed, Manager, Offer, Subject};
-use crate::error::CallError;
+use super::{Changed, PackageManager, PackageName, PackageOffer};
+use crate::error::HostCallError;
 
 /// Interval between attempts to take a lock within this process.
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -49,13 +49,13 @@ const SETTINGS: [&[u8]; 15] = [
 pub(crate) struct PackageCache {
     /// Counter of events that may have changed packages. Data of an earlier generation is invalid.
     generation: AtomicU64,
-    known: Mutex<BTreeMap<Manager, Known>>,
+    known: Mutex<BTreeMap<PackageManager, Known>>,
     /// Names of packages that resources of this run may touch. A query for one candidate also
     /// looks up all of these.
     announced: Mutex<BTreeSet<String>>,
     /// Start time of the last index fetch of this run, by manager.
-    fetched: Mutex<BTreeMap<Manager, SystemTime>>,
-    declared: Declared,
+    fetched: Mutex<BTreeMap<PackageManager, SystemTime>>,
+    declared: DeclaredPackageChanges,
     /// Lock for the one transaction that runs at a time.
     transaction: Mutex<()>,
     /// Transactions that wait for this lock.
@@ -74,14 +74,14 @@ pub(super) enum Turn<'c> {
 struct Known {
     generation: u64,
     table: Arc<Table>,
-    offers: BTreeMap<Subject, Offer>,
+    offers: BTreeMap<PackageName, PackageOffer>,
 }
 
 /// Packages on the node, and the requested offers.
-pub(super) struct Reading {
+pub(super) struct PackageReading {
     pub table: Arc<Table>,
     /// Offers in the order of the subjects. Empty if they were not requested.
-    pub offers: Vec<Offer>,
+    pub offers: Vec<PackageOffer>,
 }
 
 impl PackageCache {
@@ -100,18 +100,18 @@ impl PackageCache {
 
     /// Records that this run has fetched the index of a manager. `began` is the start time of the
     /// fetch.
-    pub(crate) fn note_fetched(&self, manager: Manager, began: SystemTime) {
+    pub(crate) fn note_fetched(&self, manager: PackageManager, began: SystemTime) {
         self.fetched.lock().unwrap_or_else(PoisonError::into_inner).insert(manager, began);
     }
 
     /// Returns when this run last started to fetch the index of a manager, or `None` if it did
     /// not.
-    pub(crate) fn fetched(&self, manager: Manager) -> Option<SystemTime> {
+    pub(crate) fn fetched(&self, manager: PackageManager) -> Option<SystemTime> {
         self.fetched.lock().unwrap_or_else(PoisonError::into_inner).get(&manager).copied()
     }
 
     /// Returns the package changes that resources of this run declare.
-    pub(crate) fn declared(&self) -> &Declared {
+    pub(crate) fn declared(&self) -> &DeclaredPackageChanges {
         &self.declared
     }
 
@@ -127,7 +127,7 @@ impl PackageCache {
     ///
     /// # Errors
     /// Fails at the deadline.
-    pub(super) fn begin(&self, deadline: Instant) -> Result<MutexGuard<'_, ()>, CallError> {
+    pub(super) fn begin(&self, deadline: Instant) -> Result<MutexGuard<'_, ()>, HostCallError> {
         acquire(&self.transaction, deadline)
     }
 
@@ -136,7 +136,7 @@ impl PackageCache {
     ///
     /// # Errors
     /// Fails at the deadline.
-    pub(super) fn begin_or_join(&self, ticket: &Arc<Ticket>) -> Result<Turn<'_>, CallError> {
+    pub(super) fn begin_or_join(&self, ticket: &Arc<Ticket>) -> Result<Turn<'_>, HostCallError> {
         let joined = Instant::now();
         // The transaction itself needs time too.
         let latest = joined + ticket.deadline.saturating_duration_since(joined) / 2;
@@ -156,7 +156,7 @@ impl PackageCache {
                 Some(guard) => return Ok(Turn::Own(guard, self.queue.take_with(ticket))),
                 // A ticket that another resource has already taken keeps waiting. The combined
                 // transaction ends at the earliest deadline of all.
-                None if Instant::now() >= ticket.deadline && self.queue.leave(ticket) => return Err(CallError::Deadline),
+                None if Instant::now() >= ticket.deadline && self.queue.leave(ticket) => return Err(HostCallError::Deadline),
                 // Many resources may wait for a long transaction.
                 None => std::thread::sleep((joined.elapsed() / 20).clamp(INTERVAL, 10 * INTERVAL)),
             }
@@ -167,10 +167,10 @@ impl PackageCache {
     pub(super) fn read(
         &self,
         tools: &dyn Tools,
-        manager: Manager,
-        subjects: &[Subject],
+        manager: PackageManager,
+        subjects: &[PackageName],
         with_offers: bool,
-    ) -> Result<Reading, CallError> {
+    ) -> Result<PackageReading, HostCallError> {
         let mut known = acquire(&self.known, tools.deadline())?;
         let generation = self.generation.load(Ordering::SeqCst);
         if known.get(&manager).is_none_or(|known| known.generation != generation) {
@@ -178,31 +178,31 @@ impl PackageCache {
             known.insert(manager, Known { generation, table, offers: BTreeMap::new() });
         }
         let Some(entry) = known.get_mut(&manager) else {
-            return Err(CallError::Other("the package cache has no entry for this manager".into()));
+            return Err(HostCallError::Other("the package cache has no entry for this manager".into()));
         };
         let offers = if with_offers { self.offers(entry, tools, manager, subjects)? } else { Vec::new() };
-        Ok(Reading { table: Arc::clone(&entry.table), offers })
+        Ok(PackageReading { table: Arc::clone(&entry.table), offers })
     }
 
     /// Reads the current package data without using the cache, and updates the cache.
     pub(super) fn read_anew(
         &self,
         tools: &dyn Tools,
-        manager: Manager,
-        subjects: &[Subject],
+        manager: PackageManager,
+        subjects: &[PackageName],
         with_offers: bool,
-    ) -> Result<Reading, CallError> {
+    ) -> Result<PackageReading, HostCallError> {
         let generation = self.generation.load(Ordering::SeqCst);
         let table = Arc::new(undisturbed(tools, manager, || manager.driver().read(tools))?);
         let read_offers = || undisturbed(tools, manager, || manager.driver().offers(tools, subjects));
         let offers = if with_offers { read_offers()? } else { Vec::new() };
         self.keep(manager, generation, &table);
-        Ok(Reading { table, offers })
+        Ok(PackageReading { table, offers })
     }
 
     /// Caches a table that was read at `generation`, unless packages may have changed since. Does
     /// nothing if another thread is using the cache.
-    fn keep(&self, manager: Manager, generation: u64, table: &Arc<Table>) {
+    fn keep(&self, manager: PackageManager, generation: u64, table: &Arc<Table>) {
         let Ok(mut known) = self.known.try_lock() else { return };
         if self.generation.load(Ordering::SeqCst) != generation {
             return;
@@ -221,10 +221,10 @@ impl PackageCache {
         &self,
         known: &mut Known,
         tools: &dyn Tools,
-        manager: Manager,
-        subjects: &[Subject],
-    ) -> Result<Vec<Offer>, CallError> {
-        let missing: BTreeSet<&Subject> = subjects.iter().filter(|subject| !known.offers.contains_key(subject)).collect();
+        manager: PackageManager,
+        subjects: &[PackageName],
+    ) -> Result<Vec<PackageOffer>, HostCallError> {
+        let missing: BTreeSet<&PackageName> = subjects.iter().filter(|subject| !known.offers.contains_key(subject)).collect();
         if !missing.is_empty() {
             let asked = self.with_announced(known, manager, &missing);
             let found = undisturbed(tools, manager, || manager.driver().offers(tools, &asked))?;
@@ -235,16 +235,16 @@ impl PackageCache {
 
     /// Returns these subjects and all announced packages that are not cached, for the same
     /// architectures.
-    fn with_announced(&self, known: &Known, manager: Manager, missing: &BTreeSet<&Subject>) -> Vec<Subject> {
+    fn with_announced(&self, known: &Known, manager: PackageManager, missing: &BTreeSet<&PackageName>) -> Vec<PackageName> {
         let announced = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
         let architectures: BTreeSet<&Option<String>> = missing.iter().map(|subject| &subject.architecture).collect();
         // Names that are invalid for this manager were announced for another one.
         let names: Vec<&String> = announced.iter().filter(|name| manager.check_name(name).is_ok()).collect();
         let of = |architecture: &Option<String>| {
-            let subject = |name: &&String| Subject { name: (*name).clone(), architecture: architecture.clone() };
+            let subject = |name: &&String| PackageName { name: (*name).clone(), architecture: architecture.clone() };
             names.iter().map(subject).collect::<Vec<_>>()
         };
-        let mut asked: BTreeSet<Subject> = architectures.into_iter().flat_map(of).collect();
+        let mut asked: BTreeSet<PackageName> = architectures.into_iter().flat_map(of).collect();
         asked.retain(|subject| !known.offers.contains_key(subject));
         asked.extend(missing.iter().copied().cloned());
         asked.into_iter().collect()
@@ -253,9 +253,13 @@ impl PackageCache {
 
 /// Reads data of a manager. A read can fail because the manager is changing packages at the same
 /// time. It is then repeated once the manager has finished.
-fn undisturbed<T>(tools: &dyn Tools, manager: Manager, read: impl Fn() -> Result<T, CallError>) -> Result<T, CallError> {
+fn undisturbed<T>(
+    tools: &dyn Tools,
+    manager: PackageManager,
+    read: impl Fn() -> Result<T, HostCallError>,
+) -> Result<T, HostCallError> {
     match read() {
-        Err(CallError::Other(_)) => {
+        Err(HostCallError::Other(_)) => {
             super::lock::wait(tools, manager.driver().lock_files())?;
             read()
         }
@@ -263,12 +267,12 @@ fn undisturbed<T>(tools: &dyn Tools, manager: Manager, read: impl Fn() -> Result
     }
 }
 
-fn acquire<T>(mutex: &Mutex<T>, deadline: Instant) -> Result<MutexGuard<'_, T>, CallError> {
+fn acquire<T>(mutex: &Mutex<T>, deadline: Instant) -> Result<MutexGuard<'_, T>, HostCallError> {
     loop {
         match mutex.try_lock() {
             Ok(guard) => return Ok(guard),
             Err(TryLockError::Poisoned(poisoned)) => return Ok(PoisonError::into_inner(poisoned)),
-            Err(TryLockError::WouldBlock) if Instant::now() >= deadline => return Err(CallError::Deadline),
+            Err(TryLockError::WouldBlock) if Instant::now() >= deadline => return Err(HostCallError::Deadline),
             Err(TryLockError::WouldBlock) => std::thread::sleep(INTERVAL),
         }
     }

@@ -2,34 +2,34 @@
 
 use std::cmp::Ordering;
 
-use super::{Change, ConfigurationFiles, Manager, State, Subject, Transaction, Verb};
+use super::{ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction};
 use crate::bindings::runtime::host::packages;
 
-impl From<packages::Manager> for Manager {
+impl From<packages::Manager> for PackageManager {
     fn from(manager: packages::Manager) -> Self {
         match manager {
-            packages::Manager::Apt => Manager::Apt,
-            packages::Manager::Dnf => Manager::Dnf,
-            packages::Manager::Zypper => Manager::Zypper,
-            packages::Manager::Pacman => Manager::Pacman,
-            packages::Manager::Apk => Manager::Apk,
+            packages::Manager::Apt => PackageManager::Apt,
+            packages::Manager::Dnf => PackageManager::Dnf,
+            packages::Manager::Zypper => PackageManager::Zypper,
+            packages::Manager::Pacman => PackageManager::Pacman,
+            packages::Manager::Apk => PackageManager::Apk,
         }
     }
 }
 
-impl From<packages::Subject> for Subject {
+impl From<packages::Subject> for PackageName {
     fn from(packages::Subject { name, architecture }: packages::Subject) -> Self {
         Self { name, architecture }
     }
 }
 
-impl From<State> for packages::State {
-    fn from(state: State) -> Self {
+impl From<PackageState> for packages::State {
+    fn from(state: PackageState) -> Self {
         match state {
-            State::NotInstalled => packages::State::NotInstalled,
-            State::ConfigurationFiles => packages::State::ConfigurationFiles,
-            State::Partial => packages::State::Partial,
-            State::Installed => packages::State::Installed,
+            PackageState::NotInstalled => packages::State::NotInstalled,
+            PackageState::ConfigurationFiles => packages::State::ConfigurationFiles,
+            PackageState::Partial => packages::State::Partial,
+            PackageState::Installed => packages::State::Installed,
         }
     }
 }
@@ -44,17 +44,17 @@ impl From<Ordering> for packages::Order {
     }
 }
 
-impl From<packages::Change> for Change {
+impl From<packages::Change> for PackageChange {
     fn from(packages::Change { subject, kind }: packages::Change) -> Self {
         use packages::ChangeKind;
         let (verb, version) = match kind {
-            ChangeKind::Install(version) => (Verb::Install, version),
-            ChangeKind::Upgrade(version) => (Verb::Upgrade, version),
-            ChangeKind::Downgrade(version) => (Verb::Downgrade, Some(version)),
-            ChangeKind::Remove => (Verb::Remove, None),
-            ChangeKind::Purge => (Verb::Purge, None),
-            ChangeKind::Hold => (Verb::Hold, None),
-            ChangeKind::Unhold => (Verb::Unhold, None),
+            ChangeKind::Install(version) => (PackageVerb::Install, version),
+            ChangeKind::Upgrade(version) => (PackageVerb::Upgrade, version),
+            ChangeKind::Downgrade(version) => (PackageVerb::Downgrade, Some(version)),
+            ChangeKind::Remove => (PackageVerb::Remove, None),
+            ChangeKind::Purge => (PackageVerb::Purge, None),
+            ChangeKind::Hold => (PackageVerb::Hold, None),
+            ChangeKind::Unhold => (PackageVerb::Unhold, None),
         };
         Self { subject: subject.into(), verb, version }
     }

@@ -14,11 +14,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use host_access::{AuthorizationContext, Domain, Permissions};
 
 use super::verify_transaction::Extra;
-use super::{Change, ConfigurationFiles, MAX_WAITING, Subject, Transaction, Verb, requests};
+use super::{ConfigurationFiles, MAX_WAITING, PackageChange, PackageName, PackageVerb, Transaction, requests};
 
 /// Declared changes of one run, by resource address.
 #[derive(Debug, Default)]
-pub(crate) struct Declared(Mutex<BTreeMap<String, Declaration>>);
+pub(crate) struct DeclaredPackageChanges(Mutex<BTreeMap<String, Declaration>>);
 
 #[derive(Debug)]
 struct Declaration {
@@ -30,7 +30,7 @@ struct Declaration {
     has_ended: bool,
 }
 
-impl Declared {
+impl DeclaredPackageChanges {
     /// Adds a resource and the resources that it requires. Ignores a resource that cannot change
     /// packages.
     pub(crate) fn add(&self, permissions: Permissions, requires: impl IntoIterator<Item = String>) {
@@ -86,7 +86,7 @@ impl Declared {
     pub(super) fn has(&self, context: &AuthorizationContext<'_>, extra: &Extra) -> bool {
         let own = &context.permissions.resource;
         // Purging a package includes removing it.
-        let verbs = [Some(extra.verb), (extra.verb == Verb::Remove).then_some(Verb::Purge)];
+        let verbs = [Some(extra.verb), (extra.verb == PackageVerb::Remove).then_some(PackageVerb::Purge)];
         self.lock().values().filter(|declaration| declaration.waits_for.iter().all(|other| other == own)).any(|declaration| {
             let context = AuthorizationContext { permissions: &declaration.permissions, ..*context };
             let permits = |verb| context.permits(&requests::apply(&transaction_of([(extra.name.as_str(), verb)])));
@@ -100,9 +100,9 @@ impl Declared {
 }
 
 /// Creates a transaction with these package names and verbs.
-pub(super) fn transaction_of<'n>(changes: impl IntoIterator<Item = (&'n str, Verb)>) -> Transaction {
-    let change = |(name, verb): (&str, Verb)| Change {
-        subject: Subject { name: name.to_owned(), architecture: None },
+pub(super) fn transaction_of<'n>(changes: impl IntoIterator<Item = (&'n str, PackageVerb)>) -> Transaction {
+    let change = |(name, verb): (&str, PackageVerb)| PackageChange {
+        subject: PackageName { name: name.to_owned(), architecture: None },
         verb,
         version: None,
     };
@@ -118,23 +118,26 @@ pub(super) fn transaction_of<'n>(changes: impl IntoIterator<Item = (&'n str, Ver
 
 #[cfg(test)]
 mod tests {
-    use host_access::{Effect, Phase};
+    use host_access::{PermittedEffect, Phase};
 
     use super::*;
     use crate::testing::all_permissions;
 
     /// Returns the permissions of a resource that may apply one verb to one package.
-    fn permissions(resource: &str, package: &str, verb: Verb) -> Permissions {
+    fn permissions(resource: &str, package: &str, verb: PackageVerb) -> Permissions {
         let actions = vec![verb.as_str().to_owned()];
-        let effect = Effect { domain: "package".into(), key: package.as_bytes().to_vec(), actions, qualifier: None };
+        let effect = PermittedEffect { domain: "package".into(), key: package.as_bytes().to_vec(), actions, qualifier: None };
         Permissions { effects: vec![effect], ..all_permissions(resource) }
     }
 
     #[test]
     fn declaration_counts_once_its_requirements_are_met() {
-        let declared = Declared::default();
-        declared.add(permissions("package.exim", "exim", Verb::Purge), ["exec.backup".to_owned(), "package.postfix".to_owned()]);
-        let postfix = permissions("package.postfix", "postfix", Verb::Install);
+        let declared = DeclaredPackageChanges::default();
+        declared.add(
+            permissions("package.exim", "exim", PackageVerb::Purge),
+            ["exec.backup".to_owned(), "package.postfix".to_owned()],
+        );
+        let postfix = permissions("package.postfix", "postfix", PackageVerb::Install);
         let context = AuthorizationContext {
             permissions: &postfix,
             phase: Phase::Apply,
@@ -142,22 +145,22 @@ mod tests {
             staging_name: None,
             run_as: (0, 0),
         };
-        let removal = |name: &str| Extra { name: name.to_owned(), verb: Verb::Remove };
+        let removal = |name: &str| Extra { name: name.to_owned(), verb: PackageVerb::Remove };
         assert!(!declared.has(&context, &removal("exim")), "the backup is not made yet");
         declared.end("exec.backup", false);
         assert!(!declared.has(&context, &removal("exim")), "the backup failed");
         declared.end("exec.backup", true);
         assert!(declared.has(&context, &removal("exim")));
         assert!(!declared.has(&context, &removal("apache2")), "no resource declares it");
-        assert!(!declared.has(&context, &Extra { name: "exim".into(), verb: Verb::Downgrade }));
+        assert!(!declared.has(&context, &Extra { name: "exim".into(), verb: PackageVerb::Downgrade }));
     }
 
     #[test]
     fn transaction_waits_for_resources_that_may_start() {
-        let declared = Declared::default();
+        let declared = DeclaredPackageChanges::default();
         assert!(!declared.is_joining());
         for (name, requires) in [("a", None), ("b", None), ("late", Some("package.a".to_owned()))] {
-            declared.add(permissions(&format!("package.{name}"), name, Verb::Install), requires);
+            declared.add(permissions(&format!("package.{name}"), name, PackageVerb::Install), requires);
         }
         declared.join("package.a");
         assert!(declared.is_joining(), "`b` may need a change too");

@@ -4,9 +4,9 @@
 use super::index::Index;
 use super::table::Table;
 use super::tools::Tools;
-use super::verify_transaction::Step;
-use super::{Manager, Offer, Subject, Transaction, apk, apt, dnf, pacman, zypper};
-use crate::error::CallError;
+use super::verify_transaction::TransactionStep;
+use super::{PackageManager, PackageName, PackageOffer, Transaction, apk, apt, dnf, pacman, zypper};
+use crate::error::HostCallError;
 
 /// Metadata of a package file on the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,26 +19,31 @@ pub(super) struct PackageFile {
 /// Runs a manager's programs and parses their output.
 pub(super) trait Driver: Sync {
     /// Returns every package on the node, with its state.
-    fn read(&self, tools: &dyn Tools) -> Result<Table, CallError>;
+    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError>;
 
     /// Returns the versions that the repositories offer for each subject, in the order of the
     /// subjects.
-    fn offers(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<Vec<Offer>, CallError>;
+    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError>;
 
     /// Returns the names of all packages that the repositories offer, one per line.
-    fn names(&self, tools: &dyn Tools) -> Result<String, CallError>;
+    fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError>;
 
     /// Returns the steps that the manager would take. Changes nothing.
-    fn simulate(&self, tools: &dyn Tools, transaction: &Transaction, before: &Table) -> Result<Vec<Step>, CallError>;
+    fn simulate(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        before: &Table,
+    ) -> Result<Vec<TransactionStep>, HostCallError>;
 
     /// Makes the changes of a transaction.
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[Step]) -> Result<(), CallError>;
+    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError>;
 
     /// Marks installed packages as wanted, so that they stay when no other package needs them.
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<(), CallError>;
+    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError>;
 
     /// Fetches the index.
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), CallError>;
+    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError>;
 
     /// Returns the location of the index, and the files that show when it was fetched.
     fn index(&self) -> Index;
@@ -48,13 +53,18 @@ pub(super) trait Driver: Sync {
     fn lock_files(&self) -> &'static [&'static str];
 
     /// Reads the metadata of a package file.
-    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, CallError>;
+    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError>;
 
     /// Returns the steps that installing a package file would take.
-    fn simulate_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<Vec<Step>, CallError>;
+    fn simulate_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        transaction: &Transaction,
+    ) -> Result<Vec<TransactionStep>, HostCallError>;
 
     /// Installs a package file.
-    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), CallError>;
+    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError>;
 
     /// Returns the suffix that the manager requires for the name of a package file.
     fn file_suffix(&self) -> &'static str;
@@ -65,15 +75,15 @@ pub(super) trait Driver: Sync {
     }
 }
 
-impl Manager {
+impl PackageManager {
     /// Returns the driver for this manager.
     pub(super) fn driver(self) -> &'static dyn Driver {
         match self {
-            Manager::Apt => &apt::Apt,
-            Manager::Dnf => &dnf::Dnf,
-            Manager::Zypper => &zypper::Zypper,
-            Manager::Pacman => &pacman::Pacman,
-            Manager::Apk => &apk::Apk,
+            PackageManager::Apt => &apt::Apt,
+            PackageManager::Dnf => &dnf::Dnf,
+            PackageManager::Zypper => &zypper::Zypper,
+            PackageManager::Pacman => &pacman::Pacman,
+            PackageManager::Apk => &apk::Apk,
         }
     }
 }

@@ -9,7 +9,7 @@ use rustix::fs::{AtFlags, Mode, OFlags};
 use sha2::{Digest as _, Sha256};
 
 use crate::assets::AssetSource;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::resolve::{Target, open_directory};
 use crate::tree::root::Root;
 
@@ -33,11 +33,11 @@ impl WaitingFile {
         assets: &dyn AssetSource,
         digest: &Digest,
         deadline: Instant,
-    ) -> Result<Self, CallError> {
+    ) -> Result<Self, HostCallError> {
         let Target::Opened { fd: directory, .. } = open_directory(root, WAITING)? else {
-            return Err(CallError::NotFound);
+            return Err(HostCallError::NotFound);
         };
-        let failed = |errno| CallError::system(errno, "writing a package file to `/var/cache`");
+        let failed = |errno| HostCallError::system(errno, "writing a package file to `/var/cache`");
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let file = rustix::fs::openat(&directory, name.as_str(), flags, Mode::from_raw_mode(0o644)).map_err(failed)?;
         let waiting = Self { directory, name };
@@ -60,8 +60,8 @@ impl Drop for WaitingFile {
 }
 
 /// Copies an asset and checks its digest.
-fn copy(file: OwnedFd, assets: &dyn AssetSource, digest: &Digest, deadline: Instant) -> Result<(), CallError> {
-    let failed = |error: std::io::Error| CallError::Other(format!("copying a package file: {}", error.kind()));
+fn copy(file: OwnedFd, assets: &dyn AssetSource, digest: &Digest, deadline: Instant) -> Result<(), HostCallError> {
+    let failed = |error: std::io::Error| HostCallError::Other(format!("copying a package file: {}", error.kind()));
     let mut content = assets.open(digest).map_err(failed)?.take(MAX_PACKAGE + 1);
     let mut file = std::fs::File::from(file);
     let (mut hasher, mut size, mut block) = (Sha256::new(), 0, vec![0; 256 * 1024]);
@@ -73,7 +73,7 @@ fn copy(file: OwnedFd, assets: &dyn AssetSource, digest: &Digest, deadline: Inst
         }
         size += read as u64;
         if size > MAX_PACKAGE {
-            return Err(CallError::TooLarge(format!("the package file exceeds the limit of {MAX_PACKAGE} bytes")));
+            return Err(HostCallError::TooLarge(format!("the package file exceeds the limit of {MAX_PACKAGE} bytes")));
         }
         hasher.update(&block[..read]);
         std::io::Write::write_all(&mut file, &block[..read]).map_err(failed)?;
@@ -81,6 +81,6 @@ fn copy(file: OwnedFd, assets: &dyn AssetSource, digest: &Digest, deadline: Inst
     if Digest(hasher.finalize().into()) == *digest {
         Ok(())
     } else {
-        Err(CallError::Other("digest mismatch: the package file in the bundle is damaged".into()))
+        Err(HostCallError::Other("digest mismatch: the package file in the bundle is damaged".into()))
     }
 }

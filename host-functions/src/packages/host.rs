@@ -4,19 +4,19 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
-use host_access::{AccessRequest, AssetName, AssetNameError, Phase, Rule};
+use host_access::{AccessRequest, AssetName, AssetNameError, DenialRule, Phase};
 
 use super::batch::Ticket;
-use super::cache::{Reading, Turn};
+use super::cache::{PackageReading, Turn};
 use super::declared::transaction_of;
 use super::driver::PackageFile;
 use super::files::WaitingFile;
 use super::tools::NodeTools;
 use super::transaction::{self, Work};
-use super::{Change, Changed, MAX_PACKAGES, Manager, State, Subject, Transaction, batch, requests};
+use super::{Changed, MAX_PACKAGES, PackageChange, PackageManager, PackageName, PackageState, Transaction, batch, requests};
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::node::Node;
 use crate::trace::Call;
 
@@ -32,16 +32,16 @@ impl packages::Host for HostContext {
         manager: packages::Manager,
         subjects: Vec<packages::Subject>,
         detail: packages::Detail,
-    ) -> Result<Vec<packages::Observation>, CallError> {
-        let manager = Manager::from(manager);
+    ) -> Result<Vec<packages::Observation>, HostCallError> {
+        let manager = PackageManager::from(manager);
         check_count("query", subjects.len())?;
-        let subjects: Vec<Subject> = subjects.into_iter().map(Subject::from).collect();
+        let subjects: Vec<PackageName> = subjects.into_iter().map(PackageName::from).collect();
         let (offers, similar) = (detail.contains(packages::Detail::CANDIDATE), detail.contains(packages::Detail::SIMILAR));
         self.query_traced(manager, &subjects, offers, similar)
     }
 
-    fn index(&mut self, manager: packages::Manager) -> Result<packages::IndexState, CallError> {
-        let manager = Manager::from(manager);
+    fn index(&mut self, manager: packages::Manager) -> Result<packages::IndexState, HostCallError> {
+        let manager = PackageManager::from(manager);
         self.authorize(&requests::index(manager))?;
         let (index, root) = (manager.driver().index(), self.node().root());
         let in_run = self.node().packages().fetched(manager);
@@ -63,7 +63,7 @@ impl packages::Host for HostContext {
         manager: packages::Manager,
         left: String,
         right: String,
-    ) -> Result<packages::Order, CallError> {
+    ) -> Result<packages::Order, HostCallError> {
         self.compare_versions_traced(manager.into(), &left, &right)
     }
 
@@ -71,8 +71,8 @@ impl packages::Host for HostContext {
         &mut self,
         manager: packages::Manager,
         transaction: packages::Transaction,
-    ) -> Result<Vec<packages::Changed>, CallError> {
-        let manager = Manager::from(manager);
+    ) -> Result<Vec<packages::Changed>, HostCallError> {
+        let manager = PackageManager::from(manager);
         check_count("transaction", transaction.changes.len())?;
         let transaction = Transaction::from(transaction);
         let request = requests::apply(&transaction);
@@ -90,18 +90,18 @@ impl packages::Host for HostContext {
         change: packages::Change,
         configuration_files: packages::ConfigurationFiles,
         start_services: bool,
-    ) -> Result<Vec<packages::Changed>, CallError> {
-        let manager = Manager::from(manager);
-        let asset: AssetName = asset.parse().map_err(|error: AssetNameError| CallError::invalid(error.to_string()))?;
-        let change = Change::from(change);
+    ) -> Result<Vec<packages::Changed>, HostCallError> {
+        let manager = PackageManager::from(manager);
+        let asset: AssetName = asset.parse().map_err(|error: AssetNameError| HostCallError::invalid(error.to_string()))?;
+        let change = PackageChange::from(change);
         let request = requests::install_file(&asset, &change);
         self.authorize(&request)?;
         transaction::check_change(manager, &change).map_err(|error| self.refuse_words(&request, error))?;
         if !change.verb.installs() {
-            return Err(CallError::invalid(format!("`{}` does not accept a package file", change.verb)));
+            return Err(HostCallError::invalid(format!("`{}` does not accept a package file", change.verb)));
         }
         let AssetName::Plain(digest) = asset else {
-            return Err(CallError::invalid("a package file cannot be sensitive"));
+            return Err(HostCallError::invalid("a package file cannot be sensitive"));
         };
         let node = Arc::clone(self.node());
         let staging = self.staging().map(ToString::to_string).unwrap_or_default();
@@ -122,8 +122,8 @@ impl packages::Host for HostContext {
         self.note_still_at_work(changed)
     }
 
-    fn refresh_index(&mut self, manager: packages::Manager) -> Result<(), CallError> {
-        let manager = Manager::from(manager);
+    fn refresh_index(&mut self, manager: packages::Manager) -> Result<(), HostCallError> {
+        let manager = PackageManager::from(manager);
         self.authorize(&requests::refresh_index(manager))?;
         let node = Arc::clone(self.node());
         let tools = self.tools(&node);
@@ -146,11 +146,11 @@ impl packages::Host for HostContext {
 impl HostContext {
     pub(crate) fn query_traced(
         &mut self,
-        manager: Manager,
-        subjects: &[Subject],
+        manager: PackageManager,
+        subjects: &[PackageName],
         offers: bool,
         similar: bool,
-    ) -> Result<Vec<packages::Observation>, CallError> {
+    ) -> Result<Vec<packages::Observation>, HostCallError> {
         self.authorize(&requests::query(subjects))?;
         subjects.iter().try_for_each(|subject| check_subject(manager, subject))?;
         let node = Arc::clone(self.node());
@@ -168,10 +168,10 @@ impl HostContext {
 
     pub(crate) fn compare_versions_traced(
         &mut self,
-        manager: Manager,
+        manager: PackageManager,
         left: &str,
         right: &str,
-    ) -> Result<packages::Order, CallError> {
+    ) -> Result<packages::Order, HostCallError> {
         self.authorize(&requests::compare_versions(manager))?;
         [left, right].into_iter().try_for_each(|version| manager.check_version(version))?;
         let order = manager.compare(left, right).into();
@@ -187,8 +187,8 @@ impl HostContext {
     }
 
     /// Records if the package manager continues after the deadline.
-    fn note_still_at_work<T>(&mut self, result: Result<T, CallError>) -> Result<T, CallError> {
-        if let Err(CallError::StillAtWork(told)) = &result {
+    fn note_still_at_work<T>(&mut self, result: Result<T, HostCallError>) -> Result<T, HostCallError> {
+        if let Err(HostCallError::StillAtWork(told)) = &result {
             self.mark_change();
             self.set_still_at_work(told.clone());
         }
@@ -197,16 +197,20 @@ impl HostContext {
 
     /// Converts an invalid name or version to a denial. It may be an attempt to pass something
     /// else to the manager, such as an option.
-    fn refuse_words(&mut self, request: &AccessRequest, error: CallError) -> CallError {
+    fn refuse_words(&mut self, request: &AccessRequest, error: HostCallError) -> HostCallError {
         match error {
-            CallError::InvalidArgument(what) => self.deny(request, Rule::PackageWords { what }),
+            HostCallError::InvalidArgument(what) => self.deny(request, DenialRule::PackageWords { what }),
             other => other,
         }
     }
 
     /// Makes the changes of an authorised call, combined with waiting transactions of other
     /// resources.
-    fn change_together(&mut self, manager: Manager, transaction: Transaction) -> Result<Vec<packages::Changed>, CallError> {
+    fn change_together(
+        &mut self,
+        manager: PackageManager,
+        transaction: Transaction,
+    ) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
         let ticket = Ticket::new(manager, transaction, self.deadline());
         node.packages().declared().join(&self.permissions().resource);
@@ -247,7 +251,7 @@ impl HostContext {
     }
 
     /// Makes the change of an authorised call in a transaction of its own.
-    fn change(&mut self, work: &Work<'_>) -> Result<Vec<packages::Changed>, CallError> {
+    fn change(&mut self, work: &Work<'_>) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
         let _alone = node.packages().begin(self.deadline())?;
         self.change_alone(work)
@@ -255,7 +259,7 @@ impl HostContext {
 
     /// Makes changes while the caller holds the transaction lock. Invalidates the cache before and
     /// after.
-    fn change_alone(&mut self, work: &Work<'_>) -> Result<Vec<packages::Changed>, CallError> {
+    fn change_alone(&mut self, work: &Work<'_>) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
         let tools = self.tools(&node);
         node.packages().invalidate();
@@ -292,20 +296,20 @@ fn most_similar(name: &str, names: &str) -> Option<String> {
     best.map(|(_, name)| name.to_owned())
 }
 
-fn check_count(what: &str, count: usize) -> Result<(), CallError> {
+fn check_count(what: &str, count: usize) -> Result<(), HostCallError> {
     if count <= MAX_PACKAGES {
         return Ok(());
     }
-    Err(CallError::TooLarge(format!("{count} packages exceed the limit of {MAX_PACKAGES} for a {what}")))
+    Err(HostCallError::TooLarge(format!("{count} packages exceed the limit of {MAX_PACKAGES} for a {what}")))
 }
 
-fn check_subject(manager: Manager, subject: &Subject) -> Result<(), CallError> {
+fn check_subject(manager: PackageManager, subject: &PackageName) -> Result<(), HostCallError> {
     manager.check_name(&subject.name)?;
     subject.architecture.iter().try_for_each(|architecture| manager.check_architecture(architecture))
 }
 
 /// Checks that a package file has the name, version and architecture that the change declares.
-fn check_file(change: &Change, manager: Manager, file: &PackageFile) -> Result<(), CallError> {
+fn check_file(change: &PackageChange, manager: PackageManager, file: &PackageFile) -> Result<(), HostCallError> {
     let shown = host_access::text::escape(&format!("{} {} ({})", file.name, file.version, file.architecture));
     let version = change.version.as_ref().is_none_or(|wanted| manager.compare(wanted, &file.version).is_eq());
     let architecture = change
@@ -316,11 +320,16 @@ fn check_file(change: &Change, manager: Manager, file: &PackageFile) -> Result<(
     if file.name == change.subject.name && version && architecture {
         return Ok(());
     }
-    Err(CallError::invalid(format!("the package file contains {shown}, which does not match the declaration")))
+    Err(HostCallError::invalid(format!("the package file contains {shown}, which does not match the declaration")))
 }
 
-fn observations(manager: Manager, subjects: &[Subject], reading: &Reading, names: &str) -> Vec<packages::Observation> {
-    let observation = |(at, subject): (usize, &Subject)| {
+fn observations(
+    manager: PackageManager,
+    subjects: &[PackageName],
+    reading: &PackageReading,
+    names: &str,
+) -> Vec<packages::Observation> {
+    let observation = |(at, subject): (usize, &PackageName)| {
         let found = reading.table.find(manager, subject);
         let offer = reading.offers.get(at).cloned().unwrap_or_default();
         let mut offered = offer.versions;
@@ -329,9 +338,11 @@ fn observations(manager: Manager, subjects: &[Subject], reading: &Reading, names
         offered.truncate(MAX_OFFERED);
         packages::Observation {
             name: subject.name.clone(),
-            state: found.map_or(State::NotInstalled, |package| package.state).into(),
+            state: found.map_or(PackageState::NotInstalled, |package| package.state).into(),
             detail: found.and_then(|package| package.detail.clone()),
-            version: found.filter(|package| package.state != State::ConfigurationFiles).map(|package| package.version.clone()),
+            version: found
+                .filter(|package| package.state != PackageState::ConfigurationFiles)
+                .map(|package| package.version.clone()),
             architecture: found.map(|package| package.architecture.clone()).filter(|architecture| !architecture.is_empty()),
             held: reading.table.is_held(&subject.name),
             automatic: found.is_some_and(|package| package.automatic),

@@ -11,7 +11,7 @@ use rustix::fd::OwnedFd;
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps};
 use rustix::io::Errno;
 
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::resolve::{Target, open};
 use crate::tree::root::Root;
 
@@ -52,19 +52,19 @@ impl Dated {
 
 impl Index {
     /// Returns the time of the last fetch, or `None` if there is no index.
-    pub(super) fn fetched(&self, root: &Root) -> Result<Option<SystemTime>, CallError> {
+    pub(super) fn fetched(&self, root: &Root) -> Result<Option<SystemTime>, HostCallError> {
         let newest = self.newest(root, self.directories, self.dated)?;
         Ok(newest.has_files.then_some(newest.time))
     }
 
     /// Returns the time when the list of repositories last changed.
-    pub(super) fn sources_changed(&self, root: &Root) -> Result<SystemTime, CallError> {
+    pub(super) fn sources_changed(&self, root: &Root) -> Result<SystemTime, HostCallError> {
         Ok(self.newest(root, self.sources, Dated::Directory)?.time)
     }
 
-    fn newest(&self, root: &Root, paths: &[&str], dated: Dated) -> Result<Newest, CallError> {
+    fn newest(&self, root: &Root, paths: &[&str], dated: Dated) -> Result<Newest, HostCallError> {
         let mut newest = Newest { dated, time: SystemTime::UNIX_EPOCH, has_files: false, entries: 0 };
-        let doing = |errno| CallError::system(errno, "reading the package index");
+        let doing = |errno| HostCallError::system(errno, "reading the package index");
         for path in paths {
             let Target::Opened { fd, .. } = open(root, path.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK)? else { continue };
             let stat = rustix::fs::fstat(&fd).map_err(doing)?;
@@ -78,36 +78,36 @@ impl Index {
     }
 
     /// Records the current times of the index, to restore them if a fetch fails.
-    pub(super) fn before(&self, root: &Root) -> Result<Before, CallError> {
+    pub(super) fn before(&self, root: &Root) -> Result<Before, HostCallError> {
         let time = |directory: OwnedFd| {
             let stat = rustix::fs::fstat(&directory)?;
             Ok((directory, Timespec { tv_sec: stat.st_mtime, tv_nsec: stat.st_mtime_nsec.try_into().unwrap_or(0) }))
         };
         let times: Result<_, Errno> = self.dated_directories(root)?.into_iter().map(time).collect();
-        times.map(Before).map_err(|errno| CallError::system(errno, "reading the time of the package index"))
+        times.map(Before).map_err(|errno| HostCallError::system(errno, "reading the time of the package index"))
     }
 
     /// Sets the time of the index to `began`, the start of a fetch. Without this, an index with no
     /// new data would keep its old time. A repository that was added after `began` may be missing
     /// from the index.
-    pub(super) fn mark_fetched(&self, root: &Root, began: SystemTime) -> Result<(), CallError> {
+    pub(super) fn mark_fetched(&self, root: &Root, began: SystemTime) -> Result<(), HostCallError> {
         let began = began.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let time = Timespec { tv_sec: began.as_secs().cast_signed(), tv_nsec: began.subsec_nanos().into() };
         self.dated_directories(root)?
             .iter()
             .try_for_each(|directory| date(directory, time))
-            .map_err(|errno| CallError::system(errno, "setting the time of the package index"))
+            .map_err(|errno| HostCallError::system(errno, "setting the time of the package index"))
     }
 
     /// Returns the directories of the index, if their times count.
-    fn dated_directories(&self, root: &Root) -> Result<Vec<OwnedFd>, CallError> {
+    fn dated_directories(&self, root: &Root) -> Result<Vec<OwnedFd>, HostCallError> {
         match self.dated {
             Dated::Directory => self.open(root),
             Dated::Files(_) => Ok(Vec::new()),
         }
     }
 
-    fn open(&self, root: &Root) -> Result<Vec<OwnedFd>, CallError> {
+    fn open(&self, root: &Root) -> Result<Vec<OwnedFd>, HostCallError> {
         let mut directories = Vec::new();
         for directory in self.directories {
             if let Target::Opened { fd, .. } = open(root, directory.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)? {

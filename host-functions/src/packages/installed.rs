@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use super::tools::NodeTools;
-use super::{Manager, Package, State};
-use crate::error::CallError;
+use super::{Package, PackageManager, PackageState};
+use crate::error::HostCallError;
 use crate::node::Node;
 
 impl Node {
@@ -13,13 +13,13 @@ impl Node {
     ///
     /// # Errors
     /// If the node has no supported package manager, or it cannot be read.
-    pub fn installed_packages(&self, deadline: Instant) -> Result<Vec<Package>, CallError> {
+    pub fn installed_packages(&self, deadline: Instant) -> Result<Vec<Package>, HostCallError> {
         let managers = self.facts().get(["package_managers"]);
         let is_there =
-            |manager: &Manager| managers.iter().flat_map(|list| list.as_array()).flatten().any(|it| it == manager.name());
-        let unsupported = || CallError::Unsupported("the node has no supported package manager".to_owned());
-        let manager = Manager::ALL.into_iter().find(is_there).ok_or_else(unsupported)?;
+            |manager: &PackageManager| managers.iter().flat_map(|list| list.as_array()).flatten().any(|it| it == manager.name());
+        let unsupported = || HostCallError::Unsupported("the node has no supported package manager".to_owned());
+        let manager = PackageManager::ALL.into_iter().find(is_there).ok_or_else(unsupported)?;
         let tools = NodeTools { root: self.root(), systemd: self.systemd(), interrupt: self.interrupt(), deadline };
-        Ok(manager.driver().read(&tools)?.into_packages().filter(|package| package.state == State::Installed).collect())
+        Ok(manager.driver().read(&tools)?.into_packages().filter(|package| package.state == PackageState::Installed).collect())
     }
 }

@@ -11,7 +11,7 @@ use rustix::fs::OFlags;
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use super::tools::Tools;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::resolve::{Target, open};
 use crate::tree::root::Root;
 
@@ -26,19 +26,19 @@ const RESERVE: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// Fails with `busy` and names the holder if a file is still locked shortly before the deadline.
-pub(super) fn wait(tools: &dyn Tools, files: &[&str]) -> Result<(), CallError> {
+pub(super) fn wait(tools: &dyn Tools, files: &[&str]) -> Result<(), HostCallError> {
     let until = tools.deadline().checked_sub(RESERVE).unwrap_or_else(Instant::now);
     loop {
         let Some(held) = files.iter().find_map(|path| holder(tools.root(), path).transpose()).transpose()? else { return Ok(()) };
         if Instant::now() >= until {
-            return Err(CallError::Busy(held));
+            return Err(HostCallError::Busy(held));
         }
         std::thread::sleep(INTERVAL.min(until.saturating_duration_since(Instant::now())));
     }
 }
 
 /// Describes the holder of a lock. Returns `None` if the lock is free or the file does not exist.
-fn holder(root: &Root, path: &str) -> Result<Option<String>, CallError> {
+fn holder(root: &Root, path: &str) -> Result<Option<String>, HostCallError> {
     // For a path with `!`, the existence of the file is the lock.
     if let Some(path) = path.strip_suffix('!') {
         let there = matches!(open(root, path.as_bytes(), OFlags::PATH)?, Target::Opened { .. });
@@ -48,7 +48,7 @@ fn holder(root: &Root, path: &str) -> Result<Option<String>, CallError> {
         return Ok(None);
     };
     let lock =
-        fcntl_getlk(&fd, &Flock::from(FlockType::WriteLock)).map_err(|errno| CallError::system(errno, "checking a lock"))?;
+        fcntl_getlk(&fd, &Flock::from(FlockType::WriteLock)).map_err(|errno| HostCallError::system(errno, "checking a lock"))?;
     Ok(lock.map(|lock| match lock.pid {
         Some(pid) => format!("`{path}` is locked by process {} ({})", pid.as_raw_nonzero(), program(pid.as_raw_nonzero().get())),
         None => format!("`{path}` is locked by another process"),

@@ -10,7 +10,7 @@ use host_access::text::{escape, truncate};
 use serde::{Deserialize, Serialize};
 
 use super::versions;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Maximum length of a package name, in bytes.
 pub const MAX_NAME: usize = 128;
@@ -23,7 +23,7 @@ pub const MAX_ARCHITECTURE: usize = 32;
 
 /// Package manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Manager {
+pub enum PackageManager {
     /// dpkg with apt-get.
     Apt,
     /// rpm with dnf.
@@ -36,28 +36,29 @@ pub enum Manager {
     Apk,
 }
 
-impl Manager {
+impl PackageManager {
     /// All managers.
-    pub const ALL: [Manager; 5] = [Manager::Apt, Manager::Dnf, Manager::Zypper, Manager::Pacman, Manager::Apk];
+    pub const ALL: [PackageManager; 5] =
+        [PackageManager::Apt, PackageManager::Dnf, PackageManager::Zypper, PackageManager::Pacman, PackageManager::Apk];
 
     /// Returns the common name of the manager, such as `apt`.
     pub fn name(self) -> &'static str {
         match self {
-            Manager::Apt => "apt",
-            Manager::Dnf => "dnf",
-            Manager::Zypper => "zypper",
-            Manager::Pacman => "pacman",
-            Manager::Apk => "apk",
+            PackageManager::Apt => "apt",
+            PackageManager::Dnf => "dnf",
+            PackageManager::Zypper => "zypper",
+            PackageManager::Pacman => "pacman",
+            PackageManager::Apk => "apk",
         }
     }
 
     /// Compares two versions in the manager's own order.
     pub fn compare(self, left: &str, right: &str) -> Ordering {
         match self {
-            Manager::Apt => versions::dpkg::compare(left, right),
-            Manager::Dnf | Manager::Zypper => versions::rpm::compare(left, right),
-            Manager::Pacman => versions::pacman::compare(left, right),
-            Manager::Apk => versions::apk::compare(left, right),
+            PackageManager::Apt => versions::dpkg::compare(left, right),
+            PackageManager::Dnf | PackageManager::Zypper => versions::rpm::compare(left, right),
+            PackageManager::Pacman => versions::pacman::compare(left, right),
+            PackageManager::Apk => versions::apk::compare(left, right),
         }
     }
 
@@ -65,22 +66,24 @@ impl Manager {
     ///
     /// # Errors
     /// Fails with `invalid-argument` and lists the allowed characters.
-    pub fn check_name(self, name: &str) -> Result<(), CallError> {
+    pub fn check_name(self, name: &str) -> Result<(), HostCallError> {
         let (first, rest, what): (fn(u8) -> bool, &[u8], _) = match self {
-            Manager::Apt => {
+            PackageManager::Apt => {
                 (lower_or_digit, b"+-.", "lower-case letters, digits, `+`, `-` and `.`, starting with a letter or digit")
             }
-            Manager::Dnf | Manager::Zypper => {
+            PackageManager::Dnf | PackageManager::Zypper => {
                 (letter_or_digit, b"+-._", "letters, digits, `+`, `-`, `.` and `_`, starting with a letter or digit")
             }
-            Manager::Pacman => (
+            PackageManager::Pacman => (
                 lower_or_digit,
                 b"@._+-",
                 "lower-case letters, digits, `@`, `.`, `_`, `+` and `-`, starting with a letter or digit",
             ),
-            Manager::Apk => (letter_or_digit, b"+-._", "letters, digits, `+`, `-`, `.` and `_`, starting with a letter or digit"),
+            PackageManager::Apk => {
+                (letter_or_digit, b"+-._", "letters, digits, `+`, `-`, `.` and `_`, starting with a letter or digit")
+            }
         };
-        let lower_only = matches!(self, Manager::Apt | Manager::Pacman);
+        let lower_only = matches!(self, PackageManager::Apt | PackageManager::Pacman);
         let allowed = |byte: u8| first(byte) || (!lower_only && byte.is_ascii_uppercase()) || rest.contains(&byte);
         self.check("package name", name, MAX_NAME, first, allowed, what)
     }
@@ -89,14 +92,16 @@ impl Manager {
     ///
     /// # Errors
     /// Fails with `invalid-argument` and lists the allowed characters.
-    pub fn check_version(self, version: &str) -> Result<(), CallError> {
+    pub fn check_version(self, version: &str) -> Result<(), HostCallError> {
         let (rest, what): (&[u8], _) = match self {
-            Manager::Apt => (b".+-~:", "letters, digits, `.`, `+`, `-`, `~` and `:`, starting with a letter or digit"),
-            Manager::Dnf | Manager::Zypper => {
+            PackageManager::Apt => (b".+-~:", "letters, digits, `.`, `+`, `-`, `~` and `:`, starting with a letter or digit"),
+            PackageManager::Dnf | PackageManager::Zypper => {
                 (b".+-~:^_", "letters, digits, `.`, `+`, `-`, `~`, `^`, `_` and `:`, starting with a letter or digit")
             }
-            Manager::Pacman => (b".+-~:_", "letters, digits, `.`, `+`, `-`, `~`, `_` and `:`, starting with a letter or digit"),
-            Manager::Apk => (b".-_~", "letters, digits, `.`, `-`, `_` and `~`, starting with a letter or digit"),
+            PackageManager::Pacman => {
+                (b".+-~:_", "letters, digits, `.`, `+`, `-`, `~`, `_` and `:`, starting with a letter or digit")
+            }
+            PackageManager::Apk => (b".-_~", "letters, digits, `.`, `-`, `_` and `~`, starting with a letter or digit"),
         };
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || rest.contains(&byte);
         self.check("version", version, MAX_VERSION, |byte| byte.is_ascii_alphanumeric(), allowed, what)
@@ -106,7 +111,7 @@ impl Manager {
     ///
     /// # Errors
     /// Fails with `invalid-argument` and lists the allowed characters.
-    pub fn check_architecture(self, architecture: &str) -> Result<(), CallError> {
+    pub fn check_architecture(self, architecture: &str) -> Result<(), HostCallError> {
         let allowed = |byte: u8| lower_or_digit(byte) || matches!(byte, b'_' | b'-');
         let what = "lower-case letters, digits, `-` and `_`, starting with a letter";
         self.check("architecture", architecture, MAX_ARCHITECTURE, |byte| byte.is_ascii_lowercase(), allowed, what)
@@ -120,13 +125,13 @@ impl Manager {
         first: impl Fn(u8) -> bool,
         allowed: impl Fn(u8) -> bool,
         what: &str,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), HostCallError> {
         let starts = text.bytes().next().is_some_and(first);
         if starts && text.len() <= longest && text.bytes().all(allowed) {
             return Ok(());
         }
         let shown = escape(&truncate(text, 80));
-        Err(CallError::invalid(format!("invalid {kind} `{shown}` for {}: expected 1 to {longest} {what}", self.name())))
+        Err(HostCallError::invalid(format!("invalid {kind} `{shown}` for {}: expected 1 to {longest} {what}", self.name())))
     }
 }
 
@@ -173,9 +178,9 @@ mod tests {
             ".a",
             "é",
         ];
-        for manager in Manager::ALL {
+        for manager in PackageManager::ALL {
             for name in bad {
-                assert!(matches!(manager.check_name(name), Err(CallError::InvalidArgument(_))), "{manager:?} {name:?}");
+                assert!(matches!(manager.check_name(name), Err(HostCallError::InvalidArgument(_))), "{manager:?} {name:?}");
             }
             assert!(manager.check_name(&"a".repeat(MAX_NAME)).is_ok());
             assert!(manager.check_name(&"a".repeat(MAX_NAME + 1)).is_err());
@@ -191,27 +196,27 @@ mod tests {
     #[test]
     fn real_names_and_versions_pass() {
         for name in ["nginx", "g++", "libstdc++6", "0ad", "libc6.1-dev", "python3.11"] {
-            Manager::Apt.check_name(name).unwrap();
+            PackageManager::Apt.check_name(name).unwrap();
         }
         for name in ["NetworkManager", "java-1.8.0-openjdk", "perl-Text_CSV", "ImageMagick-c++"] {
-            Manager::Dnf.check_name(name).unwrap();
-            Manager::Zypper.check_name(name).unwrap();
+            PackageManager::Dnf.check_name(name).unwrap();
+            PackageManager::Zypper.check_name(name).unwrap();
         }
-        assert!(Manager::Apt.check_name("NetworkManager").is_err(), "dpkg has no upper case");
+        assert!(PackageManager::Apt.check_name("NetworkManager").is_err(), "dpkg has no upper case");
         for name in ["gtk3", "lib32-glibc", "ca-certificates-utils"] {
-            Manager::Pacman.check_name(name).unwrap();
+            PackageManager::Pacman.check_name(name).unwrap();
         }
         for (manager, version) in [
-            (Manager::Apt, "1:2.3.4~rc1+dfsg-5+deb12u1"),
-            (Manager::Dnf, "1:2.3.4^git20240101-1.fc42"),
-            (Manager::Zypper, "20240101-1.1"),
-            (Manager::Pacman, "1:2.3.r45.gabcdef-1"),
-            (Manager::Apk, "1.2.3_rc1-r0"),
+            (PackageManager::Apt, "1:2.3.4~rc1+dfsg-5+deb12u1"),
+            (PackageManager::Dnf, "1:2.3.4^git20240101-1.fc42"),
+            (PackageManager::Zypper, "20240101-1.1"),
+            (PackageManager::Pacman, "1:2.3.r45.gabcdef-1"),
+            (PackageManager::Apk, "1.2.3_rc1-r0"),
         ] {
             manager.check_version(version).unwrap();
         }
         for architecture in ["amd64", "x86_64", "noarch", "all", "any", "i686", "kfreebsd-amd64"] {
-            Manager::Apt.check_architecture(architecture).unwrap();
+            PackageManager::Apt.check_architecture(architecture).unwrap();
         }
     }
 }

@@ -42,7 +42,7 @@ mod tests;
 use std::fmt;
 
 use host_access::text::escape;
-pub use manager::Manager;
+pub use manager::PackageManager;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of packages in one query or transaction.
@@ -53,7 +53,7 @@ pub const MAX_WAITING: usize = 128;
 
 /// Package, by name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Subject {
+pub struct PackageName {
     /// Name of the package.
     pub name: String,
     /// Architecture, or `None` for the manager's default.
@@ -62,7 +62,7 @@ pub struct Subject {
 
 /// Installation state of a package.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub enum PackageState {
     /// The package is not on the node.
     NotInstalled,
     /// The package was removed, but its configuration files remain.
@@ -83,7 +83,7 @@ pub struct Package {
     /// Installed version, complete or partial.
     pub version: String,
     /// Installation state.
-    pub state: State,
+    pub state: PackageState,
     /// The manager's own term for a partial state, such as `half-configured`.
     pub detail: Option<String>,
     /// True if the manager holds the package at its version.
@@ -94,7 +94,7 @@ pub struct Package {
 
 /// Versions of a package that the repositories offer.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Offer {
+pub struct PackageOffer {
     /// Version that the manager would install now.
     pub candidate: Option<String>,
     /// All offered versions.
@@ -104,7 +104,7 @@ pub struct Offer {
 /// Action on a package, as named in effects, capability requests and policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs, reason = "named after the cases in the WIT")]
-pub enum Verb {
+pub enum PackageVerb {
     Install,
     Upgrade,
     Downgrade,
@@ -114,32 +114,32 @@ pub enum Verb {
     Unhold,
 }
 
-impl Verb {
+impl PackageVerb {
     /// Returns the name of the verb in effects and policy.
     pub fn as_str(self) -> &'static str {
         match self {
-            Verb::Install => "install",
-            Verb::Upgrade => "upgrade",
-            Verb::Downgrade => "downgrade",
-            Verb::Remove => "remove",
-            Verb::Purge => "purge",
-            Verb::Hold => "hold",
-            Verb::Unhold => "unhold",
+            PackageVerb::Install => "install",
+            PackageVerb::Upgrade => "upgrade",
+            PackageVerb::Downgrade => "downgrade",
+            PackageVerb::Remove => "remove",
+            PackageVerb::Purge => "purge",
+            PackageVerb::Hold => "hold",
+            PackageVerb::Unhold => "unhold",
         }
     }
 
     /// Returns true if the package is installed afterwards, at a version that the change decides.
     pub fn installs(self) -> bool {
-        matches!(self, Verb::Install | Verb::Upgrade | Verb::Downgrade)
+        matches!(self, PackageVerb::Install | PackageVerb::Upgrade | PackageVerb::Downgrade)
     }
 
     /// Returns true if the package is removed afterwards.
     pub fn removes(self) -> bool {
-        matches!(self, Verb::Remove | Verb::Purge)
+        matches!(self, PackageVerb::Remove | PackageVerb::Purge)
     }
 }
 
-impl fmt::Display for Verb {
+impl fmt::Display for PackageVerb {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }
@@ -147,11 +147,11 @@ impl fmt::Display for Verb {
 
 /// One change of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct PackageChange {
     /// Package to change.
-    pub subject: Subject,
+    pub subject: PackageName,
     /// Action on the package.
-    pub verb: Verb,
+    pub verb: PackageVerb,
     /// Version to install, or `None` for the candidate. Only for verbs that install.
     pub version: Option<String>,
 }
@@ -169,7 +169,7 @@ pub enum ConfigurationFiles {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
     /// Changes to make, with each package at most once.
-    pub changes: Vec<Change>,
+    pub changes: Vec<PackageChange>,
     /// Handling of changed configuration files.
     pub configuration_files: ConfigurationFiles,
     /// True if named packages may change although they are held.
@@ -196,8 +196,8 @@ pub struct Changed {
 }
 
 /// Formats changes for messages, escaped: `install nginx 1.2, remove apache2`.
-pub(crate) fn changes(changes: &[Change]) -> String {
-    let told = |change: &Change| {
+pub(crate) fn changes(changes: &[PackageChange]) -> String {
+    let told = |change: &PackageChange| {
         let version = change.version.as_ref().map(|version| format!(" {}", escape(version))).unwrap_or_default();
         format!("{} {}{version}", change.verb, escape(&change.subject.name))
     };

@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use super::driver::{Driver, PackageFile};
 use super::index::{Dated, Index};
 use super::table::Table;
-use super::tools::{Finished, Mode, Order, Tools};
-use super::verify_transaction::{Step, removed_first};
-use super::{Change, Offer, Package, State, Subject, Transaction, Verb};
-use crate::error::CallError;
+use super::tools::{Finished, Mode, ToolInvocation, Tools};
+use super::verify_transaction::{TransactionStep, removed_first};
+use super::{Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction};
+use crate::error::HostCallError;
 
 const PACMAN: &[&str] = &["/usr/bin/pacman"];
 const PACMAN_CONF: &[&str] = &["/usr/bin/pacman-conf"];
@@ -25,8 +25,8 @@ const REPLACING: &str = "--ask=4";
 pub(super) struct Pacman;
 
 impl Driver for Pacman {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, CallError> {
-        let finished = tools.run(&Order::new(Mode::Read, PACMAN, &["-Q", "--info"]))?;
+    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
+        let finished = tools.run(&ToolInvocation::new(Mode::Read, PACMAN, &["-Q", "--info"]))?;
         if finished.code != Some(0) && !finished.stdout.is_empty() {
             return Err(finished.failure("pacman"));
         }
@@ -37,12 +37,12 @@ impl Driver for Pacman {
         Ok(table)
     }
 
-    fn names(&self, tools: &dyn Tools) -> Result<String, CallError> {
-        Ok(tools.run(&Order::new(Mode::Read, PACMAN, &["-S", "--list", "--quiet"]))?.text().into_owned())
+    fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
+        Ok(tools.run(&ToolInvocation::new(Mode::Read, PACMAN, &["-S", "--list", "--quiet"]))?.text().into_owned())
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<Vec<Offer>, CallError> {
-        let order = Order::new(Mode::Read, PACMAN, &["-S", "--info", "--"]);
+    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
+        let order = ToolInvocation::new(Mode::Read, PACMAN, &["-S", "--info", "--"]);
         let finished = tools.run(&order.and(subjects.iter().map(|subject| subject.name.clone())))?;
         if finished.code != Some(0) && !is_unknown(&finished) {
             return Err(finished.failure("pacman"));
@@ -53,11 +53,16 @@ impl Driver for Pacman {
             // pacman uses the first repository that has a package.
             offers.entry(package.name).or_insert(package.version);
         }
-        let offer = |candidate: Option<String>| Offer { versions: candidate.iter().cloned().collect(), candidate };
+        let offer = |candidate: Option<String>| PackageOffer { versions: candidate.iter().cloned().collect(), candidate };
         Ok(subjects.iter().map(|subject| offer(offers.get(&subject.name).cloned())).collect())
     }
 
-    fn simulate(&self, tools: &dyn Tools, transaction: &Transaction, _before: &Table) -> Result<Vec<Step>, CallError> {
+    fn simulate(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        _before: &Table,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
         let mut steps = Vec::new();
         if let Some(words) = installed(transaction) {
             steps.extend(simulated(tools, "-S", words.clone(), false)?);
@@ -70,10 +75,10 @@ impl Driver for Pacman {
         Ok(steps)
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[Step]) -> Result<(), CallError> {
+    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
         refuse_holds(transaction)?;
         let change = |arguments: &[&str], words| {
-            let order = Order::new(Mode::Change, PACMAN, arguments).and(["--noconfirm", "--noprogressbar", "--"]);
+            let order = ToolInvocation::new(Mode::Change, PACMAN, arguments).and(["--noconfirm", "--noprogressbar", "--"]);
             changed(tools, order.and(words))
         };
         for (arguments, words) in removals(transaction, steps) {
@@ -84,13 +89,13 @@ impl Driver for Pacman {
         change(if replaces { &["-S", REPLACING] } else { &["-S"] }, words)
     }
 
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<(), CallError> {
-        let order = Order::new(Mode::Change, PACMAN, &["-D", "--asexplicit", "--"]);
+    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+        let order = ToolInvocation::new(Mode::Change, PACMAN, &["-D", "--asexplicit", "--"]);
         changed(tools, order.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), CallError> {
-        changed(tools, Order::new(Mode::Fetch, PACMAN, &["-S", "--refresh", "--noconfirm", "--noprogressbar"]))
+    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
+        changed(tools, ToolInvocation::new(Mode::Fetch, PACMAN, &["-S", "--refresh", "--noconfirm", "--noprogressbar"]))
     }
 
     fn index(&self) -> Index {
@@ -102,21 +107,26 @@ impl Driver for Pacman {
         &["/var/lib/pacman/db.lck!"]
     }
 
-    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, CallError> {
-        let finished = tools.run(&Order::new(Mode::Read, PACMAN, &["-Q", "--info", "--file", "--", path]))?;
+    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
+        let finished = tools.run(&ToolInvocation::new(Mode::Read, PACMAN, &["-Q", "--info", "--file", "--", path]))?;
         let text = finished.text();
         match (finished.code, records(&text).find_map(|record| package(&record))) {
             (Some(0), Some(Package { name, version, architecture, .. })) => Ok(PackageFile { name, version, architecture }),
-            _ => Err(CallError::invalid(format!("invalid pacman package file: {}", finished.failure("pacman")))),
+            _ => Err(HostCallError::invalid(format!("invalid pacman package file: {}", finished.failure("pacman")))),
         }
     }
 
-    fn simulate_file(&self, tools: &dyn Tools, path: &str, _transaction: &Transaction) -> Result<Vec<Step>, CallError> {
+    fn simulate_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        _transaction: &Transaction,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
         simulated(tools, "-U", vec![path.to_owned()], false)
     }
 
-    fn execute_file(&self, tools: &dyn Tools, path: &str, _transaction: &Transaction) -> Result<(), CallError> {
-        changed(tools, Order::new(Mode::Change, PACMAN, &["-U", "--noconfirm", "--noprogressbar", "--", path]))
+    fn execute_file(&self, tools: &dyn Tools, path: &str, _transaction: &Transaction) -> Result<(), HostCallError> {
+        changed(tools, ToolInvocation::new(Mode::Change, PACMAN, &["-U", "--noconfirm", "--noprogressbar", "--", path]))
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -125,12 +135,12 @@ impl Driver for Pacman {
 }
 
 /// Returns the options of pacman that remove packages, each with its packages.
-fn removals(transaction: &Transaction, steps: &[Step]) -> Vec<(&'static [&'static str], Vec<String>)> {
+fn removals(transaction: &Transaction, steps: &[TransactionStep]) -> Vec<(&'static [&'static str], Vec<String>)> {
     let of = |verb| -> Vec<String> {
         let changes = removed_first(transaction, steps).filter(|change| change.verb == verb);
         changes.map(|change| change.subject.name.clone()).collect()
     };
-    let commands: [(&[&str], _); 2] = [(&["-R"], of(Verb::Remove)), (&["-R", "--nosave"], of(Verb::Purge))];
+    let commands: [(&[&str], _); 2] = [(&["-R"], of(PackageVerb::Remove)), (&["-R", "--nosave"], of(PackageVerb::Purge))];
     commands.into_iter().filter(|(_, words)| !words.is_empty()).collect()
 }
 
@@ -140,22 +150,24 @@ fn installed(transaction: &Transaction) -> Option<Vec<String>> {
     (!words.is_empty()).then_some(words)
 }
 
-fn change_word(change: &Change) -> String {
+fn change_word(change: &PackageChange) -> String {
     let version = change.version.as_ref().map(|version| format!("={version}")).unwrap_or_default();
     format!("{}{version}", change.subject.name)
 }
 
-fn refuse_holds(transaction: &Transaction) -> Result<(), CallError> {
-    match transaction.changes.iter().find(|change| matches!(change.verb, Verb::Hold | Verb::Unhold)) {
-        Some(_) => Err(CallError::Unsupported("pacman holds only the packages in `IgnorePkg`: edit `/etc/pacman.conf`".into())),
+fn refuse_holds(transaction: &Transaction) -> Result<(), HostCallError> {
+    match transaction.changes.iter().find(|change| matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold)) {
+        Some(_) => {
+            Err(HostCallError::Unsupported("pacman holds only the packages in `IgnorePkg`: edit `/etc/pacman.conf`".into()))
+        }
         None => Ok(()),
     }
 }
 
 /// Returns the entries of `IgnorePkg`. Patterns are not expanded, so a package that only matches a
 /// pattern is not reported as held.
-fn ignored(tools: &dyn Tools) -> Result<Vec<String>, CallError> {
-    let finished = tools.run(&Order::new(Mode::Read, PACMAN_CONF, &["IgnorePkg"]))?;
+fn ignored(tools: &dyn Tools) -> Result<Vec<String>, HostCallError> {
+    let finished = tools.run(&ToolInvocation::new(Mode::Read, PACMAN_CONF, &["IgnorePkg"]))?;
     if finished.code != Some(0) {
         return Err(finished.failure("pacman-conf"));
     }
@@ -176,7 +188,7 @@ fn package(record: &BTreeMap<&str, &str>) -> Option<Package> {
         name: field("Name")?,
         architecture: field("Architecture")?,
         version: field("Version")?,
-        state: State::Installed,
+        state: PackageState::Installed,
         detail: None,
         held: false,
         automatic: record.get("Install Reason").is_some_and(|reason| reason.starts_with("Installed as a dependency")),
@@ -188,12 +200,18 @@ fn is_unknown(finished: &Finished) -> bool {
     told.contains("target not found") || told.contains("was not found") || told.contains("could not find database")
 }
 
-fn simulated(tools: &dyn Tools, operation: &str, words: Vec<String>, removes: bool) -> Result<Vec<Step>, CallError> {
-    let order = Order::new(Mode::Read, PACMAN, &[operation]).and(["--noconfirm", "--print", "--print-format", "%n %v", "--"]);
+fn simulated(
+    tools: &dyn Tools,
+    operation: &str,
+    words: Vec<String>,
+    removes: bool,
+) -> Result<Vec<TransactionStep>, HostCallError> {
+    let order =
+        ToolInvocation::new(Mode::Read, PACMAN, &[operation]).and(["--noconfirm", "--print", "--print-format", "%n %v", "--"]);
     let finished = tools.run(&order.and(words))?;
     match finished.code {
         Some(0) => steps(&finished.text(), removes),
-        _ if is_unknown(&finished) => Err(CallError::NotFound),
+        _ if is_unknown(&finished) => Err(HostCallError::NotFound),
         _ => Err(finished.failure("pacman")),
     }
 }
@@ -201,8 +219,8 @@ fn simulated(tools: &dyn Tools, operation: &str, words: Vec<String>, removes: bo
 /// Returns the installed packages that would be removed because of a conflict. pacman does not
 /// print them in advance. This therefore runs the transaction on a copy of the database. It stops
 /// there, because it has no directory for package files.
-fn replaced(tools: &dyn Tools, words: Vec<String>) -> Result<Vec<Step>, CallError> {
-    let order = Order::new(Mode::Read, PACMAN, &["-S", "--noconfirm", "--noprogressbar", "--dbonly", REPLACING, "--"]);
+fn replaced(tools: &dyn Tools, words: Vec<String>) -> Result<Vec<TransactionStep>, HostCallError> {
+    let order = ToolInvocation::new(Mode::Read, PACMAN, &["-S", "--noconfirm", "--noprogressbar", "--dbonly", REPLACING, "--"]);
     let mut order = order.and(words).scratch(&["/var/lib/pacman"]);
     order.environment = &[("TMPDIR", "/nonexistent")];
     let finished = tools.run(&order)?;
@@ -210,7 +228,11 @@ fn replaced(tools: &dyn Tools, words: Vec<String>) -> Result<Vec<Step>, CallErro
     if text.contains("failed to prepare transaction") {
         return Err(finished.failure("pacman"));
     }
-    Ok(text.lines().filter_map(replaced_in).map(|name| Step { name, replaced: true, ..Step::default() }).collect())
+    Ok(text
+        .lines()
+        .filter_map(replaced_in)
+        .map(|name| TransactionStep { name, replaced: true, ..TransactionStep::default() })
+        .collect())
 }
 
 /// Returns the package in a question such as `:: postfix and exim are in conflict. Remove exim?
@@ -219,27 +241,28 @@ fn replaced_in(line: &str) -> Option<String> {
     Some(line.split_once("? [y/N]")?.0.rsplit_once("Remove ")?.1.to_owned())
 }
 
-fn steps(text: &str, removes: bool) -> Result<Vec<Step>, CallError> {
+fn steps(text: &str, removes: bool) -> Result<Vec<TransactionStep>, HostCallError> {
     let step = |line: &str| {
-        let (name, version) =
-            line.split_once(' ').ok_or_else(|| CallError::Other("unexpected line in the output of `pacman --print`".into()))?;
+        let (name, version) = line
+            .split_once(' ')
+            .ok_or_else(|| HostCallError::Other("unexpected line in the output of `pacman --print`".into()))?;
         let (before, after) = if removes { (Some(version.to_owned()), None) } else { (None, Some(version.to_owned())) };
-        Ok(Step { name: name.to_owned(), before, after, ..Step::default() })
+        Ok(TransactionStep { name: name.to_owned(), before, after, ..TransactionStep::default() })
     };
     text.lines().filter(|line| !line.is_empty() && !line.starts_with("::")).map(step).collect()
 }
 
-fn changed(tools: &dyn Tools, order: Order) -> Result<(), CallError> {
+fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
     let finished = tools.run(&order)?;
     match finished.code {
         Some(0) => Ok(()),
         // This error occurs before the first change. The cause is a conflict, or a package that
         // depends on a removed one.
         _ if finished.everything().contains("failed to prepare transaction") => {
-            Err(CallError::Unsupported(finished.failure("pacman").to_string()))
+            Err(HostCallError::Unsupported(finished.failure("pacman").to_string()))
         }
         _ if finished.everything().contains("unable to lock database") => {
-            Err(CallError::Busy(finished.failure("pacman").to_string()))
+            Err(HostCallError::Busy(finished.failure("pacman").to_string()))
         }
         _ => Err(finished.failure("pacman")),
     }

@@ -1,21 +1,21 @@
 //! Permissions for the functions of `packages`. Each package needs one for its name and verb, and
 //! for its version if an effect limits it.
 
-use host_access::{AccessRequest, AssetName, AssetUse, Domain, Interface, Operation, Permission};
+use host_access::{AccessRequest, AssetName, AssetUse, Domain, HostInterface, Operation, Permission};
 
-use super::{Change, Manager, Subject, Transaction, Verb};
+use super::{PackageChange, PackageManager, PackageName, PackageVerb, Transaction};
 
-pub(crate) fn query(subjects: &[Subject]) -> AccessRequest {
+pub(crate) fn query(subjects: &[PackageName]) -> AccessRequest {
     let names = subjects.iter().map(|subject| subject.name.as_str()).collect::<Vec<_>>().join(", ");
-    let read = |subject: &Subject| object("read", &subject.name);
+    let read = |subject: &PackageName| object("read", &subject.name);
     AccessRequest::new("packages.query", Operation::Content, names).needs_all(subjects.iter().map(read))
 }
 
-pub(crate) fn index(manager: Manager) -> AccessRequest {
+pub(crate) fn index(manager: PackageManager) -> AccessRequest {
     AccessRequest::new("packages.index", Operation::Content, manager.name()).needs(Permission::Packages)
 }
 
-pub(crate) fn compare_versions(manager: Manager) -> AccessRequest {
+pub(crate) fn compare_versions(manager: PackageManager) -> AccessRequest {
     AccessRequest::new("packages.compare-versions", Operation::Metadata, manager.name()).needs(Permission::Packages)
 }
 
@@ -25,21 +25,21 @@ pub(crate) fn apply(transaction: &Transaction) -> AccessRequest {
     let held = changes.iter().filter(|_| transaction.change_held);
     AccessRequest::new("packages.apply", Operation::Change, super::changes(changes))
         .needs_all(changes.iter().flat_map(to_change))
-        .needs_all(held.map(|change| object(Verb::Unhold.as_str(), &change.subject.name)))
+        .needs_all(held.map(|change| object(PackageVerb::Unhold.as_str(), &change.subject.name)))
 }
 
-pub(crate) fn install_file(asset: &AssetName, change: &Change) -> AccessRequest {
+pub(crate) fn install_file(asset: &AssetName, change: &PackageChange) -> AccessRequest {
     AccessRequest::new("packages.install-file", Operation::Change, super::changes(std::slice::from_ref(change)))
         .needs(Permission::Asset { name: asset.clone(), wanted: AssetUse::Read })
         .needs_all(to_change(change))
 }
 
-pub(crate) fn refresh_index(manager: Manager) -> AccessRequest {
+pub(crate) fn refresh_index(manager: PackageManager) -> AccessRequest {
     AccessRequest::new("packages.refresh-index", Operation::Maintenance, manager.name())
-        .needs(Permission::SharedAction { interface: Interface::Packages, verb: "refresh-index" })
+        .needs(Permission::SharedAction { interface: HostInterface::Packages, verb: "refresh-index" })
 }
 
-fn to_change(change: &Change) -> impl Iterator<Item = Permission> {
+fn to_change(change: &PackageChange) -> impl Iterator<Item = Permission> {
     let (verb, name) = (change.verb.as_str(), change.subject.name.clone());
     let version = change.version.clone();
     let version = change.verb.installs().then(|| Permission::PackageVersion { verb, name: name.clone(), version });

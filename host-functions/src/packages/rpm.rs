@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use super::driver::PackageFile;
 use super::table::Table;
-use super::tools::{Mode, Order, Tools};
-use super::{Offer, Package, State};
-use crate::error::CallError;
+use super::tools::{Mode, ToolInvocation, Tools};
+use super::{Package, PackageOffer, PackageState};
+use crate::error::HostCallError;
 
 const RPM: &[&str] = &["/usr/bin/rpm", "/bin/rpm"];
 
@@ -17,8 +17,8 @@ pub(super) const DATABASES: &[&str] = &["/var/lib/rpm", "/usr/lib/sysimage/rpm",
 const FORMAT: &str = "%{NAME}\t%{ARCH}\t%{EPOCHNUM}:%{VERSION}-%{RELEASE}\n";
 
 /// Reads the packages in rpm's database. Ignores repository keys, which rpm stores as packages.
-pub(super) fn read(tools: &dyn Tools) -> Result<Table, CallError> {
-    let finished = tools.run(&Order::new(Mode::Read, RPM, &["-qa", "--qf", FORMAT]).scratch(DATABASES))?;
+pub(super) fn read(tools: &dyn Tools) -> Result<Table, HostCallError> {
+    let finished = tools.run(&ToolInvocation::new(Mode::Read, RPM, &["-qa", "--qf", FORMAT]).scratch(DATABASES))?;
     if finished.code != Some(0) {
         return Err(finished.failure("rpm"));
     }
@@ -26,15 +26,15 @@ pub(super) fn read(tools: &dyn Tools) -> Result<Table, CallError> {
 }
 
 /// Trusts the keys in these files. rpm ignores those that it already has.
-pub(super) fn import_keys(tools: &dyn Tools, files: BTreeSet<String>) -> Result<(), CallError> {
-    let finished = tools.run(&Order::new(Mode::Change, RPM, &["--import", "--"]).and(files))?;
+pub(super) fn import_keys(tools: &dyn Tools, files: BTreeSet<String>) -> Result<(), HostCallError> {
+    let finished = tools.run(&ToolInvocation::new(Mode::Change, RPM, &["--import", "--"]).and(files))?;
     if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("rpm")) }
 }
 
-fn table(text: &str) -> Result<Table, CallError> {
+fn table(text: &str) -> Result<Table, HostCallError> {
     let mut packages = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("gpg-pubkey\t")) {
-        packages.push(package(line).ok_or_else(|| CallError::Other("unexpected line in the output of `rpm -qa`".into()))?);
+        packages.push(package(line).ok_or_else(|| HostCallError::Other("unexpected line in the output of `rpm -qa`".into()))?);
     }
     // The most common architecture is the native one. Packages for all architectures do not count.
     let mut counts = std::collections::BTreeMap::<_, usize>::new();
@@ -52,7 +52,7 @@ fn package(line: &str) -> Option<Package> {
         name: name.to_owned(),
         architecture: architecture.to_owned(),
         version,
-        state: State::Installed,
+        state: PackageState::Installed,
         detail: None,
         held: false,
         automatic: false,
@@ -65,25 +65,25 @@ pub(super) fn plain(version: &str) -> String {
 }
 
 /// Creates an offer from these versions. The highest one is the candidate.
-pub(super) fn offer(versions: Vec<String>) -> Offer {
+pub(super) fn offer(versions: Vec<String>) -> PackageOffer {
     let candidate = versions.iter().max_by(|a, b| super::versions::rpm::compare(a, b)).cloned();
-    Offer { candidate, versions }
+    PackageOffer { candidate, versions }
 }
 
 /// Reads the metadata of a package file.
-pub(super) fn inspect_file(tools: &dyn Tools, path: &str) -> Result<PackageFile, CallError> {
-    let order = Order::new(Mode::Read, RPM, &["-q", "--nosignature", "--qf", FORMAT, "-p", "--", path]);
+pub(super) fn inspect_file(tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
+    let order = ToolInvocation::new(Mode::Read, RPM, &["-q", "--nosignature", "--qf", FORMAT, "-p", "--", path]);
     let finished = tools.run(&order.scratch(DATABASES))?;
     match (finished.code, finished.text().lines().next().and_then(package)) {
         (Some(0), Some(Package { name, version, architecture, .. })) => Ok(PackageFile { name, version, architecture }),
-        _ => Err(CallError::invalid(format!("invalid `.rpm` package file: {}", finished.failure("rpm")))),
+        _ => Err(HostCallError::invalid(format!("invalid `.rpm` package file: {}", finished.failure("rpm")))),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::packages::{Manager, Subject};
+    use crate::packages::{PackageManager, PackageName};
 
     #[test]
     fn table_parses_rpm_output() {
@@ -91,8 +91,8 @@ mod tests {
             table("gpg-pubkey\t(none)\t0:1-2\nbash\tx86_64\t0:5.2-1.fc42\nfoo\tnoarch\t2:1.0~rc1-1\nfoo\ti686\t2:1.0-1\n")
                 .unwrap();
         let find = |name: &str| {
-            let subject = Subject { name: name.into(), architecture: None };
-            table.find(Manager::Dnf, &subject).map(|package| package.version.clone())
+            let subject = PackageName { name: name.into(), architecture: None };
+            table.find(PackageManager::Dnf, &subject).map(|package| package.version.clone())
         };
         assert_eq!(find("bash").as_deref(), Some("5.2-1.fc42"));
         assert_eq!(find("foo").as_deref(), Some("2:1.0~rc1-1"), "the native architecture first");

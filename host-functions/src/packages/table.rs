@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Changed, Manager, Package, State, Subject, Transaction};
+use super::{Changed, Package, PackageManager, PackageName, PackageState, Transaction};
 
 /// Packages of a node, by name. A name can have several architectures, and a kernel several
 /// versions.
@@ -30,7 +30,7 @@ impl Table {
 
     /// Returns the package for a subject. Without an architecture, prefers the native one. Of
     /// several versions, returns the highest.
-    pub(crate) fn find(&self, manager: Manager, subject: &Subject) -> Option<&Package> {
+    pub(crate) fn find(&self, manager: PackageManager, subject: &PackageName) -> Option<&Package> {
         let named = self.packages.get(&subject.name)?;
         let highest = |wanted: &dyn Fn(&Package) -> bool| {
             named.iter().filter(|package| wanted(package)).max_by(|a, b| manager.compare(&a.version, &b.version))
@@ -69,7 +69,7 @@ impl Table {
     fn installed(&self) -> BTreeMap<(&str, &str), Vec<&str>> {
         let mut installed: BTreeMap<_, Vec<&str>> = BTreeMap::new();
         for package in self.packages.values().flatten() {
-            if matches!(package.state, State::Installed | State::Partial) {
+            if matches!(package.state, PackageState::Installed | PackageState::Partial) {
                 installed.entry((package.name.as_str(), package.architecture.as_str())).or_default().push(&package.version);
             }
         }
@@ -108,11 +108,11 @@ mod tests {
 
     fn package(name: &str, architecture: &str, version: &str) -> Package {
         let (name, architecture, version) = (name.to_owned(), architecture.to_owned(), version.to_owned());
-        Package { name, architecture, version, state: State::Installed, detail: None, held: false, automatic: false }
+        Package { name, architecture, version, state: PackageState::Installed, detail: None, held: false, automatic: false }
     }
 
-    fn subject(name: &str, architecture: Option<&str>) -> Subject {
-        Subject { name: name.into(), architecture: architecture.map(str::to_owned) }
+    fn subject(name: &str, architecture: Option<&str>) -> PackageName {
+        PackageName { name: name.into(), architecture: architecture.map(str::to_owned) }
     }
 
     #[test]
@@ -126,8 +126,9 @@ mod tests {
             package("data", "all", "1"),
         ];
         let table = Table::new(packages, Some("amd64".into()));
-        let found =
-            |name, architecture| table.find(Manager::Apt, &subject(name, architecture)).map(|p| (&*p.architecture, &*p.version));
+        let found = |name, architecture| {
+            table.find(PackageManager::Apt, &subject(name, architecture)).map(|p| (&*p.architecture, &*p.version))
+        };
         assert_eq!(found("libc6", None), Some(("amd64", "2.36")));
         assert_eq!(found("libc6", Some("i386")), Some(("i386", "2.36")));
         assert_eq!(found("only", None), Some(("i386", "1")));

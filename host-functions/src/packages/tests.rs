@@ -11,13 +11,13 @@ mod versions;
 use std::process::Command;
 use std::sync::Arc;
 
-use host_access::{CapabilityRequest, Effect, Interface, Permissions, Phase};
+use host_access::{CapabilityRequest, HostInterface, Permissions, PermittedEffect, Phase};
 use test_machine::repositories::{self, Manager as Repository};
 use test_machine::{Machine, Setup, System};
 
 use crate::bindings::runtime::host::packages::{self, Change, ChangeKind, Changed, Detail, Host as _, Manager, State, Subject};
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::node::Node;
 use crate::testing::{TestAssets, TestGate, all_permissions, attempt_on};
 
@@ -125,9 +125,9 @@ fn attempt(effects: &[(&str, &[&str])]) -> HostContext {
 /// Creates the same attempt in a run with other attempts.
 fn attempt_of(node: &Arc<Node>, effects: &[(&str, &[&str])]) -> HostContext {
     let ask = |verb: &&'static str| CapabilityRequest::parse("packages", verb, "*").unwrap();
-    let interface = Interface::Packages;
+    let interface = HostInterface::Packages;
     let requested: Vec<CapabilityRequest> = interface.verbs().iter().chain(interface.maintenance()).map(ask).collect();
-    let effect = |(name, verbs): &(&str, &[&str])| Effect {
+    let effect = |(name, verbs): &(&str, &[&str])| PermittedEffect {
         domain: "package".into(),
         key: name.as_bytes().to_vec(),
         actions: verbs.iter().map(|verb| (*verb).to_owned()).collect(),

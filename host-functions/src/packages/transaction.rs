@@ -6,16 +6,18 @@ use std::cell::Cell;
 use super::driver::Driver;
 use super::table::Table;
 use super::tools::Tools;
-use super::verify_transaction::{Extra, Step, judge, preconditions};
-use super::{Change, Changed, ConfigurationFiles, Manager, State, Subject, Transaction, Verb, lock};
-use crate::error::CallError;
+use super::verify_transaction::{Extra, TransactionStep, judge, preconditions};
+use super::{
+    Changed, ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction, lock,
+};
+use crate::error::HostCallError;
 
 /// Function that authorises the extra changes of a transaction.
-pub(super) type Permit<'p> = dyn FnMut(&[Extra]) -> Result<(), CallError> + 'p;
+pub(super) type Permit<'p> = dyn FnMut(&[Extra]) -> Result<(), HostCallError> + 'p;
 
 /// Transaction to make, from the repositories or from a package file.
 pub(super) struct Work<'w> {
-    pub manager: Manager,
+    pub manager: PackageManager,
     pub transaction: &'w Transaction,
     /// Path of the package file on the node.
     pub file: Option<&'w str>,
@@ -25,18 +27,18 @@ pub(super) struct Work<'w> {
 }
 
 /// Makes the changes and returns the packages whose versions differ afterwards.
-pub(super) fn apply(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>) -> Result<Vec<Changed>, CallError> {
+pub(super) fn apply(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>) -> Result<Vec<Changed>, HostCallError> {
     let (manager, transaction) = (work.manager, work.transaction);
     let driver = manager.driver();
     if transaction.configuration_files == ConfigurationFiles::Replace && !driver.replaces_configuration() {
         let told = format!("{} cannot replace changed configuration files", manager.name());
-        return Err(CallError::Unsupported(told));
+        return Err(HostCallError::Unsupported(told));
     }
     lock::wait(tools, driver.lock_files())?;
     let before = driver.read(tools)?;
     // Another transaction of the run may already have made some of the changes.
-    let missing = |change: &&Change| !is_in_place(manager, change, &before);
-    let changes: Vec<Change> = transaction.changes.iter().filter(missing).cloned().collect();
+    let missing = |change: &&PackageChange| !is_in_place(manager, change, &before);
+    let changes: Vec<PackageChange> = transaction.changes.iter().filter(missing).cloned().collect();
     let after = if changes.is_empty() {
         None
     } else {
@@ -44,7 +46,7 @@ pub(super) fn apply(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>)
     };
     let after = after.as_ref().unwrap_or(&before);
     let installed = transaction.changes.iter().filter(|change| change.verb.installs()).map(|change| &change.subject);
-    let unmarked: Vec<Subject> =
+    let unmarked: Vec<PackageName> =
         installed.filter(|subject| after.find(manager, subject).is_some_and(|package| package.automatic)).cloned().collect();
     if !unmarked.is_empty() {
         work.begun.set(true);
@@ -54,7 +56,7 @@ pub(super) fn apply(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>)
 }
 
 /// Makes changes that are not in place yet, and reads all packages again.
-fn make(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>, before: &Table) -> Result<Table, CallError> {
+fn make(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>, before: &Table) -> Result<Table, HostCallError> {
     let (manager, transaction) = (work.manager, work.transaction);
     let driver = manager.driver();
     preconditions(manager, transaction, before)?;
@@ -66,8 +68,8 @@ fn make(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>, before: &Ta
     lock::wait(tools, driver.lock_files())?;
     work.begun.set(true);
     let executed = execute(driver, tools, work, &steps);
-    if let Err(CallError::StillAtWork(told)) = executed {
-        return Err(CallError::StillAtWork(told));
+    if let Err(HostCallError::StillAtWork(told)) = executed {
+        return Err(HostCallError::StillAtWork(told));
     }
     let after = driver.read(tools)?;
     if let Err(error) = executed {
@@ -84,28 +86,28 @@ fn make(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>, before: &Ta
 
 /// Returns true if a package already has the requested state. Ignores whether it is marked as
 /// wanted.
-fn is_in_place(manager: Manager, change: &Change, table: &Table) -> bool {
+fn is_in_place(manager: PackageManager, change: &PackageChange, table: &Table) -> bool {
     let found = table.find(manager, &change.subject);
-    let state = found.map_or(State::NotInstalled, |package| package.state);
-    let installed = found.filter(|_| state == State::Installed);
+    let state = found.map_or(PackageState::NotInstalled, |package| package.state);
+    let installed = found.filter(|_| state == PackageState::Installed);
     let has_version = |version: &String| installed.is_some_and(|package| manager.compare(version, &package.version).is_eq());
     match change.verb {
-        Verb::Install => change.version.as_ref().map_or(installed.is_some(), has_version),
-        Verb::Upgrade | Verb::Downgrade => change.version.as_ref().is_some_and(has_version),
-        Verb::Remove => matches!(state, State::NotInstalled | State::ConfigurationFiles),
-        Verb::Purge => state == State::NotInstalled,
-        Verb::Hold => table.is_held(&change.subject.name),
-        Verb::Unhold => !table.is_held(&change.subject.name),
+        PackageVerb::Install => change.version.as_ref().map_or(installed.is_some(), has_version),
+        PackageVerb::Upgrade | PackageVerb::Downgrade => change.version.as_ref().is_some_and(has_version),
+        PackageVerb::Remove => matches!(state, PackageState::NotInstalled | PackageState::ConfigurationFiles),
+        PackageVerb::Purge => state == PackageState::NotInstalled,
+        PackageVerb::Hold => table.is_held(&change.subject.name),
+        PackageVerb::Unhold => !table.is_held(&change.subject.name),
     }
 }
 
 /// Returns true if a change was made between two reads.
-pub(super) fn is_done(manager: Manager, change: &Change, before: &Table, after: &Table) -> bool {
-    if change.verb != Verb::Upgrade || change.version.is_some() {
+pub(super) fn is_done(manager: PackageManager, change: &PackageChange, before: &Table, after: &Table) -> bool {
+    if change.verb != PackageVerb::Upgrade || change.version.is_some() {
         return is_in_place(manager, change, after);
     }
     let (old, new) = (before.find(manager, &change.subject), after.find(manager, &change.subject));
-    let new = new.filter(|package| package.state == State::Installed);
+    let new = new.filter(|package| package.state == PackageState::Installed);
     new.is_some_and(|new| old.is_none_or(|old| manager.compare(&new.version, &old.version).is_gt()))
 }
 
@@ -117,15 +119,15 @@ fn hold_again(
     transaction: &Transaction,
     before: &Table,
     after: &Table,
-) -> Result<(), CallError> {
-    let let_go = |change: &Change| {
+) -> Result<(), HostCallError> {
+    let let_go = |change: &PackageChange| {
         let name = &change.subject.name;
-        let unheld = transaction.changes.iter().any(|other| other.verb == Verb::Unhold && other.subject.name == *name);
+        let unheld = transaction.changes.iter().any(|other| other.verb == PackageVerb::Unhold && other.subject.name == *name);
         change.verb.installs() && before.is_held(name) && !after.is_held(name) && !unheld
     };
     let lost = transaction.changes.iter().filter(|change| let_go(change));
-    let changes: Vec<Change> =
-        lost.map(|change| Change { subject: change.subject.clone(), verb: Verb::Hold, version: None }).collect();
+    let changes: Vec<PackageChange> =
+        lost.map(|change| PackageChange { subject: change.subject.clone(), verb: PackageVerb::Hold, version: None }).collect();
     if changes.is_empty() {
         return Ok(());
     }
@@ -134,14 +136,19 @@ fn hold_again(
 
 /// Converts an error of the simulation. Nothing has changed yet, so the manager does not support
 /// the change.
-fn cannot(error: CallError) -> CallError {
+fn cannot(error: HostCallError) -> HostCallError {
     match error {
-        CallError::Other(why) => CallError::Unsupported(why),
+        HostCallError::Other(why) => HostCallError::Unsupported(why),
         other => other,
     }
 }
 
-fn simulate(driver: &dyn Driver, tools: &dyn Tools, work: &Work<'_>, before: &Table) -> Result<Vec<Step>, CallError> {
+fn simulate(
+    driver: &dyn Driver,
+    tools: &dyn Tools,
+    work: &Work<'_>,
+    before: &Table,
+) -> Result<Vec<TransactionStep>, HostCallError> {
     match work.file {
         Some(path) => driver.simulate_file(tools, path, work.transaction),
         None if !work.transaction.changes.iter().any(changes_versions) => Ok(Vec::new()),
@@ -149,7 +156,7 @@ fn simulate(driver: &dyn Driver, tools: &dyn Tools, work: &Work<'_>, before: &Ta
     }
 }
 
-fn execute(driver: &dyn Driver, tools: &dyn Tools, work: &Work<'_>, steps: &[Step]) -> Result<(), CallError> {
+fn execute(driver: &dyn Driver, tools: &dyn Tools, work: &Work<'_>, steps: &[TransactionStep]) -> Result<(), HostCallError> {
     match work.file {
         Some(path) => driver.execute_file(tools, path, work.transaction),
         None => driver.execute(tools, work.transaction, steps),
@@ -157,16 +164,16 @@ fn execute(driver: &dyn Driver, tools: &dyn Tools, work: &Work<'_>, steps: &[Ste
 }
 
 /// Returns true if a change affects the installed version, and not only the hold.
-pub(super) fn changes_versions(change: &Change) -> bool {
-    !matches!(change.verb, Verb::Hold | Verb::Unhold)
+pub(super) fn changes_versions(change: &PackageChange) -> bool {
+    !matches!(change.verb, PackageVerb::Hold | PackageVerb::Unhold)
 }
 
 /// Checks the syntax of a transaction. It must have 1 to `MAX_PACKAGES` changes. Each package can
 /// have one change of its version and one of its hold.
-pub(super) fn check(manager: Manager, transaction: &Transaction) -> Result<(), CallError> {
+pub(super) fn check(manager: PackageManager, transaction: &Transaction) -> Result<(), HostCallError> {
     let changes = &transaction.changes;
     if changes.is_empty() || changes.len() > super::MAX_PACKAGES {
-        return Err(CallError::invalid(format!(
+        return Err(HostCallError::invalid(format!(
             "a transaction must have 1 to {} changes, not {}",
             super::MAX_PACKAGES,
             changes.len()
@@ -176,19 +183,22 @@ pub(super) fn check(manager: Manager, transaction: &Transaction) -> Result<(), C
     for change in changes {
         check_change(manager, change)?;
         if !seen.insert((&change.subject, changes_versions(change))) {
-            return Err(CallError::invalid(format!("duplicate change of package `{}` in one transaction", change.subject.name)));
+            return Err(HostCallError::invalid(format!(
+                "duplicate change of package `{}` in one transaction",
+                change.subject.name
+            )));
         }
     }
     Ok(())
 }
 
 /// Checks the names and the version in one change.
-pub(super) fn check_change(manager: Manager, change: &Change) -> Result<(), CallError> {
+pub(super) fn check_change(manager: PackageManager, change: &PackageChange) -> Result<(), HostCallError> {
     manager.check_name(&change.subject.name)?;
     change.subject.architecture.iter().try_for_each(|architecture| manager.check_architecture(architecture))?;
     change.version.iter().try_for_each(|version| manager.check_version(version))?;
     if change.version.is_some() && !change.verb.installs() {
-        return Err(CallError::invalid(format!("`{}` does not accept a version", change.verb)));
+        return Err(HostCallError::invalid(format!("`{}` does not accept a version", change.verb)));
     }
     Ok(())
 }

@@ -10,12 +10,12 @@
 use std::cmp::Ordering;
 
 use super::table::Table;
-use super::{Change, Manager, State, Transaction, Verb};
-use crate::error::CallError;
+use super::{PackageChange, PackageManager, PackageState, PackageVerb, Transaction};
+use crate::error::HostCallError;
 
 /// Planned step of a manager for one package.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Step {
+pub(super) struct TransactionStep {
     pub name: String,
     pub architecture: Option<String>,
     /// Version before the step. `None` if the package is not installed, or if the manager does not
@@ -33,22 +33,27 @@ pub(super) struct Step {
 pub(super) struct Extra {
     pub name: String,
     /// Either `remove` or `downgrade`.
-    pub verb: Verb,
+    pub verb: PackageVerb,
 }
 
 /// Checks that each package still has the state for which its change was requested.
 ///
 /// # Errors
 /// Fails with `changed` if a package has another state.
-pub(super) fn preconditions(manager: Manager, transaction: &Transaction, before: &Table) -> Result<(), CallError> {
+pub(super) fn preconditions(manager: PackageManager, transaction: &Transaction, before: &Table) -> Result<(), HostCallError> {
     transaction.changes.iter().try_for_each(|change| precondition(manager, change, transaction, before))
 }
 
-fn precondition(manager: Manager, change: &Change, transaction: &Transaction, before: &Table) -> Result<(), CallError> {
+fn precondition(
+    manager: PackageManager,
+    change: &PackageChange,
+    transaction: &Transaction,
+    before: &Table,
+) -> Result<(), HostCallError> {
     let found = before.find(manager, &change.subject);
-    let state = found.map_or(State::NotInstalled, |package| package.state);
+    let state = found.map_or(PackageState::NotInstalled, |package| package.state);
     let name = &change.subject.name;
-    let changed = |what: String| Err(CallError::Changed(format!("cannot {} package `{name}`: {what}", change.verb)));
+    let changed = |what: String| Err(HostCallError::Changed(format!("cannot {} package `{name}`: {what}", change.verb)));
     let installed = found.map(|package| package.version.as_str());
     let order = match (&change.version, installed) {
         (Some(wanted), Some(installed)) => Some(manager.compare(wanted, installed)),
@@ -62,26 +67,32 @@ fn precondition(manager: Manager, change: &Change, transaction: &Transaction, be
         return changed("held at its installed version".to_owned());
     }
     match (change.verb, state) {
-        (Verb::Install, State::Installed) => changed(format!("already installed at version {}", installed.unwrap_or_default())),
-        (Verb::Upgrade | Verb::Downgrade, State::NotInstalled | State::ConfigurationFiles) => changed("not installed".to_owned()),
-        (Verb::Upgrade, _) if order.is_some_and(Ordering::is_le) => {
+        (PackageVerb::Install, PackageState::Installed) => {
             changed(format!("already installed at version {}", installed.unwrap_or_default()))
         }
-        (Verb::Downgrade, _) if order.is_some_and(Ordering::is_ge) => {
+        (PackageVerb::Upgrade | PackageVerb::Downgrade, PackageState::NotInstalled | PackageState::ConfigurationFiles) => {
+            changed("not installed".to_owned())
+        }
+        (PackageVerb::Upgrade, _) if order.is_some_and(Ordering::is_le) => {
             changed(format!("already installed at version {}", installed.unwrap_or_default()))
         }
-        (Verb::Remove, State::NotInstalled | State::ConfigurationFiles) => changed("not installed".to_owned()),
-        (Verb::Purge, State::NotInstalled) => changed("not installed".to_owned()),
-        (Verb::Hold | Verb::Unhold, _)
-        | (Verb::Install, _)
-        | (Verb::Remove | Verb::Purge, _)
-        | (Verb::Upgrade | Verb::Downgrade, _) => Ok(()),
+        (PackageVerb::Downgrade, _) if order.is_some_and(Ordering::is_ge) => {
+            changed(format!("already installed at version {}", installed.unwrap_or_default()))
+        }
+        (PackageVerb::Remove, PackageState::NotInstalled | PackageState::ConfigurationFiles) => {
+            changed("not installed".to_owned())
+        }
+        (PackageVerb::Purge, PackageState::NotInstalled) => changed("not installed".to_owned()),
+        (PackageVerb::Hold | PackageVerb::Unhold, _)
+        | (PackageVerb::Install, _)
+        | (PackageVerb::Remove | PackageVerb::Purge, _)
+        | (PackageVerb::Upgrade | PackageVerb::Downgrade, _) => Ok(()),
     }
 }
 
 /// Returns true if the transaction also unholds the package.
 fn unheld(transaction: &Transaction, name: &str) -> bool {
-    transaction.changes.iter().any(|change| change.verb == Verb::Unhold && change.subject.name == name)
+    transaction.changes.iter().any(|change| change.verb == PackageVerb::Unhold && change.subject.name == name)
 }
 
 /// Checks the planned steps against the transaction. Returns the extra steps that need a
@@ -92,18 +103,18 @@ fn unheld(transaction: &Transaction, name: &str) -> bool {
 /// if there is no higher version to upgrade to. Fails with `busy` if it would change a held
 /// package that the transaction does not name.
 pub(super) fn judge(
-    manager: Manager,
+    manager: PackageManager,
     transaction: &Transaction,
     before: &Table,
-    steps: &[Step],
-) -> Result<Vec<Extra>, CallError> {
+    steps: &[TransactionStep],
+) -> Result<Vec<Extra>, HostCallError> {
     for change in transaction.changes.iter().filter(|change| change.verb.installs() || change.verb.removes()) {
         answered(manager, change, before, steps)?;
     }
     let mut extras = Vec::new();
     for step in steps.iter().filter(|step| !is_asked_for(manager, transaction, step, before)) {
         if before.is_held(&step.name) {
-            return Err(CallError::Busy(format!(
+            return Err(HostCallError::Busy(format!(
                 "the transaction would change package `{}`, which is held at its version",
                 step.name
             )));
@@ -119,38 +130,42 @@ pub(super) fn judge(
 
 /// Returns the packages that the manager removes although the transaction does not name them for
 /// removal.
-pub(super) fn removed_besides<'s>(transaction: &'s Transaction, steps: &'s [Step]) -> impl Iterator<Item = &'s str> {
+pub(super) fn removed_besides<'s>(transaction: &'s Transaction, steps: &'s [TransactionStep]) -> impl Iterator<Item = &'s str> {
     let is_named = |name: &str| transaction.changes.iter().any(|change| change.verb.removes() && change.subject.name == name);
     steps.iter().filter(move |step| step.after.is_none() && !is_named(&step.name)).map(|step| step.name.as_str())
 }
 
 /// Returns the packages to remove before the others are installed. The installation itself removes
 /// the packages that it replaces: what depends on them can then use the new ones.
-pub(super) fn removed_first<'t>(transaction: &'t Transaction, steps: &[Step]) -> impl Iterator<Item = &'t Change> {
+pub(super) fn removed_first<'t>(
+    transaction: &'t Transaction,
+    steps: &[TransactionStep],
+) -> impl Iterator<Item = &'t PackageChange> {
     let is_replaced = |name: &str| steps.iter().any(|step| step.replaced && step.name == name);
     transaction.changes.iter().filter(move |change| change.verb.removes() && !is_replaced(&change.subject.name))
 }
 
 /// Returns the permission that an extra step needs, or `None` if it installs or upgrades a
 /// package.
-fn liberty(manager: Manager, step: &Step, before: &Table) -> Option<Verb> {
-    let Some(after) = &step.after else { return Some(Verb::Remove) };
+fn liberty(manager: PackageManager, step: &TransactionStep, before: &Table) -> Option<PackageVerb> {
+    let Some(after) = &step.after else { return Some(PackageVerb::Remove) };
     let installed = installed_version(manager, step, before)?;
-    manager.compare(after, &installed).is_lt().then_some(Verb::Downgrade)
+    manager.compare(after, &installed).is_lt().then_some(PackageVerb::Downgrade)
 }
 
-fn installed_version(manager: Manager, step: &Step, before: &Table) -> Option<String> {
-    let subject = super::Subject { name: step.name.clone(), architecture: step.architecture.clone() };
-    let found = before.find(manager, &subject).filter(|package| matches!(package.state, State::Installed | State::Partial));
+fn installed_version(manager: PackageManager, step: &TransactionStep, before: &Table) -> Option<String> {
+    let subject = super::PackageName { name: step.name.clone(), architecture: step.architecture.clone() };
+    let found =
+        before.find(manager, &subject).filter(|package| matches!(package.state, PackageState::Installed | PackageState::Partial));
     found.map(|package| package.version.clone()).or_else(|| step.before.clone())
 }
 
 /// Returns true if the transaction requests this step.
-fn is_asked_for(manager: Manager, transaction: &Transaction, step: &Step, before: &Table) -> bool {
+fn is_asked_for(manager: PackageManager, transaction: &Transaction, step: &TransactionStep, before: &Table) -> bool {
     transaction.changes.iter().any(|change| is_about(change, step) && does(manager, change, step, before))
 }
 
-fn is_about(change: &Change, step: &Step) -> bool {
+fn is_about(change: &PackageChange, step: &TransactionStep) -> bool {
     let architectures = match (&change.subject.architecture, &step.architecture) {
         (Some(wanted), Some(found)) => wanted == found || matches!(found.as_str(), "all" | "noarch" | "any"),
         _ => true,
@@ -159,16 +174,16 @@ fn is_about(change: &Change, step: &Step) -> bool {
 }
 
 /// Returns true if a step makes a change. Both must be for the same package.
-fn does(manager: Manager, change: &Change, step: &Step, before: &Table) -> bool {
+fn does(manager: PackageManager, change: &PackageChange, step: &TransactionStep, before: &Table) -> bool {
     match (change.verb, &step.after) {
-        (Verb::Remove | Verb::Purge, after) => after.is_none(),
-        (Verb::Hold | Verb::Unhold, _) | (_, None) => false,
+        (PackageVerb::Remove | PackageVerb::Purge, after) => after.is_none(),
+        (PackageVerb::Hold | PackageVerb::Unhold, _) | (_, None) => false,
         (verb, Some(after)) => {
             let versions = change.version.as_ref().is_none_or(|wanted| manager.compare(wanted, after) == Ordering::Equal);
             let order = installed_version(manager, step, before).map(|installed| manager.compare(after, &installed));
             let direction = match verb {
-                Verb::Upgrade => order.is_some_and(Ordering::is_gt),
-                Verb::Downgrade => order.is_some_and(Ordering::is_lt),
+                PackageVerb::Upgrade => order.is_some_and(Ordering::is_gt),
+                PackageVerb::Downgrade => order.is_some_and(Ordering::is_lt),
                 // A package whose installation was interrupted may be installed again at the same
                 // version.
                 _ => order.is_none_or(Ordering::is_ge),
@@ -178,25 +193,30 @@ fn does(manager: Manager, change: &Change, step: &Step, before: &Table) -> bool 
     }
 }
 
-fn answered(manager: Manager, change: &Change, before: &Table, steps: &[Step]) -> Result<(), CallError> {
+fn answered(
+    manager: PackageManager,
+    change: &PackageChange,
+    before: &Table,
+    steps: &[TransactionStep],
+) -> Result<(), HostCallError> {
     if steps.iter().any(|step| is_about(change, step) && does(manager, change, step, before)) {
         return Ok(());
     }
     let version = change.version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
     let name = &change.subject.name;
     let does_instead: Vec<String> = steps.iter().filter(|step| step.name == *name).map(told).collect();
-    if change.verb == Verb::Upgrade && change.version.is_none() && does_instead.is_empty() {
-        return Err(CallError::Changed(format!("{} offers no higher version of package `{name}`", manager.name())));
+    if change.verb == PackageVerb::Upgrade && change.version.is_none() && does_instead.is_empty() {
+        return Err(HostCallError::Changed(format!("{} offers no higher version of package `{name}`", manager.name())));
     }
     let instead = if does_instead.is_empty() { "leave it unchanged".to_owned() } else { does_instead.join(" and ") };
-    Err(CallError::Unsupported(format!(
+    Err(HostCallError::Unsupported(format!(
         "{} does not {} package `{name}`{version} as requested: it would {instead}",
         manager.name(),
         change.verb
     )))
 }
 
-fn told(step: &Step) -> String {
+fn told(step: &TransactionStep) -> String {
     match &step.after {
         Some(after) => format!("install version {}", host_access::text::escape(after)),
         None => "remove it".to_owned(),
@@ -206,11 +226,19 @@ fn told(step: &Step) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::packages::{ConfigurationFiles, Package, Subject};
+    use crate::packages::{ConfigurationFiles, Package, PackageName};
 
     fn package(name: &str, version: &str, held: bool) -> Package {
         let (name, version) = (name.to_owned(), version.to_owned());
-        Package { name, architecture: "all".into(), version, state: State::Installed, detail: None, held, automatic: false }
+        Package {
+            name,
+            architecture: "all".into(),
+            version,
+            state: PackageState::Installed,
+            detail: None,
+            held,
+            automatic: false,
+        }
     }
 
     fn before() -> Table {
@@ -225,12 +253,12 @@ mod tests {
         )
     }
 
-    fn change(verb: Verb, name: &str, version: Option<&str>) -> Change {
-        let subject = Subject { name: name.into(), architecture: None };
-        Change { subject, verb, version: version.map(str::to_owned) }
+    fn change(verb: PackageVerb, name: &str, version: Option<&str>) -> PackageChange {
+        let subject = PackageName { name: name.into(), architecture: None };
+        PackageChange { subject, verb, version: version.map(str::to_owned) }
     }
 
-    fn transaction(changes: Vec<Change>) -> Transaction {
+    fn transaction(changes: Vec<PackageChange>) -> Transaction {
         Transaction {
             changes,
             configuration_files: ConfigurationFiles::Keep,
@@ -240,52 +268,56 @@ mod tests {
         }
     }
 
-    fn step(name: &str, after: Option<&str>) -> Step {
-        Step { name: name.into(), after: after.map(str::to_owned), ..Step::default() }
+    fn step(name: &str, after: Option<&str>) -> TransactionStep {
+        TransactionStep { name: name.into(), after: after.map(str::to_owned), ..TransactionStep::default() }
     }
 
-    fn judged(changes: Vec<Change>, steps: &[Step]) -> Result<Vec<Extra>, CallError> {
-        judge(Manager::Apt, &transaction(changes), &before(), steps)
+    fn judged(changes: Vec<PackageChange>, steps: &[TransactionStep]) -> Result<Vec<Extra>, HostCallError> {
+        judge(PackageManager::Apt, &transaction(changes), &before(), steps)
     }
 
     #[test]
     fn judge_returns_extra_removals_and_downgrades() {
-        let install = || vec![change(Verb::Install, "nginx", None)];
+        let install = || vec![change(PackageVerb::Install, "nginx", None)];
         let nginx = step("nginx", Some("1.22"));
         assert_eq!(judged(install(), &[nginx.clone(), step("libx", Some("1")), step("lib", Some("6"))]).unwrap(), []);
         let removes = judged(install(), &[nginx.clone(), step("apache2", None), step("lib", Some("4"))]).unwrap();
-        let expected =
-            [Extra { name: "apache2".into(), verb: Verb::Remove }, Extra { name: "lib".into(), verb: Verb::Downgrade }];
+        let expected = [
+            Extra { name: "apache2".into(), verb: PackageVerb::Remove },
+            Extra { name: "lib".into(), verb: PackageVerb::Downgrade },
+        ];
         assert_eq!(removes, expected);
         let held = judged(install(), &[nginx, step("fixed", Some("2"))]);
-        assert!(matches!(held, Err(CallError::Busy(text)) if text.contains("fixed")));
+        assert!(matches!(held, Err(HostCallError::Busy(text)) if text.contains("fixed")));
     }
 
     #[test]
     fn judge_rejects_other_package_or_version() {
-        let pattern = judged(vec![change(Verb::Install, "dem.", None)], &[step("demo", Some("2.0"))]);
-        assert!(matches!(pattern, Err(CallError::Unsupported(text)) if text.contains("would leave it unchanged")));
-        let other = judged(vec![change(Verb::Upgrade, "demo", Some("2.0"))], &[step("demo", Some("3.0"))]);
-        assert!(matches!(other, Err(CallError::Unsupported(text)) if text.contains("it would install version 3.0")));
-        let removed = judged(vec![change(Verb::Install, "demo-", None)], &[step("demo", None)]);
+        let pattern = judged(vec![change(PackageVerb::Install, "dem.", None)], &[step("demo", Some("2.0"))]);
+        assert!(matches!(pattern, Err(HostCallError::Unsupported(text)) if text.contains("would leave it unchanged")));
+        let other = judged(vec![change(PackageVerb::Upgrade, "demo", Some("2.0"))], &[step("demo", Some("3.0"))]);
+        assert!(matches!(other, Err(HostCallError::Unsupported(text)) if text.contains("it would install version 3.0")));
+        let removed = judged(vec![change(PackageVerb::Install, "demo-", None)], &[step("demo", None)]);
         assert!(removed.is_err(), "a name that a manager takes for a removal");
-        let backwards = judged(vec![change(Verb::Upgrade, "demo", None)], &[step("demo", Some("0.9"))]);
+        let backwards = judged(vec![change(PackageVerb::Upgrade, "demo", None)], &[step("demo", Some("0.9"))]);
         assert!(backwards.is_err(), "an upgrade goes up");
-        assert_eq!(judged(vec![change(Verb::Upgrade, "demo", None)], &[step("demo", Some("1.1"))]).unwrap(), []);
-        assert_eq!(judged(vec![change(Verb::Remove, "demo", None)], &[step("demo", None)]).unwrap(), []);
+        assert_eq!(judged(vec![change(PackageVerb::Upgrade, "demo", None)], &[step("demo", Some("1.1"))]).unwrap(), []);
+        assert_eq!(judged(vec![change(PackageVerb::Remove, "demo", None)], &[step("demo", None)]).unwrap(), []);
     }
 
     #[test]
     fn preconditions_reject_changed_package_state() {
-        let refused = |change: Change| preconditions(Manager::Apt, &transaction(vec![change]), &before()).is_err();
-        assert!(refused(change(Verb::Install, "demo", None)), "installed already");
-        assert!(refused(change(Verb::Upgrade, "nginx", None)), "not installed");
-        assert!(refused(change(Verb::Upgrade, "demo", Some("1.0"))), "at it already");
-        assert!(refused(change(Verb::Downgrade, "demo", Some("2.0"))), "that is up");
-        assert!(refused(change(Verb::Remove, "nginx", None)), "not there");
-        assert!(refused(change(Verb::Upgrade, "fixed", Some("2"))), "held");
-        assert!(!refused(change(Verb::Upgrade, "demo", Some("1.1"))) && !refused(change(Verb::Hold, "nginx", None)));
-        let let_go = vec![change(Verb::Unhold, "fixed", None), change(Verb::Upgrade, "fixed", Some("2"))];
-        preconditions(Manager::Apt, &transaction(let_go), &before()).unwrap();
+        let refused = |change: PackageChange| preconditions(PackageManager::Apt, &transaction(vec![change]), &before()).is_err();
+        assert!(refused(change(PackageVerb::Install, "demo", None)), "installed already");
+        assert!(refused(change(PackageVerb::Upgrade, "nginx", None)), "not installed");
+        assert!(refused(change(PackageVerb::Upgrade, "demo", Some("1.0"))), "at it already");
+        assert!(refused(change(PackageVerb::Downgrade, "demo", Some("2.0"))), "that is up");
+        assert!(refused(change(PackageVerb::Remove, "nginx", None)), "not there");
+        assert!(refused(change(PackageVerb::Upgrade, "fixed", Some("2"))), "held");
+        assert!(
+            !refused(change(PackageVerb::Upgrade, "demo", Some("1.1"))) && !refused(change(PackageVerb::Hold, "nginx", None))
+        );
+        let let_go = vec![change(PackageVerb::Unhold, "fixed", None), change(PackageVerb::Upgrade, "fixed", Some("2"))];
+        preconditions(PackageManager::Apt, &transaction(let_go), &before()).unwrap();
     }
 }

@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 use super::driver::{Driver, PackageFile};
 use super::index::{Dated, Index};
 use super::table::Table;
-use super::tools::{Finished, Mode, Order, Tools};
+use super::tools::{Finished, Mode, ToolInvocation, Tools};
 use super::transaction::changes_versions;
-use super::verify_transaction::{Step, removed_besides};
-use super::{Change, Offer, Subject, Transaction, Verb, rpm};
-use crate::error::CallError;
+use super::verify_transaction::{TransactionStep, removed_besides};
+use super::{PackageChange, PackageName, PackageOffer, PackageVerb, Transaction, rpm};
+use crate::error::HostCallError;
 
 const ZYPPER: &[&str] = &["/usr/bin/zypper"];
 const SED: &[&str] = &["/usr/bin/sed", "/bin/sed"];
@@ -59,15 +59,15 @@ const LOCKED: i32 = 7;
 
 /// Creates a zypper command that waits for the lock. Otherwise a query of one resource would fail
 /// during a transaction of another.
-fn zypper(mode: Mode, arguments: &[&str]) -> Order {
-    Order { environment: &[("ZYPP_LOCK_TIMEOUT", "3600")], ..Order::new(mode, ZYPPER, arguments) }
+fn zypper(mode: Mode, arguments: &[&str]) -> ToolInvocation {
+    ToolInvocation { environment: &[("ZYPP_LOCK_TIMEOUT", "3600")], ..ToolInvocation::new(mode, ZYPPER, arguments) }
 }
 
 /// Driver for zypper.
 pub(super) struct Zypper;
 
 impl Driver for Zypper {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, CallError> {
+    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
         let mut table = rpm::read(tools)?;
         let locks = tools.root().read_file(b"/etc/zypp/locks", 1024 * 1024)?.unwrap_or_default();
         let locks = String::from_utf8_lossy(&locks).into_owned();
@@ -80,49 +80,54 @@ impl Driver for Zypper {
         Ok(table)
     }
 
-    fn names(&self, tools: &dyn Tools) -> Result<String, CallError> {
+    fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
         let finished = tools.run(&zypper(Mode::Read, &QUIET).and(["search", "-s", "-t", "package"]).scratch(SCRATCH))?;
         Ok(solvables(&finished.text()).map(|solvable| format!("{}\n", solvable.name)).collect())
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<Vec<Offer>, CallError> {
+    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
         let order = zypper(Mode::Read, &QUIET).and(["search", "-s", "--match-exact", "-t", "package", "--"]);
         let finished = tools.run(&order.and(subjects.iter().map(|subject| subject.name.clone())).scratch(SCRATCH))?;
         match finished.code {
             Some(0) => {}
-            Some(UNKNOWN | 6) => return Ok(vec![Offer::default(); subjects.len()]),
+            Some(UNKNOWN | 6) => return Ok(vec![PackageOffer::default(); subjects.len()]),
             _ => return Err(failure(&finished)),
         }
         let text = finished.text();
         Ok(subjects.iter().map(|subject| offered(&text, subject)).collect())
     }
 
-    fn simulate(&self, tools: &dyn Tools, transaction: &Transaction, _before: &Table) -> Result<Vec<Step>, CallError> {
+    fn simulate(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        _before: &Table,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
         // The simulation may remove conflicting packages. `judge` checks these removals
         // afterwards.
         simulated(tools, install(transaction, &["--force-resolution", "--dry-run"]).and(words(transaction)))
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[Step]) -> Result<(), CallError> {
-        lock(tools, transaction, Verb::Unhold, "removelock")?;
+    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
+        lock(tools, transaction, PackageVerb::Unhold, "removelock")?;
         if transaction.changes.iter().any(changes_versions) {
             let removes = removed_besides(transaction, steps).next().is_some();
             let resolution = if removes { "--force-resolution" } else { "--no-force-resolution" };
-            changed(tools, Order { mode: Mode::Change, ..install(transaction, &[resolution]).and(words(transaction)) })?;
+            changed(tools, ToolInvocation { mode: Mode::Change, ..install(transaction, &[resolution]).and(words(transaction)) })?;
         }
-        lock(tools, transaction, Verb::Hold, "addlock")
+        lock(tools, transaction, PackageVerb::Hold, "addlock")
     }
 
     /// Removes the packages from libzypp's list of automatic ones. zypper has no command for this.
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<(), CallError> {
-        let line = |subject: &Subject| format!("-e/^{}$/d", subject.name.replace('.', "\\."));
-        let order = Order::new(Mode::Change, SED, &["-i"]).and(subjects.iter().map(line)).and([AUTOMATIC]);
+    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+        let line = |subject: &PackageName| format!("-e/^{}$/d", subject.name.replace('.', "\\."));
+        let order = ToolInvocation::new(Mode::Change, SED, &["-i"]).and(subjects.iter().map(line)).and([AUTOMATIC]);
         let finished = tools.run(&order)?;
         if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("sed")) }
     }
 
     /// Also trusts the keys that repositories declare. Without a user to ask, zypper would reject them.
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), CallError> {
+    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
         let exported = tools.run(&zypper(Mode::Read, &["--non-interactive", "repos", "--export", "-"]).scratch(SCRATCH))?;
         let keys = declared_keys(&exported.text());
         if !keys.is_empty() {
@@ -141,17 +146,22 @@ impl Driver for Zypper {
         &["/run/zypp.pid", "/var/lib/rpm/.rpm.lock", "/usr/lib/sysimage/rpm/.rpm.lock"]
     }
 
-    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, CallError> {
+    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
         rpm::inspect_file(tools, path)
     }
 
-    fn simulate_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<Vec<Step>, CallError> {
+    fn simulate_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        transaction: &Transaction,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
         simulated(tools, install(transaction, &["--no-force-resolution", "--dry-run", "--allow-unsigned-rpm"]).and(["--", path]))
     }
 
-    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), CallError> {
+    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError> {
         let order = install(transaction, &["--no-force-resolution", "--allow-unsigned-rpm"]).and(["--", path]);
-        changed(tools, Order { mode: Mode::Change, ..order })
+        changed(tools, ToolInvocation { mode: Mode::Change, ..order })
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -159,8 +169,8 @@ impl Driver for Zypper {
     }
 }
 
-fn install(transaction: &Transaction, more: &[&str]) -> Order {
-    let downgrades = transaction.changes.iter().any(|change| change.verb == Verb::Downgrade);
+fn install(transaction: &Transaction, more: &[&str]) -> ToolInvocation {
+    let downgrades = transaction.changes.iter().any(|change| change.verb == PackageVerb::Downgrade);
     let recommends = transaction.recommends.map(|wanted| if wanted { "--recommends" } else { "--no-recommends" });
     let order = zypper(Mode::Read, &QUIET).and(["install", "--auto-agree-with-licenses"]);
     order.and(more.iter().copied()).and(downgrades.then_some("--oldpackage")).and(recommends).scratch(SCRATCH)
@@ -172,7 +182,7 @@ fn words(transaction: &Transaction) -> Vec<String> {
     std::iter::once("--".to_owned()).chain(changes.map(word)).collect()
 }
 
-fn word(change: &Change) -> String {
+fn word(change: &PackageChange) -> String {
     let architecture = change.subject.architecture.as_ref().map(|architecture| format!(".{architecture}")).unwrap_or_default();
     let version = change.version.as_ref().map(|version| format!("={version}")).unwrap_or_default();
     let removes = if change.verb.removes() { "!" } else { "" };
@@ -181,13 +191,13 @@ fn word(change: &Change) -> String {
 
 /// Reads the names of packages that were installed only as dependencies. The text may include
 /// comments.
-fn automatic(tools: &dyn Tools) -> Result<String, CallError> {
+fn automatic(tools: &dyn Tools) -> Result<String, HostCallError> {
     let list = tools.root().read_file(AUTOMATIC.as_bytes(), 16 * 1024 * 1024)?.unwrap_or_default();
     Ok(String::from_utf8_lossy(&list).into_owned())
 }
 
 /// Returns the versions of a subject that the repositories offer.
-fn offered(text: &str, subject: &Subject) -> Offer {
+fn offered(text: &str, subject: &PackageName) -> PackageOffer {
     let rows = solvables(text).filter(|solvable| {
         let fits = |found: &str| subject.architecture.as_deref().is_none_or(|wanted| wanted == found || found == "noarch");
         solvable.name == subject.name && fits(solvable.architecture) && solvable.repository != "(System Packages)"
@@ -226,33 +236,33 @@ fn solvable(text: &str) -> Option<Solvable<'_>> {
 }
 
 /// Parses the steps in the summary of a transaction.
-fn summary(text: &str) -> Result<Vec<Step>, CallError> {
+fn summary(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     let mut steps = Vec::new();
     let mut rest = text.split_once("<install-summary").map_or("", |(_, rest)| rest);
     while let Some((_, after)) = rest.split_once("<to-") {
         let name = format!("to-{}", after.split('>').next().unwrap_or_default());
         let (_, installs) = PARTS.iter().find(|(part, _)| *part == name).ok_or_else(|| {
-            CallError::Other(format!("unexpected element in the output of `zypper`: {}", host_access::text::escape(&name)))
+            HostCallError::Other(format!("unexpected element in the output of `zypper`: {}", host_access::text::escape(&name)))
         })?;
         let (part, left) = after
             .split_once(&format!("</{name}>"))
-            .ok_or_else(|| CallError::Other("the output of `zypper` is incomplete".into()))?;
-        steps.extend(solvables(part).map(|solvable| Step {
+            .ok_or_else(|| HostCallError::Other("the output of `zypper` is incomplete".into()))?;
+        steps.extend(solvables(part).map(|solvable| TransactionStep {
             name: solvable.name.to_owned(),
             architecture: Some(solvable.architecture.to_owned()),
             after: installs.then(|| rpm::plain(solvable.edition)),
-            ..Step::default()
+            ..TransactionStep::default()
         }));
         rest = left;
     }
     Ok(steps)
 }
 
-fn simulated(tools: &dyn Tools, order: Order) -> Result<Vec<Step>, CallError> {
+fn simulated(tools: &dyn Tools, order: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
     let finished = tools.run(&order)?;
     match finished.code {
         Some(code) if DONE.contains(&code) => summary(&finished.text()),
-        Some(UNKNOWN) => Err(CallError::NotFound),
+        Some(UNKNOWN) => Err(HostCallError::NotFound),
         _ => Err(failure(&finished)),
     }
 }
@@ -264,16 +274,16 @@ fn declared_keys(exported: &str) -> BTreeSet<String> {
     keys.map(|path| format!("/{}", path.trim_start_matches('/'))).collect()
 }
 
-fn changed(tools: &dyn Tools, order: Order) -> Result<(), CallError> {
+fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
     let finished = tools.run(&order)?;
     match finished.code {
         Some(code) if DONE.contains(&code) => Ok(()),
-        Some(LOCKED) => Err(CallError::Busy(messages(&finished))),
+        Some(LOCKED) => Err(HostCallError::Busy(messages(&finished))),
         _ => Err(failure(&finished)),
     }
 }
 
-fn failure(finished: &Finished) -> CallError {
+fn failure(finished: &Finished) -> HostCallError {
     let told = Finished { code: finished.code, stdout: Vec::new(), stderr: messages(finished).into_bytes() };
     told.failure("zypper")
 }
@@ -287,7 +297,7 @@ fn messages(finished: &Finished) -> String {
     errors.chain(problems).collect::<Vec<_>>().join("; ")
 }
 
-fn lock(tools: &dyn Tools, transaction: &Transaction, verb: Verb, command: &str) -> Result<(), CallError> {
+fn lock(tools: &dyn Tools, transaction: &Transaction, verb: PackageVerb, command: &str) -> Result<(), HostCallError> {
     let named: Vec<String> =
         transaction.changes.iter().filter(|change| change.verb == verb).map(|change| change.subject.name.clone()).collect();
     if named.is_empty() {
@@ -325,7 +335,7 @@ mod tests {
             <solvable status=\"other-version\" name=\"demo\" kind=\"package\" edition=\"10.0-1\" arch=\"noarch\" repository=\"local\"/>\n\
             <solvable status=\"installed\" name=\"demo\" kind=\"package\" edition=\"99-1\" arch=\"noarch\" repository=\"(System Packages)\"/>\n\
             <solvable status=\"installed\" name=\"demo\" kind=\"pattern\" edition=\"98-1\" arch=\"noarch\" repository=\"local\"/>\n";
-        let subject = Subject { name: "demo".into(), architecture: None };
+        let subject = PackageName { name: "demo".into(), architecture: None };
         assert_eq!(offered(text, &subject).candidate.as_deref(), Some("10.0-1"));
     }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use host_access::text::{escape, escape_bytes, truncate};
-use host_access::{MAX_ARGUMENTS, NodePath, Variable};
+use host_access::{EnvironmentVariable, MAX_ARGUMENTS, NodePath};
 
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Umask of a program if its command sets none.
 pub(super) const USUAL_UMASK: u32 = 0o022;
@@ -25,18 +25,18 @@ pub const MAX_OUTPUT: u32 = 1024 * 1024;
 
 /// Text for a program: an argument, an environment variable, or its input.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Text {
+pub enum CommandText {
     /// Plain text.
     Plain(String),
     /// Sensitive value, named by its slot.
     Secret(String),
 }
 
-impl Text {
+impl CommandText {
     fn plain(&self) -> Option<String> {
         match self {
-            Text::Plain(text) => Some(text.clone()),
-            Text::Secret(_) => None,
+            CommandText::Plain(text) => Some(text.clone()),
+            CommandText::Secret(_) => None,
         }
     }
 }
@@ -47,9 +47,9 @@ pub struct Command {
     /// Absolute path of the program.
     pub program: NodePath,
     /// Arguments, without the program itself.
-    pub arguments: Vec<Text>,
+    pub arguments: Vec<CommandText>,
     /// Complete environment. Nothing is inherited.
-    pub environment: Vec<(String, Text)>,
+    pub environment: Vec<(String, CommandText)>,
     /// Working directory. `None` is `/`.
     pub directory: Option<NodePath>,
     /// Numeric user id. `None` is the user of the run.
@@ -59,7 +59,7 @@ pub struct Command {
     /// Umask, 0 to 0o777. `None` is 0o022.
     pub umask: Option<u32>,
     /// Standard input. `None` is an empty one.
-    pub stdin: Option<Text>,
+    pub stdin: Option<CommandText>,
     /// Number of bytes kept of each output stream.
     pub output_limit: u32,
     /// Maximum duration. `None` leaves only the deadline of the resource.
@@ -72,7 +72,7 @@ pub struct Command {
 
 impl Command {
     /// Creates a command with these arguments and no other inputs.
-    pub fn new(program: NodePath, arguments: Vec<Text>) -> Self {
+    pub fn new(program: NodePath, arguments: Vec<CommandText>) -> Self {
         Self {
             program,
             arguments,
@@ -92,8 +92,8 @@ impl Command {
     /// Returns the slots of all sensitive values in the command.
     pub fn slots(&self) -> impl Iterator<Item = &str> {
         self.texts().filter_map(|text| match text {
-            Text::Secret(slot) => Some(slot.as_str()),
-            Text::Plain(_) => None,
+            CommandText::Secret(slot) => Some(slot.as_str()),
+            CommandText::Plain(_) => None,
         })
     }
 
@@ -107,12 +107,13 @@ impl Command {
     /// argument.
     pub fn line(&self) -> Vec<Option<String>> {
         let program = String::from_utf8_lossy(self.program.as_bytes()).into_owned();
-        std::iter::once(Some(program)).chain(self.arguments.iter().map(Text::plain)).collect()
+        std::iter::once(Some(program)).chain(self.arguments.iter().map(CommandText::plain)).collect()
     }
 
     /// Returns the environment variables that need a grant.
-    pub(super) fn variables_to_grant(&self) -> Vec<Variable> {
-        let variables = self.environment.iter().map(|(name, text)| Variable { name: name.clone(), value: text.plain() });
+    pub(super) fn variables_to_grant(&self) -> Vec<EnvironmentVariable> {
+        let variables =
+            self.environment.iter().map(|(name, text)| EnvironmentVariable { name: name.clone(), value: text.plain() });
         variables.filter(|variable| !variable.is_harmless()).collect()
     }
 
@@ -122,9 +123,9 @@ impl Command {
         for argument in &self.arguments {
             shown.push(' ');
             match argument {
-                Text::Plain(text) if text.is_empty() => shown.push_str("''"),
-                Text::Plain(text) => shown.push_str(&escape(&truncate(text.clone(), 200))),
-                Text::Secret(_) => shown.push_str("(sensitive)"),
+                CommandText::Plain(text) if text.is_empty() => shown.push_str("''"),
+                CommandText::Plain(text) => shown.push_str(&escape(&truncate(text.clone(), 200))),
+                CommandText::Secret(_) => shown.push_str("(sensitive)"),
             }
             if shown.len() > 512 {
                 break;
@@ -134,51 +135,51 @@ impl Command {
     }
 
     /// Fails if a value is invalid or a limit is exceeded.
-    pub(super) fn check(&self) -> Result<(), CallError> {
+    pub(super) fn check(&self) -> Result<(), HostCallError> {
         within("arguments", self.arguments.len(), MAX_ARGUMENTS)?;
         within("environment variables", self.environment.len(), MAX_VARIABLES)?;
         within("sockets", self.sockets.len(), MAX_SOCKETS)?;
         within("bytes of text", self.text_length(), MAX_TEXT)?;
         within("bytes of output", self.output_limit as usize, MAX_OUTPUT as usize)?;
         if std::str::from_utf8(self.program.as_bytes()).is_err() || self.program.as_bytes() == b"/" {
-            return Err(CallError::invalid("the path of the program must be UTF-8 and name a file"));
+            return Err(HostCallError::invalid("the path of the program must be UTF-8 and name a file"));
         }
         let mut names = BTreeSet::new();
         for (name, _) in &self.environment {
             if name.is_empty() || name.contains(['=', '\0']) || !names.insert(name) {
-                return Err(CallError::invalid(format!(
+                return Err(HostCallError::invalid(format!(
                     "invalid or duplicate environment variable `{}`",
                     escape(&truncate(name.clone(), 80))
                 )));
             }
         }
         let without_input = self.arguments.iter().chain(self.environment.iter().map(|(_, value)| value));
-        if without_input.into_iter().any(|text| matches!(text, Text::Plain(text) if text.contains('\0'))) {
-            return Err(CallError::invalid("an argument or an environment variable contains a NUL byte"));
+        if without_input.into_iter().any(|text| matches!(text, CommandText::Plain(text) if text.contains('\0'))) {
+            return Err(HostCallError::invalid("an argument or an environment variable contains a NUL byte"));
         }
         match self.umask {
-            Some(umask) if umask > 0o777 => Err(CallError::invalid("the umask must be at most 0o777")),
+            Some(umask) if umask > 0o777 => Err(HostCallError::invalid("the umask must be at most 0o777")),
             _ => Ok(()),
         }
     }
 
-    fn texts(&self) -> impl Iterator<Item = &Text> {
+    fn texts(&self) -> impl Iterator<Item = &CommandText> {
         self.arguments.iter().chain(self.environment.iter().map(|(_, value)| value)).chain(&self.stdin)
     }
 
     fn text_length(&self) -> usize {
         let texts = self.texts().map(|text| match text {
-            Text::Plain(text) | Text::Secret(text) => text.len(),
+            CommandText::Plain(text) | CommandText::Secret(text) => text.len(),
         });
         texts.chain(self.environment.iter().map(|(name, _)| name.len())).sum()
     }
 }
 
-fn within(what: &str, count: usize, most: usize) -> Result<(), CallError> {
+fn within(what: &str, count: usize, most: usize) -> Result<(), HostCallError> {
     if count <= most {
         Ok(())
     } else {
-        Err(CallError::TooLarge(format!("{count} {what} exceed the limit of {most} for a program")))
+        Err(HostCallError::TooLarge(format!("{count} {what} exceed the limit of {most} for a program")))
     }
 }
 
@@ -187,30 +188,30 @@ mod tests {
     use super::*;
 
     fn command(arguments: &[&str]) -> Command {
-        let arguments = arguments.iter().map(|text| Text::Plain((*text).to_owned())).collect();
+        let arguments = arguments.iter().map(|text| CommandText::Plain((*text).to_owned())).collect();
         Command::new(NodePath::parse(b"/bin/x".to_vec()).unwrap(), arguments)
     }
 
     #[test]
     fn invalid_commands_are_rejected() {
         let with = |name: &str, value: &str| {
-            let environment = vec![(name.to_owned(), Text::Plain(value.to_owned()))];
+            let environment = vec![(name.to_owned(), CommandText::Plain(value.to_owned()))];
             Command { environment, ..command(&["a"]) }.check()
         };
         assert!(with("A", "").is_ok());
         assert!(with("", "x").is_err() && with("A=", "x").is_err() && with("A\0", "x").is_err() && with("A", "\0").is_err());
         assert!(command(&["\0"]).check().is_err());
-        let twice = vec![("A".to_owned(), Text::Plain(String::new())); 2];
+        let twice = vec![("A".to_owned(), CommandText::Plain(String::new())); 2];
         assert!(Command { environment: twice, ..command(&[]) }.check().is_err());
         assert!(Command { umask: Some(0o1000), ..command(&[]) }.check().is_err());
-        let stdin = Some(Text::Plain("\0".into()));
+        let stdin = Some(CommandText::Plain("\0".into()));
         assert!(Command { stdin, ..command(&[]) }.check().is_ok(), "input may be anything");
     }
 
     #[test]
     fn error_names_exceeded_limit() {
         let error = |command: Command| match command.check() {
-            Err(CallError::TooLarge(text)) => text,
+            Err(HostCallError::TooLarge(text)) => text,
             other => panic!("{other:?}"),
         };
         assert!(error(command(&vec!["a"; MAX_ARGUMENTS + 1])).contains("arguments"));
@@ -220,7 +221,11 @@ mod tests {
 
     #[test]
     fn sensitive_argument_is_never_shown() {
-        let arguments = vec![Text::Plain("-p".into()), Text::Secret("exec.a/command/1".into()), Text::Plain("a\nb".into())];
+        let arguments = vec![
+            CommandText::Plain("-p".into()),
+            CommandText::Secret("exec.a/command/1".into()),
+            CommandText::Plain("a\nb".into()),
+        ];
         let command = Command { arguments, ..command(&[]) };
         assert_eq!(command.shown(), "/bin/x -p (sensitive) a\\u{a}b");
         assert_eq!(command.line()[2], None);

@@ -3,21 +3,21 @@
 
 use host_access::objects::pattern::words;
 use host_access::text::escape_bytes;
-use host_access::{AccessRequest, Domain, Inputs, MAX_NAME, MAX_PATH, NamePattern, NodePath, Rule};
+use host_access::{AccessRequest, DenialRule, Domain, MAX_NAME, MAX_PATH, NamePattern, NodePath, ProgramInputs};
 use rustix::fs::{FileType, OFlags};
 
 use super::Command;
-use super::command::Text;
+use super::command::CommandText;
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::tree::identity::Identity;
+use crate::error::HostCallError;
+use crate::tree::identity::FileIdentity;
 use crate::tree::resolve::{self, Target};
 
 impl HostContext {
     /// Checks the program of an authorized command, and for `run` its directory and the absolute paths
     /// in its arguments. Policy must not deny them, and a module that is not built in must not be able to
     /// write them.
-    pub(super) fn check_files_run(&mut self, request: &AccessRequest, command: &Command) -> Result<(), CallError> {
+    pub(super) fn check_files_run(&mut self, request: &AccessRequest, command: &Command) -> Result<(), HostCallError> {
         let permissions = self.permissions();
         let is_foreign = !permissions.grant.builtin;
         let denied = permissions.grant.objects.deny.get(&Domain::Process).cloned().unwrap_or_default();
@@ -26,20 +26,21 @@ impl HostContext {
         }
         let verb = if request.function == "processes.query" { "query" } else { "run" };
         let arguments = command.arguments.iter().filter_map(|argument| match argument {
-            Text::Plain(text) => Some(text.as_str()),
-            Text::Secret(_) => None,
+            CommandText::Plain(text) => Some(text.as_str()),
+            CommandText::Secret(_) => None,
         });
         let paths = arguments.flat_map(words).filter(|word| word.starts_with('/')).map(str::as_bytes);
         let paths = paths.chain(command.directory.as_ref().map(NodePath::as_bytes)).filter(|_| verb == "run");
         for path in std::iter::once(command.program.as_bytes()).chain(paths) {
             let Some(found) = self.find(path)? else { continue };
             if let Some(pattern) = self.denying(&denied, path, &found) {
-                return Err(self.deny(request, Rule::PolicyDenies { pattern: pattern.to_string() }));
+                return Err(self.deny(request, DenialRule::PolicyDenies { pattern: pattern.to_string() }));
             }
             let files = &self.permissions().grant.files;
             if is_foreign && files.may_write(&found.path, found.is_directory) {
                 let missing = Some(format!("the file `{}`, which the module may write", escape_bytes(&found.path)));
-                let rule = Rule::CommandNotGranted { verb, arguments: command.line(), inputs: Inputs::default(), missing };
+                let rule =
+                    DenialRule::CommandNotGranted { verb, arguments: command.line(), inputs: ProgramInputs::default(), missing };
                 return Err(self.deny(request, rule));
             }
         }
@@ -67,16 +68,16 @@ impl HostContext {
     }
 
     /// Returns the object at `path`. `None` if there is none.
-    fn find(&self, path: &[u8]) -> Result<Option<Found>, CallError> {
+    fn find(&self, path: &[u8]) -> Result<Option<Found>, HostCallError> {
         // An argument may look like a path, but be too long for one.
         if path.len() > MAX_PATH || path.split(|byte| *byte == b'/').any(|name| name.len() > MAX_NAME) {
             return Ok(None);
         }
         match resolve::open(self.node().root(), path, OFlags::PATH)? {
             Target::Opened { fd, path } => {
-                let stat = rustix::fs::fstat(&fd).map_err(|errno| CallError::system(errno, "accessing a program"))?;
+                let stat = rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, "accessing a program"))?;
                 let is_directory = FileType::from_raw_mode(stat.st_mode).is_dir();
-                Ok(Some(Found { identity: Identity::of(&stat), path, is_directory }))
+                Ok(Some(Found { identity: FileIdentity::of(&stat), path, is_directory }))
             }
             Target::Missing { .. } | Target::NotDirectory { .. } => Ok(None),
         }
@@ -85,7 +86,7 @@ impl HostContext {
 
 /// Existing file, with its path after links.
 struct Found {
-    identity: Identity,
+    identity: FileIdentity,
     path: Vec<u8>,
     is_directory: bool,
 }

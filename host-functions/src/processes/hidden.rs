@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use host_access::PathPattern;
 
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Maximum number of objects that one pattern hides. With more, their common directory is hidden.
 const MAX_FOUND: usize = 4_096;
@@ -17,13 +17,13 @@ impl HostContext {
     ///
     /// # Errors
     /// If policy denies files in any directory. They cannot be hidden without hiding the program.
-    pub(super) fn hidden_from_queries(&self) -> Result<Vec<PathBuf>, CallError> {
+    pub(super) fn hidden_from_queries(&self) -> Result<Vec<PathBuf>, HostCallError> {
         let root = self.node().root().path();
         let mut hidden = self.node().hidden().to_vec();
         for pattern in &self.permissions().grant.files.deny {
             let found = matching(root, pattern);
             if found.iter().any(|path| path == Path::new("/")) {
-                return Err(CallError::Unsupported(format!(
+                return Err(HostCallError::Unsupported(format!(
                     "no query can run, because the policy denies `{pattern}`, which may be in any directory"
                 )));
             }

@@ -4,16 +4,16 @@ use std::time::{Duration, Instant};
 
 use host_access::NodePath;
 
-use super::command::{Command, Text};
-use super::native::{Ended, Report, View};
+use super::command::{Command, CommandText};
+use super::native::{PrivateCopy, ProcessReport, ProcessStatus};
 use super::requests;
 use crate::bindings::runtime::host::processes as wit;
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::undo::Action;
+use crate::error::HostCallError;
+use crate::undo::UndoAction;
 
 impl wit::Host for HostContext {
-    fn query(&mut self, command: wit::Command) -> Result<wit::Finished, CallError> {
+    fn query(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
         let command = Command::try_from(command)?;
         let request = requests::query(&command, self.inputs(&command)?);
         self.authorize(&request)?;
@@ -23,12 +23,12 @@ impl wit::Host for HostContext {
         // A module that is not built in could learn the content from exit codes.
         let is_builtin = self.permissions().grant.builtin;
         let view = match is_builtin {
-            true => View { watched: secret_files, known_secret_files, ..View::default() },
-            false => View { hidden: secret_files, known_secret_files, ..View::default() },
+            true => PrivateCopy { watched: secret_files, known_secret_files, ..PrivateCopy::default() },
+            false => PrivateCopy { hidden: secret_files, known_secret_files, ..PrivateCopy::default() },
         };
         let report = self.query_program(&command, view)?;
         if !is_builtin && report.opened_moved_secret == Some(true) {
-            return Err(CallError::UnsafePath(format!(
+            return Err(HostCallError::UnsafePath(format!(
                 "`{}` opens a file with a secret that somebody has moved",
                 command.program
             )));
@@ -36,7 +36,7 @@ impl wit::Host for HostContext {
         Ok(self.finished(report, &command))
     }
 
-    fn run(&mut self, command: wit::Command) -> Result<wit::Finished, CallError> {
+    fn run(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
         let command = Command::try_from(command)?;
         let request = requests::run(&command, self.inputs(&command)?);
         self.authorize(&request)?;
@@ -47,16 +47,16 @@ impl wit::Host for HostContext {
         Ok(self.finished(report?, &command))
     }
 
-    fn on_undo(&mut self, command: wit::Command) -> Result<(), CallError> {
+    fn on_undo(&mut self, command: wit::Command) -> Result<(), HostCallError> {
         let command = Command::try_from(command)?;
         let request = requests::on_undo(&command, self.inputs(&command)?);
         self.authorize(&request)?;
         self.check_files_run(&request, &command)?;
         self.has_undo_command = true;
-        self.record_action(Action::Undo(self.recorded_command(&command)?))
+        self.record_action(UndoAction::Undo(self.recorded_command(&command)?))
     }
 
-    fn pause(&mut self, milliseconds: u64) -> Result<(), CallError> {
+    fn pause(&mut self, milliseconds: u64) -> Result<(), HostCallError> {
         self.authorize(&requests::pause(milliseconds))?;
         let until = Instant::now().checked_add(Duration::from_millis(milliseconds));
         let until = until.map_or(self.deadline(), |until| until.min(self.deadline()));
@@ -66,9 +66,9 @@ impl wit::Host for HostContext {
 }
 
 impl TryFrom<wit::Command> for Command {
-    type Error = CallError;
+    type Error = HostCallError;
 
-    fn try_from(from: wit::Command) -> Result<Self, CallError> {
+    fn try_from(from: wit::Command) -> Result<Self, HostCallError> {
         let command = Self {
             program: NodePath::parse(from.program.into_bytes())?,
             arguments: from.arguments.into_iter().map(Into::into).collect(),
@@ -88,27 +88,27 @@ impl TryFrom<wit::Command> for Command {
     }
 }
 
-impl From<wit::Text> for Text {
+impl From<wit::Text> for CommandText {
     fn from(text: wit::Text) -> Self {
         match text {
-            wit::Text::Plain(text) => Text::Plain(text),
-            wit::Text::Secret(slot) => Text::Secret(slot),
+            wit::Text::Plain(text) => CommandText::Plain(text),
+            wit::Text::Secret(slot) => CommandText::Secret(slot),
         }
     }
 }
 
 impl HostContext {
     /// Converts a report for the guest. Withholds the output if the program may have read a secret.
-    fn finished(&self, mut report: Report, command: &Command) -> wit::Finished {
+    fn finished(&self, mut report: ProcessReport, command: &Command) -> wit::Finished {
         let known = self.node().known_secrets();
         let has_read_secret = report.touched_watched || report.opened_moved_secret == Some(true);
         let withheld = command.withholds() || has_read_secret || known.are_in(&report.stdout) || known.are_in(&report.stderr);
         let told = |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
         wit::Finished {
             status: match report.ended {
-                Ended::Exited(code) => wit::Status::Exited(code),
-                Ended::Killed(signal) => wit::Status::Killed(signal),
-                Ended::TimedOut => wit::Status::TimedOut,
+                ProcessStatus::Exited(code) => wit::Status::Exited(code),
+                ProcessStatus::Killed(signal) => wit::Status::Killed(signal),
+                ProcessStatus::TimedOut => wit::Status::TimedOut,
             },
             stdout: told(&mut report.stdout),
             stderr: told(&mut report.stderr),

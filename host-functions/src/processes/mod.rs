@@ -15,6 +15,6 @@ pub(crate) mod requests;
 mod start;
 mod validate;
 
-pub use command::{Command, MAX_OUTPUT, MAX_SOCKETS, MAX_TEXT, MAX_VARIABLES, Text};
+pub use command::{Command, CommandText, MAX_OUTPUT, MAX_SOCKETS, MAX_TEXT, MAX_VARIABLES};
 pub use start::check_health;
-pub use validate::Validated;
+pub use validate::ValidatorResult;

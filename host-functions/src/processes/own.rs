@@ -7,8 +7,8 @@ use std::time::Duration;
 use zeroize::Zeroizing;
 
 use super::command::{MAX_OUTPUT, USUAL_UMASK};
-use super::native::{Leftovers, Manner, Order, Report, RunError, Runner, View};
-use crate::error::CallError;
+use super::native::{Leftovers, PrivateCopy, ProcessIsolation, ProcessReport, ProcessSpec, RunError, Runner};
+use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// `PATH` of programs that the host runs for itself.
@@ -21,24 +21,30 @@ const PRIVATE: [&str; 2] = ["/etc/runtime/secrets", "/var/lib/runtime"];
 ///
 /// # Errors
 /// Fails if the tool does not start, or cannot be killed.
-pub(crate) fn run_tool(root: &Root, runner: &Runner, command: &[String], timeout: Duration) -> Result<Report, RunError> {
-    runner.run(&own_order(root, command, timeout, Manner::Free)?)
+pub(crate) fn run_tool(root: &Root, runner: &Runner, command: &[String], timeout: Duration) -> Result<ProcessReport, RunError> {
+    runner.run(&own_order(root, command, timeout, ProcessIsolation::Free)?)
 }
 
 /// Runs a program of the node's owner, which cannot change anything. No module is involved.
 ///
 /// # Errors
 /// Fails if the program does not start, cannot be confined, or cannot be killed.
-pub(crate) fn run_query(root: &Root, runner: &Runner, program: String, timeout: Duration) -> Result<Report, RunError> {
-    let view = View { hidden: PRIVATE.map(PathBuf::from).into(), ..View::default() };
-    runner.run(&own_order(root, &[program], timeout, Manner::Confined(view))?)
+pub(crate) fn run_query(root: &Root, runner: &Runner, program: String, timeout: Duration) -> Result<ProcessReport, RunError> {
+    let view = PrivateCopy { hidden: PRIVATE.map(PathBuf::from).into(), ..PrivateCopy::default() };
+    runner.run(&own_order(root, &[program], timeout, ProcessIsolation::Confined(view))?)
 }
 
 /// Returns the order for such a program. Its environment contains only `PATH`.
-pub(crate) fn own_order(root: &Root, command: &[String], timeout: Duration, manner: Manner) -> Result<Order, RunError> {
+pub(crate) fn own_order(
+    root: &Root,
+    command: &[String],
+    timeout: Duration,
+    manner: ProcessIsolation,
+) -> Result<ProcessSpec, RunError> {
     let bytes = |text: &String| Zeroizing::new(text.clone().into_bytes());
-    let lost = |error: CallError| RunError::Helper { doing: "finding the root of the node".to_owned(), why: error.to_string() };
-    Ok(Order {
+    let lost =
+        |error: HostCallError| RunError::Helper { doing: "finding the root of the node".to_owned(), why: error.to_string() };
+    Ok(ProcessSpec {
         program: command.first().cloned().unwrap_or_default(),
         arguments: command.iter().skip(1).map(bytes).collect(),
         environment: vec![("PATH".to_owned(), bytes(&OWN_PATH.to_owned()))],

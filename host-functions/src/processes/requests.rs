@@ -1,18 +1,18 @@
 //! Permissions that the functions of `processes` need.
 
-use host_access::{AccessRequest, CONNECT, Inputs, Operation, Permission};
+use host_access::{AccessRequest, CONNECT, Operation, Permission, ProgramInputs};
 
 use super::Command;
 
-pub(crate) fn query(command: &Command, inputs: Inputs) -> AccessRequest {
+pub(crate) fn query(command: &Command, inputs: ProgramInputs) -> AccessRequest {
     about("processes.query", Operation::Content, "query", command, inputs)
 }
 
-pub(crate) fn run(command: &Command, inputs: Inputs) -> AccessRequest {
+pub(crate) fn run(command: &Command, inputs: ProgramInputs) -> AccessRequest {
     about("processes.run", Operation::Change, "run", command, inputs)
 }
 
-pub(crate) fn on_undo(command: &Command, inputs: Inputs) -> AccessRequest {
+pub(crate) fn on_undo(command: &Command, inputs: ProgramInputs) -> AccessRequest {
     about("processes.on-undo", Operation::Change, "run", command, inputs)
 }
 
@@ -21,11 +21,17 @@ pub(crate) fn pause(milliseconds: u64) -> AccessRequest {
     AccessRequest::new("processes.pause", Operation::Message, format_args!("{milliseconds} ms"))
 }
 
-fn about(function: &'static str, operation: Operation, verb: &'static str, command: &Command, inputs: Inputs) -> AccessRequest {
+fn about(
+    function: &'static str,
+    operation: Operation,
+    verb: &'static str,
+    command: &Command,
+    inputs: ProgramInputs,
+) -> AccessRequest {
     let sockets = command.sockets.iter().map(|socket| Permission::Command {
         verb: CONNECT,
         arguments: vec![std::str::from_utf8(socket.as_bytes()).ok().map(str::to_owned)],
-        inputs: Inputs::default(),
+        inputs: ProgramInputs::default(),
     });
     AccessRequest::new(function, operation, command.shown())
         .needs(Permission::Command { verb, arguments: command.line(), inputs })

@@ -5,48 +5,50 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use host_access::text::{error_chain, escape, truncate};
-use host_access::{CONNECT, Inputs, Rule};
+use host_access::{CONNECT, DenialRule, ProgramInputs};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 use zeroize::Zeroizing;
 
-use super::command::{Command, Text, USUAL_UMASK};
-use super::native::{Identity, Leftovers, Manner, Network, Order, Report, RunError, View, starting};
+use super::command::{Command, CommandText, USUAL_UMASK};
+use super::native::{
+    Leftovers, Network, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec, RunError, starting,
+};
 use super::own::run_tool;
 use super::requests;
-use crate::accounts::Kind;
+use crate::accounts::AccountKind;
 use crate::context::HostContext;
-use crate::error::{CallError, MAX_ERROR_TEXT};
+use crate::error::{HostCallError, MAX_ERROR_TEXT};
 use crate::node::Node;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
 use crate::tree::secret_files::is_password_file;
-use crate::undo::{self, Action, Extent, ObjectName, RecordedCommand};
+use crate::undo::{self, Extent, ObjectName, RecordedCommand, UndoAction};
 
 impl HostContext {
     /// Implements `query`. The caller has authorized the request. `view` has the planned objects, and what the caller
     /// hides or watches.
-    pub(super) fn query_program(&mut self, command: &Command, mut view: View) -> Result<Report, CallError> {
+    pub(super) fn query_program(&mut self, command: &Command, mut view: PrivateCopy) -> Result<ProcessReport, HostCallError> {
         view.sockets = self.resolved_sockets(command)?;
         // Every node has password files. A policy that allows unconfined queries accepts that they can be read.
         let has_secrets = view.hidden.iter().chain(&view.watched).any(|path| !is_password_file(path));
         let has_planned = !view.objects.is_empty();
         view.network = if view.sockets.is_empty() && !has_planned { Network::Node } else { Network::Own };
         view.hidden.extend(self.hidden_from_queries()?);
-        let confined = self.order(command, Manner::Confined(view))?;
+        let confined = self.order(command, ProcessIsolation::Confined(view))?;
         let failed = match self.node().runner().run(&confined) {
             Ok(report) => return Ok(report),
             Err(RunError::Confine { doing, why }) => format!("{}: {}", escape(&doing), escape(&why)),
             Err(error) => return Err(call_error(error, command)),
         };
         if has_planned {
-            return Err(CallError::Unsupported(truncate(
+            return Err(HostCallError::Unsupported(truncate(
                 format!("this node cannot show planned files to a program ({failed})"),
                 MAX_ERROR_TEXT,
             )));
         }
         if !self.permissions().grant.objects.unconfined_queries {
-            return Err(CallError::Unsupported(truncate(
+            return Err(HostCallError::Unsupported(truncate(
                 format!(
                     "this node cannot confine queries ({failed}); to run those of this module without confinement, add \
                      `processes {{ unconfined_queries = true }}` to its policy row"
@@ -55,23 +57,23 @@ impl HostContext {
             )));
         }
         tracing::warn!(resource = self.permissions().resource, "a query runs without confinement, as policy allows: {failed}");
-        let free = Order { manner: Manner::NoNewRights, ..confined };
+        let free = ProcessSpec { manner: ProcessIsolation::NoNewRights, ..confined };
         let report = self.node().runner().run(&free).map_err(|error| call_error(error, command))?;
-        Ok(Report { touched_watched: has_secrets, ..report })
+        Ok(ProcessReport { touched_watched: has_secrets, ..report })
     }
 
     /// Resolves the paths of the sockets that `command` names, and checks them against policy
     /// again. Missing sockets are left out.
-    fn resolved_sockets(&mut self, command: &Command) -> Result<Vec<PathBuf>, CallError> {
+    fn resolved_sockets(&mut self, command: &Command) -> Result<Vec<PathBuf>, HostCallError> {
         let mut sockets = Vec::new();
         for declared in &command.sockets {
             let Target::Opened { path, .. } = resolve::open(self.node().root(), declared.as_bytes(), OFlags::PATH)? else {
                 continue;
             };
-            let path = String::from_utf8(path).map_err(|_| CallError::invalid("the path of a socket is not UTF-8"))?;
+            let path = String::from_utf8(path).map_err(|_| HostCallError::invalid("the path of a socket is not UTF-8"))?;
             if !self.permissions().grant.objects.grants_command(CONNECT, &[Some(&path)]) {
-                let (arguments, inputs) = (vec![Some(path)], Inputs::default());
-                let rule = Rule::CommandNotGranted { verb: CONNECT, arguments, inputs, missing: None };
+                let (arguments, inputs) = (vec![Some(path)], ProgramInputs::default());
+                let rule = DenialRule::CommandNotGranted { verb: CONNECT, arguments, inputs, missing: None };
                 let request = requests::query(command, self.inputs(command)?);
                 return Err(self.deny(&request, rule));
             }
@@ -81,20 +83,20 @@ impl HostContext {
     }
 
     /// Returns the inputs of a command that need a grant.
-    pub(super) fn inputs(&self, command: &Command) -> Result<Inputs, CallError> {
+    pub(super) fn inputs(&self, command: &Command) -> Result<ProgramInputs, HostCallError> {
         let (own_user, own_group) = self.node().run_as();
         let name = |kind, id: u32| {
             let found = self.node().accounts().name(self.node().root(), kind, id)?;
-            Ok::<_, CallError>(found.unwrap_or_else(|| id.to_string()))
+            Ok::<_, HostCallError>(found.unwrap_or_else(|| id.to_string()))
         };
         let user = command.user.filter(|user| (*user, own_user) != (0, 0));
         let group = command.group.filter(|group| *group != own_group || user.is_some());
         let directory = command.directory.as_ref().map(|path| String::from_utf8_lossy(path.as_bytes()).into_owned());
-        Ok(Inputs {
+        Ok(ProgramInputs {
             environment: command.variables_to_grant(),
             directory: directory.filter(|path| path != "/"),
-            user: user.map(|user| name(Kind::User, user)).transpose()?,
-            group: group.map(|group| name(Kind::Group, group)).transpose()?,
+            user: user.map(|user| name(AccountKind::User, user)).transpose()?,
+            group: group.map(|group| name(AccountKind::Group, group)).transpose()?,
             ids: [user, group],
             stdin: command.stdin.is_some(),
             open_umask: command.umask.is_some_and(|umask| umask & 0o002 == 0),
@@ -102,11 +104,11 @@ impl HostContext {
     }
 
     /// Implements `run`. The caller has authorized the request.
-    pub(super) fn run_program(&mut self, command: &Command) -> Result<Report, CallError> {
-        let mut order = self.order(command, Manner::Free)?;
+    pub(super) fn run_program(&mut self, command: &Command) -> Result<ProcessReport, HostCallError> {
+        let mut order = self.order(command, ProcessIsolation::Free)?;
         let group = self.control_group().cloned();
         if let Some(group) = &group {
-            group.make().map_err(|error| CallError::Other(text(&error)))?;
+            group.make().map_err(|error| HostCallError::Other(text(&error)))?;
             order.control_group = Some(group.directory());
         }
         self.record_program(command)?;
@@ -118,12 +120,12 @@ impl HostContext {
         }
         let ended = group.map_or(Ok(()), |group| group.end());
         let report = result.map_err(|error| call_error(error, command))?;
-        ended.map_err(|error| CallError::Other(text(&error)))?;
+        ended.map_err(|error| HostCallError::Other(text(&error)))?;
         Ok(report)
     }
 
     /// Records what an undo must know of a program that is about to run.
-    fn record_program(&mut self, command: &Command) -> Result<(), CallError> {
+    fn record_program(&mut self, command: &Command) -> Result<(), HostCallError> {
         let line = command.line();
         if self.permissions().grant.builtin && undo::is_reversible(&line) {
             let mounts =
@@ -135,35 +137,35 @@ impl HostContext {
                 .filter(|path| command.program.as_bytes() == crate::kernel::UNMOUNT.as_bytes() && self.is_tmpfs(path))
                 && self.entry_names(path.as_bytes()).is_some_and(|names| !names.is_empty())
             {
-                self.record_action(Action::Irreversible(format!("it has dropped the files in `{path}`")))?;
+                self.record_action(UndoAction::Irreversible(format!("it has dropped the files in `{path}`")))?;
             }
             return point.map_or(Ok(()), |path| self.record_object(ObjectName::Mount(path), Extent::Whole).map(drop));
         }
         match (self.has_undo_command, self.is_refreshing && !command.withholds()) {
             (true, _) => Ok(()),
-            (false, true) => self.record_action(Action::Repeat(self.recorded_command(command)?)),
-            (false, false) => self.record_action(Action::Irreversible(format!("it has run `{}`", command.program))),
+            (false, true) => self.record_action(UndoAction::Repeat(self.recorded_command(command)?)),
+            (false, false) => self.record_action(UndoAction::Irreversible(format!("it has run `{}`", command.program))),
         }
     }
 
-    pub(super) fn recorded_command(&self, command: &Command) -> Result<RecordedCommand, CallError> {
-        Ok(RecordedCommand::new(&self.order(command, Manner::Free)?, command.shown().to_string(), command.withholds()))
+    pub(super) fn recorded_command(&self, command: &Command) -> Result<RecordedCommand, HostCallError> {
+        Ok(RecordedCommand::new(&self.order(command, ProcessIsolation::Free)?, command.shown().to_string(), command.withholds()))
     }
 
-    fn order(&self, command: &Command, manner: Manner) -> Result<Order, CallError> {
-        let utf8 = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).map_err(|_| CallError::invalid("a path is not UTF-8"));
+    fn order(&self, command: &Command, manner: ProcessIsolation) -> Result<ProcessSpec, HostCallError> {
+        let utf8 = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).map_err(|_| HostCallError::invalid("a path is not UTF-8"));
         let root = self.node().root();
-        let resolved = |text: &Text| self.resolved(text);
+        let resolved = |text: &CommandText| self.resolved(text);
         // The host has checked plain texts already.
-        let without_nul = |text: &Text| match resolved(text)? {
-            bytes if bytes.contains(&0) => Err(CallError::invalid("a sensitive argument or variable contains a NUL byte")),
+        let without_nul = |text: &CommandText| match resolved(text)? {
+            bytes if bytes.contains(&0) => Err(HostCallError::invalid("a sensitive argument or variable contains a NUL byte")),
             bytes => Ok(bytes),
         };
         let environment = command.environment.iter().map(|(name, value)| Ok((name.clone(), without_nul(value)?)));
-        Ok(Order {
+        Ok(ProcessSpec {
             program: utf8(command.program.as_bytes())?,
-            arguments: command.arguments.iter().map(without_nul).collect::<Result<_, CallError>>()?,
-            environment: environment.collect::<Result<_, CallError>>()?,
+            arguments: command.arguments.iter().map(without_nul).collect::<Result<_, HostCallError>>()?,
+            environment: environment.collect::<Result<_, HostCallError>>()?,
             directory: command.directory.as_ref().map_or(Ok("/".to_owned()), |path| utf8(path.as_bytes()))?,
             root: if root.is_system() { None } else { Some(root.real_path()?) },
             identity: self.identity(command)?,
@@ -179,17 +181,17 @@ impl HostContext {
 
     /// Returns the bytes of a text for a program. Only the order contains the bytes of a sensitive
     /// value.
-    fn resolved(&self, text: &Text) -> Result<Zeroizing<Vec<u8>>, CallError> {
+    fn resolved(&self, text: &CommandText) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
         match text {
-            Text::Plain(text) => Ok(Zeroizing::new(text.clone().into_bytes())),
-            Text::Secret(slot) => self.assets().secret(slot).ok_or_else(|| {
-                CallError::Other(format!("the sensitive slot `{}` has no value", escape(&truncate(slot.clone(), 200))))
+            CommandText::Plain(text) => Ok(Zeroizing::new(text.clone().into_bytes())),
+            CommandText::Secret(slot) => self.assets().secret(slot).ok_or_else(|| {
+                HostCallError::Other(format!("the sensitive slot `{}` has no value", escape(&truncate(slot.clone(), 200))))
             }),
         }
     }
 
     /// Returns the user and groups of the program. `None` keeps those of the run.
-    fn identity(&self, command: &Command) -> Result<Option<Identity>, CallError> {
+    fn identity(&self, command: &Command) -> Result<Option<ProcessCredentials>, HostCallError> {
         let (Command { user: Some(_), .. } | Command { group: Some(_), .. }) = command else { return Ok(None) };
         let (own_user, _) = self.node().run_as();
         let user = command.user.unwrap_or(own_user);
@@ -198,13 +200,13 @@ impl HostContext {
             (Some(group), found) => (group, found.map(|found| found.groups).unwrap_or_default()),
             (None, Some(found)) => (found.group, found.groups),
             (None, None) => {
-                return Err(CallError::invalid(format!("user {user} has no account, so a group is required")));
+                return Err(HostCallError::invalid(format!("user {user} has no account, so a group is required")));
             }
         };
         if !groups.contains(&group) {
             groups.insert(0, group);
         }
-        Ok(Some(Identity { user, group, groups }))
+        Ok(Some(ProcessCredentials { user, group, groups }))
     }
 }
 
@@ -213,7 +215,7 @@ impl HostContext {
 ///
 /// # Errors
 /// Fails if the program does not start, or cannot be killed.
-pub fn check_health(node: &Node, command: &[String], timeout: Duration) -> Result<Report, RunError> {
+pub fn check_health(node: &Node, command: &[String], timeout: Duration) -> Result<ProcessReport, RunError> {
     run_tool(node.root(), node.runner(), command, timeout)
 }
 
@@ -223,19 +225,19 @@ fn text(error: &dyn std::error::Error) -> String {
 
 /// Converts an error of the runner. `NotFound` means that the program does not exist. If something
 /// else is missing, such as the working directory, the text names it.
-fn call_error(error: RunError, command: &Command) -> CallError {
+fn call_error(error: RunError, command: &Command) -> HostCallError {
     match error {
         RunError::Start { doing, source } => {
             let is_program = doing == starting(&String::from_utf8_lossy(command.program.as_bytes()));
             let doing = escape(&doing);
             match source.raw_os_error().filter(|code| *code > 0).map(Errno::from_raw_os_error) {
                 Some(Errno::NOENT) if !is_program => {
-                    CallError::WrongKind(truncate(format!("{doing}: no such file or directory"), MAX_ERROR_TEXT))
+                    HostCallError::WrongKind(truncate(format!("{doing}: no such file or directory"), MAX_ERROR_TEXT))
                 }
-                Some(errno) => CallError::system(errno, &doing),
-                None => CallError::Other(text(&source)),
+                Some(errno) => HostCallError::system(errno, &doing),
+                None => HostCallError::Other(text(&source)),
             }
         }
-        error => CallError::Other(text(&error)),
+        error => HostCallError::Other(text(&error)),
     }
 }

@@ -3,20 +3,20 @@
 use std::io::Read as _;
 use std::sync::Arc;
 
-use host_access::{Access, AssetName, Effect, Sensitivity};
+use host_access::{Access, AssetName, PermittedEffect, Sensitivity};
 use zeroize::Zeroizing;
 
-use super::native::{Ended, PlannedContent, PlannedKind, PlannedObject, View};
+use super::native::{PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessStatus};
 use super::{Command, requests};
 use crate::context::HostContext;
-use crate::error::CallError;
-use crate::files::Content;
+use crate::error::HostCallError;
+use crate::files::FileContent;
 
 /// Result of a validation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Validated {
+pub struct ValidatorResult {
     /// Exit status of the program. Code 0 accepts the planned state.
-    pub ended: Ended,
+    pub ended: ProcessStatus,
     /// Complete output of both streams, not escaped. `None` if the program may have read a secret.
     pub output: Option<String>,
     /// Sockets that the program could not reach.
@@ -26,10 +26,10 @@ pub struct Validated {
 impl HostContext {
     /// Loads the content of an object that this resource plans. Returns `None` if it has more than
     /// `room` bytes, cannot be read, or is not covered by the resource's effects.
-    pub fn load_planned(&self, object: PlannedObject<Content>, room: usize) -> Option<PlannedObject> {
+    pub fn load_planned(&self, object: PlannedObject<FileContent>, room: usize) -> Option<PlannedObject> {
         let PlannedObject { path, kind, owner, group, mode } = object;
         let key = path.as_os_str().as_encoded_bytes();
-        let is_own = |effect: &Effect| effect.permits(Access::Write, key) || effect.permits_making(key);
+        let is_own = |effect: &PermittedEffect| effect.permits(Access::Write, key) || effect.permits_making(key);
         if !self.permissions().effects.iter().any(is_own) {
             return None;
         }
@@ -43,10 +43,10 @@ impl HostContext {
         Some(PlannedObject { path, kind, owner, group, mode })
     }
 
-    fn load_content(&self, content: &Content, room: usize) -> Option<PlannedContent> {
+    fn load_content(&self, content: &FileContent, room: usize) -> Option<PlannedContent> {
         let asset = match content {
-            Content::Asset(asset) => asset,
-            Content::Inline(bytes) => {
+            FileContent::Asset(asset) => asset,
+            FileContent::Inline(bytes) => {
                 let bytes = Arc::new(Zeroizing::new(bytes.to_vec()));
                 return (bytes.len() <= room).then_some(PlannedContent { bytes, is_secret: self.has_read_secret });
             }
@@ -69,7 +69,7 @@ impl HostContext {
     ///
     /// # Errors
     /// Fails for the same reasons as `processes.query`.
-    pub fn validate(&mut self, command: &Command, planned: Vec<PlannedObject>) -> Result<Validated, CallError> {
+    pub fn validate(&mut self, command: &Command, planned: Vec<PlannedObject>) -> Result<ValidatorResult, HostCallError> {
         command.check()?;
         let request = requests::query(command, self.inputs(command)?);
         self.authorize(&request)?;
@@ -78,7 +78,8 @@ impl HostContext {
         let mut watched = self.node().secret_files().existing(self.node().root());
         watched.extend(planned.iter().filter(is_secret).map(|object| object.path.clone()));
         let known_secret_files = self.known_secret_files();
-        let report = self.query_program(command, View { objects: planned, watched, known_secret_files, ..View::default() })?;
+        let report =
+            self.query_program(command, PrivateCopy { objects: planned, watched, known_secret_files, ..PrivateCopy::default() })?;
         let output = Zeroizing::new([report.stdout.as_slice(), report.stderr.as_slice()].concat());
         let has_read_secret = report.touched_watched || report.opened_moved_secret.unwrap_or_else(|| self.has_movable_secret());
         // Validators open private keys that no run wrote, and their messages are needed. So only a printed key counts.
@@ -86,6 +87,6 @@ impl HostContext {
             memchr::memmem::find(&output, b"PRIVATE KEY-----").or(memchr::memmem::find(&output, b"KEY BLOCK-----")).is_some();
         let is_withheld = command.withholds() || self.permissions().conceals_content() || has_read_secret || has_key;
         let output = (!is_withheld).then(|| String::from_utf8_lossy(&output).into_owned());
-        Ok(Validated { ended: report.ended, output, blocked: report.blocked })
+        Ok(ValidatorResult { ended: report.ended, output, blocked: report.blocked })
     }
 }

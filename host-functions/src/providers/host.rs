@@ -9,7 +9,7 @@ use crate::bindings::runtime::host::provider_types::{
 };
 use crate::bindings::runtime::host::providers;
 use crate::context::HostContext;
-use crate::error::{CallError, MAX_ERROR_TEXT};
+use crate::error::{HostCallError, MAX_ERROR_TEXT};
 use crate::trace::{Call, Trace};
 
 type Answer<T> = wasmtime::Result<Result<T, ProviderError>>;
@@ -17,7 +17,7 @@ type Answer<T> = wasmtime::Result<Result<T, ProviderError>>;
 impl provider_types::Host for HostContext {}
 
 impl providers::Host for HostContext {
-    async fn selected(&mut self) -> Result<providers::Provider, CallError> {
+    async fn selected(&mut self) -> Result<providers::Provider, HostCallError> {
         let super::Selected { name, schema_version } = self.selected_traced()?;
         Ok(providers::Provider { name, schema_version })
     }
@@ -50,10 +50,10 @@ impl providers::Host for HostContext {
 
 /// Calls that a [trace](crate::trace) can repeat.
 impl HostContext {
-    pub(crate) fn selected_traced(&mut self) -> Result<super::Selected, CallError> {
+    pub(crate) fn selected_traced(&mut self) -> Result<super::Selected, HostCallError> {
         self.authorize(&requests::selected())?;
         let provider =
-            self.provider().ok_or_else(|| CallError::Other("another call to the provider is still running".to_owned()))?;
+            self.provider().ok_or_else(|| HostCallError::Other("another call to the provider is still running".to_owned()))?;
         let selected = provider.selected();
         self.trace_debug(&selected, || Call::Selected);
         Ok(selected)
@@ -106,7 +106,7 @@ impl HostContext {
         let attempt_state = self.attempt_state();
         let is_traced = self.tracer.is_some() && matches!(forwarded, ProviderCall::Inspect { .. } | ProviderCall::Read { .. });
         let Some(mut provider) = self.take_provider() else {
-            return refused(CallError::Other("another call to the provider is still running".to_owned())).map(Err);
+            return refused(HostCallError::Other("another call to the provider is still running".to_owned())).map(Err);
         };
         if let Some(own) = provider.context().filter(|_| is_traced) {
             own.start_trace();
@@ -123,7 +123,7 @@ impl HostContext {
     }
 }
 
-fn check_size(call: &ProviderCall) -> Result<(), CallError> {
+fn check_size(call: &ProviderCall) -> Result<(), HostCallError> {
     let texts = match call {
         ProviderCall::Inspect { desired } | ProviderCall::Read { desired } | ProviderCall::Refresh { desired } => [desired, ""],
         ProviderCall::Apply { desired, current } => [desired, current.as_str()],
@@ -132,7 +132,7 @@ fn check_size(call: &ProviderCall) -> Result<(), CallError> {
     };
     match texts.into_iter().find(|text| text.len() > MAX_STATE_BYTES) {
         Some(text) => {
-            Err(CallError::TooLarge(format!("a state of {} bytes exceeds the limit of {MAX_STATE_BYTES} bytes", text.len())))
+            Err(HostCallError::TooLarge(format!("a state of {} bytes exceeds the limit of {MAX_STATE_BYTES} bytes", text.len())))
         }
         None => Ok(()),
     }
@@ -140,11 +140,11 @@ fn check_size(call: &ProviderCall) -> Result<(), CallError> {
 
 /// Converts an error of the host to the error that the resource type receives. Nothing has changed
 /// at this point.
-fn refused(error: CallError) -> wasmtime::Result<ProviderError> {
-    if let CallError::Trap(error) = error {
+fn refused(error: HostCallError) -> wasmtime::Result<ProviderError> {
+    if let HostCallError::Trap(error) = error {
         return Err(error);
     }
-    let denied = matches!(error, CallError::Denied(_));
+    let denied = matches!(error, HostCallError::Denied(_));
     let complaint = Complaint { attribute: None, message: truncate(error.to_string(), MAX_ERROR_TEXT), hint: None };
     let failure = Failure { effect_class: EffectClass::BeforeChange, complaint };
     Ok(if denied { ProviderError::Denied(failure) } else { ProviderError::Failed(failure) })
@@ -157,12 +157,12 @@ mod tests {
     use std::sync::atomic::Ordering;
     use std::time::Duration;
 
-    use host_access::{Module, Permissions};
+    use host_access::{ModuleLabel, Permissions};
     use providers::Host as _;
 
     use super::super::{ProviderAnswer, Selected, SelectedProvider};
     use super::*;
-    use crate::testing::{Attempt, STAGING, TestAssets, all_permissions, attempt_on, effect};
+    use crate::testing::{STAGING, TestAssets, TestAttempt, all_permissions, attempt_on, effect};
 
     /// Provider that writes a file with its own permissions when it is asked to apply.
     struct Writer {
@@ -201,10 +201,10 @@ mod tests {
         }
     }
 
-    fn attempt(path: &'static str) -> Attempt {
+    fn attempt(path: &'static str) -> TestAttempt {
         let permissions = Permissions { provider: Some("writer".into()), ..all_permissions("thing.a") };
-        let mut attempt = Attempt::with(permissions);
-        let module = Module { name: "thing_writer".into(), digest: "sha256:x".into() };
+        let mut attempt = TestAttempt::with(permissions);
+        let module = ModuleLabel { name: "thing_writer".into(), digest: "sha256:x".into() };
         let permissions = Permissions {
             module,
             effects: vec![effect("/srv", &["read", "write"]), effect("/etc", &["read"])],

@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use zbus::Connection;
 
 use super::error::{SystemdError, shown};
-use super::manager::Manager;
+use super::manager::SystemdManager;
 
 /// Bus client for one socket. It connects on first use.
 pub(super) struct Bus {
@@ -35,7 +35,7 @@ impl Bus {
     /// itself soon after `deadline`.
     pub(super) fn with_manager<W, F, T>(&self, deadline: Instant, work: W) -> Result<T, SystemdError>
     where
-        W: FnOnce(Manager, tokio::time::Instant) -> F + Send + 'static,
+        W: FnOnce(SystemdManager, tokio::time::Instant) -> F + Send + 'static,
         F: Future<Output = Result<T, SystemdError>> + Send,
         T: Send + 'static,
     {
@@ -45,7 +45,7 @@ impl Bus {
         let task = async move {
             let connected = tokio::time::timeout_at(deadline, connection(&held, &socket)).await;
             let result = match connected {
-                Ok(Ok(connection)) => work(Manager::new(connection), deadline).await,
+                Ok(Ok(connection)) => work(SystemdManager::new(connection), deadline).await,
                 Ok(Err(error)) => Err(error),
                 Err(_) => Err(SystemdError::Deadline),
             };

@@ -4,7 +4,7 @@ use host_access::text::truncate;
 
 use super::{SystemdError, Unit};
 use crate::bindings::runtime::host::systemd::{self as wit, ActiveState, FileState, JobResult, LoadState};
-use crate::error::{CallError, MAX_ERROR_TEXT};
+use crate::error::{HostCallError, MAX_ERROR_TEXT};
 
 /// Maximum reported time since a unit became active, in milliseconds. Equal states of a unit then look equal.
 const MAX_ACTIVE_MS: u64 = 5_000;
@@ -84,15 +84,15 @@ pub(super) fn job_result(word: String) -> JobResult {
     }
 }
 
-pub(super) fn error(error: SystemdError) -> CallError {
+pub(super) fn error(error: SystemdError) -> HostCallError {
     let text = || truncate(error.to_string(), MAX_ERROR_TEXT);
     match &error {
-        SystemdError::Unsupported(_) => CallError::Unsupported(text()),
-        SystemdError::NoSuchUnit => CallError::NotFound,
-        SystemdError::InTheWay(_) => CallError::AlreadyExists,
-        SystemdError::Masked => CallError::PermissionDenied(text()),
-        SystemdError::NotApplicable(_) => CallError::invalid(text()),
-        SystemdError::Deadline => CallError::Deadline,
-        SystemdError::Refused(_) | SystemdError::Bus(_) => CallError::Other(text()),
+        SystemdError::Unsupported(_) => HostCallError::Unsupported(text()),
+        SystemdError::NoSuchUnit => HostCallError::NotFound,
+        SystemdError::InTheWay(_) => HostCallError::AlreadyExists,
+        SystemdError::Masked => HostCallError::PermissionDenied(text()),
+        SystemdError::NotApplicable(_) => HostCallError::invalid(text()),
+        SystemdError::Deadline => HostCallError::Deadline,
+        SystemdError::Refused(_) | SystemdError::Bus(_) => HostCallError::Other(text()),
     }
 }

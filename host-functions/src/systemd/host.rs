@@ -5,19 +5,19 @@ use std::time::{Duration, Instant};
 use host_access::AccessRequest;
 use host_access::text::{escape, truncate};
 
-use super::{FileChange, Job, SystemdError, UnitName, Wait, convert, requests};
+use super::{FileChange, SystemdError, SystemdJob, UnitName, Wait, convert, requests};
 use crate::bindings::runtime::host::systemd::{self as wit, JobResult};
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::log::Level;
 use crate::trace::Call;
-use crate::undo::{Action, Extent, ObjectName};
+use crate::undo::{Extent, ObjectName, UndoAction};
 
 /// Maximum size of an invalid name in an error text, in bytes.
 const MAX_SHOWN: usize = 80;
 
 impl wit::Host for HostContext {
-    fn identity(&mut self, name: String) -> Result<Option<Vec<String>>, CallError> {
+    fn identity(&mut self, name: String) -> Result<Option<Vec<String>>, HostCallError> {
         let name = self.unit_name(&name)?;
         self.authorize(&requests::identity(&name))?;
         let found = self.node().systemd().identity(&name, self.deadline()).map_err(|error| failed(&name, error))?;
@@ -28,18 +28,18 @@ impl wit::Host for HostContext {
         }))
     }
 
-    fn status(&mut self, name: String) -> Result<wit::Unit, CallError> {
+    fn status(&mut self, name: String) -> Result<wit::Unit, HostCallError> {
         let name = self.unit_name(&name)?;
         self.authorize(&requests::status(&name))?;
         let unit = self.node().systemd().unit(&name, self.deadline()).map_err(|error| failed(&name, error))?;
         Ok(convert::unit(unit))
     }
 
-    fn settled(&mut self, name: String, patience_ms: u32, steady_ms: u32) -> Result<wit::Unit, CallError> {
+    fn settled(&mut self, name: String, patience_ms: u32, steady_ms: u32) -> Result<wit::Unit, HostCallError> {
         self.settled_traced(&name, patience_ms, steady_ms)
     }
 
-    fn show_log(&mut self, name: String) -> Result<(), CallError> {
+    fn show_log(&mut self, name: String) -> Result<(), HostCallError> {
         let name = self.unit_name(&name)?;
         self.authorize(&requests::show_log(&name))?;
         self.node().systemd().require().map_err(convert::error)?;
@@ -54,49 +54,49 @@ impl wit::Host for HostContext {
         Ok(())
     }
 
-    fn start(&mut self, name: String) -> Result<JobResult, CallError> {
-        self.job(requests::start, Job::Start, &name)
+    fn start(&mut self, name: String) -> Result<JobResult, HostCallError> {
+        self.job(requests::start, SystemdJob::Start, &name)
     }
 
-    fn stop(&mut self, name: String) -> Result<JobResult, CallError> {
-        self.job(requests::stop, Job::Stop, &name)
+    fn stop(&mut self, name: String) -> Result<JobResult, HostCallError> {
+        self.job(requests::stop, SystemdJob::Stop, &name)
     }
 
-    fn restart(&mut self, name: String) -> Result<JobResult, CallError> {
-        self.job(requests::restart, Job::Restart, &name)
+    fn restart(&mut self, name: String) -> Result<JobResult, HostCallError> {
+        self.job(requests::restart, SystemdJob::Restart, &name)
     }
 
-    fn reload(&mut self, name: String) -> Result<JobResult, CallError> {
-        self.job(requests::reload, Job::Reload, &name)
+    fn reload(&mut self, name: String) -> Result<JobResult, HostCallError> {
+        self.job(requests::reload, SystemdJob::Reload, &name)
     }
 
-    fn reload_or_restart(&mut self, name: String) -> Result<JobResult, CallError> {
-        self.job(requests::reload_or_restart, Job::ReloadOrRestart, &name)
+    fn reload_or_restart(&mut self, name: String) -> Result<JobResult, HostCallError> {
+        self.job(requests::reload_or_restart, SystemdJob::ReloadOrRestart, &name)
     }
 
-    fn reset_failed(&mut self, name: String) -> Result<(), CallError> {
+    fn reset_failed(&mut self, name: String) -> Result<(), HostCallError> {
         let name = self.unit_name(&name)?;
         let deadline = self.begin_change(&requests::reset_failed(&name))?;
         self.node().systemd().reset_failed(&name, deadline).map_err(|error| failed(&name, error))
     }
 
-    fn enable(&mut self, name: String) -> Result<bool, CallError> {
+    fn enable(&mut self, name: String) -> Result<bool, HostCallError> {
         self.file(requests::enable, FileChange::Enable, &name)
     }
 
-    fn disable(&mut self, name: String) -> Result<bool, CallError> {
+    fn disable(&mut self, name: String) -> Result<bool, HostCallError> {
         self.file(requests::disable, FileChange::Disable, &name)
     }
 
-    fn mask(&mut self, name: String) -> Result<bool, CallError> {
+    fn mask(&mut self, name: String) -> Result<bool, HostCallError> {
         self.file(requests::mask, FileChange::Mask, &name)
     }
 
-    fn unmask(&mut self, name: String) -> Result<bool, CallError> {
+    fn unmask(&mut self, name: String) -> Result<bool, HostCallError> {
         self.file(requests::unmask, FileChange::Unmask, &name)
     }
 
-    fn daemon_reload(&mut self) -> Result<(), CallError> {
+    fn daemon_reload(&mut self) -> Result<(), HostCallError> {
         let deadline = self.begin_change(&requests::daemon_reload())?;
         self.node().systemd().daemon_reload(deadline).map_err(convert::error)
     }
@@ -104,7 +104,7 @@ impl wit::Host for HostContext {
 
 impl HostContext {
     /// Returns the state of a unit, once no job changes it. A [trace](crate::trace) can repeat this call.
-    pub(crate) fn settled_traced(&mut self, name: &str, patience_ms: u32, steady_ms: u32) -> Result<wit::Unit, CallError> {
+    pub(crate) fn settled_traced(&mut self, name: &str, patience_ms: u32, steady_ms: u32) -> Result<wit::Unit, HostCallError> {
         let unit = self.unit_name(name)?;
         self.authorize(&requests::settled(&unit))?;
         let wait = Wait { patience: Duration::from_millis(patience_ms.into()), steady: Duration::from_millis(steady_ms.into()) };
@@ -116,28 +116,31 @@ impl HostContext {
 
     /// Parses a unit name from a guest. An invalid name fails before authorisation, because no
     /// permission could cover it.
-    pub(super) fn unit_name(&self, name: &str) -> Result<UnitName, CallError> {
+    pub(super) fn unit_name(&self, name: &str) -> Result<UnitName, HostCallError> {
         UnitName::parse(name).map_err(|error| {
             let shown: String = truncate(name, MAX_SHOWN);
-            CallError::invalid(format!("invalid unit name `{}`: {error}", escape(&shown)))
+            HostCallError::invalid(format!("invalid unit name `{}`: {error}", escape(&shown)))
         })
     }
 
     /// Authorises a call that changes the node, and marks the node as possibly changed. Returns
     /// the deadline.
-    fn begin_change(&mut self, request: &AccessRequest) -> Result<Instant, CallError> {
+    fn begin_change(&mut self, request: &AccessRequest) -> Result<Instant, HostCallError> {
         self.authorize(request)?;
         self.mark_change();
         Ok(self.deadline())
     }
 
-    fn job(&mut self, request: fn(&UnitName) -> AccessRequest, job: Job, name: &str) -> Result<JobResult, CallError> {
+    fn job(&mut self, request: fn(&UnitName) -> AccessRequest, job: SystemdJob, name: &str) -> Result<JobResult, HostCallError> {
         let name = self.unit_name(name)?;
         self.begin_unit_change(&request(&name), &name)?;
-        if job == Job::Stop {
+        if job == SystemdJob::Stop {
             self.record_dependents(name.as_str())?;
-        } else if job != Job::Start {
-            self.record_action(Action::Refresh { service: ObjectName::Unit(name.to_string()), is_reload: job != Job::Restart })?;
+        } else if job != SystemdJob::Start {
+            self.record_action(UndoAction::Refresh {
+                service: ObjectName::Unit(name.to_string()),
+                is_reload: job != SystemdJob::Restart,
+            })?;
         }
         let deadline = self.deadline();
         let result = self.node().systemd().run_job(job, &name, deadline);
@@ -146,20 +149,20 @@ impl HostContext {
         Ok(convert::job_result(result.map_err(|error| failed(&name, error))?))
     }
 
-    fn file(&mut self, request: fn(&UnitName) -> AccessRequest, change: FileChange, name: &str) -> Result<bool, CallError> {
+    fn file(&mut self, request: fn(&UnitName) -> AccessRequest, change: FileChange, name: &str) -> Result<bool, HostCallError> {
         let name = self.unit_name(name)?;
         self.begin_unit_change(&request(&name), &name)?;
         self.change_links(change, &name)
     }
 
-    fn begin_unit_change(&mut self, request: &AccessRequest, name: &UnitName) -> Result<(), CallError> {
+    fn begin_unit_change(&mut self, request: &AccessRequest, name: &UnitName) -> Result<(), HostCallError> {
         self.authorize(request)?;
         self.record_object(ObjectName::Unit(name.to_string()), Extent::Whole)?;
         self.mark_change();
         Ok(())
     }
 
-    pub(super) fn change_unit_file(&self, change: FileChange, name: &UnitName) -> Result<bool, CallError> {
+    pub(super) fn change_unit_file(&self, change: FileChange, name: &UnitName) -> Result<bool, HostCallError> {
         let (systemd, deadline) = (self.node().systemd(), self.deadline());
         let is_boot = matches!(change, FileChange::Enable | FileChange::Disable);
         let script = if is_boot { systemd.init_script(name, deadline) } else { Ok(None) };
@@ -175,11 +178,11 @@ impl HostContext {
 }
 
 /// Converts an error and adds the name of the unit.
-pub(super) fn failed(name: &UnitName, error: SystemdError) -> CallError {
+pub(super) fn failed(name: &UnitName, error: SystemdError) -> HostCallError {
     match error {
-        SystemdError::Masked => CallError::PermissionDenied(format!("`{name}` is masked")),
-        SystemdError::NotApplicable(said) => CallError::invalid(format!("`{name}`: {said}")),
-        SystemdError::Refused(said) => CallError::Other(format!("systemd refused the operation for `{name}`: {said}")),
+        SystemdError::Masked => HostCallError::PermissionDenied(format!("`{name}` is masked")),
+        SystemdError::NotApplicable(said) => HostCallError::invalid(format!("`{name}`: {said}")),
+        SystemdError::Refused(said) => HostCallError::Other(format!("systemd refused the operation for `{name}`: {said}")),
         other => convert::error(other),
     }
 }

@@ -25,11 +25,11 @@ const MAX_ENDS: usize = 4_096;
 const CANCEL: Duration = Duration::from_secs(1);
 
 /// Manager object, over one connection.
-pub(super) struct Manager {
+pub(super) struct SystemdManager {
     connection: Connection,
 }
 
-impl Manager {
+impl SystemdManager {
     pub(super) fn new(connection: Connection) -> Self {
         Self { connection }
     }

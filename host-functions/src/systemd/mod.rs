@@ -34,7 +34,7 @@ pub use wait::Wait;
 /// Kind of job that systemd can run for a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[allow(missing_docs, reason = "named after the commands of systemctl")]
-pub enum Job {
+pub enum SystemdJob {
     Start,
     Stop,
     Restart,
@@ -42,14 +42,14 @@ pub enum Job {
     ReloadOrRestart,
 }
 
-impl Job {
+impl SystemdJob {
     fn method(self) -> &'static str {
         match self {
-            Job::Start => "StartUnit",
-            Job::Stop => "StopUnit",
-            Job::Restart => "RestartUnit",
-            Job::Reload => "ReloadUnit",
-            Job::ReloadOrRestart => "ReloadOrRestartUnit",
+            SystemdJob::Start => "StartUnit",
+            SystemdJob::Stop => "StopUnit",
+            SystemdJob::Restart => "RestartUnit",
+            SystemdJob::Reload => "ReloadUnit",
+            SystemdJob::ReloadOrRestart => "ReloadOrRestartUnit",
         }
     }
 }
@@ -195,13 +195,13 @@ impl Systemd {
     /// # Errors
     /// Fails if systemd refuses the job. Cancels the job at the deadline and fails, but what it
     /// has begun continues.
-    pub fn run_job(&self, job: Job, name: &UnitName, deadline: Instant) -> Result<String, SystemdError> {
+    pub fn run_job(&self, job: SystemdJob, name: &UnitName, deadline: Instant) -> Result<String, SystemdError> {
         self.require()?;
         let name = name.clone();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
             // systemd would delay the start until the automatic restart.
-            let waits = job == Job::Start && until(deadline, unit::read(&manager, &name)).await?.waits_for_restart();
-            let job = if waits { Job::Restart } else { job };
+            let waits = job == SystemdJob::Start && until(deadline, unit::read(&manager, &name)).await?.waits_for_restart();
+            let job = if waits { SystemdJob::Restart } else { job };
             manager.run_job(job.method(), &name, deadline).await
         })
     }
@@ -281,7 +281,7 @@ impl Systemd {
 /// Changed links of unit files: kind of change, path and target.
 type Changes = Vec<(String, String, String)>;
 
-async fn change_file(manager: &manager::Manager, change: FileChange, name: &UnitName) -> Result<bool, SystemdError> {
+async fn change_file(manager: &manager::SystemdManager, change: FileChange, name: &UnitName) -> Result<bool, SystemdError> {
     // A mask applies to the given name. The other changes work only with the canonical name.
     let own = match change {
         FileChange::Mask => None,

@@ -1,6 +1,6 @@
 //! Permissions for the functions of `systemd`: for one unit, or for a shared action.
 
-use host_access::{AccessRequest, Domain, Interface, Operation, Permission};
+use host_access::{AccessRequest, Domain, HostInterface, Operation, Permission};
 
 use super::UnitName;
 
@@ -63,7 +63,7 @@ pub(crate) fn unmask(unit: &UnitName) -> AccessRequest {
 
 pub(crate) fn daemon_reload() -> AccessRequest {
     AccessRequest::new("systemd.daemon-reload", Operation::Maintenance, "the manager")
-        .needs(Permission::SharedAction { interface: Interface::Systemd, verb: "daemon-reload" })
+        .needs(Permission::SharedAction { interface: HostInterface::Systemd, verb: "daemon-reload" })
 }
 
 fn about(function: &'static str, operation: Operation, verb: &'static str, unit: &UnitName) -> AccessRequest {
@@ -74,20 +74,22 @@ fn about(function: &'static str, operation: Operation, verb: &'static str, unit:
 mod tests {
     use std::sync::Arc;
 
-    use host_access::{AuthorizationContext, CapabilityRequest, Effect, Grant, Permissions, Phase, Rule, authorize};
+    use host_access::{
+        AuthorizationContext, CapabilityRequest, DenialRule, Grant, Permissions, PermittedEffect, Phase, authorize,
+    };
 
     use super::*;
     use crate::testing::all_permissions;
 
     fn permissions(actions: &[&str], requested: &[&str]) -> Permissions {
         let actions = actions.iter().map(|action| (*action).to_owned()).collect();
-        let effect = Effect { domain: "unit".into(), key: b"demo.service".to_vec(), actions, qualifier: None };
+        let effect = PermittedEffect { domain: "unit".into(), key: b"demo.service".to_vec(), actions, qualifier: None };
         let requested: Vec<CapabilityRequest> =
             requested.iter().map(|verb| CapabilityRequest::parse("systemd", verb, "*").unwrap()).collect();
         Permissions { effects: vec![effect], requested: requested.into(), ..all_permissions("service.demo") }
     }
 
-    fn rule(permissions: &Permissions, phase: Phase, request: AccessRequest) -> Option<Rule> {
+    fn rule(permissions: &Permissions, phase: Phase, request: AccessRequest) -> Option<DenialRule> {
         let context = AuthorizationContext { permissions, phase, intent_open: true, staging_name: None, run_as: (0, 0) };
         authorize(&context, &request, None).err().map(|denial| denial.rule)
     }
@@ -102,13 +104,16 @@ mod tests {
         let all = permissions(&["start"], &["read", "start"]);
         assert_eq!(rule(&all, Phase::Apply, starting()), None);
         assert_eq!(rule(&all, Phase::Check, on(status, "demo.service")), None, "whatever is declared may be read");
-        let not_declared = Rule::ObjectEffects { domain: Domain::Unit, verb: "start" };
+        let not_declared = DenialRule::ObjectEffects { domain: Domain::Unit, verb: "start" };
         assert_eq!(rule(&all, Phase::Apply, on(start, "other.service")), Some(not_declared));
-        assert!(matches!(rule(&all, Phase::Apply, on(stop, "demo.service")), Some(Rule::ObjectEffects { verb: "stop", .. })));
+        assert!(matches!(
+            rule(&all, Phase::Apply, on(stop, "demo.service")),
+            Some(DenialRule::ObjectEffects { verb: "stop", .. })
+        ));
         let not_asked = permissions(&["start"], &["read"]);
-        assert_eq!(rule(&not_asked, Phase::Apply, starting()), Some(Rule::NotAsked { right: "systemd.start".into() }));
+        assert_eq!(rule(&not_asked, Phase::Apply, starting()), Some(DenialRule::NotAsked { right: "systemd.start".into() }));
         let not_granted = Permissions { grant: Arc::new(Grant::none()), ..all };
-        assert!(matches!(rule(&not_granted, Phase::Apply, starting()), Some(Rule::ObjectNotGranted { verb: "start", .. })));
+        assert!(matches!(rule(&not_granted, Phase::Apply, starting()), Some(DenialRule::ObjectNotGranted { verb: "start", .. })));
     }
 
     #[test]
@@ -116,7 +121,7 @@ mod tests {
         let reloading = permissions(&["reload"], &["reload", "restart"]);
         assert_eq!(rule(&reloading, Phase::Apply, on(reload, "demo.service")), None);
         let refused = rule(&reloading, Phase::Apply, on(reload_or_restart, "demo.service"));
-        assert_eq!(refused, Some(Rule::ObjectEffects { domain: Domain::Unit, verb: "restart" }));
+        assert_eq!(refused, Some(DenialRule::ObjectEffects { domain: Domain::Unit, verb: "restart" }));
     }
 
     #[test]
@@ -131,6 +136,6 @@ mod tests {
         assert!(!phases(on(status, "demo.service")).contains(&Phase::Inspect));
         assert!(phases(on(identity, "demo.service")).contains(&Phase::Inspect), "claims depend on it");
         let refused = rule(&all, Phase::Check, on(start, "demo.service"));
-        assert_eq!(refused, Some(Rule::Phase { phase: Phase::Check, operation: Operation::Change }));
+        assert_eq!(refused, Some(DenialRule::Phase { phase: Phase::Check, operation: Operation::Change }));
     }
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use test_machine::{Machine, System};
 
-use super::{FileChange, Job, Systemd, SystemdError, Unit, UnitName, Wait};
+use super::{FileChange, Systemd, SystemdError, SystemdJob, Unit, UnitName, Wait};
 
 /// A time to wait that exceeds the deadline of the call, so that a call fails if it waits that long.
 const FOREVER_MS: u64 = 3_600_000;
@@ -44,7 +44,7 @@ impl Node {
     }
 
     #[track_caller]
-    fn run(&self, job: Job, name: &str) -> String {
+    fn run(&self, job: SystemdJob, name: &str) -> String {
         self.systemd.run_job(job, &named(name), soon()).unwrap()
     }
 
@@ -77,29 +77,29 @@ fn run_job_returns_result() {
         ("needs.service", "[Unit]\nRequires=broken.service\nAfter=broken.service\n[Service]\nExecStart=/bin/sleep infinity\n"),
     ]);
     assert_eq!(node.states("demo.service"), "loaded inactive dead disabled");
-    assert_eq!(node.run(Job::Start, "demo.service"), "done");
+    assert_eq!(node.run(SystemdJob::Start, "demo.service"), "done");
     let running = node.unit("demo.service");
     assert_eq!((running.active_state.as_str(), running.sub_state.as_str()), ("active", "running"));
     let pid = running.main_pid.expect("it has a main process");
-    assert_eq!(node.run(Job::Start, "demo.service"), "done", "what runs is started already");
+    assert_eq!(node.run(SystemdJob::Start, "demo.service"), "done", "what runs is started already");
     assert_eq!(node.unit("demo.service").main_pid, Some(pid));
-    assert_eq!(node.run(Job::Restart, "demo.service"), "done");
+    assert_eq!(node.run(SystemdJob::Restart, "demo.service"), "done");
     assert_ne!(node.unit("demo.service").main_pid, Some(pid));
-    assert_eq!(node.run(Job::Stop, "demo.service"), "done");
+    assert_eq!(node.run(SystemdJob::Stop, "demo.service"), "done");
     assert_eq!(node.unit("demo.service").main_pid, None);
 
     let before = Instant::now();
-    assert_eq!(node.run(Job::Start, "slow.service"), "done");
+    assert_eq!(node.run(SystemdJob::Start, "slow.service"), "done");
     assert!(before.elapsed() >= Duration::from_millis(300), "the job ends when the service is up");
     assert_eq!(node.states("slow.service"), "loaded active exited disabled");
-    assert_eq!(node.run(Job::Reload, "slow.service"), "done");
+    assert_eq!(node.run(SystemdJob::Reload, "slow.service"), "done");
     assert!(node.machine.has("/run/reloaded") && node.unit("slow.service").can_reload);
-    assert_eq!(node.run(Job::ReloadOrRestart, "demo.service"), "done", "it has no reload, and is started");
+    assert_eq!(node.run(SystemdJob::ReloadOrRestart, "demo.service"), "done", "it has no reload, and is started");
 
-    assert_eq!(node.run(Job::Start, "broken.service"), "failed");
+    assert_eq!(node.run(SystemdJob::Start, "broken.service"), "failed");
     let broken = node.unit("broken.service");
     assert_eq!((broken.active_state.as_str(), broken.result.as_deref()), ("failed", Some("exit-code")));
-    assert_eq!(node.run(Job::Start, "needs.service"), "dependency");
+    assert_eq!(node.run(SystemdJob::Start, "needs.service"), "dependency");
     node.systemd.reset_failed(&named("broken.service"), soon()).unwrap();
     assert_eq!(node.states("broken.service"), "loaded inactive dead disabled");
 }
@@ -135,7 +135,7 @@ fn settled_detects_early_exit() {
         ("long.service", &service("ExecStart=/bin/sleep infinity")),
     ]);
     node.machine.shell("mkfifo /run/go");
-    assert_eq!(node.run(Job::Start, "short.service"), "done");
+    assert_eq!(node.run(SystemdJob::Start, "short.service"), "done");
     assert_eq!(node.unit("short.service").active_state, "active", "for now");
     // The thread ends the service while `settled` watches it.
     let state = std::thread::scope(|scope| {
@@ -143,7 +143,7 @@ fn settled_detects_early_exit() {
         node.settled("short.service", FOREVER_MS, 3_000).active_state
     });
     assert_eq!(state, "failed");
-    assert_eq!(node.run(Job::Start, "long.service"), "done");
+    assert_eq!(node.run(SystemdJob::Start, "long.service"), "done");
     let before = Instant::now();
     assert_eq!(node.settled("long.service", FOREVER_MS, 300).active_state, "active");
     assert!(before.elapsed() >= Duration::from_millis(300));
@@ -169,7 +169,7 @@ fn unit_reports_file_states() {
 
     assert_eq!(node.change(FileChange::Mask, "plain.service"), Ok(true));
     assert_eq!(node.states("plain.service"), "masked inactive dead masked");
-    assert_eq!(node.systemd.run_job(Job::Start, &named("plain.service"), soon()), Err(SystemdError::Masked));
+    assert_eq!(node.systemd.run_job(SystemdJob::Start, &named("plain.service"), soon()), Err(SystemdError::Masked));
     assert_eq!(node.change(FileChange::Unmask, "plain.service"), Ok(true));
     assert_eq!(node.states("plain.service"), "loaded inactive dead disabled");
 
@@ -192,7 +192,7 @@ fn unit_reports_file_states() {
 fn changed_unit_file_needs_daemon_reload() {
     let node = Node::with(&[("demo.service", &service("ExecStart=/bin/sleep infinity"))]);
     assert!(!node.unit("demo.service").need_daemon_reload);
-    assert_eq!(node.run(Job::Start, "demo.service"), "done");
+    assert_eq!(node.run(SystemdJob::Start, "demo.service"), "done");
     // systemd does not notice the first file in a new drop-in directory.
     let drop_in = "/etc/systemd/system/demo.service.d/more.conf";
     node.machine.write(drop_in, "[Unit]\nDescription=first\n");
@@ -214,7 +214,7 @@ fn changed_unit_file_needs_daemon_reload() {
 #[test]
 fn late_job_is_cancelled() {
     let node = Node::with(&[("slow.service", &service("Type=oneshot\nExecStart=/bin/sleep 600"))]);
-    let late = node.systemd.run_job(Job::Start, &named("slow.service"), Instant::now() + Duration::from_millis(300));
+    let late = node.systemd.run_job(SystemdJob::Start, &named("slow.service"), Instant::now() + Duration::from_millis(300));
     assert_eq!(late, Err(SystemdError::Deadline));
     assert_eq!(node.machine.shell("systemctl list-jobs --no-legend | wc -l"), "0\n");
     let over = Instant::now() - Duration::from_millis(1);
@@ -224,13 +224,13 @@ fn late_job_is_cancelled() {
 #[test]
 fn client_reconnects_after_bus_restart() {
     let node = Node::with(&[("demo.service", &service("ExecStart=/bin/sleep infinity"))]);
-    assert_eq!(node.run(Job::Start, "demo.service"), "done");
+    assert_eq!(node.run(SystemdJob::Start, "demo.service"), "done");
     node.machine.shell("systemctl restart dbus.service dbus.socket; systemctl is-active --wait dbus.service");
     let end = soon();
     while node.systemd.unit(&named("demo.service"), soon()).is_err() {
         assert!(Instant::now() < end, "it answers again");
     }
-    assert_eq!(node.run(Job::Stop, "demo.service"), "done");
+    assert_eq!(node.run(SystemdJob::Stop, "demo.service"), "done");
 }
 
 #[test]

@@ -5,8 +5,8 @@ use host_access::text::{truncate, with_output};
 
 use super::{FileChange, UnitName};
 use crate::context::HostContext;
-use crate::error::{CallError, MAX_ERROR_TEXT};
-use crate::processes::native::{Ended, Report};
+use crate::error::{HostCallError, MAX_ERROR_TEXT};
+use crate::processes::native::{ProcessReport, ProcessStatus};
 use crate::processes::own::run_tool;
 
 const JOURNAL: &str = "/usr/bin/journalctl";
@@ -16,7 +16,7 @@ const SYSV_INSTALL: &str = "/lib/systemd/systemd-sysv-install";
 
 impl HostContext {
     /// Returns the last lines that the programs of a unit logged.
-    pub(super) fn last_lines(&self, unit: &UnitName) -> Result<Vec<String>, CallError> {
+    pub(super) fn last_lines(&self, unit: &UnitName) -> Result<Vec<String>, HostCallError> {
         if self.may_have_changed() {
             // The last lines of a program may not be in the journal yet. A plan skips this,
             // because it writes to disk.
@@ -28,18 +28,18 @@ impl HostContext {
     }
 
     /// Enables or disables an init script at boot.
-    pub(super) fn change_init_script(&self, change: FileChange, script: &str) -> Result<(), CallError> {
+    pub(super) fn change_init_script(&self, change: FileChange, script: &str) -> Result<(), HostCallError> {
         let verb = if change == FileChange::Enable { "enable" } else { "disable" };
         let report = self.tool(&[SYSV_INSTALL, verb, script])?;
-        if report.ended == Ended::Exited(0) {
+        if report.ended == ProcessStatus::Exited(0) {
             return Ok(());
         }
-        Err(CallError::Other(with_output(&format!("cannot {verb} the init script `{script}`"), &report.stderr)))
+        Err(HostCallError::Other(with_output(&format!("cannot {verb} the init script `{script}`"), &report.stderr)))
     }
 
-    fn tool(&self, command: &[&str]) -> Result<Report, CallError> {
+    fn tool(&self, command: &[&str]) -> Result<ProcessReport, HostCallError> {
         let command: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
         run_tool(self.node().root(), self.node().runner(), &command, self.remaining())
-            .map_err(|error| CallError::Other(truncate(format!("cannot run `{}`: {error}", command[0]), MAX_ERROR_TEXT)))
+            .map_err(|error| HostCallError::Other(truncate(format!("cannot run `{}`: {error}", command[0]), MAX_ERROR_TEXT)))
     }
 }

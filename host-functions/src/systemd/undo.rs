@@ -3,9 +3,9 @@
 use host_access::{join, split};
 
 use super::host::failed;
-use super::{FileChange, Job, Unit, UnitName};
+use super::{FileChange, SystemdJob, Unit, UnitName};
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::processes::own::run_tool;
 use crate::undo::{Extent, ObjectName, ServiceState};
 
@@ -34,7 +34,7 @@ fn state(unit: &Unit) -> ServiceState {
 }
 
 impl HostContext {
-    fn read_unit(&self, name: &str) -> Result<(UnitName, Unit), CallError> {
+    fn read_unit(&self, name: &str) -> Result<(UnitName, Unit), HostCallError> {
         let name = self.unit_name(name)?;
         let unit = self.node().systemd().unit(&name, self.deadline()).map_err(|error| failed(&name, error))?;
         Ok((name, unit))
@@ -66,7 +66,7 @@ impl HostContext {
     }
 
     /// Records the units that systemd stops together with this one.
-    pub(super) fn record_dependents(&mut self, name: &str) -> Result<(), CallError> {
+    pub(super) fn record_dependents(&mut self, name: &str) -> Result<(), HostCallError> {
         /// Maximum number of units to record.
         const MAX_DEPENDENTS: usize = 100;
         let (mut units, mut next) = (vec![name.to_owned()], 0);
@@ -83,7 +83,7 @@ impl HostContext {
     }
 
     /// Makes a change of the links that enable a unit, and records each of them. The unit's own list of targets may differ.
-    pub(super) fn change_links(&mut self, change: FileChange, name: &UnitName) -> Result<bool, CallError> {
+    pub(super) fn change_links(&mut self, change: FileChange, name: &UnitName) -> Result<bool, HostCallError> {
         let links = |context: &Self| -> Vec<Vec<u8>> {
             let top = UNIT_DIRECTORIES[0].as_bytes();
             let directories = context.entry_names(top).into_iter().flatten().map(|directory| join(top, &directory));
@@ -100,23 +100,23 @@ impl HostContext {
         self.record_created(links(self).into_iter().filter(|link| !before.contains(link))).map(|()| has_changed)
     }
 
-    pub(crate) fn stop_and_disable(&mut self, name: &str) -> Result<(), CallError> {
+    pub(crate) fn stop_and_disable(&mut self, name: &str) -> Result<(), HostCallError> {
         self.record_dependents(name)?;
         self.restore_unit(name, &ServiceState::default(), false)
     }
 
-    pub(crate) fn unit_state(&self, name: &str) -> Result<ServiceState, CallError> {
+    pub(crate) fn unit_state(&self, name: &str) -> Result<ServiceState, HostCallError> {
         Ok(state(&self.read_unit(name)?.1))
     }
 
     /// Takes away what the `earlier` state lacks. With `adds`, gives back what it has.
-    pub(crate) fn restore_unit(&mut self, name: &str, earlier: &ServiceState, adds: bool) -> Result<(), CallError> {
+    pub(crate) fn restore_unit(&mut self, name: &str, earlier: &ServiceState, adds: bool) -> Result<(), HostCallError> {
         let (name, unit) = self.read_unit(name)?;
         let present = state(&unit);
         let differs = |word: &str| earlier.boot.contains(word) == adds && present.boot.contains(word) != adds;
         if !adds {
             if present.is_active && !earlier.is_active {
-                self.finish_job(Job::Stop, &name)?;
+                self.finish_job(SystemdJob::Stop, &name)?;
             }
             let changes =
                 [(MASKED, FileChange::Unmask), (ENABLED, FileChange::Disable)].into_iter().filter(|(word, _)| differs(word));
@@ -130,26 +130,26 @@ impl HostContext {
             self.change_unit_file(FileChange::Enable, &name)?;
         }
         if earlier.is_active && !present.is_active {
-            self.finish_job(Job::Start, &name)?;
+            self.finish_job(SystemdJob::Start, &name)?;
         }
         if differs(MASKED) { self.change_unit_file(FileChange::Mask, &name).map(drop) } else { Ok(()) }
     }
 
-    pub(crate) fn refresh_unit(&self, name: &str, is_reload: bool) -> Result<(), CallError> {
+    pub(crate) fn refresh_unit(&self, name: &str, is_reload: bool) -> Result<(), HostCallError> {
         let (name, unit) = self.read_unit(name)?;
         if unit.load_state != "loaded" {
             return Ok(());
         }
-        self.finish_job(if is_reload { Job::ReloadOrRestart } else { Job::Restart }, &name)
+        self.finish_job(if is_reload { SystemdJob::ReloadOrRestart } else { SystemdJob::Restart }, &name)
     }
 
-    fn finish_job(&self, job: Job, name: &UnitName) -> Result<(), CallError> {
+    fn finish_job(&self, job: SystemdJob, name: &UnitName) -> Result<(), HostCallError> {
         let systemd = self.node().systemd();
         // The run may have used up the limit of starts.
         let _ = systemd.reset_failed(name, self.deadline());
         match systemd.run_job(job, name, self.deadline()).map_err(|error| failed(name, error))?.as_str() {
             "done" => Ok(()),
-            result => Err(CallError::Other(format!("the job of systemd ended as `{result}`: see `journalctl -u {name}`"))),
+            result => Err(HostCallError::Other(format!("the job of systemd ended as `{result}`: see `journalctl -u {name}`"))),
         }
     }
 }

@@ -7,7 +7,7 @@ use rustix::time::{ClockId, clock_gettime};
 use zbus::{Connection, OwnedObjectPath, OwnedVariant};
 
 use super::error::{SystemdError, shown};
-use super::manager::{Manager, UNIT_INTERFACE, property};
+use super::manager::{SystemdManager, UNIT_INTERFACE, property};
 use super::name::UnitName;
 
 /// Maximum number of names, or drop-in files, returned for a unit.
@@ -78,7 +78,7 @@ impl Unit {
 }
 
 /// Reads a unit. If the unit does not exist, its load state is `not-found`.
-pub(super) async fn read(manager: &Manager, name: &UnitName) -> Result<Unit, SystemdError> {
+pub(super) async fn read(manager: &SystemdManager, name: &UnitName) -> Result<Unit, SystemdError> {
     let path: OwnedObjectPath = manager.ask("LoadUnit", &name.as_str()).await?;
     let connection = manager.connection();
     let mut properties = Properties(all(connection, &path).await?);
@@ -126,7 +126,7 @@ fn active_for(properties: &mut Properties) -> Result<Duration, SystemdError> {
 }
 
 /// Returns the canonical name and all names of a unit, or `None` if it does not exist.
-pub(super) async fn identity(manager: &Manager, name: &UnitName) -> Result<Option<(String, Vec<String>)>, SystemdError> {
+pub(super) async fn identity(manager: &SystemdManager, name: &UnitName) -> Result<Option<(String, Vec<String>)>, SystemdError> {
     let path: OwnedObjectPath = manager.ask("LoadUnit", &name.as_str()).await?;
     let get = |property_name| property(manager.connection(), &path, UNIT_INTERFACE, property_name);
     let state = text(get("LoadState").await?, "LoadState")?;
@@ -141,7 +141,7 @@ pub(super) async fn identity(manager: &Manager, name: &UnitName) -> Result<Optio
 }
 
 /// Reads the current state of the unit file. The property of the unit may be outdated.
-async fn file_state(manager: &Manager, name: &UnitName) -> Result<Option<String>, SystemdError> {
+async fn file_state(manager: &SystemdManager, name: &UnitName) -> Result<Option<String>, SystemdError> {
     match manager.ask::<_, String>("GetUnitFileState", &name.as_str()).await {
         Ok(state) => Ok(Some(shown(&state)).filter(|state| !state.is_empty())),
         Err(SystemdError::NoSuchUnit) => Ok(None),
@@ -150,7 +150,7 @@ async fn file_state(manager: &Manager, name: &UnitName) -> Result<Option<String>
 }
 
 /// Returns the state of each unit's file, or `None` for a unit without a file.
-pub(super) async fn file_states(manager: &Manager, units: &[UnitName]) -> Result<Vec<Option<String>>, SystemdError> {
+pub(super) async fn file_states(manager: &SystemdManager, units: &[UnitName]) -> Result<Vec<Option<String>>, SystemdError> {
     let mut states = Vec::with_capacity(units.len().min(MAX_LIST));
     for unit in units.iter().take(MAX_LIST) {
         states.push(file_state(manager, unit).await?);

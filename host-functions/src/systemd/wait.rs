@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::error::SystemdError;
-use super::manager::Manager;
+use super::manager::SystemdManager;
 use super::name::UnitName;
 use super::unit::{self, Unit};
 
@@ -22,7 +22,7 @@ pub struct Wait {
     pub steady: Duration,
 }
 
-pub(super) async fn settled(manager: &Manager, name: &UnitName, wait: Wait) -> Result<Unit, SystemdError> {
+pub(super) async fn settled(manager: &SystemdManager, name: &UnitName, wait: Wait) -> Result<Unit, SystemdError> {
     let begin = Instant::now();
     let mut unit = unit::read(manager, name).await?;
     let mut since = begin;

@@ -6,14 +6,14 @@ use rustix::io::Errno;
 
 /// Identity of a file system object. Valid while the object exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Identity {
+pub struct FileIdentity {
     /// Device of the file system.
     pub device: u64,
     /// Inode number on that device.
     pub inode: u64,
 }
 
-impl Identity {
+impl FileIdentity {
     /// Returns the identity of the object that `stat` describes.
     pub fn of(stat: &Stat) -> Self {
         Self { device: stat.st_dev, inode: stat.st_ino }
@@ -27,8 +27,8 @@ impl Identity {
 
 /// Metadata of one state of an object. Detects changes without reading the content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Fingerprint {
-    pub identity: Identity,
+pub(crate) struct StatFingerprint {
+    pub identity: FileIdentity,
     pub kind: FileType,
     pub owner: u32,
     pub group: u32,
@@ -39,10 +39,10 @@ pub(crate) struct Fingerprint {
     changed: (i64, i64),
 }
 
-impl Fingerprint {
+impl StatFingerprint {
     pub(crate) fn of(stat: &Stat) -> Self {
         Self {
-            identity: Identity::of(stat),
+            identity: FileIdentity::of(stat),
             kind: FileType::from_raw_mode(stat.st_mode),
             owner: stat.st_uid,
             group: stat.st_gid,
@@ -63,13 +63,13 @@ impl Fingerprint {
 /// includes the creation time if the file system records one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct DirectoryIdentity {
-    identity: Identity,
+    identity: FileIdentity,
     born: Option<(i64, u32)>,
 }
 
 impl DirectoryIdentity {
     pub(crate) fn of_fd(fd: impl AsFd) -> Result<Self, Errno> {
-        let identity = Identity::of_fd(&fd)?;
+        let identity = FileIdentity::of_fd(&fd)?;
         let statx = rustix::fs::statx(&fd, "", AtFlags::EMPTY_PATH, StatxFlags::BTIME)?;
         let known = StatxFlags::from_bits_retain(statx.stx_mask).contains(StatxFlags::BTIME);
         Ok(Self { identity, born: known.then_some((statx.stx_btime.tv_sec, statx.stx_btime.tv_nsec)) })

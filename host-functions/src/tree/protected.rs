@@ -17,7 +17,7 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
-use super::identity::Identity;
+use super::identity::FileIdentity;
 use super::resolve::PROC_MAGIC;
 use super::root::Root;
 
@@ -43,7 +43,7 @@ const MAX_DEPTH: usize = 4096;
 /// Protected objects of a node.
 #[derive(Debug)]
 pub(crate) struct Protected {
-    root: Identity,
+    root: FileIdentity,
     root_path: PathBuf,
     inner: RwLock<Inner>,
 }
@@ -51,9 +51,9 @@ pub(crate) struct Protected {
 #[derive(Debug, Default)]
 struct Inner {
     /// Protected objects, with their names for messages.
-    objects: HashMap<Identity, String>,
+    objects: HashMap<FileIdentity, String>,
     /// Parent directories of protected objects, which must not be removed or replaced.
-    ancestors: HashMap<Identity, String>,
+    ancestors: HashMap<FileIdentity, String>,
     /// Protected paths on the node, for objects that do not exist yet.
     paths: Vec<Vec<u8>>,
 }
@@ -76,7 +76,7 @@ impl Protected {
             // Directories that do not exist yet are protected by path only.
             let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::DIRECTORY | OFlags::CLOEXEC;
             if let Ok(fd) = rustix::fs::openat(root.fd(), &never[1..], flags, Mode::empty())
-                && let Ok(identity) = Identity::of_fd(&fd)
+                && let Ok(identity) = FileIdentity::of_fd(&fd)
             {
                 inner.objects.insert(identity, escape_bytes(never));
             }
@@ -95,7 +95,7 @@ impl Protected {
         for follow in [OFlags::NOFOLLOW, OFlags::empty()] {
             match rustix::fs::open(&absolute, OFlags::PATH | OFlags::CLOEXEC | follow, Mode::empty()) {
                 Ok(fd) => {
-                    inner.objects.insert(Identity::of_fd(&fd)?, name.clone());
+                    inner.objects.insert(FileIdentity::of_fd(&fd)?, name.clone());
                 }
                 Err(Errno::NOENT | Errno::NOTDIR) => {}
                 Err(errno) => return Err(errno.into()),
@@ -104,7 +104,7 @@ impl Protected {
         let (existing, missing) = real_path(&absolute);
         for directory in existing.ancestors().skip(usize::from(missing.as_os_str().is_empty())) {
             if let Ok(fd) = rustix::fs::open(directory, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()) {
-                inner.ancestors.insert(Identity::of_fd(&fd)?, name.clone());
+                inner.ancestors.insert(FileIdentity::of_fd(&fd)?, name.clone());
             }
         }
         let root = self.root_path.canonicalize()?;
@@ -140,10 +140,10 @@ impl Protected {
     pub(crate) fn find_above(
         &self,
         parent: BorrowedFd<'_>,
-        find: impl Fn(Identity) -> Option<String>,
+        find: impl Fn(FileIdentity) -> Option<String>,
     ) -> Result<Option<String>, Errno> {
         let mut directory: Option<OwnedFd> = None;
-        let mut identity = Identity::of_fd(parent)?;
+        let mut identity = FileIdentity::of_fd(parent)?;
         for _ in 0..MAX_DEPTH {
             if let Some(found) = find(identity) {
                 return Ok(Some(found));
@@ -153,7 +153,7 @@ impl Protected {
             }
             let here = directory.as_ref().map_or(parent, AsFd::as_fd);
             let up = rustix::fs::openat(here, "..", OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
-            let above = Identity::of_fd(&up)?;
+            let above = FileIdentity::of_fd(&up)?;
             if above == identity {
                 return Ok(None);
             }
@@ -165,13 +165,13 @@ impl Protected {
 
     /// Returns a description of the protected object if `object` is one. If the call displaces
     /// `object`, also checks for protected objects inside it.
-    pub(crate) fn find_object(&self, object: Identity, touch: Touch) -> Option<String> {
+    pub(crate) fn find_object(&self, object: FileIdentity, touch: Touch) -> Option<String> {
         self.inner.read().unwrap_or_else(PoisonError::into_inner).of_object(object, touch)
     }
 }
 
 impl Inner {
-    fn of_object(&self, object: Identity, touch: Touch) -> Option<String> {
+    fn of_object(&self, object: FileIdentity, touch: Touch) -> Option<String> {
         let itself = self.objects.get(&object).map(|name| format!("`{name}`"));
         match touch {
             Touch::InPlace => itself,

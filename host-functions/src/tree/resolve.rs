@@ -14,7 +14,7 @@ use rustix::fs::{FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 
 use super::root::Root;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Maximum number of symbolic links in one path, as in the kernel.
 const MAX_LINKS: u32 = 40;
@@ -42,13 +42,13 @@ pub(crate) enum Target {
 }
 
 /// Opens the directory `path`, to use it as the parent in further calls.
-pub(crate) fn open_directory(root: &Root, path: &[u8]) -> Result<Target, CallError> {
+pub(crate) fn open_directory(root: &Root, path: &[u8]) -> Result<Target, HostCallError> {
     open(root, path, OFlags::PATH | OFlags::DIRECTORY)
 }
 
 /// Opens the object at `path`, which must be absolute and normalized. Follows trusted links,
 /// including one at the last part.
-pub(crate) fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<Target, CallError> {
+pub(crate) fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<Target, HostCallError> {
     let doing = || format!("resolving `{}`", escape_bytes(path));
     let mut links = 0;
     let mut expanded = path.to_vec();
@@ -61,30 +61,30 @@ pub(crate) fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<Target, Ca
                 Walked::Missing(path) => return Ok(Target::Missing { path }),
                 Walked::NotDirectory { at, path } => return Ok(Target::NotDirectory { at, path }),
             },
-            Err(errno) => return Err(CallError::system(errno, &doing())),
+            Err(errno) => return Err(HostCallError::system(errno, &doing())),
         }
         // The path has no links left, but is still not a directory.
         if flags.contains(OFlags::DIRECTORY) && is_not_directory(root, &expanded, flags) {
             return Ok(Target::NotDirectory { at: expanded.clone(), path: expanded });
         }
     }
-    Err(CallError::Busy(format!("{}: the path keeps changing", doing())))
+    Err(HostCallError::Busy(format!("{}: the path keeps changing", doing())))
 }
 
 /// Opens the directory `path` in two steps: `directory` beneath the root, then the rest beneath
 /// `directory`, which the kernel does not let it leave. `path` must have no links.
-pub(crate) fn open_confined(root: &Root, directory: &[u8], path: &[u8]) -> Result<OwnedFd, CallError> {
+pub(crate) fn open_confined(root: &Root, directory: &[u8], path: &[u8]) -> Result<OwnedFd, HostCallError> {
     let doing = || format!("resolving `{}` beneath `{}`", escape_bytes(path), escape_bytes(directory));
     let flags = OFlags::PATH | OFlags::DIRECTORY;
     let failed = |errno| match errno {
-        Errno::LOOP | Errno::XDEV => CallError::Busy(format!("{}: the path keeps changing", doing())),
-        _ => CallError::system(errno, &doing()),
+        Errno::LOOP | Errno::XDEV => HostCallError::Busy(format!("{}: the path keeps changing", doing())),
+        _ => HostCallError::system(errno, &doing()),
     };
     let outer = open_plain(root.fd(), directory, flags, ResolveFlags::IN_ROOT).map_err(failed)?;
     let rest = match path {
         _ if path == directory => b"/".to_vec(),
         _ if is_beneath(path, directory) => path[if directory == b"/" { 0 } else { directory.len() }..].to_vec(),
-        _ => return Err(CallError::UnsafePath(format!("{}: the path is outside the directory", doing()))),
+        _ => return Err(HostCallError::UnsafePath(format!("{}: the path is outside the directory", doing()))),
     };
     open_plain(outer.as_fd(), &rest, flags, ResolveFlags::BENEATH).map_err(failed)
 }
@@ -140,7 +140,7 @@ impl<'r> Walk<'r> {
         self.rest.extend(path.split(|byte| *byte == b'/').rev().filter(|part| !part.is_empty()).map(<[u8]>::to_vec));
     }
 
-    fn run(mut self) -> Result<Walked, CallError> {
+    fn run(mut self) -> Result<Walked, HostCallError> {
         let mut directory = self.open_here()?;
         while let Some(part) = self.rest.pop() {
             match part.as_slice() {
@@ -160,7 +160,7 @@ impl<'r> Walk<'r> {
     }
 
     /// Advances to `name` in `directory`, the current position.
-    fn step(&mut self, directory: BorrowedFd<'_>, name: &[u8]) -> Result<Step, CallError> {
+    fn step(&mut self, directory: BorrowedFd<'_>, name: &[u8]) -> Result<Step, HostCallError> {
         let next = join(&self.at, name);
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let fd = match rustix::fs::openat2(directory, name, flags, Mode::empty(), ResolveFlags::BENEATH | NO_LINKS) {
@@ -190,10 +190,10 @@ impl<'r> Walk<'r> {
 
     /// Fails if anyone except root and the user of this process could have created the link at
     /// `next`, in `directory`.
-    fn judge(&self, directory: BorrowedFd<'_>, link: BorrowedFd<'_>, owner: u32, next: &[u8]) -> Result<(), CallError> {
+    fn judge(&self, directory: BorrowedFd<'_>, link: BorrowedFd<'_>, owner: u32, next: &[u8]) -> Result<(), HostCallError> {
         let refuse = |why: &str| {
             let text = format!("symbolic link `{}` in the path `{}` {why}", escape_bytes(next), escape_bytes(self.declared));
-            Err(CallError::UnsafePath(truncate(text, crate::error::MAX_ERROR_TEXT)))
+            Err(HostCallError::UnsafePath(truncate(text, crate::error::MAX_ERROR_TEXT)))
         };
         let statfs = rustix::fs::fstatfs(link).map_err(|errno| self.failed(errno))?;
         if statfs.f_type as u64 == PROC_MAGIC {
@@ -206,12 +206,12 @@ impl<'r> Walk<'r> {
         if !is_trusted_directory(self.root, &stat) { refuse("is in a directory that other users can write to") } else { Ok(()) }
     }
 
-    fn follow(&mut self, target: &[u8]) -> Result<(), CallError> {
+    fn follow(&mut self, target: &[u8]) -> Result<(), HostCallError> {
         *self.links += 1;
         let length = target.len() + self.at.len() + self.rest.iter().map(|part| part.len() + 1).sum::<usize>();
         if *self.links > MAX_LINKS || length > MAX_EXPANDED {
             let declared = escape_bytes(self.declared);
-            return Err(CallError::UnsafePath(format!("resolving `{declared}`: more than {MAX_LINKS} symbolic links")));
+            return Err(HostCallError::UnsafePath(format!("resolving `{declared}`: more than {MAX_LINKS} symbolic links")));
         }
         if target.starts_with(b"/") {
             self.at = b"/".to_vec();
@@ -220,11 +220,11 @@ impl<'r> Walk<'r> {
         Ok(())
     }
 
-    fn open_here(&self) -> Result<OwnedFd, CallError> {
+    fn open_here(&self) -> Result<OwnedFd, HostCallError> {
         open_plain(self.root.fd(), &self.at, OFlags::PATH | OFlags::DIRECTORY, ResolveFlags::IN_ROOT).map_err(|errno| match errno
         {
             Errno::LOOP | Errno::NOTDIR | Errno::NOENT => {
-                CallError::Busy(format!("resolving `{}`: the path keeps changing", escape_bytes(self.declared)))
+                HostCallError::Busy(format!("resolving `{}`: the path keeps changing", escape_bytes(self.declared)))
             }
             _ => self.failed(errno),
         })
@@ -242,8 +242,8 @@ impl<'r> Walk<'r> {
         path
     }
 
-    fn failed(&self, errno: Errno) -> CallError {
-        CallError::system(errno, &format!("resolving `{}`", escape_bytes(self.declared)))
+    fn failed(&self, errno: Errno) -> HostCallError {
+        HostCallError::system(errno, &format!("resolving `{}`", escape_bytes(self.declared)))
     }
 }
 

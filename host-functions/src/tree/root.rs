@@ -11,10 +11,10 @@ use rustix::fs::{FileType, Mode, OFlags, ResolveFlags};
 use rustix::io::Errno;
 use rustix::thread::CapabilitySet;
 
-use super::identity::Identity;
+use super::identity::FileIdentity;
 use super::resolve;
 use super::resolve::Target;
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Root directory of the node. The kernel resolves every path beneath it (`openat2`), without any
 /// fallback.
@@ -22,7 +22,7 @@ use crate::error::CallError;
 pub struct Root {
     fd: OwnedFd,
     path: PathBuf,
-    identity: Identity,
+    identity: FileIdentity,
     is_system: bool,
     run_as: (u32, u32),
     may_set_capabilities: bool,
@@ -54,14 +54,14 @@ impl Root {
         let failed = |errno: Errno| RootError::Open { path: path.to_owned(), source: errno.into() };
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let fd = rustix::fs::open(path, flags, Mode::empty()).map_err(failed)?;
-        let identity = Identity::of_fd(&fd).map_err(failed)?;
+        let identity = FileIdentity::of_fd(&fd).map_err(failed)?;
         let system = rustix::fs::stat("/").map_err(failed)?;
         rustix::fs::openat2(&fd, ".", flags, Mode::empty(), ResolveFlags::IN_ROOT | ResolveFlags::NO_SYMLINKS)
             .map_err(|errno| RootError::Openat2(errno.into()))?;
         let run_as = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
         let capabilities = rustix::thread::capabilities(None).map_err(failed)?;
         let may_set_capabilities = capabilities.effective.contains(CapabilitySet::SETFCAP);
-        let is_system = identity == Identity::of(&system);
+        let is_system = identity == FileIdentity::of(&system);
         Ok(Self { fd, path: path.to_owned(), identity, is_system, run_as, may_set_capabilities })
     }
 
@@ -91,16 +91,16 @@ impl Root {
     ///
     /// # Errors
     /// Fails if the kernel does not report the path, or if the directory was moved or removed.
-    pub(crate) fn real_path(&self) -> Result<PathBuf, CallError> {
-        let failed = |errno| CallError::system(errno, "finding the root of the node");
+    pub(crate) fn real_path(&self) -> Result<PathBuf, HostCallError> {
+        let failed = |errno| HostCallError::system(errno, "finding the root of the node");
         let link = format!("/proc/self/fd/{}", self.fd.as_raw_fd());
         let target = rustix::fs::readlink(link.as_str(), Vec::new()).map_err(failed)?;
         let path = PathBuf::from(std::ffi::OsString::from_vec(target.into_bytes()));
-        let same = rustix::fs::stat(&path).is_ok_and(|stat| Identity::of(&stat) == self.identity);
-        if same { Ok(path) } else { Err(CallError::Changed("the root of the node was moved or removed".to_owned())) }
+        let same = rustix::fs::stat(&path).is_ok_and(|stat| FileIdentity::of(&stat) == self.identity);
+        if same { Ok(path) } else { Err(HostCallError::Changed("the root of the node was moved or removed".to_owned())) }
     }
 
-    pub(crate) fn identity(&self) -> Identity {
+    pub(crate) fn identity(&self) -> FileIdentity {
         self.identity
     }
 
@@ -113,21 +113,21 @@ impl Root {
     ///
     /// # Errors
     /// Fails if the file cannot be read, is not a regular file, or has more than `cap` bytes.
-    pub fn read_file(&self, path: &[u8], cap: u64) -> Result<Option<Vec<u8>>, CallError> {
+    pub fn read_file(&self, path: &[u8], cap: u64) -> Result<Option<Vec<u8>>, HostCallError> {
         let doing = format!("reading `{}`", escape_bytes(path));
         let target = resolve::open(self, path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)?;
         let Target::Opened { fd, .. } = target else { return Ok(None) };
-        let stat = rustix::fs::fstat(&fd).map_err(|errno| CallError::system(errno, &doing))?;
+        let stat = rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, &doing))?;
         if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
-            return Err(CallError::WrongKind(format!("{doing}: it is not a regular file")));
+            return Err(HostCallError::WrongKind(format!("{doing}: it is not a regular file")));
         }
         let mut content = Vec::new();
         std::fs::File::from(fd)
             .take(cap + 1)
             .read_to_end(&mut content)
-            .map_err(|error| CallError::Other(format!("{doing}: {}", error.kind())))?;
+            .map_err(|error| HostCallError::Other(format!("{doing}: {}", error.kind())))?;
         if content.len() as u64 > cap {
-            return Err(CallError::TooLarge(format!("{doing}: it exceeds the limit of {cap} bytes")));
+            return Err(HostCallError::TooLarge(format!("{doing}: it exceeds the limit of {cap} bytes")));
         }
         Ok(Some(content))
     }

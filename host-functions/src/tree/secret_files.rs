@@ -15,7 +15,7 @@ use rustix::fs::{AtFlags, FileType, Stat};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::identity::Identity;
+use super::identity::FileIdentity;
 use super::resolve::{Target, open_directory};
 use super::root::Root;
 use super::staging::STAGING_PREFIX;
@@ -56,7 +56,7 @@ enum MarkState {
     Secret,
     Removed,
     /// This file with plain content has taken its place.
-    Replaced(Identity),
+    Replaced(FileIdentity),
 }
 
 impl SecretFiles {
@@ -137,12 +137,12 @@ impl SecretFiles {
         if resolved.name.starts_with(STAGING_PREFIX.as_bytes()) {
             return Some(SecretFile { path: resolved.name.clone(), widest_mode: None });
         }
-        let identity = Identity::of(stat);
+        let identity = FileIdentity::of(stat);
         let is_current = |mark: &&Mark| mark.state != MarkState::Replaced(identity);
         let named = marks.get(&resolved.name).into_iter().flatten().filter(|mark| mark.is_at(root, resolved));
         let has_other_names = stat.st_nlink > 1 || resolved.is_mount_point();
         let is_same = |mark: &&Mark| {
-            entry(root, &mark.file.path).and_then(|(_, stat)| stat).is_some_and(|stat| Identity::of(&stat) == identity)
+            entry(root, &mark.file.path).and_then(|(_, stat)| stat).is_some_and(|stat| FileIdentity::of(&stat) == identity)
         };
         let linked = has_other_names.then(|| marks.values().flatten().filter(is_same));
         named.chain(linked.into_iter().flatten()).find(is_current).map(|mark| mark.file.clone())
@@ -157,7 +157,7 @@ impl SecretFiles {
 
     /// Removes the mark at `resolved`, after the file was removed or `plain` has taken its place.
     pub(crate) fn unmark(&self, root: &Root, resolved: &ResolvedPath, plain: Option<&Stat>) {
-        let state = plain.map_or(MarkState::Removed, |stat| MarkState::Replaced(Identity::of(stat)));
+        let state = plain.map_or(MarkState::Removed, |stat| MarkState::Replaced(FileIdentity::of(stat)));
         self.set_state(state, |mark| {
             split(&mark.file.path).is_some_and(|(_, name)| name == resolved.name) && mark.is_at(root, resolved)
         });
@@ -182,7 +182,7 @@ impl SecretFiles {
 
 impl Mark {
     fn is_at(&self, root: &Root, resolved: &ResolvedPath) -> bool {
-        entry(root, &self.file.path).is_some_and(|(directory, _)| Identity::of_fd(&resolved.parent) == Ok(directory))
+        entry(root, &self.file.path).is_some_and(|(directory, _)| FileIdentity::of_fd(&resolved.parent) == Ok(directory))
     }
 }
 
@@ -232,14 +232,14 @@ fn password_file(root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<Se
         return None;
     }
     let is_same = |path: &Vec<u8>| {
-        entry(root, path).and_then(|(_, stat)| stat).is_some_and(|found| Identity::of(&found) == Identity::of(stat))
+        entry(root, path).and_then(|(_, stat)| stat).is_some_and(|found| FileIdentity::of(&found) == FileIdentity::of(stat))
     };
     password_paths().find(is_same).map(|path| SecretFile { path, widest_mode: None })
 }
 
 /// Returns the directory of `path`, and the object at `path` if there is one.
-fn entry(root: &Root, path: &[u8]) -> Option<(Identity, Option<Stat>)> {
+fn entry(root: &Root, path: &[u8]) -> Option<(FileIdentity, Option<Stat>)> {
     let (directory, name) = split(path)?;
     let Target::Opened { fd, .. } = open_directory(root, directory).ok()? else { return None };
-    Some((Identity::of_fd(&fd).ok()?, rustix::fs::statat(&fd, name, AtFlags::SYMLINK_NOFOLLOW).ok()))
+    Some((FileIdentity::of_fd(&fd).ok()?, rustix::fs::statat(&fd, name, AtFlags::SYMLINK_NOFOLLOW).ok()))
 }

@@ -13,14 +13,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::state::{Bytes, Extent, ObjectName, ObjectState};
-use crate::processes::native::{Identity, Order};
+use super::state::{Extent, ObjectName, ObjectState, TextOrBytes};
+use crate::processes::native::{ProcessCredentials, ProcessSpec};
 
 const FILE_NAME: &str = "log";
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Entry {
+pub(super) enum UndoEntry {
     /// Written before the change.
     Before {
         resource: String,
@@ -34,7 +34,7 @@ pub(super) enum Entry {
     },
     Action {
         resource: String,
-        action: Action,
+        action: UndoAction,
     },
     /// A package manager is at work for the resource, or has succeeded. Only then are its changes known.
     Transaction {
@@ -48,7 +48,7 @@ pub(super) enum Entry {
 /// Step of an undo that no state describes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Action {
+pub(crate) enum UndoAction {
     /// The run has reloaded or restarted a service, which must read the restored files too.
     Refresh { service: ObjectName, is_reload: bool },
     /// The run has refreshed a resource with this command.
@@ -66,35 +66,35 @@ pub(crate) struct RecordedCommand {
     pub(super) shown: String,
     pub(super) has_secret: bool,
     program: String,
-    arguments: Vec<Bytes>,
-    environment: Vec<(String, Bytes)>,
+    arguments: Vec<TextOrBytes>,
+    environment: Vec<(String, TextOrBytes)>,
     directory: String,
-    identity: Option<Identity>,
+    identity: Option<ProcessCredentials>,
     umask: u32,
-    stdin: Bytes,
+    stdin: TextOrBytes,
     timeout: Duration,
 }
 
 impl RecordedCommand {
-    pub(crate) fn new(order: &Order, shown: String, has_secret: bool) -> Self {
+    pub(crate) fn new(order: &ProcessSpec, shown: String, has_secret: bool) -> Self {
         Self {
             shown,
             has_secret,
             program: order.program.clone(),
-            arguments: order.arguments.iter().map(|argument| Bytes(argument.to_vec())).collect(),
-            environment: order.environment.iter().map(|(name, value)| (name.clone(), Bytes(value.to_vec()))).collect(),
+            arguments: order.arguments.iter().map(|argument| TextOrBytes(argument.to_vec())).collect(),
+            environment: order.environment.iter().map(|(name, value)| (name.clone(), TextOrBytes(value.to_vec()))).collect(),
             directory: order.directory.clone(),
             identity: order.identity.clone(),
             umask: order.umask,
-            stdin: Bytes(order.stdin.to_vec()),
+            stdin: TextOrBytes(order.stdin.to_vec()),
             timeout: order.timeout,
         }
     }
 
     /// Returns `base` with this command.
-    pub(super) fn order(&self, base: Order) -> Order {
-        let bytes = |Bytes(bytes): &Bytes| Zeroizing::new(bytes.clone());
-        Order {
+    pub(super) fn order(&self, base: ProcessSpec) -> ProcessSpec {
+        let bytes = |TextOrBytes(bytes): &TextOrBytes| Zeroizing::new(bytes.clone());
+        ProcessSpec {
             program: self.program.clone(),
             arguments: self.arguments.iter().map(bytes).collect(),
             environment: self.environment.iter().map(|(name, value)| (name.clone(), bytes(value))).collect(),
@@ -126,7 +126,7 @@ pub struct Log {
     /// In the order of their first change.
     pub(super) objects: Vec<ChangedObject>,
     /// Actions that no undo has made yet, each with its index and resource.
-    pub(super) actions: Vec<(usize, String, Action)>,
+    pub(super) actions: Vec<(usize, String, UndoAction)>,
 }
 
 #[expect(clippy::disallowed_methods, reason = "the log lies in the program's own state directory")]
@@ -145,27 +145,28 @@ impl Log {
         let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
         for line in BufReader::new(File::open(directory.join(FILE_NAME))?).split(b'\n').skip(1) {
             match serde_json::from_slice(&line?) {
-                Ok(Entry::Before { resource, object, state }) => match positions.get(&object) {
+                Ok(UndoEntry::Before { resource, object, state }) => match positions.get(&object) {
                     Some(&position) => ChangedObject::change_again(&mut objects[position], state),
                     None => {
                         positions.insert(object.clone(), objects.len());
                         objects.push(ChangedObject { resource, name: object, before: state, after: None });
                     }
                 },
-                Ok(Entry::After { object, state }) => {
+                Ok(UndoEntry::After { object, state }) => {
                     if let Some(&position) = positions.get(&object) {
                         objects[position].after = Some(state);
                     }
                 }
-                Ok(Entry::Action { resource, action }) => actions.push((actions.len(), resource, action)),
-                Ok(Entry::Transaction { resource, is_open: true }) => drop(open.insert(resource)),
-                Ok(Entry::Transaction { resource, is_open: false }) => drop(open.remove(&resource)),
-                Ok(Entry::Done(index)) => drop(done.insert(index)),
+                Ok(UndoEntry::Action { resource, action }) => actions.push((actions.len(), resource, action)),
+                Ok(UndoEntry::Transaction { resource, is_open: true }) => drop(open.insert(resource)),
+                Ok(UndoEntry::Transaction { resource, is_open: false }) => drop(open.remove(&resource)),
+                Ok(UndoEntry::Done(index)) => drop(done.insert(index)),
                 Err(_) => {}
             }
         }
         actions.retain(|(index, ..)| !done.contains(index));
-        let unfinished = || Action::Irreversible("its package manager did not finish, and may have changed packages".to_owned());
+        let unfinished =
+            || UndoAction::Irreversible("its package manager did not finish, and may have changed packages".to_owned());
         actions.extend(open.into_iter().map(|resource| (usize::MAX, resource, unfinished())));
         Ok(Self { directory: directory.to_owned(), objects, actions })
     }
@@ -173,13 +174,13 @@ impl Log {
     /// Returns true if the run has changed an object, or has done anything else that an undo can answer.
     pub fn has_changes(&self) -> bool {
         self.objects.iter().any(|object| !object.after.as_ref().is_some_and(|after| after.matches(&object.before)))
-            || self.actions.iter().any(|(.., action)| !matches!(action, Action::Irreversible(_)))
+            || self.actions.iter().any(|(.., action)| !matches!(action, UndoAction::Irreversible(_)))
     }
 
     /// Notes durably that the action with this index is made.
     pub(super) fn mark_done(&self, index: usize) -> io::Result<()> {
         let file = open_to_append(&self.directory, &serde_json::Value::Null)?;
-        append(&file, &Entry::Done(index))?;
+        append(&file, &UndoEntry::Done(index))?;
         file.sync_data()
     }
 }
@@ -209,7 +210,7 @@ pub(super) fn open_to_append(directory: &Path, header: &serde_json::Value) -> io
 }
 
 /// Appends an entry with one write, so that those of several threads do not mix.
-pub(super) fn append(mut file: &File, entry: &Entry) -> io::Result<()> {
+pub(super) fn append(mut file: &File, entry: &UndoEntry) -> io::Result<()> {
     let mut line = Zeroizing::new(serde_json::to_vec(entry)?);
     line.push(b'\n');
     file.write_all(&line)

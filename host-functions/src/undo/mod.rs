@@ -11,10 +11,10 @@ mod restore;
 mod state;
 
 pub use log::Log;
-pub(crate) use log::{Action, RecordedCommand};
-pub use plan::{Step, StepEffect, Undo};
+pub(crate) use log::{RecordedCommand, UndoAction};
+pub use plan::{StepEffect, Undo, UndoStep};
 pub use recorder::{NewLog, Recorder};
-pub(crate) use state::{Bytes, Extent, ObjectName, ObjectState, PathKind, PathState, ServiceState};
+pub(crate) use state::{Extent, ObjectName, ObjectState, PathKind, PathState, ServiceState, TextOrBytes};
 
 /// Programs that change nothing which an undo would miss. The host records the mount point of the first two.
 const REVERSIBLE_PROGRAMS: [&[&str]; 5] = [

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use host_access::{PathPattern, join};
 
-use super::log::{Action, ChangedObject, Log};
-use super::state::{Bytes, ObjectName, ObjectState, PathKind, Store};
+use super::log::{ChangedObject, Log, UndoAction};
+use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
 use crate::assets::NoAssets;
 use crate::context::HostContext;
 use crate::node::Node;
@@ -17,7 +17,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// One thing that an undo does, or cannot do.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Step {
+pub struct UndoStep {
     /// Address of the resource that has made the change.
     pub resource: String,
     /// The object, such as `/etc/motd` or `user alice`, or a command line.
@@ -34,7 +34,7 @@ pub struct Step {
     pub diff: Option<String>,
     /// Access that the step gives back, such as a password.
     pub warning: Option<&'static str>,
-    pub(super) source: Source,
+    pub(super) source: LogPosition,
 }
 
 /// Result of a step.
@@ -56,7 +56,7 @@ pub enum StepEffect {
 
 /// Position of a step's origin in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum LogPosition {
     Object(usize),
     Action(usize),
 }
@@ -66,7 +66,7 @@ pub struct Undo {
     pub(super) context: HostContext,
     pub(super) log: Log,
     /// Steps for the objects, newest first, and then those for actions.
-    pub steps: Vec<Step>,
+    pub steps: Vec<UndoStep>,
 }
 
 impl Undo {
@@ -88,15 +88,15 @@ impl Undo {
         keep_occupied_directories(&context, &log, &mut steps);
         for (index, (_, resource, action)) in log.actions.iter().enumerate() {
             let (subject, effect) = match action {
-                Action::Refresh { service, .. } if !was_active(&log, service) => continue,
-                Action::Refresh { service, is_reload: true } => (format!("reload of {service}"), StepEffect::Run),
-                Action::Refresh { service, is_reload: false } => (format!("restart of {service}"), StepEffect::Run),
-                Action::Repeat(command) | Action::Undo(command) => (command.shown.clone(), StepEffect::Run),
-                Action::Irreversible(what) => (String::new(), StepEffect::Keep(what.clone())),
+                UndoAction::Refresh { service, .. } if !was_active(&log, service) => continue,
+                UndoAction::Refresh { service, is_reload: true } => (format!("reload of {service}"), StepEffect::Run),
+                UndoAction::Refresh { service, is_reload: false } => (format!("restart of {service}"), StepEffect::Run),
+                UndoAction::Repeat(command) | UndoAction::Undo(command) => (command.shown.clone(), StepEffect::Run),
+                UndoAction::Irreversible(what) => (String::new(), StepEffect::Keep(what.clone())),
             };
-            let step = Step::new(resource, subject, effect, Source::Action(index));
+            let step = UndoStep::new(resource, subject, effect, LogPosition::Action(index));
             let is_same =
-                |other: &Step| (&other.resource, &other.subject, &other.effect) == (resource, &step.subject, &step.effect);
+                |other: &UndoStep| (&other.resource, &other.subject, &other.effect) == (resource, &step.subject, &step.effect);
             if !steps.iter().any(is_same) {
                 steps.push(step);
             }
@@ -105,8 +105,8 @@ impl Undo {
     }
 }
 
-impl Step {
-    fn new(resource: &str, subject: String, effect: StepEffect, source: Source) -> Self {
+impl UndoStep {
+    fn new(resource: &str, subject: String, effect: StepEffect, source: LogPosition) -> Self {
         Self {
             resource: resource.to_owned(),
             subject,
@@ -142,21 +142,22 @@ struct Planner<'p> {
 
 impl Planner<'_> {
     /// Returns the step for one object, or `None` if it has its earlier state.
-    fn step(&self, index: usize, object: &ChangedObject, is_half_restored: bool) -> Option<Step> {
+    fn step(&self, index: usize, object: &ChangedObject, is_half_restored: bool) -> Option<UndoStep> {
         let ChangedObject { resource, name, before, after } = object;
         let is_service = matches!(before, ObjectState::Service(_));
         // A service that the run has refreshed may have failed since.
         if !is_service && after.as_ref().is_some_and(|after| after.matches(before)) {
             return None;
         }
-        let step = |effect| Step::new(resource, name.to_string(), effect, Source::Object(index));
-        let present = match self.context.state_of(name, before.extent(), Store::Nothing) {
+        let step = |effect| UndoStep::new(resource, name.to_string(), effect, LogPosition::Object(index));
+        let present = match self.context.state_of(name, before.extent(), ContentCopy::Nothing) {
             Ok(present) => present,
             Err(error) => return Some(step(StepEffect::Keep(format!("its state cannot be read: {error}")))),
         };
         let earlier = object.state_to_restore(&present);
         if present.matches(&earlier) {
-            let (ObjectName::Path(Bytes(path)), ObjectState::Absent, Some(ObjectState::Path(left))) = (name, &present, after)
+            let (ObjectName::Path(TextOrBytes(path)), ObjectState::Absent, Some(ObjectState::Path(left))) =
+                (name, &present, after)
             else {
                 return None;
             };
@@ -181,13 +182,20 @@ impl Planner<'_> {
             _ => StepEffect::Update,
         };
         let (diff, warning) = (self.diff(name, &earlier, &present), warning(name, &earlier, &present));
-        Some(Step { claim: name.claim(), present: present.summary(), earlier: earlier.summary(), diff, warning, ..step(effect) })
+        Some(UndoStep {
+            claim: name.claim(),
+            present: present.summary(),
+            earlier: earlier.summary(),
+            diff,
+            warning,
+            ..step(effect)
+        })
     }
 
     /// Returns the reason why an object that nobody has changed cannot get its earlier state.
     fn obstacle(&self, name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> Option<String> {
         match (name, earlier.path_kind()) {
-            (ObjectName::Path(Bytes(path)), _) if self.denied.iter().any(|pattern| pattern.matches(path)) => {
+            (ObjectName::Path(TextOrBytes(path)), _) if self.denied.iter().any(|pattern| pattern.matches(path)) => {
                 Some("the policy denies this path".to_owned())
             }
             (_, Some(PathKind::Special)) => Some("it was a device, a pipe or a socket".to_owned()),
@@ -206,7 +214,7 @@ impl Planner<'_> {
     }
 
     fn diff(&self, name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> Option<String> {
-        let (ObjectName::Path(Bytes(path)), ObjectState::Path(state)) = (name, earlier) else { return None };
+        let (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(state)) = (name, earlier) else { return None };
         let PathKind::File(Some(digest)) = &state.kind else { return None };
         // No plan has shown the content of a file that the run has deleted.
         let is_public =
@@ -242,7 +250,7 @@ fn warning(name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> O
             != present.get("/etc/shadow"))
         .then_some("its earlier password, lock and expiry date return"),
         _ if has_secret(earlier) => Some("an earlier secret returns"),
-        (ObjectName::Path(Bytes(path)), ObjectState::Path(_), _)
+        (ObjectName::Path(TextOrBytes(path)), ObjectState::Path(_), _)
             if path.strip_suffix(b"2").unwrap_or(path).ends_with(b"/authorized_keys") =>
         {
             Some("the earlier keys log in again")
@@ -252,13 +260,13 @@ fn warning(name: &ObjectName, earlier: &ObjectState, present: &ObjectState) -> O
 }
 
 /// Keeps each directory and tmpfs that would go although it holds something that stays.
-fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [Step]) {
-    let mut leaving: Vec<(&[u8], bool, &mut Step)> = Vec::new();
+fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [UndoStep]) {
+    let mut leaving: Vec<(&[u8], bool, &mut UndoStep)> = Vec::new();
     for step in steps.iter_mut().filter(|step| step.is_change()) {
-        let Source::Object(index) = step.source else { continue };
+        let LogPosition::Object(index) = step.source else { continue };
         let object = &log.objects[index];
         match &object.name {
-            ObjectName::Path(Bytes(path)) if object.before.path_kind() != Some(&PathKind::Directory) => {
+            ObjectName::Path(TextOrBytes(path)) if object.before.path_kind() != Some(&PathKind::Directory) => {
                 leaving.push((path, true, step));
             }
             ObjectName::Mount(path) if context.is_tmpfs(path) && step.effect == StepEffect::Delete => {

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::log::{Action, Entry};
+use super::log::{UndoAction, UndoEntry};
 use super::recorder::not_recorded;
-use super::state::{Bytes, Extent, ObjectName, ObjectState, Store};
-use crate::accounts::Kind as AccountKind;
+use super::state::{ContentCopy, Extent, ObjectName, ObjectState, TextOrBytes};
+use crate::accounts::AccountKind;
 use crate::context::HostContext;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::log::Level;
 use crate::systemd::is_read_at_reload;
 
@@ -19,10 +19,10 @@ fn is_enabling_link(path: &[u8]) -> bool {
 
 impl HostContext {
     /// Returns the present state of an object. With a `store`, the content of a file is copied there.
-    pub(super) fn state_of(&self, object: &ObjectName, extent: Extent, store: Store) -> Result<ObjectState, CallError> {
+    pub(super) fn state_of(&self, object: &ObjectName, extent: Extent, store: ContentCopy) -> Result<ObjectState, HostCallError> {
         let value = |value: Option<String>| value.map_or(ObjectState::Absent, ObjectState::Value);
         match object {
-            ObjectName::Path(Bytes(path)) => self.path_state(path, extent, store == Store::Content),
+            ObjectName::Path(TextOrBytes(path)) => self.path_state(path, extent, store == ContentCopy::Content),
             ObjectName::Unit(name) => self.unit_state(name).map(ObjectState::Service),
             ObjectName::OpenrcService(name) => self.openrc_state(name).map(ObjectState::Service),
             ObjectName::User(name) => self.account_state(AccountKind::User, name),
@@ -39,7 +39,7 @@ impl HostContext {
     }
 
     /// Records the state of an object that this resource is about to change. Returns false if it could not be restored.
-    pub(crate) fn record_object(&mut self, object: ObjectName, extent: Extent) -> Result<bool, CallError> {
+    pub(crate) fn record_object(&mut self, object: ObjectName, extent: Extent) -> Result<bool, HostCallError> {
         let node = Arc::clone(self.node());
         let has_log = node.recorder().log().map_err(not_recorded)?.is_some();
         if !has_log && !matches!(object, ObjectName::Path(_)) {
@@ -47,8 +47,8 @@ impl HostContext {
         }
         let is_recorded = node.recorder().lock().recorded.get(&object).is_some_and(|recorded| *recorded >= extent);
         let state = match has_log && !is_recorded {
-            true => self.state_of(&object, extent, Store::Content)?,
-            false => self.state_of(&object, Extent::Attributes, Store::Nothing)?,
+            true => self.state_of(&object, extent, ContentCopy::Content)?,
+            false => self.state_of(&object, Extent::Attributes, ContentCopy::Nothing)?,
         };
         let can_restore = node.recorder().can_restore(&state);
         if !can_restore {
@@ -59,7 +59,7 @@ impl HostContext {
     }
 
     /// Records the state that an object had before this resource changed it.
-    pub(crate) fn record_state(&self, object: ObjectName, state: ObjectState) -> Result<(), CallError> {
+    pub(crate) fn record_state(&self, object: ObjectName, state: ObjectState) -> Result<(), HostCallError> {
         let (recorder, resource) = (self.node().recorder(), self.permissions().resource.clone());
         {
             let mut recording = recorder.lock();
@@ -71,38 +71,38 @@ impl HostContext {
             }
         }
         let extent = state.extent();
-        recorder.append(&Entry::Before { resource, object: object.clone(), state })?;
+        recorder.append(&UndoEntry::Before { resource, object: object.clone(), state })?;
         recorder.lock().recorded.entry(object).and_modify(|recorded| *recorded = extent.max(*recorded)).or_insert(extent);
         Ok(())
     }
 
     /// Records the object at `path`, which may lie behind symbolic links.
-    pub(crate) fn record_path(&mut self, path: &[u8], extent: Extent) -> Result<(), CallError> {
+    pub(crate) fn record_path(&mut self, path: &[u8], extent: Extent) -> Result<(), HostCallError> {
         let Some((directory, name)) = host_access::split(path.strip_suffix(b"/").unwrap_or(path)) else { return Ok(()) };
         match self.node().real_directory(directory) {
-            Some(real) => self.record_object(ObjectName::Path(Bytes(host_access::join(&real, name))), extent).map(drop),
+            Some(real) => self.record_object(ObjectName::Path(TextOrBytes(host_access::join(&real, name))), extent).map(drop),
             None => self.record_unreachable(path),
         }
     }
 
     /// Records that an undo cannot find the object at `path` again.
-    pub(crate) fn record_unreachable(&self, path: &[u8]) -> Result<(), CallError> {
+    pub(crate) fn record_unreachable(&self, path: &[u8]) -> Result<(), HostCallError> {
         let path = host_access::text::escape_bytes(path);
-        self.record_action(Action::Irreversible(format!("`{path}` lies behind a link of another user")))
+        self.record_action(UndoAction::Irreversible(format!("`{path}` lies behind a link of another user")))
     }
 
     /// Records that the objects at these paths, which have no symbolic links, did not exist before this change.
-    pub(crate) fn record_created(&self, paths: impl IntoIterator<Item = Vec<u8>>) -> Result<(), CallError> {
-        paths.into_iter().try_for_each(|path| self.record_state(ObjectName::Path(Bytes(path)), ObjectState::Absent))
+    pub(crate) fn record_created(&self, paths: impl IntoIterator<Item = Vec<u8>>) -> Result<(), HostCallError> {
+        paths.into_iter().try_for_each(|path| self.record_state(ObjectName::Path(TextOrBytes(path)), ObjectState::Absent))
     }
 
-    pub(crate) fn record_action(&self, action: Action) -> Result<(), CallError> {
-        self.node().recorder().append(&Entry::Action { resource: self.permissions().resource.clone(), action })
+    pub(crate) fn record_action(&self, action: UndoAction) -> Result<(), HostCallError> {
+        self.node().recorder().append(&UndoEntry::Action { resource: self.permissions().resource.clone(), action })
     }
 
     /// Records that a package manager begins its work for this resource, or has succeeded.
-    pub(crate) fn record_transaction(&self, is_open: bool) -> Result<(), CallError> {
-        self.node().recorder().append(&Entry::Transaction { resource: self.permissions().resource.clone(), is_open })
+    pub(crate) fn record_transaction(&self, is_open: bool) -> Result<(), HostCallError> {
+        self.node().recorder().append(&UndoEntry::Transaction { resource: self.permissions().resource.clone(), is_open })
     }
 
     /// Records how the change of this resource has left its objects. Returns the paths that it has created.
@@ -115,7 +115,7 @@ impl HostContext {
         let mut created = BTreeSet::new();
         // systemd reads the links by itself when it enables a unit.
         let has_unit = changing.keys().any(|object| matches!(object, ObjectName::Unit(_)));
-        let is_of_systemd = |object: &ObjectName| matches!(object, ObjectName::Path(Bytes(path)) if is_read_at_reload(path) && !(has_unit && is_enabling_link(path)));
+        let is_of_systemd = |object: &ObjectName| matches!(object, ObjectName::Path(TextOrBytes(path)) if is_read_at_reload(path) && !(has_unit && is_enabling_link(path)));
         if changing.keys().any(is_of_systemd) {
             node.systemd().note_unread(&self.permissions().resource);
         }
@@ -123,11 +123,11 @@ impl HostContext {
             self.set_deadline(deadline.max(std::time::Instant::now() + PATIENCE));
             let extent = node.recorder().lock().recorded.get(&object).copied().filter(|_| has_log).unwrap_or(Extent::Attributes);
             // Without this state, an undo takes the object for unchanged, and records it before it restores it.
-            let Ok(state) = self.state_of(&object, extent, Store::Nothing) else { continue };
-            if let (ObjectName::Path(Bytes(path)), true) = (&object, was_absent && state != ObjectState::Absent) {
+            let Ok(state) = self.state_of(&object, extent, ContentCopy::Nothing) else { continue };
+            if let (ObjectName::Path(TextOrBytes(path)), true) = (&object, was_absent && state != ObjectState::Absent) {
                 created.insert(path.clone());
             }
-            let _ = node.recorder().append(&Entry::After { object, state });
+            let _ = node.recorder().append(&UndoEntry::After { object, state });
         }
         self.set_deadline(deadline);
         created

@@ -10,9 +10,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use sha2::{Digest as _, Sha256};
 
-use super::log::{self, Entry};
+use super::log::{self, UndoEntry};
 use super::state::{Extent, ObjectName, ObjectState, PathKind};
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 /// Place and settings of a log.
 #[derive(Debug)]
@@ -135,13 +135,13 @@ impl Recorder {
         }
     }
 
-    pub(super) fn append(&self, entry: &Entry) -> Result<(), CallError> {
+    pub(super) fn append(&self, entry: &UndoEntry) -> Result<(), HostCallError> {
         let Some(log) = self.log().map_err(not_recorded)? else { return Ok(()) };
         log::append(&log.file, entry).map_err(not_recorded)?;
         // If the power fails, an undo may miss a new object or an old mode, but no old content.
         let has_content =
-            matches!(entry, Entry::Before { state, .. } if matches!(state.path_kind(), Some(PathKind::File(Some(_)))));
-        let is_of_path = matches!(entry, Entry::Before { object: ObjectName::Path(_), .. } | Entry::After { .. });
+            matches!(entry, UndoEntry::Before { state, .. } if matches!(state.path_kind(), Some(PathKind::File(Some(_)))));
+        let is_of_path = matches!(entry, UndoEntry::Before { object: ObjectName::Path(_), .. } | UndoEntry::After { .. });
         if has_content || !is_of_path { log.file.sync_data().map_err(not_recorded) } else { Ok(()) }
     }
 }
@@ -172,7 +172,7 @@ impl Drop for ContentCopy {
     }
 }
 
-pub(super) fn not_recorded(error: io::Error) -> CallError {
+pub(super) fn not_recorded(error: io::Error) -> HostCallError {
     let errno = rustix::io::Errno::from_io_error(&error).unwrap_or(rustix::io::Errno::IO);
-    CallError::system(errno, "recording the present state for `runtime undo`")
+    HostCallError::system(errno, "recording the present state for `runtime undo`")
 }

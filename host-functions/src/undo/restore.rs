@@ -5,13 +5,13 @@ use std::time::Instant;
 
 use host_access::text::with_output;
 
-use super::log::{Action, ChangedObject, RecordedCommand};
-use super::plan::{Source, StepEffect, TIMEOUT, Undo};
-use super::state::{Bytes, ObjectName, ObjectState, PathKind, Store};
-use crate::accounts::Kind as AccountKind;
-use crate::error::CallError;
-use crate::packages::{Change, Manager, Verb};
-use crate::processes::native::{Ended, Manner};
+use super::log::{ChangedObject, RecordedCommand, UndoAction};
+use super::plan::{LogPosition, StepEffect, TIMEOUT, Undo};
+use super::state::{ContentCopy, ObjectName, ObjectState, PathKind, TextOrBytes};
+use crate::accounts::AccountKind;
+use crate::error::HostCallError;
+use crate::packages::{PackageChange, PackageManager, PackageVerb};
+use crate::processes::native::{ProcessIsolation, ProcessStatus};
 use crate::processes::own::own_order;
 
 /// Part of an undo. Each has its steps in the order of the plan.
@@ -51,11 +51,11 @@ impl Undo {
 
     fn positions(&self, stage: Stage) -> Vec<usize> {
         let is_in_stage = |position: &usize| match self.steps[*position].source {
-            Source::Action(index) => match self.log.actions[index].2 {
-                Action::Undo(_) => stage == Stage::UndoCommands,
+            LogPosition::Action(index) => match self.log.actions[index].2 {
+                UndoAction::Undo(_) => stage == Stage::UndoCommands,
                 _ => stage == Stage::Refreshes,
             },
-            Source::Object(index) => match &self.log.objects[index] {
+            LogPosition::Object(index) => match &self.log.objects[index] {
                 ChangedObject { before: ObjectState::Service(_), .. } => {
                     matches!(stage, Stage::StopServices | Stage::StartServices)
                 }
@@ -79,8 +79,8 @@ impl Undo {
         for position in self.positions(stage) {
             self.begin(position);
             let made = match self.steps[position].source {
-                Source::Object(index) => self.restore(index, stage),
-                Source::Action(index) => self.act(index),
+                LogPosition::Object(index) => self.restore(index, stage),
+                LogPosition::Action(index) => self.act(index),
             };
             self.context.end_change();
             if let Err(error) = made {
@@ -93,8 +93,8 @@ impl Undo {
     fn stop_units_that_lose_their_file(&mut self) {
         let mut units = Vec::new();
         for (position, step) in self.steps.iter().enumerate().filter(|(_, step)| step.effect == StepEffect::Delete) {
-            if let Source::Object(index) = step.source
-                && let ObjectName::Path(Bytes(path)) = &self.log.objects[index].name
+            if let LogPosition::Object(index) = step.source
+                && let ObjectName::Path(TextOrBytes(path)) = &self.log.objects[index].name
             {
                 units.extend(self.context.units_of(path).into_iter().map(|unit| (position, unit)));
             }
@@ -115,20 +115,20 @@ impl Undo {
         self.context.set_deadline(Instant::now() + TIMEOUT);
     }
 
-    fn restore(&mut self, index: usize, stage: Stage) -> Result<(), CallError> {
+    fn restore(&mut self, index: usize, stage: Stage) -> Result<(), HostCallError> {
         let (object, context) = (&self.log.objects[index], &mut self.context);
         if !context.record_object(object.name.clone(), object.before.extent())? {
-            return Err(CallError::TooLarge("there is no room for a copy of its present content".to_owned()));
+            return Err(HostCallError::TooLarge("there is no room for a copy of its present content".to_owned()));
         }
         let earlier = match object.before {
             ObjectState::Groups(_) => {
-                object.state_to_restore(&context.state_of(&object.name, object.before.extent(), Store::Nothing)?)
+                object.state_to_restore(&context.state_of(&object.name, object.before.extent(), ContentCopy::Nothing)?)
             }
             _ => object.before.clone(),
         };
         let value = if let ObjectState::Value(value) = &earlier { Some(value.as_str()) } else { None };
         match (&object.name, &earlier) {
-            (ObjectName::Path(Bytes(path)), _) => context.restore_path(path, &earlier, &self.log.directory),
+            (ObjectName::Path(TextOrBytes(path)), _) => context.restore_path(path, &earlier, &self.log.directory),
             (ObjectName::Unit(name), ObjectState::Service(state)) => {
                 context.restore_unit(name, state, stage == Stage::StartServices)
             }
@@ -150,37 +150,37 @@ impl Undo {
             }
             (ObjectName::Firewall(name), _) => context.replace_firewall_table(name, value),
             (ObjectName::Mount(path), _) => context.restore_mount(path, &earlier),
-            (name, _) => Err(CallError::Other(format!("the record of {name} is damaged"))),
+            (name, _) => Err(HostCallError::Other(format!("the record of {name} is damaged"))),
         }
     }
 
     /// Restores all packages of a manager in one transaction, since they may need each other.
     fn restore_packages(&mut self) {
-        let mut transactions = BTreeMap::<(u8, Manager), Vec<(usize, Change)>>::new();
+        let mut transactions = BTreeMap::<(u8, PackageManager), Vec<(usize, PackageChange)>>::new();
         for position in self.positions(Stage::Packages) {
-            let Source::Object(index) = self.steps[position].source else { continue };
+            let LogPosition::Object(index) = self.steps[position].source else { continue };
             let ChangedObject { name, before, .. } = &self.log.objects[index];
             let (ObjectName::Package(manager, subject) | ObjectName::Hold(manager, subject)) = name else { continue };
             let (turn, verb, version) = match (matches!(name, ObjectName::Hold(..)), before) {
-                (true, ObjectState::Absent) => (0, Verb::Unhold, None),
-                (true, _) => (2, Verb::Hold, None),
+                (true, ObjectState::Absent) => (0, PackageVerb::Unhold, None),
+                (true, _) => (2, PackageVerb::Hold, None),
                 (false, ObjectState::Value(version)) => {
                     let verb = match &self.steps[position].present {
-                        Some(present) if manager.compare(version, present).is_lt() => Verb::Downgrade,
-                        Some(_) => Verb::Upgrade,
-                        None => Verb::Install,
+                        Some(present) if manager.compare(version, present).is_lt() => PackageVerb::Downgrade,
+                        Some(_) => PackageVerb::Upgrade,
+                        None => PackageVerb::Install,
                     };
                     (1, verb, Some(version.clone()))
                 }
-                (false, _) => (1, Verb::Remove, None),
+                (false, _) => (1, PackageVerb::Remove, None),
             };
             transactions
                 .entry((turn, *manager))
                 .or_default()
-                .push((position, Change { subject: subject.clone(), verb, version }));
+                .push((position, PackageChange { subject: subject.clone(), verb, version }));
         }
         for ((_, manager), changes) in transactions {
-            let (positions, changes): (Vec<usize>, Vec<Change>) = changes.into_iter().unzip();
+            let (positions, changes): (Vec<usize>, Vec<PackageChange>) = changes.into_iter().unzip();
             self.begin(positions[0]);
             let restored = self.context.restore_packages(manager, changes);
             self.context.end_change();
@@ -193,7 +193,7 @@ impl Undo {
     /// Makes systemd read the restored units. Goes by the log, since a killed undo may have restored them.
     fn reload_units(&mut self) {
         let is_of_systemd = |object: &ChangedObject| match &object.name {
-            ObjectName::Path(Bytes(path)) => path == b"/etc/fstab" || memchr::memmem::find(path, b"/systemd/").is_some(),
+            ObjectName::Path(TextOrBytes(path)) => path == b"/etc/fstab" || memchr::memmem::find(path, b"/systemd/").is_some(),
             name => matches!(name, ObjectName::Unit(_)),
         };
         let systemd = self.context.node().systemd();
@@ -203,10 +203,10 @@ impl Undo {
         }
     }
 
-    fn act(&mut self, index: usize) -> Result<(), CallError> {
+    fn act(&mut self, index: usize) -> Result<(), HostCallError> {
         let (number, _, action) = self.log.actions[index].clone();
         match &action {
-            Action::Refresh { service, is_reload } => {
+            UndoAction::Refresh { service, is_reload } => {
                 self.context.record_object(service.clone(), super::Extent::Whole)?;
                 self.context.record_action(action.clone())?;
                 match service {
@@ -215,29 +215,30 @@ impl Undo {
                     _ => Ok(()),
                 }
             }
-            Action::Repeat(command) => self.context.record_action(action.clone()).and_then(|()| self.run(command)),
-            Action::Undo(command) => {
-                self.context.record_action(Action::Irreversible(format!("it has run `{}`", command.shown)))?;
+            UndoAction::Repeat(command) => self.context.record_action(action.clone()).and_then(|()| self.run(command)),
+            UndoAction::Undo(command) => {
+                self.context.record_action(UndoAction::Irreversible(format!("it has run `{}`", command.shown)))?;
                 self.run(command)?;
                 self.log
                     .mark_done(number)
-                    .map_err(|error| CallError::Other(format!("recording that the command has run: {error}")))
+                    .map_err(|error| HostCallError::Other(format!("recording that the command has run: {error}")))
             }
-            Action::Irreversible(_) => Ok(()),
+            UndoAction::Irreversible(_) => Ok(()),
         }
     }
 
-    fn run(&self, command: &RecordedCommand) -> Result<(), CallError> {
+    fn run(&self, command: &RecordedCommand) -> Result<(), HostCallError> {
         let node = self.context.node();
-        let ran = own_order(node.root(), &[], TIMEOUT, Manner::Free).and_then(|base| node.runner().run(&command.order(base)));
-        let report = ran.map_err(|error| CallError::Other(format!("cannot run the command: {error}")))?;
+        let ran =
+            own_order(node.root(), &[], TIMEOUT, ProcessIsolation::Free).and_then(|base| node.runner().run(&command.order(base)));
+        let report = ran.map_err(|error| HostCallError::Other(format!("cannot run the command: {error}")))?;
         node.packages().invalidate();
         match report.ended {
-            Ended::Exited(0) => Ok(()),
+            ProcessStatus::Exited(0) => Ok(()),
             _ if command.has_secret || node.known_secrets().are_in(&report.stderr) => {
-                Err(CallError::Other("the command failed; its output is sensitive".to_owned()))
+                Err(HostCallError::Other("the command failed; its output is sensitive".to_owned()))
             }
-            _ => Err(CallError::Other(with_output("the command failed", &report.stderr))),
+            _ => Err(HostCallError::Other(with_output("the command failed", &report.stderr))),
         }
     }
 }

@@ -7,13 +7,13 @@ use host_access::text::escape_bytes;
 use host_access::{Domain, PATH};
 use serde::{Deserialize, Serialize};
 
-use crate::packages::{Manager, Subject};
+use crate::packages::{PackageManager, PackageName};
 use crate::tree::secret_files::SecretFile;
 
 /// Bytes that are stored as a text if they are one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "StoredBytes", into = "StoredBytes")]
-pub(crate) struct Bytes(pub(crate) Vec<u8>);
+pub(crate) struct TextOrBytes(pub(crate) Vec<u8>);
 
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
@@ -22,13 +22,13 @@ enum StoredBytes {
     Other(Vec<u8>),
 }
 
-impl From<Bytes> for StoredBytes {
-    fn from(Bytes(bytes): Bytes) -> Self {
+impl From<TextOrBytes> for StoredBytes {
+    fn from(TextOrBytes(bytes): TextOrBytes) -> Self {
         String::from_utf8(bytes).map_or_else(|error| Self::Other(error.into_bytes()), Self::Text)
     }
 }
 
-impl From<StoredBytes> for Bytes {
+impl From<StoredBytes> for TextOrBytes {
     fn from(stored: StoredBytes) -> Self {
         match stored {
             StoredBytes::Text(text) => Self(text.into_bytes()),
@@ -42,7 +42,7 @@ impl From<StoredBytes> for Bytes {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ObjectName {
     /// Path without symbolic links above its last name.
-    Path(Bytes),
+    Path(TextOrBytes),
     Unit(String),
     OpenrcService(String),
     User(String),
@@ -53,15 +53,15 @@ pub(crate) enum ObjectName {
     Parameter(String),
     Firewall(String),
     Mount(String),
-    Package(Manager, Subject),
-    Hold(Manager, Subject),
+    Package(PackageManager, PackageName),
+    Hold(PackageManager, PackageName),
 }
 
 impl ObjectName {
     /// Returns the domain and the key under which a manifest claims the object.
     pub(super) fn claim(&self) -> Option<(&'static str, String)> {
         match self {
-            Self::Path(Bytes(path)) => Some((PATH, escape_bytes(path))),
+            Self::Path(TextOrBytes(path)) => Some((PATH, escape_bytes(path))),
             Self::Unit(name) => Some((Domain::Unit.as_str(), name.clone())),
             Self::User(name) => Some((Domain::User.as_str(), name.clone())),
             Self::Group(name) => Some((Domain::Group.as_str(), name.clone())),
@@ -76,7 +76,7 @@ impl ObjectName {
 impl fmt::Display for ObjectName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (kind, name) = match self {
-            Self::Path(Bytes(path)) => return f.write_str(&escape_bytes(path)),
+            Self::Path(TextOrBytes(path)) => return f.write_str(&escape_bytes(path)),
             Self::Unit(name) | Self::OpenrcService(name) => ("service", name),
             Self::User(name) => ("user", name),
             Self::Group(name) => ("group", name),
@@ -107,7 +107,7 @@ pub(crate) enum ObjectState {
     Path(Box<PathState>),
     Service(ServiceState),
     /// Lines of an account, by the path of their file.
-    Account(BTreeMap<String, Vec<Bytes>>),
+    Account(BTreeMap<String, Vec<TextOrBytes>>),
     Groups(BTreeSet<String>),
     /// Value of a parameter, rules of a table, version of a package, or nothing for a hold.
     Value(String),
@@ -128,7 +128,7 @@ pub(crate) struct PathState {
     /// Device and inode. They say nothing about a change, since a restored file has new ones.
     pub(crate) identity: (u64, u64),
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) extended: Vec<(Bytes, Bytes)>,
+    pub(crate) extended: Vec<(TextOrBytes, TextOrBytes)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secret: Option<SecretFile>,
 }
@@ -139,7 +139,7 @@ pub(crate) enum PathKind {
     /// With the keyed digest of its content, unless the extent is [`Extent::Attributes`].
     File(Option<String>),
     Directory,
-    Symlink(Bytes),
+    Symlink(TextOrBytes),
     /// A device, pipe or socket.
     Special,
 }
@@ -181,7 +181,7 @@ impl ObjectState {
         Some(match self {
             Self::Absent => return None,
             Self::Path(path) => match &path.kind {
-                PathKind::Symlink(Bytes(target)) => format!("link to {}", escape_bytes(target)),
+                PathKind::Symlink(TextOrBytes(target)) => format!("link to {}", escape_bytes(target)),
                 PathKind::Directory => format!("directory {:04o} {}:{}", path.mode, path.owner, path.group),
                 PathKind::File(_) | PathKind::Special => format!("file {:04o} {}:{}", path.mode, path.owner, path.group),
             },
@@ -204,7 +204,7 @@ impl ObjectState {
 
 /// Selects whether reading the state of a file also copies its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Store {
+pub(super) enum ContentCopy {
     Nothing,
     Content,
 }

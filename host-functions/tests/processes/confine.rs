@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host_functions::processes::native::{
-    Ended, Identity, Manner, Network, Order, PlannedContent, PlannedKind, PlannedObject, View,
+    Network, PlannedContent, PlannedKind, PlannedObject, PrivateCopy, ProcessCredentials, ProcessIsolation, ProcessSpec,
+    ProcessStatus,
 };
 
 use crate::support::{HELPER, bytes, confined, lives, mark, order, output, put_busybox, run, seeing};
@@ -50,7 +51,7 @@ fn confined_program_changes_nothing() {
     let before = everything(directory.path());
     let (prey_text, device_text) = (prey.to_str().unwrap(), device.to_str().unwrap());
     let attack = order(attack.to_str().unwrap(), &["attack", prey_text, device_text]);
-    let told = output(&Order { manner: Manner::Confined(View::default()), ..attack });
+    let told = output(&ProcessSpec { manner: ProcessIsolation::Confined(PrivateCopy::default()), ..attack });
     let done: Vec<&str> = told.lines().filter_map(|line| line.strip_suffix(" done")).collect();
     let in_the_copy = "write append truncate create make-directory hard-link symbolic-link mode mode-of-opened owner-of-opened \
                        attribute times owner rename remove remove-directory own-files null-device change-root";
@@ -101,11 +102,11 @@ fn only_named_sockets_are_reachable() {
     std::thread::spawn(move || listener.incoming().for_each(|peer| peer.unwrap().write_all(b"hello").unwrap()));
     let ask =
         format!("import socket; s = socket.socket(socket.AF_UNIX); s.connect('{}'); print(s.recv(9).decode())", socket.display());
-    let ask = |view| run(&Order { manner: Manner::Confined(view), ..order("/usr/bin/python3", &["-c", &ask]) });
-    let blocked = ask(View::default());
-    assert_eq!((blocked.ended, blocked.blocked), (Ended::Exited(1), vec![socket.display().to_string()]));
+    let ask = |view| run(&ProcessSpec { manner: ProcessIsolation::Confined(view), ..order("/usr/bin/python3", &["-c", &ask]) });
+    let blocked = ask(PrivateCopy::default());
+    assert_eq!((blocked.ended, blocked.blocked), (ProcessStatus::Exited(1), vec![socket.display().to_string()]));
     for named in [&socket, directory.path()] {
-        let report = ask(View { network: Network::Own, sockets: vec![named.to_path_buf()], ..View::default() });
+        let report = ask(PrivateCopy { network: Network::Own, sockets: vec![named.to_path_buf()], ..PrivateCopy::default() });
         assert_eq!(String::from_utf8_lossy(&report.stdout), "hello\n", "{}", String::from_utf8_lossy(&report.stderr));
         assert_eq!(report.blocked, [""; 0]);
     }
@@ -125,7 +126,7 @@ fn planned_objects_exist_in_copy() {
         object("sub/new", PlannedKind::File(content("new"))),
         object("link", PlannedKind::Symlink("sub/new".into())),
     ];
-    let view = View { network: Network::Own, objects, ..View::default() };
+    let view = PrivateCopy { network: Network::Own, objects, ..PrivateCopy::default() };
     let script = format!("cd {}; ls; cat link kept; stat -c %a sub/new", directory.path().display());
     assert_eq!(output(&seeing(view, &script)), "kept\nlink\nsub\nnewx640\n");
     assert!(at("gone").exists() && !at("sub").exists());
@@ -134,9 +135,9 @@ fn planned_objects_exist_in_copy() {
 #[test]
 fn confined_program_listens_on_any_port() {
     let bind = "import socket; s = socket.socket(); s.bind(('127.0.0.1', 80)); s.listen(); print('listens')";
-    let view = View { network: Network::Own, ..View::default() };
+    let view = PrivateCopy { network: Network::Own, ..PrivateCopy::default() };
     let order = order("/usr/bin/python3", &["-c", bind]);
-    let order = Order { manner: Manner::Confined(view), ..order };
+    let order = ProcessSpec { manner: ProcessIsolation::Confined(view), ..order };
     assert_eq!(output(&order), "listens\n");
 
     // Containers have a read-only `/proc/sys`.
@@ -154,9 +155,9 @@ fn confined_root_has_only_file_capabilities() {
     // a separate user namespace.
     let (none, files) = ("0000000000000000\n", "00000000000400ff\n");
     assert_eq!(output(&confined(permissions)), format!("{none}{files}{files}{files}{none}1\n2\n"));
-    let identity = Some(Identity { user: 65_534, group: 65_534, groups: vec![65_534] });
+    let identity = Some(ProcessCredentials { user: 65_534, group: 65_534, groups: vec![65_534] });
     let expected = format!("65534\n{none}{none}{none}{files}{none}1\n2\n");
-    assert_eq!(output(&Order { identity, ..confined(&format!("id -u; {permissions}")) }), expected);
+    assert_eq!(output(&ProcessSpec { identity, ..confined(&format!("id -u; {permissions}")) }), expected);
 }
 
 #[test]
@@ -166,23 +167,26 @@ fn setuid_program_gains_no_rights() {
     std::fs::copy("/usr/bin/id", &program).unwrap();
     assert!(Command::new("chmod").arg("4755").arg(&program).status().unwrap().success());
     assert!(Command::new("chmod").arg("755").arg(directory.path()).status().unwrap().success());
-    let identity = Some(Identity { user: 65_534, group: 65_534, groups: vec![65_534] });
-    let told =
-        output(&Order { manner: Manner::Confined(View::default()), identity, ..order(program.to_str().unwrap(), &["-u"]) });
+    let identity = Some(ProcessCredentials { user: 65_534, group: 65_534, groups: vec![65_534] });
+    let told = output(&ProcessSpec {
+        manner: ProcessIsolation::Confined(PrivateCopy::default()),
+        identity,
+        ..order(program.to_str().unwrap(), &["-u"])
+    });
     assert_eq!(told, "65534\n");
 }
 
 #[test]
 fn confined_program_reports_exit_status() {
-    assert_eq!(output(&Order { stdin: bytes("in"), ..confined("cat") }), "in");
-    assert_eq!(run(&confined("exit 9")).ended, Ended::Exited(9));
-    assert_eq!(run(&confined("kill -TERM $$")).ended, Ended::Killed(15));
+    assert_eq!(output(&ProcessSpec { stdin: bytes("in"), ..confined("cat") }), "in");
+    assert_eq!(run(&confined("exit 9")).ended, ProcessStatus::Exited(9));
+    assert_eq!(run(&confined("kill -TERM $$")).ended, ProcessStatus::Killed(15));
     let mark = mark(20);
     let late = confined(&format!("setsid sh -c 'setsid sleep {mark} &'; sleep 600"));
-    assert_eq!(run(&Order { timeout: Duration::from_millis(700), ..late }).ended, Ended::TimedOut);
+    assert_eq!(run(&ProcessSpec { timeout: Duration::from_millis(700), ..late }).ended, ProcessStatus::TimedOut);
     assert!(!lives(&mark));
     let report = run(&confined(&format!("setsid sh -c 'setsid sleep {mark} &'")));
-    assert_eq!(report.ended, Ended::Exited(0));
+    assert_eq!(report.ended, ProcessStatus::Exited(0));
     assert!(!lives(&mark), "its namespace ends with it");
 }
 
@@ -196,7 +200,8 @@ fn confined_program_sees_other_root() {
     put_busybox(&root);
     let script = "busybox=/bin/busybox; $busybox ls /; $busybox touch /etc/x /tmp/x && $busybox ls /etc";
     let order = order("/bin/busybox", &["sh", "-c", script]);
-    let report = run(&Order { manner: Manner::Confined(View::default()), root: Some(root.clone()), ..order });
+    let report =
+        run(&ProcessSpec { manner: ProcessIsolation::Confined(PrivateCopy::default()), root: Some(root.clone()), ..order });
     assert_eq!(String::from_utf8_lossy(&report.stdout), "bin\ndev\netc\nproc\ntmp\nx\n");
     assert!(!root.join("etc/x").exists() && !root.join("tmp/x").exists());
 }

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use host_functions::processes::native::{ControlGroup, Ended, Leftovers, Order};
+use host_functions::processes::native::{ControlGroup, Leftovers, ProcessSpec, ProcessStatus};
 
 use crate::support::{HELPER, lives, mark, run, shell, wait_until};
 
@@ -18,8 +18,8 @@ fn daemon(mark: &str) -> String {
 #[test]
 fn daemon_is_killed_at_deadline() {
     let mark = mark(1);
-    let report = run(&Order { timeout: SHORT, ..shell(&format!("{}; sleep 600", daemon(&mark))) });
-    assert_eq!(report.ended, Ended::TimedOut);
+    let report = run(&ProcessSpec { timeout: SHORT, ..shell(&format!("{}; sleep 600", daemon(&mark))) });
+    assert_eq!(report.ended, ProcessStatus::TimedOut);
     assert!(!lives(&mark), "when the call is over, nothing lives");
 }
 
@@ -27,7 +27,7 @@ fn daemon_is_killed_at_deadline() {
 fn leftover_processes_are_killed() {
     let mark = mark(2);
     let report = run(&shell(&daemon(&mark)));
-    assert_eq!((report.ended, report.left_processes), (Ended::Exited(0), true));
+    assert_eq!((report.ended, report.left_processes), (ProcessStatus::Exited(0), true));
     assert!(!lives(&mark));
 }
 
@@ -40,8 +40,8 @@ fn short_lived_leftovers_are_awaited() {
 #[test]
 fn daemon_can_be_kept() {
     let mark = mark(3);
-    let report = run(&Order { leftovers: Leftovers::Keep, ..shell(&daemon(&mark)) });
-    assert_eq!((report.ended, report.left_processes), (Ended::Exited(0), false));
+    let report = run(&ProcessSpec { leftovers: Leftovers::Keep, ..shell(&daemon(&mark)) });
+    assert_eq!((report.ended, report.left_processes), (ProcessStatus::Exited(0), false));
     wait_until(&mark, true);
     assert!(Command::new("pkill").args(["-KILL", "-f", &format!("^sleep {mark}$")]).status().unwrap().success());
     wait_until(&mark, false);
@@ -51,16 +51,16 @@ fn daemon_can_be_kept() {
 fn forking_program_is_killed() {
     let mark = mark(4);
     let script = format!("trap '' TERM INT HUP; while :; do (trap '' TERM; sleep {mark}) & sleep 0.02; done");
-    let report = run(&Order { timeout: SHORT, ..shell(&script) });
-    assert_eq!(report.ended, Ended::TimedOut);
+    let report = run(&ProcessSpec { timeout: SHORT, ..shell(&script) });
+    assert_eq!(report.ended, ProcessStatus::TimedOut);
     assert!(!lives(&mark));
 }
 
 #[test]
 fn stopped_program_is_killed() {
     let mark = mark(5);
-    let report = run(&Order { timeout: SHORT, ..shell(&format!("sleep {mark} & kill -STOP $!; kill -STOP $$")) });
-    assert_eq!(report.ended, Ended::TimedOut);
+    let report = run(&ProcessSpec { timeout: SHORT, ..shell(&format!("sleep {mark} & kill -STOP $!; kill -STOP $$")) });
+    assert_eq!(report.ended, ProcessStatus::TimedOut);
     assert!(!lives(&mark));
 }
 
@@ -80,10 +80,10 @@ fn control_group_ends_leftover_processes() {
     let mark = mark(7);
     let group = ControlGroup::beside_us(&mark).expect("this test needs control groups of version 2");
     group.make().unwrap();
-    let report = run(&Order { control_group: Some(group.directory()), ..shell("grep '^0::' /proc/self/cgroup") });
+    let report = run(&ProcessSpec { control_group: Some(group.directory()), ..shell("grep '^0::' /proc/self/cgroup") });
     assert_eq!(String::from_utf8_lossy(&report.stdout), format!("0::{}\n", group.path()));
     // This daemon simulates one whose helper was killed with its host.
-    run(&Order { control_group: Some(group.directory()), leftovers: Leftovers::Keep, ..shell(&daemon(&mark)) });
+    run(&ProcessSpec { control_group: Some(group.directory()), leftovers: Leftovers::Keep, ..shell(&daemon(&mark)) });
     wait_until(&mark, true);
     ControlGroup::named(group.path()).unwrap().unwrap().end().unwrap();
     assert!(!group.directory().exists());

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use host_functions::processes::native::{Ended, Identity, Order, RunError};
+use host_functions::processes::native::{ProcessCredentials, ProcessSpec, ProcessStatus, RunError};
 use zeroize::Zeroizing;
 
 use crate::support::{bytes, order, output, run, runner, shell};
 
 #[test]
 fn exit_status_is_reported() {
-    assert_eq!(run(&shell("exit 0")).ended, Ended::Exited(0));
-    assert_eq!(run(&shell("exit 200")).ended, Ended::Exited(200));
-    assert_eq!(run(&shell("kill -TERM $$")).ended, Ended::Killed(15));
+    assert_eq!(run(&shell("exit 0")).ended, ProcessStatus::Exited(0));
+    assert_eq!(run(&shell("exit 200")).ended, ProcessStatus::Exited(200));
+    assert_eq!(run(&shell("kill -TERM $$")).ended, ProcessStatus::Killed(15));
 }
 
 #[test]
@@ -23,7 +23,7 @@ fn start_error_names_failed_step() {
     };
     assert_eq!(error("/no/such/program"), ("starting `/no/such/program`".into(), std::io::ErrorKind::NotFound));
     assert_eq!(error("/etc/passwd").1, std::io::ErrorKind::PermissionDenied);
-    let elsewhere = Order { directory: "/no/such".into(), ..shell("true") };
+    let elsewhere = ProcessSpec { directory: "/no/such".into(), ..shell("true") };
     assert!(
         matches!(runner().run(&elsewhere), Err(RunError::Start { doing, .. }) if doing == "entering the directory `/no/such`")
     );
@@ -32,13 +32,13 @@ fn start_error_names_failed_step() {
 #[test]
 fn program_gets_only_ordered_inputs() {
     let environment = vec![("B".to_owned(), bytes("2 x")), ("A".to_owned(), Zeroizing::new(b"\xff".to_vec()))];
-    let report = run(&Order { environment, ..order("/usr/bin/env", &["-0"]) });
+    let report = run(&ProcessSpec { environment, ..order("/usr/bin/env", &["-0"]) });
     let mut variables: Vec<&[u8]> = report.stdout.split(|byte| *byte == 0).filter(|part| !part.is_empty()).collect();
     variables.sort_unstable();
     assert_eq!(variables, [&b"A=\xff"[..], b"B=2 x"]);
-    assert_eq!(output(&Order { stdin: bytes("in\0put"), ..order("/bin/cat", &[]) }), "in\0put");
-    assert_eq!(output(&Order { directory: "/usr".into(), ..shell("pwd; umask") }), "/usr\n0022\n");
-    assert_eq!(output(&Order { umask: 0o077, ..shell("umask") }), "0077\n");
+    assert_eq!(output(&ProcessSpec { stdin: bytes("in\0put"), ..order("/bin/cat", &[]) }), "in\0put");
+    assert_eq!(output(&ProcessSpec { directory: "/usr".into(), ..shell("pwd; umask") }), "/usr\n0022\n");
+    assert_eq!(output(&ProcessSpec { umask: 0o077, ..shell("umask") }), "0077\n");
     // `ls` opens one descriptor in addition to the standard three.
     assert_eq!(output(&shell("ls /proc/self/fd | wc -l")).trim(), "4");
     assert_eq!(output(&shell("ps -o tty= -p $$; trap")).trim(), "?", "no terminal, and no signal is ignored");
@@ -47,8 +47,8 @@ fn program_gets_only_ordered_inputs() {
 
 #[test]
 fn program_cannot_switch_user_back() {
-    let identity = Some(Identity { user: 65_534, group: 65_533, groups: vec![65_533, 7] });
-    let told = output(&Order { identity, ..shell("id -u; id -g; id -G; grep -E '^(Uid|Gid|CapEff)' /proc/self/status") });
+    let identity = Some(ProcessCredentials { user: 65_534, group: 65_533, groups: vec![65_533, 7] });
+    let told = output(&ProcessSpec { identity, ..shell("id -u; id -g; id -G; grep -E '^(Uid|Gid|CapEff)' /proc/self/status") });
     assert_eq!(
         told,
         "65534\n65533\n65533 7\nUid:\t65534\t65534\t65534\t65534\nGid:\t65533\t65533\t65533\t65533\nCapEff:\t0000000000000000\n"
@@ -62,26 +62,26 @@ fn program_runs_in_node_root() {
     std::fs::create_dir(root.join("bin")).unwrap();
     std::fs::copy("/bin/busybox", root.join("bin/busybox"))
         .expect("this test needs a static busybox at /bin/busybox: Debian's package `busybox-static`");
-    let listed = output(&Order { root: Some(root), ..order("/bin/busybox", &["ls", "/"]) });
+    let listed = output(&ProcessSpec { root: Some(root), ..order("/bin/busybox", &["ls", "/"]) });
     assert_eq!(listed, "bin\n");
 }
 
 #[test]
 fn excess_output_is_dropped() {
-    let report = run(&Order { output_limit: 10, ..shell("seq 1 200000; echo error >&2; exit 3") });
+    let report = run(&ProcessSpec { output_limit: 10, ..shell("seq 1 200000; echo error >&2; exit 3") });
     assert_eq!(
         (report.ended, report.stdout.as_slice(), report.stderr.as_slice(), report.cut),
-        (Ended::Exited(3), &b"1\n2\n3\n4\n5\n"[..], &b"error\n"[..], true)
+        (ProcessStatus::Exited(3), &b"1\n2\n3\n4\n5\n"[..], &b"error\n"[..], true)
     );
-    let report = run(&Order { output_limit: 6, ..shell("echo error >&2") });
+    let report = run(&ProcessSpec { output_limit: 6, ..shell("echo error >&2") });
     assert!(!report.cut && report.stderr.as_slice() == b"error\n");
-    let report = run(&Order { timeout: Duration::from_millis(500), ..order("/usr/bin/yes", &[]) });
-    assert_eq!((report.ended, report.cut, report.stdout.len()), (Ended::TimedOut, true, 64 * 1024));
+    let report = run(&ProcessSpec { timeout: Duration::from_millis(500), ..order("/usr/bin/yes", &[]) });
+    assert_eq!((report.ended, report.cut, report.stdout.len()), (ProcessStatus::TimedOut, true, 64 * 1024));
 }
 
 #[test]
 fn helper_arguments_contain_no_secrets() {
-    let report = run(&Order {
+    let report = run(&ProcessSpec {
         environment: vec![("S".into(), bytes("hunter2"))],
         ..shell("tr '\\0' ' ' < /proc/$PPID/cmdline; tr '\\0' ' ' < /proc/$PPID/environ")
     });

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use host_access::digest::Digest;
-use host_access::{ArgumentsPattern, CapabilityRequest, Effect, Grant, IntentGate, Module, Permissions, Phase};
+use host_access::{ArgumentsPattern, CapabilityRequest, Grant, IntentGate, ModuleLabel, Permissions, PermittedEffect, Phase};
 use host_functions::assets::AssetSource;
 use host_functions::bindings::runtime::host::processes::{Command, Finished, Host as _, Status, Text};
-use host_functions::error::CallError;
+use host_functions::error::HostCallError;
 use host_functions::processes::native::ControlGroup;
 use host_functions::{HostContext, Node};
 use zeroize::Zeroizing;
@@ -57,10 +57,10 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
         resource: "exec.a".into(),
         slots: "exec.a".into(),
         provider: None,
-        module: Module { name: "exec".into(), digest: format!("sha256:{}", "0".repeat(64)) },
+        module: ModuleLabel { name: "exec".into(), digest: format!("sha256:{}", "0".repeat(64)) },
         requested: requested.to_vec().into(),
         grant: Arc::new(grant),
-        effects: vec![Effect { domain: "process".into(), key: b"*".to_vec(), actions, qualifier: None }],
+        effects: vec![PermittedEffect { domain: "process".into(), key: b"*".to_vec(), actions, qualifier: None }],
         assets: [].into(),
         reads_secret_files: false,
         secret_limit: None,
@@ -111,7 +111,7 @@ fn phase_decides_which_programs_run() {
     let mut apply = attempt(Phase::Apply, |_| ());
     assert_eq!(text(&apply.run(shell("echo done")).unwrap()), "done\n");
     assert!(apply.may_have_changed());
-    assert!(matches!(attempt(Phase::Inspect, |_| ()).query(shell("true")), Err(CallError::Denied(_))));
+    assert!(matches!(attempt(Phase::Inspect, |_| ()).query(shell("true")), Err(HostCallError::Denied(_))));
 }
 
 #[test]
@@ -151,9 +151,9 @@ fn policy_can_limit_arguments() {
         grant.objects.commands.insert("run", vec![pattern]);
     });
     assert_eq!(text(&context.run(command("/bin/echo", &["hi"])).unwrap()), "hi\n");
-    let Err(CallError::Denied(denial)) = context.run(command("/bin/echo", &["hi", "there"])) else { panic!("it ran") };
+    let Err(HostCallError::Denied(denial)) = context.run(command("/bin/echo", &["hi", "there"])) else { panic!("it ran") };
     assert!(denial.row.unwrap().contains(r#"processes { run = [["/bin/echo", "hi", "there"]] }"#));
-    assert!(matches!(context.query(command("/bin/echo", &["hi"])), Err(CallError::Denied(_))), "to run is not to query");
+    assert!(matches!(context.query(command("/bin/echo", &["hi"])), Err(HostCallError::Denied(_))), "to run is not to query");
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn denial_suggests_no_unsafe_row() {
         grant.objects.everything.clear();
         grant.files.write = vec!["/bin/*".parse().unwrap()];
     });
-    let Err(CallError::Denied(denial)) = context.run(command("/bin/echo", &["hi"])) else { panic!("it ran") };
+    let Err(HostCallError::Denied(denial)) = context.run(command("/bin/echo", &["hi"])) else { panic!("it ran") };
     assert_eq!(denial.row, None, "the policy file would not be taken");
 }
 
@@ -181,18 +181,18 @@ fn program_gets_groups_of_user() {
 #[test]
 fn failed_start_changes_nothing() {
     let mut context = attempt(Phase::Apply, |_| ());
-    assert!(matches!(context.run(command("/no/such/program", &[])), Err(CallError::NotFound)));
-    assert!(matches!(context.run(command("/etc/passwd", &[])), Err(CallError::PermissionDenied(_))));
-    assert!(matches!(context.query(command("/no/such/program", &[])), Err(CallError::NotFound)));
+    assert!(matches!(context.run(command("/no/such/program", &[])), Err(HostCallError::NotFound)));
+    assert!(matches!(context.run(command("/etc/passwd", &[])), Err(HostCallError::PermissionDenied(_))));
+    assert!(matches!(context.query(command("/no/such/program", &[])), Err(HostCallError::NotFound)));
     let within = |directory: &str| Command { directory: Some(directory.into()), ..command("/bin/true", &[]) };
     for (directory, why) in [("/no/such/directory", "no such file or directory"), ("/etc/passwd", "Not a directory")] {
         for error in [context.run(within(directory)).unwrap_err(), context.query(within(directory)).unwrap_err()] {
             let wanted = format!("entering the directory `{directory}`: {why}");
-            assert!(matches!(&error, CallError::WrongKind(text) if *text == wanted), "{error}");
+            assert!(matches!(&error, HostCallError::WrongKind(text) if *text == wanted), "{error}");
         }
     }
     assert!(!context.may_have_changed());
-    assert!(matches!(context.run(command("relative", &[])), Err(CallError::InvalidArgument(_))));
+    assert!(matches!(context.run(command("relative", &[])), Err(HostCallError::InvalidArgument(_))));
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn program_ends_at_resource_deadline() {
     let given = Command { timeout_ms: Some(600_000), ..shell(&format!("setsid sh -c 'setsid sleep {mark} &'; sleep 600")) };
     assert!(matches!(context.run(given).unwrap().status, Status::TimedOut));
     assert!(!lives(&mark));
-    assert!(matches!(context.pause(1), Err(CallError::Deadline)));
+    assert!(matches!(context.pause(1), Err(HostCallError::Deadline)));
 }
 
 #[test]
@@ -220,7 +220,7 @@ fn program_runs_in_recorded_control_group() {
 fn unconfined_query_needs_policy_flag() {
     give_up_namespaces();
     let error = attempt(Phase::Check, |_| ()).query(shell("echo seen")).unwrap_err();
-    let CallError::Unsupported(why) = error else { panic!("{error:?}") };
+    let HostCallError::Unsupported(why) = error else { panic!("{error:?}") };
     assert!(why.contains("creating a process namespace") && why.contains("processes { unconfined_queries = true }"), "{why}");
     let mut accepted = attempt(Phase::Check, |grant| grant.objects.unconfined_queries = true);
     assert_eq!(text(&accepted.query(shell("echo seen; grep NoNewPrivs /proc/self/status")).unwrap()), "seen\nNoNewPrivs:\t1\n");
@@ -233,7 +233,7 @@ fn program_needs_execute_permission() {
     std::fs::copy("/bin/true", &program).unwrap();
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700)).unwrap();
     let given = Command { user: Some(65_534), ..command(program.to_str().unwrap(), &[]) };
-    assert!(matches!(attempt(Phase::Apply, |_| ()).run(given), Err(CallError::PermissionDenied(_))));
+    assert!(matches!(attempt(Phase::Apply, |_| ()).run(given), Err(HostCallError::PermissionDenied(_))));
 }
 
 #[test]
@@ -254,7 +254,10 @@ fn module_cannot_run_writable_link() {
     };
     for (program, arguments) in [(link, &[][..]), ("/bin/sh", &[link])] {
         let refused = run(script, program, arguments);
-        assert!(matches!(&refused, Err(CallError::Denied(denial)) if denial.to_string().contains("may write")), "{refused:?}");
+        assert!(
+            matches!(&refused, Err(HostCallError::Denied(denial)) if denial.to_string().contains("may write")),
+            "{refused:?}"
+        );
         run("/srv/other", program, arguments).unwrap();
     }
 }

@@ -2,16 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use host_functions::processes::native::{Ended, Leftovers, Manner, Order, Report, Runner, View};
+use host_functions::processes::native::{
+    Leftovers, PrivateCopy, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus, Runner,
+};
 use rustix::thread::{CapabilitySet, CapabilitySets, remove_capability_from_bounding_set, set_capabilities};
 use zeroize::Zeroizing;
 
 pub(crate) const HELPER: &str = env!("CARGO_BIN_EXE_process-helper");
 
 /// Returns an order for `program`, with a time limit of half a minute.
-pub(crate) fn order(program: &str, arguments: &[&str]) -> Order {
+pub(crate) fn order(program: &str, arguments: &[&str]) -> ProcessSpec {
     assert!(rustix::process::geteuid().is_root(), "these tests become other users and make namespaces: run them as root");
-    Order {
+    ProcessSpec {
         program: program.to_owned(),
         arguments: arguments.iter().map(|argument| bytes(argument)).collect(),
         environment: vec![("PATH".to_owned(), bytes("/usr/sbin:/usr/bin:/sbin:/bin"))],
@@ -22,25 +24,25 @@ pub(crate) fn order(program: &str, arguments: &[&str]) -> Order {
         stdin: Zeroizing::default(),
         output_limit: 64 * 1024,
         timeout: Duration::from_secs(30),
-        manner: Manner::Free,
+        manner: ProcessIsolation::Free,
         leftovers: Leftovers::End,
         control_group: None,
     }
 }
 
 /// Returns an order for a shell script.
-pub(crate) fn shell(script: &str) -> Order {
+pub(crate) fn shell(script: &str) -> ProcessSpec {
     order("/bin/sh", &["-c", script])
 }
 
 /// Returns an order for a shell script on a private copy of the node.
-pub(crate) fn confined(script: &str) -> Order {
-    seeing(View::default(), script)
+pub(crate) fn confined(script: &str) -> ProcessSpec {
+    seeing(PrivateCopy::default(), script)
 }
 
 /// Returns an order for a shell script with this view of the node.
-pub(crate) fn seeing(view: View, script: &str) -> Order {
-    Order { manner: Manner::Confined(view), ..shell(script) }
+pub(crate) fn seeing(view: PrivateCopy, script: &str) -> ProcessSpec {
+    ProcessSpec { manner: ProcessIsolation::Confined(view), ..shell(script) }
 }
 
 pub(crate) fn bytes(text: &str) -> Zeroizing<Vec<u8>> {
@@ -51,14 +53,14 @@ pub(crate) fn runner() -> Runner {
     Runner::with_helper(HELPER.into())
 }
 
-pub(crate) fn run(order: &Order) -> Report {
+pub(crate) fn run(order: &ProcessSpec) -> ProcessReport {
     runner().run(order).unwrap_or_else(|error| panic!("{error:?}"))
 }
 
 /// Returns the output of a program, which must succeed.
-pub(crate) fn output(order: &Order) -> String {
+pub(crate) fn output(order: &ProcessSpec) -> String {
     let report = run(order);
-    assert_eq!(report.ended, Ended::Exited(0), "{}", String::from_utf8_lossy(&report.stderr));
+    assert_eq!(report.ended, ProcessStatus::Exited(0), "{}", String::from_utf8_lossy(&report.stderr));
     String::from_utf8_lossy(&report.stdout).into_owned()
 }
 

@@ -104,7 +104,7 @@ fn present(path: &Path) -> Option<PathBuf> {
 
 /// Output settings of this process.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Speech {
+pub struct OutputOptions {
     /// Writes JSON records to stdout instead of text.
     pub json: bool,
     /// Uses colour on stdout.
@@ -117,7 +117,7 @@ pub struct Speech {
     pub verbosity: u8,
 }
 
-impl Speech {
+impl OutputOptions {
     /// Combines the options with the defaults of the terminal.
     pub fn new(everywhere: &Everywhere, environment: &Environment) -> Self {
         let colour = |auto: bool| match everywhere.color {
@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn colour_option_overrides_terminal() {
         let terminal = Environment { stdout_colour: true, stderr_is_terminal: true, ..user() };
-        let speech = |color| Speech::new(&Everywhere { color, ..Everywhere::default() }, &terminal);
+        let speech = |color| OutputOptions::new(&Everywhere { color, ..Everywhere::default() }, &terminal);
         assert!(speech(Color::Auto).stdout_colour && !speech(Color::Auto).stderr_colour);
         assert!(speech(Color::Always).stderr_colour);
         assert!(!speech(Color::Never).stdout_colour);

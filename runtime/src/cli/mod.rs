@@ -29,11 +29,11 @@ mod trace;
 
 use std::ffi::OsString;
 
-use args::{Arguments, Everywhere};
+use args::{CommandLine, Everywhere};
 use clap::FromArgMatches as _;
-use context::{Environment, Speech};
+use context::{Environment, OutputOptions};
 use exit::Exit;
-use output::Output;
+use output::CommandOutput;
 
 /// Runs the command line `arguments`, which start with the program's name. Returns the exit code.
 pub fn main(arguments: &[OsString]) -> Exit {
@@ -41,19 +41,19 @@ pub fn main(arguments: &[OsString]) -> Exit {
     #[cfg(target_os = "linux")]
     let _ = rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable);
     let environment = Environment::read();
-    let parsed = Arguments::described()
+    let parsed = CommandLine::described()
         .color(clap::ColorChoice::Never)
         .try_get_matches_from(arguments)
-        .and_then(|matches| Arguments::from_arg_matches(&matches));
+        .and_then(|matches| CommandLine::from_arg_matches(&matches));
     match parsed {
         Ok(parsed) => run(&parsed, &environment),
-        Err(message) => output::usage(&message, Speech::new(&everywhere_of(arguments), &environment)),
+        Err(message) => output::usage(&message, OutputOptions::new(&everywhere_of(arguments), &environment)),
     }
 }
 
-fn run(arguments: &Arguments, environment: &Environment) -> Exit {
-    let speech = Speech::new(&arguments.everywhere, environment);
-    let output = Output::of_process(speech);
+fn run(arguments: &CommandLine, environment: &Environment) -> Exit {
+    let speech = OutputOptions::new(&arguments.everywhere, environment);
+    let output = CommandOutput::of_process(speech);
     let result = trace::start(speech, environment).and_then(|()| commands::run(&arguments.command, environment, &output));
     output.finish(arguments.command.name(), result)
 }

@@ -3,10 +3,10 @@
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use runtime_controller::sources;
 
-use super::context::Speech;
+use super::context::OutputOptions;
 
 /// Returns a progress bar, which is hidden if stderr is no terminal or the output is JSON.
-pub(super) fn bar(speech: Speech) -> ProgressBar {
+pub(super) fn bar(speech: OutputOptions) -> ProgressBar {
     let target = if speech.progress && !speech.json { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
     ProgressBar::with_draw_target(None, target)
 }
@@ -17,7 +17,7 @@ pub struct Downloads {
 }
 
 impl Downloads {
-    pub fn new(speech: Speech) -> Self {
+    pub fn new(speech: OutputOptions) -> Self {
         Self { bar: bar(speech) }
     }
 }
@@ -28,7 +28,7 @@ impl Drop for Downloads {
     }
 }
 
-impl sources::Progress for Downloads {
+impl sources::DownloadProgress for Downloads {
     fn begun(&self, address: &str, size: Option<u64>) {
         let template = match size {
             Some(_) => "{msg} [{wide_bar}] {bytes}/{total_bytes} {bytes_per_sec}",
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn progress_bar_is_hidden_for_json() {
-        assert!(bar(Speech::default()).is_hidden());
-        assert!(bar(Speech { progress: true, json: true, ..Speech::default() }).is_hidden());
+        assert!(bar(OutputOptions::default()).is_hidden());
+        assert!(bar(OutputOptions { progress: true, json: true, ..OutputOptions::default() }).is_hidden());
     }
 }

@@ -1,6 +1,6 @@
 //! Writes to stdout and stderr: text, or numbered JSON records.
 //!
-//! A command returns its result as an [`Answer`]. Only records of progress, such as finished
+//! A command returns its result as an [`CommandResult`]. Only records of progress, such as finished
 //! resources, are written earlier. So each run writes exactly one final record.
 use std::io::{self, Write};
 use std::sync::Mutex;
@@ -10,7 +10,7 @@ use host_access::text::needs_escape;
 use runtime_report::Palette;
 use serde_json::{Value as Json, json};
 
-use super::context::Speech;
+use super::context::OutputOptions;
 use super::error::CliError;
 use super::exit::Exit;
 use super::printer;
@@ -21,7 +21,7 @@ pub const RECORD_VERSION: u32 = 1;
 /// Result of a command.
 #[derive(Debug)]
 #[must_use = "a command's answer is its output and exit code"]
-pub struct Answer {
+pub struct CommandResult {
     pub exit: Exit,
     /// Text for stdout.
     pub text: String,
@@ -31,7 +31,7 @@ pub struct Answer {
     pub data: Json,
 }
 
-impl Answer {
+impl CommandResult {
     /// Returns an answer with text on stdout.
     pub fn data(text: String, data: Json) -> Self {
         Self { exit: Exit::Done, text, remark: String::new(), data }
@@ -44,8 +44,8 @@ impl Answer {
 }
 
 /// Writer for the output of a command. Threads can share it.
-pub struct Output {
-    speech: Speech,
+pub struct CommandOutput {
+    speech: OutputOptions,
     state: Mutex<State>,
 }
 
@@ -57,20 +57,20 @@ struct State {
     failed: Option<io::Error>,
 }
 
-impl Output {
+impl CommandOutput {
     /// Returns an output that writes to stdout and stderr of this process.
-    pub fn of_process(speech: Speech) -> Self {
+    pub fn of_process(speech: OutputOptions) -> Self {
         let choice = |colour: bool| if colour { ColorChoice::Always } else { ColorChoice::Never };
         let stdout = AutoStream::new(io::stdout(), choice(speech.stdout_colour));
         let stderr = AutoStream::new(io::stderr(), choice(speech.stderr_colour));
         Self::new(speech, Box::new(stdout), Box::new(stderr))
     }
 
-    fn new(speech: Speech, stdout: Box<dyn Write + Send>, stderr: Box<dyn Write + Send>) -> Self {
+    fn new(speech: OutputOptions, stdout: Box<dyn Write + Send>, stderr: Box<dyn Write + Send>) -> Self {
         Self { speech, state: Mutex::new(State { stdout, stderr, next_sequence: 0, failed: None }) }
     }
 
-    pub fn speech(&self) -> Speech {
+    pub fn speech(&self) -> OutputOptions {
         self.speech
     }
 
@@ -94,7 +94,7 @@ impl Output {
     }
 
     /// Writes the result of `command` and returns the exit code.
-    pub fn finish(&self, command: &str, result: Result<Answer, CliError>) -> Exit {
+    pub fn finish(&self, command: &str, result: Result<CommandResult, CliError>) -> Exit {
         let exit = self.with(|state| match &result {
             Ok(answer) => state.answer(command, answer, self.speech),
             Err(error) => state.error(command, error, self.speech),
@@ -125,7 +125,7 @@ fn palette(colour: bool) -> Palette {
 }
 
 impl State {
-    fn answer(&mut self, command: &str, answer: &Answer, speech: Speech) -> Exit {
+    fn answer(&mut self, command: &str, answer: &CommandResult, speech: OutputOptions) -> Exit {
         if speech.json {
             let exit = answer.exit;
             self.record(
@@ -144,7 +144,7 @@ impl State {
         answer.exit
     }
 
-    fn error(&mut self, command: &str, error: &CliError, speech: Speech) -> Exit {
+    fn error(&mut self, command: &str, error: &CliError, speech: OutputOptions) -> Exit {
         let exit = error.exit();
         if speech.json {
             let fields = printer::fields(error);
@@ -193,12 +193,12 @@ fn ascii_controls(line: &str) -> String {
 
 /// Writes a message that clap returned instead of arguments. Help and version are data, and
 /// anything else is a usage error.
-pub fn usage(message: &clap::Error, speech: Speech) -> Exit {
-    let output = Output::of_process(speech);
+pub fn usage(message: &clap::Error, speech: OutputOptions) -> Exit {
+    let output = CommandOutput::of_process(speech);
     let styled = message.render();
     let text = |colour: bool| if colour { styled.ansi().to_string() } else { styled.to_string() };
     if !message.use_stderr() {
-        let answer = Answer {
+        let answer = CommandResult {
             exit: Exit::Done,
             text: text(speech.stdout_colour),
             remark: String::new(),

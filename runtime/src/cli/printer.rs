@@ -4,7 +4,7 @@ use std::error::Error;
 
 use host_access::terminal::{block, paragraph};
 use runtime_controller::ControllerError;
-use runtime_language::diagnostic::{Diagnostic, Diagnostics, Problem, Severity};
+use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity, Diagnostics, Problem};
 use runtime_report::Palette;
 use serde_json::{Value as Json, json};
 
@@ -66,8 +66,8 @@ pub fn fields(error: &CliError) -> Json {
 
 fn diagnostic_fields(diagnostic: &Diagnostic) -> Json {
     let severity = match diagnostic.severity {
-        Severity::Error => "error",
-        Severity::Warning => "warning",
+        DiagnosticSeverity::Error => "error",
+        DiagnosticSeverity::Warning => "warning",
     };
     let span = diagnostic
         .span

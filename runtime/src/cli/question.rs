@@ -6,10 +6,10 @@ use runtime_model::report::{Action, Outcome, Report};
 
 use super::context::Environment;
 use super::error::CliError;
-use super::output::Output;
+use super::output::CommandOutput;
 
 /// Returns true if somebody sees the question, and can answer it.
-pub(super) fn can_ask(environment: &Environment, output: &Output) -> bool {
+pub(super) fn can_ask(environment: &Environment, output: &CommandOutput) -> bool {
     environment.stderr_is_terminal && std::io::stdin().is_terminal() && !output.speech().json
 }
 

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use super::args::Arguments;
+use super::args::CommandLine;
 use super::exit::Exit;
 
 /// Width of the help texts, in characters.
@@ -30,7 +30,7 @@ fn collect(words: Vec<String>, command: &clap::Command, found: &mut Vec<(Vec<Str
 /// Renders docs/reference/cli.md: the long help of every command.
 pub fn commands() -> String {
     let mut text = "# Commands\n\nGenerated from `runtime COMMAND --help`.\n".to_owned();
-    for (words, command) in pages(Arguments::described()) {
+    for (words, command) in pages(CommandLine::described()) {
         let help = command.term_width(WIDTH).render_long_help().to_string();
         let help: Vec<&str> = help.lines().map(str::trim_end).collect();
         let _ = write!(text, "\n## `{}`\n\n```text\n{}\n```\n", words.join(" "), help.join("\n").trim_end());

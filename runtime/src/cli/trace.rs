@@ -6,7 +6,7 @@ use tracing_subscriber::fmt::time::uptime;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-use super::context::{Environment, Speech};
+use super::context::{Environment, OutputOptions};
 use super::error::CliError;
 
 /// Variable that enables the audit trail, and names its format.
@@ -19,7 +19,7 @@ const TARGETS: [&str; 4] = ["runtime", "host_functions", "component_build", "gue
 ///
 /// # Errors
 /// If `RUNTIME_LOG` names no format.
-pub(super) fn start(speech: Speech, environment: &Environment) -> Result<(), CliError> {
+pub(super) fn start(speech: OutputOptions, environment: &Environment) -> Result<(), CliError> {
     let format = environment.variable(&[LOG_VARIABLE]).filter(|format| !format.is_empty());
     let level = match (format.as_deref(), speech.verbosity) {
         (Some("text" | "json"), _) => LevelFilter::TRACE,

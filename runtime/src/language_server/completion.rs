@@ -10,7 +10,7 @@ use runtime_model::description::{Attribute, AttributeType, Description};
 use runtime_model::instance_key::FOR_EACH;
 use serde_json::Value as Json;
 
-use super::cursor::{Cursor, Header, Place};
+use super::cursor::{Cursor, CursorPosition, Header};
 use super::documents::Documents;
 use super::outline::Item;
 
@@ -18,14 +18,14 @@ use super::outline::Item;
 const TYPES: [&str; 9] = ["string", "number", "integer", "bool", "any", "list", "map", "object", "optional"];
 
 /// Names that the manifests around a position declare.
-pub(super) struct Names<'d> {
+pub(super) struct CompletionNames<'d> {
     pub(super) outline: Vec<Item>,
     pub(super) documents: &'d Documents,
     /// True in a file of tests.
     pub(super) is_test: bool,
 }
 
-impl Names<'_> {
+impl CompletionNames<'_> {
     /// Returns what a role declares of a kind: its `var` or its `output`.
     fn of_role(&self, name: &str, kind: &str) -> Vec<String> {
         let role = self.outline.iter().find(|item| item.is("role", name));
@@ -35,14 +35,14 @@ impl Names<'_> {
 }
 
 /// Returns what can be typed at a position.
-pub(super) fn items(cursor: &Cursor<'_>, names: &Names<'_>, drafts: &mut Drafts) -> Vec<CompletionItem> {
+pub(super) fn items(cursor: &Cursor<'_>, names: &CompletionNames<'_>, drafts: &mut Drafts) -> Vec<CompletionItem> {
     match &cursor.place {
-        Place::Comment => Vec::new(),
-        Place::Label(header) => labels(header, drafts),
-        Place::Name => names_of_block(&cursor.blocks, names, drafts),
-        Place::Text(attribute) => values(&cursor.blocks, attribute, drafts),
-        Place::Value(_) if !cursor.path.is_empty() => members(&cursor.path, names, drafts),
-        Place::Value(attribute) => {
+        CursorPosition::Comment => Vec::new(),
+        CursorPosition::Label(header) => labels(header, drafts),
+        CursorPosition::Name => names_of_block(&cursor.blocks, names, drafts),
+        CursorPosition::Text(attribute) => values(&cursor.blocks, attribute, drafts),
+        CursorPosition::Value(_) if !cursor.path.is_empty() => members(&cursor.path, names, drafts),
+        CursorPosition::Value(attribute) => {
             let own = values(&cursor.blocks, attribute, drafts);
             let declared = names.outline.iter().map(|item| item.reference[0].as_str()).filter(|kind| *kind != "output");
             let first: BTreeSet<&str> = declared.chain(["facts"]).chain((!cursor.blocks.is_empty()).then_some("each")).collect();
@@ -76,7 +76,7 @@ fn labels(header: &Header<'_>, drafts: &Drafts) -> Vec<CompletionItem> {
 }
 
 /// Returns the attributes and blocks of the innermost block.
-fn names_of_block(blocks: &[Header<'_>], names: &Names<'_>, drafts: &mut Drafts) -> Vec<CompletionItem> {
+fn names_of_block(blocks: &[Header<'_>], names: &CompletionNames<'_>, drafts: &mut Drafts) -> Vec<CompletionItem> {
     let plain = |name: &str| item(name, CompletionItemKind::KEYWORD, "", "");
     let innermost = blocks.last().map_or("", |block| block.name);
     if names.is_test {
@@ -137,7 +137,7 @@ fn values(blocks: &[Header<'_>], name: &str, drafts: &mut Drafts) -> Vec<Complet
 }
 
 /// Returns the names that can follow `path` and a dot.
-fn members(path: &[&str], names: &Names<'_>, drafts: &mut Drafts) -> Vec<CompletionItem> {
+fn members(path: &[&str], names: &CompletionNames<'_>, drafts: &mut Drafts) -> Vec<CompletionItem> {
     let plain = |name: &str| item(name, CompletionItemKind::VARIABLE, "", "");
     match path {
         ["each"] => ["key", "value"].into_iter().map(plain).collect(),

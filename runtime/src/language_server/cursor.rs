@@ -1,14 +1,14 @@
 //! Determines what somebody types at a position.
 
 pub(super) use runtime_language::format::tokens::is_word;
-use runtime_language::format::tokens::{Kind, Token, tokens};
+use runtime_language::format::tokens::{Token, TokenKind, tokens};
 
 /// Position in a manifest.
 #[derive(Debug, PartialEq)]
 pub(super) struct Cursor<'t> {
     /// Blocks around the position, outermost first.
     pub(super) blocks: Vec<Header<'t>>,
-    pub(super) place: Place<'t>,
+    pub(super) place: CursorPosition<'t>,
     /// Start of the word at the position.
     pub(super) word: &'t str,
     /// Names before the word, separated by dots: `file` and `site` for `file.site.pa`.
@@ -23,7 +23,7 @@ pub(super) struct Header<'t> {
 }
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Place<'t> {
+pub(super) enum CursorPosition<'t> {
     /// Name of an attribute or a block.
     Name,
     /// Label of a block, after these others.
@@ -40,23 +40,23 @@ impl<'t> Cursor<'t> {
     pub(super) fn at(before: &'t str) -> Self {
         let mut tokens = tokens(before);
         let is_at_end = |token: &Token<'_>| token.start + token.text.len() == before.len();
-        let last = tokens.pop_if(|token| is_at_end(token) && !matches!(token.kind, Kind::NewLine | Kind::Symbol));
+        let last = tokens.pop_if(|token| is_at_end(token) && !matches!(token.kind, TokenKind::NewLine | TokenKind::Symbol));
         let (blocks, line) = open_blocks(&tokens);
         let attribute = line.first().filter(|_| line.iter().any(|token| token.text == "=")).map(|token| unquoted(token.text));
         let own = |place, word| Self { blocks: blocks.clone(), place, word, path: path(&tokens) };
         let place = match attribute {
-            Some(attribute) => Place::Value(attribute),
-            None if line.is_empty() => Place::Name,
-            None => Place::Label(header(&line)),
+            Some(attribute) => CursorPosition::Value(attribute),
+            None if line.is_empty() => CursorPosition::Name,
+            None => CursorPosition::Label(header(&line)),
         };
         match last {
-            Some(Token { kind: Kind::LineComment | Kind::BlockComment, .. }) => own(Place::Comment, ""),
-            Some(Token { kind: Kind::Text | Kind::Heredoc, text, .. }) => match (template(text), place) {
+            Some(Token { kind: TokenKind::LineComment | TokenKind::BlockComment, .. }) => own(CursorPosition::Comment, ""),
+            Some(Token { kind: TokenKind::Text | TokenKind::Heredoc, text, .. }) => match (template(text), place) {
                 (Some(inner), _) => {
                     let Self { word, path, .. } = Self::at(inner);
-                    Self { blocks, place: Place::Value(attribute.unwrap_or_default()), word, path }
+                    Self { blocks, place: CursorPosition::Value(attribute.unwrap_or_default()), word, path }
                 }
-                (None, Place::Value(attribute)) => own(Place::Text(attribute), unquoted(text)),
+                (None, CursorPosition::Value(attribute)) => own(CursorPosition::Text(attribute), unquoted(text)),
                 (None, place) => own(place, unquoted(text)),
             },
             Some(Token { text, .. }) => own(place, text),
@@ -78,7 +78,7 @@ fn open_blocks<'t>(tokens: &[Token<'t>]) -> (Vec<Header<'t>>, Vec<Token<'t>>) {
         } else if token.closes() {
             let (outer, is_block) = open.pop().unwrap_or_default();
             line = if is_block { Vec::new() } else { outer };
-        } else if token.kind == Kind::NewLine {
+        } else if token.kind == TokenKind::NewLine {
             if is_in_block {
                 line.clear();
             }
@@ -93,8 +93,8 @@ fn open_blocks<'t>(tokens: &[Token<'t>]) -> (Vec<Header<'t>>, Vec<Token<'t>>) {
 }
 
 fn is_header(line: &[Token<'_>]) -> bool {
-    line.first().is_some_and(|first| first.kind == Kind::Word)
-        && line.iter().all(|token| matches!(token.kind, Kind::Word | Kind::Text))
+    line.first().is_some_and(|first| first.kind == TokenKind::Word)
+        && line.iter().all(|token| matches!(token.kind, TokenKind::Word | TokenKind::Text))
 }
 
 fn header<'t>(line: &[Token<'t>]) -> Header<'t> {

@@ -8,9 +8,9 @@ use lsp_server::Notification;
 use lsp_types::notification::{Notification as _, PublishDiagnostics};
 use lsp_types::{Diagnostic as Marked, DiagnosticSeverity, Position, PublishDiagnosticsParams, Range};
 use runtime_controller::{Drafts, manifest, manifest_tests};
-use runtime_language::diagnostic::{Diagnostic, Diagnostics, Severity};
+use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::parse;
-use runtime_language::source::Source;
+use runtime_language::source::SourceText;
 use runtime_model::expression::SourceSpan;
 
 use super::documents::{Documents, manifest_of, uri_of};
@@ -53,7 +53,7 @@ fn check(path: &Path, manifest: &Path, documents: &Documents, drafts: &Drafts) -
     if name == "hosts.hcl" {
         return manifest::read_hosts(&name, text).err().unwrap_or_default();
     }
-    let body = match parse::file(&Arc::new(Source::new(&name, text))) {
+    let body = match parse::file(&Arc::new(SourceText::new(&name, text))) {
         Ok((body, _)) => body,
         Err(errors) => return errors,
     };
@@ -77,8 +77,8 @@ fn check(path: &Path, manifest: &Path, documents: &Documents, drafts: &Drafts) -
 
 fn marked(error: &Diagnostic, text: &str) -> Marked {
     let severity = match error.severity {
-        Severity::Error => DiagnosticSeverity::ERROR,
-        Severity::Warning => DiagnosticSeverity::WARNING,
+        runtime_language::diagnostic::DiagnosticSeverity::Error => DiagnosticSeverity::ERROR,
+        runtime_language::diagnostic::DiagnosticSeverity::Warning => DiagnosticSeverity::WARNING,
     };
     let label = Some(&error.label).filter(|label| !label.is_empty()).map(|label| format!(": {label}"));
     let more = error.hint.iter().chain(&error.notes).map(|line| format!("\n{line}"));

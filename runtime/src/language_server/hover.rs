@@ -5,7 +5,7 @@ use runtime_controller::Drafts;
 use runtime_language::functions;
 
 use super::completion::{attribute, described};
-use super::cursor::{Cursor, Header, Place};
+use super::cursor::{Cursor, CursorPosition, Header};
 
 /// Returns the documentation of the word at a position. `after` is the text after the word, and `declaration`
 /// that of the item which the word refers to.
@@ -13,12 +13,12 @@ pub(super) fn hover(cursor: &Cursor<'_>, after: &str, declaration: Option<String
     let word = cursor.word;
     let text = match &cursor.place {
         _ if declaration.is_some() && cursor.path.len() < 2 => format!("```hcl\n{}\n```", declaration?),
-        Place::Name => match attribute(&cursor.blocks, word, drafts) {
+        CursorPosition::Name => match attribute(&cursor.blocks, word, drafts) {
             Some(attribute) => format!("`{}`: {}\n\n{}", attribute.name, attribute.attribute_type, attribute.doc),
             None => described(&cursor.blocks, drafts)?.0.block(word)?.doc.clone(),
         },
-        Place::Label(Header { name: "resource", labels }) if labels.is_empty() => drafts.describe(word)?.summary.clone(),
-        Place::Value(_) => match cursor.path.as_slice() {
+        CursorPosition::Label(Header { name: "resource", labels }) if labels.is_empty() => drafts.describe(word)?.summary.clone(),
+        CursorPosition::Value(_) => match cursor.path.as_slice() {
             [] if after.trim_start().starts_with('(') => {
                 functions::find(word).map(|function| format!("`{}`\n\n{}", function.signature(), function.doc))?
             }

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use runtime_language::format::tokens::{Kind, Token, tokens};
+use runtime_language::format::tokens::{Token, TokenKind, tokens};
 
-use super::cursor::{Cursor, Place, unquoted};
+use super::cursor::{Cursor, CursorPosition, unquoted};
 
 /// A declared name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl Item {
     /// Returns true if the position is at a reference to the item.
     pub(super) fn is_named(&self, cursor: &Cursor<'_>) -> bool {
         let names: Vec<&str> = cursor.path.iter().copied().chain([cursor.word]).take(2).collect();
-        matches!(cursor.place, Place::Value(_)) && names == self.reference
+        matches!(cursor.place, CursorPosition::Value(_)) && names == self.reference
     }
 }
 
@@ -65,7 +65,7 @@ pub(super) fn outline(path: &Path, text: &str) -> Vec<Item> {
         } else if token.closes() {
             depth = depth.saturating_sub(1);
         }
-        if token.kind == Kind::NewLine || token.opens() {
+        if token.kind == TokenKind::NewLine || token.opens() {
             line.clear();
         } else if !token.closes() {
             line.push(token);

@@ -20,7 +20,7 @@ fn waiting() -> Catalog {
         ("path".to_owned(), literal("/srv/it")),
         ("content".to_owned(), expression(json!(["fact", "site.hcl:1:1+1", "hostname"]))),
     ]);
-    let state = State::Deferred { attributes, sources: BTreeMap::new(), blocks: vec![vhost] };
+    let state = CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: vec![vhost] };
     let id = "all_types.it".parse().unwrap();
     let footprint = on_large_stack(|| module.footprint(&id, Rc::new(Held)).unwrap());
     let component = ComponentDigest::of(guests::ALL_TYPES);
@@ -28,7 +28,7 @@ fn waiting() -> Catalog {
         modules: BTreeMap::from([("all_types".parse().unwrap(), Named { component, schema_version: 1 })]),
         resources: vec![Resource {
             id,
-            source: Source { file: "site.hcl".into(), line: 1, column: 1 },
+            source: SourcePosition { file: "site.hcl".into(), line: 1, column: 1 },
             claims: footprint.claims,
             effects: footprint.effects,
             affected_paths: footprint.affected_paths,
@@ -73,7 +73,7 @@ fn policy() -> Policy {
 #[track_caller]
 fn refused(change: impl FnOnce(&mut Vec<DeferredBlock>)) -> String {
     let mut catalog = waiting();
-    let State::Deferred { blocks, .. } = &mut catalog.resources[0].state else { panic!("it waits") };
+    let CatalogState::Deferred { blocks, .. } = &mut catalog.resources[0].state else { panic!("it waits") };
     change(blocks);
     let error = admit_with(&catalog, guests::ALL_TYPES, &policy()).err().expect("the change must be found");
     assert!(!error.is_refusal());
@@ -117,7 +117,7 @@ fn admit_checks_block_count_and_labels() {
     let second = refused(|blocks| blocks.extend([block("retry", None), block("retry", None)]));
     assert_eq!(second, "invalid `retry` of `all_types.it` in the catalog: duplicate block");
     let mut repeated = waiting();
-    let State::Deferred { blocks, .. } = &mut repeated.resources[0].state else { panic!("it waits") };
+    let CatalogState::Deferred { blocks, .. } = &mut repeated.resources[0].state else { panic!("it waits") };
     blocks.extend([block("rule", None), block("rule", None)]);
     admit_with(&repeated, guests::ALL_TYPES, &policy()).unwrap();
 }

@@ -11,12 +11,12 @@ use host_access::Grant;
 use host_functions::facts::Facts;
 use runtime::builtins;
 use runtime_bundle::{Bundle, catalog, write};
-use runtime_engine::declaration::providers::{NodeIdentity, Statement, candidates_of, select};
+use runtime_engine::declaration::providers::{NodeIdentity, ProviderPreference, candidates_of, select};
 use runtime_engine::{Child, Engine, ParameterError, Parameters, on_large_stack};
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
-    CATALOG_VERSION, Catalog, Edge, EdgeReason, LANGUAGE_VERSION, Module as Named, Resource, Source, State,
+    CATALOG_VERSION, Catalog, CatalogModule as Named, CatalogState, Edge, EdgeReason, LANGUAGE_VERSION, Resource, SourcePosition,
 };
 use runtime_model::digest::{AssetDigest, ComponentDigest};
 use runtime_model::ids::{ResourceId, TypeName};
@@ -61,7 +61,7 @@ fn directory(name: &str, path: &str) -> Resource {
     });
     Resource {
         id,
-        source: Source { file: "site.hcl".into(), line: 1, column: 1 },
+        source: SourcePosition { file: "site.hcl".into(), line: 1, column: 1 },
         claims: validated.footprint.claims,
         effects: validated.footprint.effects,
         affected_paths: validated.footprint.affected_paths,
@@ -70,7 +70,7 @@ fn directory(name: &str, path: &str) -> Resource {
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
-        state: State::Compiled { desired: CanonicalJson::new(&desired).unwrap(), semantics: validated.semantics },
+        state: CatalogState::Compiled { desired: CanonicalJson::new(&desired).unwrap(), semantics: validated.semantics },
         providers: None,
         removed: Default::default(),
         is_removal: false,
@@ -130,8 +130,8 @@ fn admit_accepts_matching_catalog() {
 fn admit_rejects_changed_catalog() {
     fn semantics(catalog: &mut Catalog) -> &mut runtime_model::catalog::Semantics {
         match &mut catalog.resources[1].state {
-            State::Compiled { semantics, .. } => semantics,
-            State::Deferred { .. } | State::Skipped => panic!("it is compiled"),
+            CatalogState::Compiled { semantics, .. } => semantics,
+            CatalogState::Deferred { .. } | CatalogState::Skipped => panic!("it is compiled"),
         }
     }
     type Change = fn(&mut Catalog);
@@ -157,13 +157,13 @@ fn admit_rejects_unnamed_assets() {
     let mut catalog = sample();
     let content = b"hello";
     let digest = AssetDigest::of(content);
-    catalog.assets.insert(digest, runtime_model::catalog::Asset { size: 5 });
-    let State::Compiled { semantics, .. } = &mut catalog.resources[0].state else { panic!("it is compiled") };
+    catalog.assets.insert(digest, runtime_model::catalog::CatalogAsset { size: 5 });
+    let CatalogState::Compiled { semantics, .. } = &mut catalog.resources[0].state else { panic!("it is compiled") };
     semantics.assets = vec![AssetRef::Plain(digest)];
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.wasm.tar");
     let component = file_component();
-    let asset = runtime_bundle::AssetSource { digest, size: 5, content: runtime_bundle::AssetContent::Bytes(content.to_vec()) };
+    let asset = runtime_bundle::BundleAsset { digest, size: 5, content: runtime_bundle::AssetContent::Bytes(content.to_vec()) };
     write(&path, &catalog::encode(&catalog).unwrap(), &[(ComponentDigest::of(component), component)], &[asset], None).unwrap();
     let error = admit(Bundle::open(&path).unwrap(), &Policy::without_file(builtins::ALL), &ENGINE, &Facts::given(json!({})))
         .err()
@@ -174,7 +174,7 @@ fn admit_rejects_unnamed_assets() {
 #[test]
 fn admit_rejects_invalid_desired_state() {
     let error = refused(|catalog| {
-        let State::Compiled { desired, .. } = &mut catalog.resources[0].state else { panic!("it is compiled") };
+        let CatalogState::Compiled { desired, .. } = &mut catalog.resources[0].state else { panic!("it is compiled") };
         *desired = CanonicalJson::new(&json!({ "nonsense": true })).unwrap();
     });
     assert!(matches!(&error, AdmissionError::Definition { resource, .. } if resource.to_string() == "file.one"), "{error:?}");
@@ -182,7 +182,7 @@ fn admit_rejects_invalid_desired_state() {
 
 #[test]
 fn admit_rejects_invented_edge() {
-    let source = Source { file: "site.hcl".into(), line: 7, column: 3 };
+    let source = SourcePosition { file: "site.hcl".into(), line: 7, column: 3 };
     let (prerequisite, dependent): (ResourceId, ResourceId) = ("file.one".parse().unwrap(), "file.two".parse().unwrap());
     let edge = |reason| Edge { prerequisite: prerequisite.clone(), dependent: dependent.clone(), reason, source: source.clone() };
     let error = refused(|catalog| catalog.edges.push(edge(EdgeReason::Derived("because".into()))));
@@ -196,7 +196,7 @@ fn admit_rejects_invented_edge() {
 fn admit_rejects_subscriber_without_refresh() {
     for reason in [EdgeReason::Subscribe, EdgeReason::Notify] {
         let (prerequisite, dependent) = ("file.one".parse().unwrap(), "file.two".parse().unwrap());
-        let source = Source { file: "site.hcl".into(), line: 7, column: 3 };
+        let source = SourcePosition { file: "site.hcl".into(), line: 7, column: 3 };
         let error = refused(|catalog| catalog.edges.push(Edge { prerequisite, dependent, reason, source }));
         insta::allow_duplicates! {
             insta::assert_snapshot!(error, @"the catalog refreshes `file.two` after `file.one`, but `file.two` does not support refreshes");
@@ -214,8 +214,8 @@ fn deferring(expression: &str) -> Catalog {
     let attributes = [("ensure", literal("directory")), ("path", literal("/srv/two")), ("mode", expression.to_owned())];
     let attributes = attributes.into_iter().map(|(name, json)| (name.to_owned(), serde_json::from_str(&json).unwrap()));
     catalog.resources[1].state =
-        State::Deferred { attributes: attributes.collect(), sources: BTreeMap::new(), blocks: Vec::new() };
-    let source = Source { file: "site.hcl".into(), line: 9, column: 3 };
+        CatalogState::Deferred { attributes: attributes.collect(), sources: BTreeMap::new(), blocks: Vec::new() };
+    let source = SourcePosition { file: "site.hcl".into(), line: 9, column: 3 };
     let (prerequisite, dependent) = ("file.one".parse().unwrap(), "file.two".parse().unwrap());
     catalog.edges.push(Edge { prerequisite, dependent, reason: EdgeReason::Reference, source });
     catalog
@@ -348,7 +348,8 @@ fn distributions_select_native_package_provider() {
         std::fs::create_dir_all(root.path().join("etc")).unwrap();
         std::fs::copy(directory.join(&name), root.path().join("etc/os-release")).unwrap();
         let node = host_functions::Node::open(root.path(), &[]).unwrap();
-        let selected = select(&type_name, &candidates, &NodeIdentity::new(|path| node.facts().get(path)), &Statement::default());
+        let selected =
+            select(&type_name, &candidates, &NodeIdentity::new(|path| node.facts().get(path)), &ProviderPreference::default());
         told.push(format!("{name}: {}", selected.map_or_else(|error| error.to_string(), |name| name.to_string())));
     }
     insta::assert_snapshot!(told.join("\n"), @r"

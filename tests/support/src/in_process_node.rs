@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex};
 
 use host_access::text::error_chain;
 use runtime::cli::exit::Exit;
-use runtime_controller::sources::Silent;
+use runtime_controller::sources::NoProgress;
 use runtime_controller::{CompileRequest, CompileSummary, ControllerError, TargetFacts};
 use runtime_model::digest::ComponentDigest;
 use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::{Outcome, Report, ResourceReport, RunMode};
-use runtime_node::{NodeError, NodeRequest, Observer};
+use runtime_node::{NodeError, NodeRequest, RunObserver};
 
 use crate::{Ledger, Tree, code_cache};
 
@@ -180,7 +180,7 @@ impl InProcessNode {
     /// As [`runtime_controller::compile`].
     pub fn try_compile(&self, name: &str, manifest: &str) -> Result<CompileSummary, ControllerError> {
         self.write(&format!("site/{name}.hcl"), manifest);
-        runtime_controller::compile(&self.compile_request(name), Arc::new(Silent))
+        runtime_controller::compile(&self.compile_request(name), Arc::new(NoProgress))
     }
 
     /// Compiles a valid manifest and returns the path of the bundle.
@@ -213,7 +213,7 @@ impl InProcessNode {
             host: None,
             facts: TargetFacts::Unknown,
             modules: self.modules.clone(),
-            sources: runtime_controller::sources::Settings::default(),
+            sources: runtime_controller::sources::SourceSettings::default(),
             cache: Some(code_cache::directory()),
             scratch: self.path("scratch"),
             unsaved: Default::default(),
@@ -305,7 +305,7 @@ impl InProcessNode {
 ///
 /// # Errors
 /// As [`runtime_node::apply`].
-pub fn apply(request: &NodeRequest, observer: &dyn Observer) -> Result<Report, NodeError> {
+pub fn apply(request: &NodeRequest, observer: &dyn RunObserver) -> Result<Report, NodeError> {
     runtime_node::apply(request, observer, None)
 }
 
@@ -403,7 +403,7 @@ impl Recorder {
     }
 }
 
-impl Observer for Recorder {
+impl RunObserver for Recorder {
     fn begun(&self, _total: usize) {}
 
     fn resource(&self, report: &ResourceReport) {

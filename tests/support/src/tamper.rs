@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::path::Path;
 
-use runtime_bundle::{AssetContent, AssetSource, Bundle};
+use runtime_bundle::{AssetContent, Bundle, BundleAsset};
 use serde_json::Value as Json;
 
 /// Copies the bundle `from` to `to` with a changed catalog. The new catalog is not validated,
@@ -27,9 +27,9 @@ pub fn tamper(from: &Path, to: &Path, change: impl FnOnce(&mut Json)) {
         let mut bytes = Vec::new();
         let mut reader = bundle.asset_reader(digest).expect("it is in the bundle");
         reader.read_to_end(&mut bytes).expect("an asset can be read");
-        AssetSource { digest, size, content: AssetContent::Bytes(bytes) }
+        BundleAsset { digest, size, content: AssetContent::Bytes(bytes) }
     };
-    let assets: Vec<AssetSource> = bundle.assets().map(asset).collect();
+    let assets: Vec<BundleAsset> = bundle.assets().map(asset).collect();
     // The keys are sorted and need no escapes, so this is canonical JSON.
     let text = serde_json::to_vec(&catalog).expect("it is JSON");
     runtime_bundle::write(to, &text, &components, &assets, None).unwrap_or_else(|error| panic!("{error:?}"));

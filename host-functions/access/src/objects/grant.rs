@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ArgumentsPattern, Domain, Inputs, Interface, NamePattern};
+use super::{ArgumentsPattern, Domain, HostInterface, NamePattern, ProgramInputs};
 
 /// Names under which the kernel has the same parameter.
 const PARAMETER_ALIASES: [[&str; 2]; 2] =
@@ -12,11 +12,11 @@ const PARAMETER_ALIASES: [[&str; 2]; 2] =
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObjectGrant {
     /// Interfaces whose requested rights are all granted.
-    pub everything: BTreeSet<Interface>,
+    pub everything: BTreeSet<HostInterface>,
     /// Granted object names with their verbs.
     pub rows: Vec<ObjectRow>,
     /// Granted shared actions.
-    pub maintenance: BTreeSet<(Interface, &'static str)>,
+    pub maintenance: BTreeSet<(HostInterface, &'static str)>,
     /// Granted command lines for `query` and `run`, and sockets for `connect`.
     pub commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
     /// Allows queries to run unconfined where the node cannot confine them.
@@ -47,7 +47,7 @@ pub fn files_run(commands: &BTreeMap<&'static str, Vec<ArgumentsPattern>>) -> im
 impl ObjectGrant {
     /// Grants everything that the module requests.
     pub fn requested() -> Self {
-        Self { everything: Interface::ALL.into(), unconfined_queries: false, ..Self::default() }
+        Self { everything: HostInterface::ALL.into(), unconfined_queries: false, ..Self::default() }
     }
 
     /// Returns the pattern in `deny` that matches `name`.
@@ -78,7 +78,7 @@ impl ObjectGrant {
     /// Returns true if policy grants `verb` (`query`, `run` or `connect`) for this command line,
     /// without other inputs.
     pub fn grants_command(&self, verb: &str, arguments: &[Option<&str>]) -> bool {
-        self.check_command(verb, arguments, &Inputs::default()).is_ok()
+        self.check_command(verb, arguments, &ProgramInputs::default()).is_ok()
     }
 
     /// Checks if policy grants `verb` for this command line with these inputs. If only an input is
@@ -86,12 +86,12 @@ impl ObjectGrant {
     ///
     /// # Errors
     /// Returns the input that is missing, or `None` if the command line itself is not granted.
-    pub fn check_command(&self, verb: &str, arguments: &[Option<&str>], inputs: &Inputs) -> Result<(), Option<String>> {
+    pub fn check_command(&self, verb: &str, arguments: &[Option<&str>], inputs: &ProgramInputs) -> Result<(), Option<String>> {
         let program = arguments.first().copied().flatten().unwrap_or_default();
         if self.denies(Domain::Process, program).is_some() {
             return Err(None);
         }
-        if self.everything.contains(&Interface::Processes) {
+        if self.everything.contains(&HostInterface::Processes) {
             return Ok(());
         }
         let mut missing = None;
@@ -110,12 +110,12 @@ impl ObjectGrant {
         let some = |pattern: &ArgumentsPattern| pattern.program().matches(program);
         program == super::ANY
             || self.denies(Domain::Process, program).is_none()
-                && (self.everything.contains(&Interface::Processes)
+                && (self.everything.contains(&HostInterface::Processes)
                     || self.commands.get(verb).is_some_and(|patterns| patterns.iter().any(some)))
     }
 
     /// Returns true if the shared action is granted.
-    pub fn grants_maintenance(&self, interface: Interface, verb: &'static str) -> bool {
+    pub fn grants_maintenance(&self, interface: HostInterface, verb: &'static str) -> bool {
         self.everything.contains(&interface) || self.maintenance.contains(&(interface, verb))
     }
 }

@@ -46,9 +46,9 @@ const LOADERS: [&str; 30] = [
 
 /// Inputs of a program that need a grant.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Inputs {
+pub struct ProgramInputs {
     /// Environment variables.
-    pub environment: Vec<Variable>,
+    pub environment: Vec<EnvironmentVariable>,
     /// Working directory, unless it is `/`.
     pub directory: Option<String>,
     /// User, unless it is that of the run. An ID, if the user has no name.
@@ -63,7 +63,7 @@ pub struct Inputs {
     pub open_umask: bool,
 }
 
-impl Inputs {
+impl ProgramInputs {
     /// Returns the attributes of policy that must be true.
     pub fn flags(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.stdin.then_some("stdin").into_iter().chain(self.open_umask.then_some("open_umask"))
@@ -89,14 +89,14 @@ pub struct InputGrant {
 
 /// Environment variable of a program.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Variable {
+pub struct EnvironmentVariable {
     /// Name of the variable.
     pub name: String,
     /// `None` if the value is sensitive.
     pub value: Option<String>,
 }
 
-impl Variable {
+impl EnvironmentVariable {
     /// Returns true if every program may get the variable. The value counts too: debconf evaluates
     /// `DEBIAN_FRONTEND` as Perl, and bash runs commands in a value that it computes with.
     pub fn is_harmless(&self) -> bool {
@@ -136,9 +136,9 @@ fn consists_of(value: &str, signs: &str) -> bool {
 
 impl InputGrant {
     /// Returns the first input that is not allowed, in words.
-    pub(crate) fn missing(&self, inputs: &Inputs) -> Option<String> {
-        let is_allowed = |variable: &&Variable| self.environment.iter().any(|pattern| variable.is_allowed_by(pattern));
-        if let Some(Variable { name, .. }) = inputs.environment.iter().find(|variable| !is_allowed(variable)) {
+    pub(crate) fn missing(&self, inputs: &ProgramInputs) -> Option<String> {
+        let is_allowed = |variable: &&EnvironmentVariable| self.environment.iter().any(|pattern| variable.is_allowed_by(pattern));
+        if let Some(EnvironmentVariable { name, .. }) = inputs.environment.iter().find(|variable| !is_allowed(variable)) {
             return Some(format!("this value of the environment variable `{name}`"));
         }
         if let Some(path) = &inputs.directory
@@ -175,8 +175,8 @@ fn matches(patterns: &[&str], name: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn variable(name: &str, value: Option<&str>) -> Variable {
-        Variable { name: name.to_owned(), value: value.map(str::to_owned) }
+    fn variable(name: &str, value: Option<&str>) -> EnvironmentVariable {
+        EnvironmentVariable { name: name.to_owned(), value: value.map(str::to_owned) }
     }
 
     fn allows(pattern: &str, name: &str, value: Option<&str>) -> bool {
@@ -221,21 +221,21 @@ mod tests {
             users: users.iter().map(|user| user.parse().unwrap()).collect(),
             ..InputGrant::default()
         };
-        let as_root = Inputs::default();
+        let as_root = ProgramInputs::default();
         assert_eq!(grant(&["mallory"]).missing(&as_root).as_deref(), Some("the user `root`"));
         assert_eq!((grant(&[]).missing(&as_root), grant(&["mallory", "root"]).missing(&as_root)), (None, None));
-        let by_id = Inputs { user: Some("mallory".into()), ids: [Some(1000), None], ..Inputs::default() };
+        let by_id = ProgramInputs { user: Some("mallory".into()), ids: [Some(1000), None], ..ProgramInputs::default() };
         assert_eq!(grant(&["1000"]).missing(&by_id), None);
     }
 
     #[test]
     fn each_input_needs_grant() {
         let inputs = [
-            (Inputs { directory: Some("/srv/app".into()), ..Inputs::default() }, "the directory `/srv/app`"),
-            (Inputs { user: Some("postgres".into()), ..Inputs::default() }, "the user `postgres`"),
-            (Inputs { group: Some("adm".into()), ..Inputs::default() }, "the group `adm`"),
-            (Inputs { stdin: true, ..Inputs::default() }, "standard input"),
-            (Inputs { open_umask: true, ..Inputs::default() }, "a umask that lets everybody write"),
+            (ProgramInputs { directory: Some("/srv/app".into()), ..ProgramInputs::default() }, "the directory `/srv/app`"),
+            (ProgramInputs { user: Some("postgres".into()), ..ProgramInputs::default() }, "the user `postgres`"),
+            (ProgramInputs { group: Some("adm".into()), ..ProgramInputs::default() }, "the group `adm`"),
+            (ProgramInputs { stdin: true, ..ProgramInputs::default() }, "standard input"),
+            (ProgramInputs { open_umask: true, ..ProgramInputs::default() }, "a umask that lets everybody write"),
         ];
         let everything = InputGrant {
             environment: Vec::new(),

@@ -11,7 +11,7 @@ pub mod pattern;
 pub(crate) mod policy;
 
 pub use grant::{ObjectGrant, ObjectRow, files_run};
-pub use inputs::{InputGrant, Inputs, Variable};
+pub use inputs::{EnvironmentVariable, InputGrant, ProgramInputs};
 pub use pattern::{ArgumentsPattern, NamePattern, NamePatternError};
 
 use super::effects::MAKE_DIRECTORY;
@@ -24,7 +24,7 @@ pub const MAX_ARGUMENTS: usize = 4_096;
 
 /// Host interface that acts on such objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Interface {
+pub enum HostInterface {
     /// `packages`.
     Packages,
     /// `systemd`.
@@ -37,19 +37,24 @@ pub enum Interface {
     Kernel,
 }
 
-impl Interface {
+impl HostInterface {
     /// All interfaces.
-    pub const ALL: [Interface; 5] =
-        [Interface::Packages, Interface::Systemd, Interface::Accounts, Interface::Processes, Interface::Kernel];
+    pub const ALL: [HostInterface; 5] = [
+        HostInterface::Packages,
+        HostInterface::Systemd,
+        HostInterface::Accounts,
+        HostInterface::Processes,
+        HostInterface::Kernel,
+    ];
 
     /// Returns the name used in the WIT, in policy and in requested capabilities.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Interface::Packages => "packages",
-            Interface::Systemd => "systemd",
-            Interface::Accounts => "accounts",
-            Interface::Processes => "processes",
-            Interface::Kernel => "kernel",
+            HostInterface::Packages => "packages",
+            HostInterface::Systemd => "systemd",
+            HostInterface::Accounts => "accounts",
+            HostInterface::Processes => "processes",
+            HostInterface::Kernel => "kernel",
         }
     }
 
@@ -61,13 +66,13 @@ impl Interface {
     /// Returns the verbs that apply to objects of this interface.
     pub const fn verbs(self) -> &'static [&'static str] {
         match self {
-            Interface::Packages => &["read", "install", "upgrade", "downgrade", "remove", "purge", "hold", "unhold"],
-            Interface::Systemd => {
+            HostInterface::Packages => &["read", "install", "upgrade", "downgrade", "remove", "purge", "hold", "unhold"],
+            HostInterface::Systemd => {
                 &["read", "start", "stop", "restart", "reload", "reset-failed", "enable", "disable", "mask", "unmask"]
             }
-            Interface::Accounts => &["read", "create", "modify", "delete", JOIN],
-            Interface::Processes => &["query", "run", CONNECT],
-            Interface::Kernel => &["read", "write"],
+            HostInterface::Accounts => &["read", "create", "modify", "delete", JOIN],
+            HostInterface::Processes => &["query", "run", CONNECT],
+            HostInterface::Kernel => &["read", "write"],
         }
     }
 
@@ -75,15 +80,15 @@ impl Interface {
     /// in the perform phase, and must be requested by the module.
     pub const fn maintenance(self) -> &'static [&'static str] {
         match self {
-            Interface::Packages => &["refresh-index"],
-            Interface::Systemd => &["daemon-reload"],
-            Interface::Accounts | Interface::Processes | Interface::Kernel => &[],
+            HostInterface::Packages => &["refresh-index"],
+            HostInterface::Systemd => &["daemon-reload"],
+            HostInterface::Accounts | HostInterface::Processes | HostInterface::Kernel => &[],
         }
     }
 
     /// Returns true if any process can read the state of its objects, so that `read` needs no grant.
     pub const fn is_public(self) -> bool {
-        matches!(self, Interface::Packages | Interface::Systemd | Interface::Accounts)
+        matches!(self, HostInterface::Packages | HostInterface::Systemd | HostInterface::Accounts)
     }
 
     /// Returns the verb or shared action with this name.
@@ -135,13 +140,13 @@ impl Domain {
     }
 
     /// Returns the interface that acts on objects of this domain.
-    pub const fn interface(self) -> Interface {
+    pub const fn interface(self) -> HostInterface {
         match self {
-            Domain::Package => Interface::Packages,
-            Domain::Unit => Interface::Systemd,
-            Domain::User | Domain::Group => Interface::Accounts,
-            Domain::Process => Interface::Processes,
-            Domain::Parameter | Domain::Firewall => Interface::Kernel,
+            Domain::Package => HostInterface::Packages,
+            Domain::Unit => HostInterface::Systemd,
+            Domain::User | Domain::Group => HostInterface::Accounts,
+            Domain::Process => HostInterface::Processes,
+            Domain::Parameter | Domain::Firewall => HostInterface::Kernel,
         }
     }
 
@@ -213,13 +218,13 @@ mod tests {
         for domain in Domain::ALL {
             assert_eq!(Domain::parse(domain.as_str()), Some(domain));
         }
-        for interface in Interface::ALL {
-            assert_eq!(Interface::parse(interface.as_str()), Some(interface));
+        for interface in HostInterface::ALL {
+            assert_eq!(HostInterface::parse(interface.as_str()), Some(interface));
             for verb in interface.verbs().iter().chain(interface.maintenance()) {
                 assert_eq!(interface.verb(verb), Some(*verb));
             }
         }
-        assert_eq!((Domain::parse("path"), Interface::parse("files")), (None, None), "files have their own");
+        assert_eq!((Domain::parse("path"), HostInterface::parse("files")), (None, None), "files have their own");
     }
 
     #[test]

@@ -2,9 +2,9 @@
 //! then the policy grant.
 
 use super::pattern::words;
-use super::{ANY, Domain, Inputs, Interface};
-use crate::denial::Rule;
-use crate::effects::Effect;
+use super::{ANY, Domain, HostInterface, ProgramInputs};
+use crate::denial::DenialRule;
+use crate::effects::PermittedEffect;
 use crate::grant::{CapabilityRequest, FileGrant};
 use crate::path::lexical_target;
 use crate::permissions::AuthorizationContext;
@@ -12,7 +12,12 @@ use crate::permissions::AuthorizationContext;
 /// Checks `verb` on the object `name` against effects, requested capabilities and grant.
 ///
 /// Any effect on the object allows reading its state.
-pub(crate) fn permit(context: &AuthorizationContext<'_>, domain: Domain, verb: &'static str, name: &str) -> Result<(), Rule> {
+pub(crate) fn permit(
+    context: &AuthorizationContext<'_>,
+    domain: Domain,
+    verb: &'static str,
+    name: &str,
+) -> Result<(), DenialRule> {
     by_effects(context, domain, verb, name)?;
     permit_granted(context, domain, verb, name)
 }
@@ -24,16 +29,20 @@ pub(crate) fn permit_granted(
     domain: Domain,
     verb: &'static str,
     name: &str,
-) -> Result<(), Rule> {
+) -> Result<(), DenialRule> {
     by_asks(context, domain.interface(), verb, name)?;
     let objects = &context.permissions.grant.objects;
     if let Some(pattern) = objects.denies(domain, name) {
-        return Err(Rule::PolicyDenies { pattern: pattern.to_string() });
+        return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
     }
-    if domain.interface() == Interface::Accounts && verb == "read" && !context.permissions.grant.accounts {
-        return Err(Rule::InterfaceNotGranted { interface: "accounts" });
+    if domain.interface() == HostInterface::Accounts && verb == "read" && !context.permissions.grant.accounts {
+        return Err(DenialRule::InterfaceNotGranted { interface: "accounts" });
     }
-    if objects.grants(domain, verb, name) { Ok(()) } else { Err(Rule::ObjectNotGranted { domain, verb, name: name.to_owned() }) }
+    if objects.grants(domain, verb, name) {
+        Ok(())
+    } else {
+        Err(DenialRule::ObjectNotGranted { domain, verb, name: name.to_owned() })
+    }
 }
 
 /// Checks a program, its arguments and its other inputs against effects, requested capabilities and
@@ -42,14 +51,14 @@ pub(crate) fn permit_command(
     context: &AuthorizationContext<'_>,
     verb: &'static str,
     arguments: &[Option<&str>],
-    inputs: &Inputs,
-) -> Result<(), Rule> {
+    inputs: &ProgramInputs,
+) -> Result<(), DenialRule> {
     let program = arguments.first().copied().flatten().unwrap_or_default();
     by_effects(context, Domain::Process, verb, program)?;
-    by_asks(context, Interface::Processes, verb, program)?;
+    by_asks(context, HostInterface::Processes, verb, program)?;
     let objects = &context.permissions.grant.objects;
     if let Some(pattern) = objects.denies(Domain::Process, program) {
-        return Err(Rule::PolicyDenies { pattern: pattern.to_string() });
+        return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
     }
     // Foreign modules must not run what they write, even if `**` allows the argument.
     let files = &context.permissions.grant.files;
@@ -61,12 +70,12 @@ pub(crate) fn permit_command(
     };
     checked.map_err(|missing| {
         let arguments = arguments.iter().map(|argument| argument.map(str::to_owned)).collect();
-        Rule::CommandNotGranted { verb, arguments, inputs: inputs.clone(), missing }
+        DenialRule::CommandNotGranted { verb, arguments, inputs: inputs.clone(), missing }
     })
 }
 
 /// Returns true if `word` is the path of a file that the module may write, or of a directory with such a file.
-fn names_written_file(files: &FileGrant, inputs: &Inputs, word: &str) -> bool {
+fn names_written_file(files: &FileGrant, inputs: &ProgramInputs, word: &str) -> bool {
     let path = lexical_target(inputs.directory.as_deref().unwrap_or("/").as_bytes(), word.as_bytes());
     // Any word could be the relative name of a directory, so only absolute ones count.
     files.may_write(&path, word.starts_with('/'))
@@ -76,33 +85,38 @@ fn names_written_file(files: &FileGrant, inputs: &Inputs, word: &str) -> bool {
 /// that it is a prerequisite of the resource.
 pub(crate) fn permit_maintenance(
     context: &AuthorizationContext<'_>,
-    interface: Interface,
+    interface: HostInterface,
     verb: &'static str,
-) -> Result<(), Rule> {
+) -> Result<(), DenialRule> {
     by_asks(context, interface, verb, ANY)?;
     if context.permissions.grant.objects.grants_maintenance(interface, verb) {
         Ok(())
     } else {
-        Err(Rule::MaintenanceNotGranted { interface, verb })
+        Err(DenialRule::MaintenanceNotGranted { interface, verb })
     }
 }
 
-fn by_effects(context: &AuthorizationContext<'_>, domain: Domain, verb: &'static str, name: &str) -> Result<(), Rule> {
-    let permits = |effect: &Effect| effect.permits_object(domain, verb, name);
-    if context.permissions.effects.iter().any(permits) { Ok(()) } else { Err(Rule::ObjectEffects { domain, verb }) }
+fn by_effects(context: &AuthorizationContext<'_>, domain: Domain, verb: &'static str, name: &str) -> Result<(), DenialRule> {
+    let permits = |effect: &PermittedEffect| effect.permits_object(domain, verb, name);
+    if context.permissions.effects.iter().any(permits) { Ok(()) } else { Err(DenialRule::ObjectEffects { domain, verb }) }
 }
 
-fn by_asks(context: &AuthorizationContext<'_>, interface: Interface, verb: &'static str, name: &str) -> Result<(), Rule> {
+fn by_asks(
+    context: &AuthorizationContext<'_>,
+    interface: HostInterface,
+    verb: &'static str,
+    name: &str,
+) -> Result<(), DenialRule> {
     let asked = |ask: &CapabilityRequest| match ask {
         CapabilityRequest::Object { interface: of, verb: asked, names } => {
             *of == interface && *asked == verb && names.matches(name)
         }
-        CapabilityRequest::Accounts => interface == Interface::Accounts && verb == "read",
+        CapabilityRequest::Accounts => interface == HostInterface::Accounts && verb == "read",
         CapabilityRequest::Files(..) | CapabilityRequest::Facts => false,
     };
     if context.permissions.requested.iter().any(asked) {
         Ok(())
     } else {
-        Err(Rule::NotAsked { right: format!("{}.{verb}", interface.as_str()) })
+        Err(DenialRule::NotAsked { right: format!("{}.{verb}", interface.as_str()) })
     }
 }

@@ -3,10 +3,10 @@
 //! The applets can create and remove users, groups and members, set passwords, and lock users. Any
 //! other change fails, and the error names the package that supports it.
 
-use super::{Job, Step};
+use super::{AccountChange, ToolCommand};
 use crate::accounts::change::{GroupChange, NewGroup, NewUser, UserChange};
 use crate::accounts::entry::{Group, Login, Password};
-use crate::error::CallError;
+use crate::error::HostCallError;
 
 const SET_AGES: &str = "limit the age of a password";
 
@@ -14,22 +14,22 @@ const SET_AGES: &str = "limit the age of a password";
 ///
 /// # Errors
 /// Fails with `unsupported` if busybox cannot make the change.
-pub(super) fn steps(job: &Job<'_>) -> Result<Vec<Step>, CallError> {
+pub(super) fn steps(job: &AccountChange<'_>) -> Result<Vec<ToolCommand>, HostCallError> {
     match job {
-        Job::CreateUser { name, user } => create_user(name, user),
-        Job::ChangeUser { name, change, login, .. } => change_user(name, change, *login),
-        Job::DeleteUser { name } => Ok(vec![Step::new("deluser", [*name])]),
-        Job::CreateGroup { name, group } => Ok(create_group(name, group)),
-        Job::ChangeGroup { name, change, now } => change_group(name, change, now),
-        Job::DeleteGroup { name } => Ok(vec![Step::new("delgroup", [*name])]),
+        AccountChange::CreateUser { name, user } => create_user(name, user),
+        AccountChange::ChangeUser { name, change, login, .. } => change_user(name, change, *login),
+        AccountChange::DeleteUser { name } => Ok(vec![ToolCommand::new("deluser", [*name])]),
+        AccountChange::CreateGroup { name, group } => Ok(create_group(name, group)),
+        AccountChange::ChangeGroup { name, change, now } => change_group(name, change, now),
+        AccountChange::DeleteGroup { name } => Ok(vec![ToolCommand::new("delgroup", [*name])]),
     }
 }
 
-fn cannot(what: &str) -> CallError {
-    CallError::Unsupported(format!("busybox cannot {what}: install the package `shadow` on this node"))
+fn cannot(what: &str) -> HostCallError {
+    HostCallError::Unsupported(format!("busybox cannot {what}: install the package `shadow` on this node"))
 }
 
-fn create_user(name: &str, user: &NewUser) -> Result<Vec<Step>, CallError> {
+fn create_user(name: &str, user: &NewUser) -> Result<Vec<ToolCommand>, HostCallError> {
     if user.expires.is_some() {
         return Err(cannot("set the expiry date of an account"));
     }
@@ -52,14 +52,16 @@ fn create_user(name: &str, user: &NewUser) -> Result<Vec<Step>, CallError> {
         arguments.extend(value.into_iter().flat_map(|value| [option.to_owned(), value]));
     }
     arguments.push(name.to_owned());
-    let own_group = user.group.is_none().then(|| Step::new("addgroup", own_group(name, user)));
+    let own_group = user.group.is_none().then(|| ToolCommand::new("addgroup", own_group(name, user)));
     // Unlike `useradd`, `adduser` creates no directories above the home.
     let parent = user.home.as_deref().filter(|_| user.make_home).and_then(|home| home.rsplit_once('/'));
-    let parent =
-        parent.filter(|(parent, _)| !matches!(*parent, "" | "/home")).map(|(parent, _)| Step::new("mkdir", ["-p", parent]));
-    let mut steps: Vec<Step> = parent.into_iter().chain(own_group).chain([Step::new("adduser", arguments)]).collect();
-    steps.extend(user.groups.iter().map(|group| Step::new("addgroup", [name, group])));
-    steps.extend((user.password.is_some() || !user.locked).then(|| Step::password(name, user.locked)));
+    let parent = parent
+        .filter(|(parent, _)| !matches!(*parent, "" | "/home"))
+        .map(|(parent, _)| ToolCommand::new("mkdir", ["-p", parent]));
+    let mut steps: Vec<ToolCommand> =
+        parent.into_iter().chain(own_group).chain([ToolCommand::new("adduser", arguments)]).collect();
+    steps.extend(user.groups.iter().map(|group| ToolCommand::new("addgroup", [name, group])));
+    steps.extend((user.password.is_some() || !user.locked).then(|| ToolCommand::password(name, user.locked)));
     Ok(steps)
 }
 
@@ -68,7 +70,7 @@ fn own_group(name: &str, user: &NewUser) -> Vec<String> {
     system.into_iter().chain([name.to_owned()]).collect()
 }
 
-fn change_user(name: &str, change: &UserChange, login: Login) -> Result<Vec<Step>, CallError> {
+fn change_user(name: &str, change: &UserChange, login: Login) -> Result<Vec<ToolCommand>, HostCallError> {
     let UserChange { id, group, join, leave, comment, home, shell, expires, ages, password, locked } = change;
     let impossible = [
         (id.is_some(), "change the id of a user"),
@@ -82,36 +84,36 @@ fn change_user(name: &str, change: &UserChange, login: Login) -> Result<Vec<Step
     if let Some((_, what)) = impossible.iter().find(|(wanted, _)| *wanted) {
         return Err(cannot(what));
     }
-    let mut steps: Vec<Step> = join.iter().map(|group| Step::new("addgroup", [name, group])).collect();
-    steps.extend(leave.iter().map(|group| Step::new("delgroup", [name, group])));
+    let mut steps: Vec<ToolCommand> = join.iter().map(|group| ToolCommand::new("addgroup", [name, group])).collect();
+    steps.extend(leave.iter().map(|group| ToolCommand::new("delgroup", [name, group])));
     if password.is_some() {
         let stays_locked = login.locked && login.password == Password::Hash;
-        steps.push(Step::password(name, locked.unwrap_or(stays_locked)));
+        steps.push(ToolCommand::password(name, locked.unwrap_or(stays_locked)));
     } else if *locked == Some(false) && login.password != Password::Hash {
-        steps.extend(login.has_lock_mark.then(|| Step::password(name, false)));
+        steps.extend(login.has_lock_mark.then(|| ToolCommand::password(name, false)));
     } else if let Some(locked) = locked.filter(|locked| *locked != login.locked) {
-        steps.push(Step::new("passwd", [if locked { "-l" } else { "-u" }, name]));
+        steps.push(ToolCommand::new("passwd", [if locked { "-l" } else { "-u" }, name]));
     }
     Ok(steps)
 }
 
-fn create_group(name: &str, group: &NewGroup) -> Vec<Step> {
+fn create_group(name: &str, group: &NewGroup) -> Vec<ToolCommand> {
     let mut arguments: Vec<String> = group.system.then(|| "-S".to_owned()).into_iter().collect();
     arguments.extend(group.id.into_iter().flat_map(|id| ["-g".to_owned(), id.to_string()]));
     arguments.push(name.to_owned());
-    let made = Step::new("addgroup", arguments);
-    [made].into_iter().chain(group.members.iter().map(|member| Step::new("addgroup", [member, name]))).collect()
+    let made = ToolCommand::new("addgroup", arguments);
+    [made].into_iter().chain(group.members.iter().map(|member| ToolCommand::new("addgroup", [member, name]))).collect()
 }
 
-fn change_group(name: &str, change: &GroupChange, now: &Group) -> Result<Vec<Step>, CallError> {
+fn change_group(name: &str, change: &GroupChange, now: &Group) -> Result<Vec<ToolCommand>, HostCallError> {
     if change.id.is_some() {
         return Err(cannot("change the id of a group"));
     }
     let Some(wanted) = &change.members else { return Ok(Vec::new()) };
     let new = wanted.iter().filter(|member| !now.members.contains(member));
     let old = now.members.iter().filter(|member| !wanted.contains(member));
-    let add = new.map(|member| Step::new("addgroup", [member.as_str(), name]));
-    Ok(add.chain(old.map(|member| Step::new("delgroup", [member.as_str(), name]))).collect())
+    let add = new.map(|member| ToolCommand::new("addgroup", [member.as_str(), name]));
+    Ok(add.chain(old.map(|member| ToolCommand::new("delgroup", [member.as_str(), name]))).collect())
 }
 
 #[cfg(test)]
@@ -119,8 +121,8 @@ mod tests {
     use super::*;
     use crate::accounts::entry::{PasswordAges, User};
 
-    fn lines(job: &Job<'_>) -> Result<Vec<String>, CallError> {
-        let line = |step: &Step| format!("{} {}", step.tool, step.arguments.join(" "));
+    fn lines(job: &AccountChange<'_>) -> Result<Vec<String>, HostCallError> {
+        let line = |step: &ToolCommand| format!("{} {}", step.tool, step.arguments.join(" "));
         steps(job).map(|steps| steps.iter().map(line).collect())
     }
 
@@ -145,7 +147,7 @@ mod tests {
     fn create_user_sets_primary_group() {
         let system = NewUser { system: true, id: Some(7), ..NewUser::default() };
         let expected = ["addgroup -S web", "adduser -D -S -H -u 7 -G web web", "chpasswd -e"];
-        assert_eq!(lines(&Job::CreateUser { name: "web", user: &system }).unwrap(), expected);
+        assert_eq!(lines(&AccountChange::CreateUser { name: "web", user: &system }).unwrap(), expected);
         let user = NewUser {
             group: Some("www".into()),
             groups: vec!["adm".into()],
@@ -155,20 +157,23 @@ mod tests {
             ..NewUser::default()
         };
         let expected = ["adduser -D -h /h -G www web", "addgroup web adm", "chpasswd -e"];
-        assert_eq!(lines(&Job::CreateUser { name: "web", user: &user }).unwrap(), expected);
+        assert_eq!(lines(&AccountChange::CreateUser { name: "web", user: &user }).unwrap(), expected);
     }
 
     #[test]
     fn unsupported_change_names_required_package() {
         let change = UserChange { shell: Some("/bin/sh".into()), ..UserChange::default() };
-        let job = Job::ChangeUser { name: "web", change: &change, now: &now(), login: UNLOCKED };
+        let job = AccountChange::ChangeUser { name: "web", change: &change, now: &now(), login: UNLOCKED };
         let error = lines(&job).unwrap_err().to_string();
         assert_eq!(error, "busybox cannot change the shell of a user: install the package `shadow` on this node");
         let change = GroupChange { id: Some(7), members: None };
         let now = Group { id: 1, members: Vec::new(), hidden_members: Vec::new(), local: true };
-        assert!(matches!(lines(&Job::ChangeGroup { name: "web", change: &change, now: &now }), Err(CallError::Unsupported(_))));
+        assert!(matches!(
+            lines(&AccountChange::ChangeGroup { name: "web", change: &change, now: &now }),
+            Err(HostCallError::Unsupported(_))
+        ));
         let user = NewUser { expires: Some(1), ..NewUser::default() };
-        assert!(lines(&Job::CreateUser { name: "web", user: &user }).is_err());
+        assert!(lines(&AccountChange::CreateUser { name: "web", user: &user }).is_err());
     }
 
     #[test]
@@ -176,10 +181,10 @@ mod tests {
         let now_group = Group { id: 1, members: vec!["a".into(), "b".into()], hidden_members: Vec::new(), local: true };
         let change = GroupChange { id: None, members: Some(vec!["b".into(), "c".into()]) };
         let expected = ["addgroup c web", "delgroup a web"];
-        assert_eq!(lines(&Job::ChangeGroup { name: "web", change: &change, now: &now_group }).unwrap(), expected);
+        assert_eq!(lines(&AccountChange::ChangeGroup { name: "web", change: &change, now: &now_group }).unwrap(), expected);
         let change = UserChange { join: vec!["x".into()], leave: vec!["y".into()], locked: Some(true), ..UserChange::default() };
         let expected = ["addgroup web x", "delgroup web y", "passwd -l web"];
-        let job = Job::ChangeUser { name: "web", change: &change, now: &now(), login: UNLOCKED };
+        let job = AccountChange::ChangeUser { name: "web", change: &change, now: &now(), login: UNLOCKED };
         assert_eq!(lines(&job).unwrap(), expected);
     }
 }

@@ -1,6 +1,6 @@
 //! Runs the node's own account tools.
 //!
-//! One function for each family of tools turns a change into a list of [`Step`]s, and [`run`] runs
+//! One function for each family of tools turns a change into a list of [`ToolCommand`]s, and [`run`] runs
 //! them. Text from a guest cannot become an option. Names are checked earlier, and every other
 //! text follows the option that takes it.
 
@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 
 use super::change::{GroupChange, NewGroup, NewUser, UserChange};
 use super::entry::{Group, Login, User};
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::tree::root::Root;
 
 /// Directories beneath the root that may contain the tools.
@@ -32,7 +32,7 @@ pub(super) enum Family {
 
 /// One program to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Step {
+pub(super) struct ToolCommand {
     /// Name of the tool.
     tool: &'static str,
     arguments: Vec<String>,
@@ -50,7 +50,7 @@ struct PasswordLine {
     locked: bool,
 }
 
-impl Step {
+impl ToolCommand {
     fn new(tool: &'static str, arguments: impl IntoIterator<Item = impl Into<String>>) -> Self {
         Self { tool, arguments: arguments.into_iter().map(Into::into).collect(), password: None }
     }
@@ -64,7 +64,7 @@ impl Step {
 
 /// Change to make, with the state that was read just before.
 #[derive(Debug)]
-pub(super) enum Job<'j> {
+pub(super) enum AccountChange<'j> {
     CreateUser { name: &'j str, user: &'j NewUser },
     ChangeUser { name: &'j str, change: &'j UserChange, now: &'j User, login: Login },
     DeleteUser { name: &'j str },
@@ -75,7 +75,12 @@ pub(super) enum Job<'j> {
 
 /// Runs the tools beneath `root` that make the change, before `deadline`. `hash` is the new
 /// password hash, if the job sets one.
-pub(super) fn perform(root: &Root, job: &Job<'_>, hash: Option<&Zeroizing<Vec<u8>>>, deadline: Instant) -> Result<(), CallError> {
+pub(super) fn perform(
+    root: &Root,
+    job: &AccountChange<'_>,
+    hash: Option<&Zeroizing<Vec<u8>>>,
+    deadline: Instant,
+) -> Result<(), HostCallError> {
     let family = family(root)?;
     let steps = match family {
         Family::Shadow => shadow::steps(job),
@@ -87,7 +92,7 @@ pub(super) fn perform(root: &Root, job: &Job<'_>, hash: Option<&Zeroizing<Vec<u8
             Ok(()) => changed = true,
             // An earlier step has changed the node, so this error must not look like a refusal.
             Err(error) if changed && is_refusal(&error) => {
-                return Err(CallError::Other(format!("the change is incomplete: {error}")));
+                return Err(HostCallError::Other(format!("the change is incomplete: {error}")));
             }
             Err(error) => return Err(error),
         }
@@ -96,19 +101,19 @@ pub(super) fn perform(root: &Root, job: &Job<'_>, hash: Option<&Zeroizing<Vec<u8
 }
 
 /// Returns true if a call that fails with this error has changed nothing.
-pub(super) fn is_refusal(error: &CallError) -> bool {
-    !matches!(error, CallError::Deadline | CallError::Other(_) | CallError::Trap(_))
+pub(super) fn is_refusal(error: &HostCallError) -> bool {
+    !matches!(error, HostCallError::Deadline | HostCallError::Other(_) | HostCallError::Trap(_))
 }
 
 /// Returns the family of the tools beneath `root`.
-fn family(root: &Root) -> Result<Family, CallError> {
+fn family(root: &Root) -> Result<Family, HostCallError> {
     if run::find(root, "useradd")?.is_some() {
         return Ok(Family::Shadow);
     }
     if run::find(root, "busybox")?.is_some() && run::find(root, "adduser")?.is_some() {
         return Ok(Family::Busybox);
     }
-    Err(CallError::Unsupported(
+    Err(HostCallError::Unsupported(
         "changing accounts requires `useradd` or busybox's `adduser`, and this node has neither".to_owned(),
     ))
 }

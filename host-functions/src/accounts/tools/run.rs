@@ -15,8 +15,8 @@ use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{MemfdFlags, Mode, OFlags};
 use zeroize::Zeroizing;
 
-use super::{DIRECTORIES, Family, NO_PASSWORD, Step};
-use crate::error::CallError;
+use super::{DIRECTORIES, Family, NO_PASSWORD, ToolCommand};
+use crate::error::HostCallError;
 use crate::processes::native::own_root;
 use crate::tree::resolve;
 use crate::tree::resolve::Target;
@@ -32,7 +32,7 @@ const MAX_STDOUT: usize = 1 << 20;
 const TICK: Duration = Duration::from_millis(2);
 
 /// Returns the path of a tool beneath the root, or `None` if it does not exist.
-pub(super) fn find(root: &Root, tool: &str) -> Result<Option<String>, CallError> {
+pub(super) fn find(root: &Root, tool: &str) -> Result<Option<String>, HostCallError> {
     for directory in DIRECTORIES {
         let path = format!("{directory}/{tool}");
         if let Target::Opened { .. } = resolve::open(root, path.as_bytes(), OFlags::PATH)? {
@@ -46,10 +46,10 @@ pub(super) fn find(root: &Root, tool: &str) -> Result<Option<String>, CallError>
 pub(super) fn step(
     root: &Root,
     family: Family,
-    step: &Step,
+    step: &ToolCommand,
     hash: Option<&Zeroizing<Vec<u8>>>,
     deadline: Instant,
-) -> Result<(), CallError> {
+) -> Result<(), HostCallError> {
     let input = step.password.as_ref().map(|line| {
         let mut input = Zeroizing::new(format!("{}:{}", line.name, if line.locked { "!" } else { "" }).into_bytes());
         input.extend(hash.map_or(NO_PASSWORD.as_bytes(), |hash| hash.as_slice()));
@@ -61,7 +61,7 @@ pub(super) fn step(
         Family::Busybox => ("busybox", Some(step.tool)),
     };
     let path =
-        find(root, program)?.ok_or_else(|| CallError::Unsupported(format!("`{program}` is not installed on this node")))?;
+        find(root, program)?.ok_or_else(|| HostCallError::Unsupported(format!("`{program}` is not installed on this node")))?;
     let mut command = command(root, &path)?;
     command.args(applet).args(&step.arguments);
     let finished = run(command, step.tool, input.as_ref().map(|input| input.as_slice()), deadline)?;
@@ -78,7 +78,7 @@ pub(in crate::accounts) fn query(
     tool: &str,
     arguments: &[&str],
     deadline: Instant,
-) -> Result<Option<String>, CallError> {
+) -> Result<Option<String>, HostCallError> {
     let Some(path) = find(root, tool)? else { return Ok(None) };
     let mut command = command(root, &path)?;
     command.args(arguments);
@@ -89,14 +89,14 @@ pub(in crate::accounts) fn query(
 /// Creates the command for the program at `path` beneath the root. It runs in its own process
 /// group.
 #[allow(clippy::disallowed_methods, reason = "this is the interface that changes accounts")]
-fn command(root: &Root, path: &str) -> Result<Command, CallError> {
+fn command(root: &Root, path: &str) -> Result<Command, HostCallError> {
     let mut command = Command::new(path);
     command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin").env("LC_ALL", "C").current_dir("/");
     command.process_group(0);
     if !root.is_system() {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let directory = rustix::fs::openat(root.fd(), ".", flags, Mode::empty());
-        let directory = directory.map_err(|errno| CallError::system(errno, "opening the root of the node"))?;
+        let directory = directory.map_err(|errno| HostCallError::system(errno, "opening the root of the node"))?;
         enter(&mut command, directory);
     }
     Ok(command)
@@ -121,10 +121,10 @@ struct Finished {
     stderr: Vec<u8>,
 }
 
-fn run(mut command: Command, tool: &str, input: Option<&[u8]>, deadline: Instant) -> Result<Finished, CallError> {
+fn run(mut command: Command, tool: &str, input: Option<&[u8]>, deadline: Instant) -> Result<Finished, HostCallError> {
     let failed = |error: std::io::Error| match error.raw_os_error() {
-        Some(errno) => CallError::system(rustix::io::Errno::from_raw_os_error(errno), &format!("running `{tool}`")),
-        None => CallError::Other(format!("running `{tool}`: {}", error.kind())),
+        Some(errno) => HostCallError::system(rustix::io::Errno::from_raw_os_error(errno), &format!("running `{tool}`")),
+        None => HostCallError::Other(format!("running `{tool}`: {}", error.kind())),
     };
     // The tool writes to files in memory. A background process that it leaves behind would keep a
     // pipe open, and reading the pipe would wait for that process.
@@ -138,7 +138,7 @@ fn run(mut command: Command, tool: &str, input: Option<&[u8]>, deadline: Instant
         // read it reports its own error.
         let _ = stdin.write_all(input);
     }
-    let status = wait(&mut child, deadline).map_err(failed)?.ok_or(CallError::Deadline)?;
+    let status = wait(&mut child, deadline).map_err(failed)?.ok_or(HostCallError::Deadline)?;
     let read = |file: &File, limit| beginning(file, limit).map_err(failed);
     Ok(Finished { status, stdout: read(&stdout, MAX_STDOUT)?, stderr: read(&stderr, MAX_STDERR)? })
 }
@@ -172,7 +172,7 @@ impl Finished {
     /// Converts the result of a failed tool to an error, by the exit codes of the shadow suite.
     /// A code that means "nothing changed" gives an error that [`is_refusal`](super::is_refusal)
     /// recognises.
-    fn failure(&self, step: &Step) -> CallError {
+    fn failure(&self, step: &ToolCommand) -> HostCallError {
         let text = match (self.status.code(), self.status.signal()) {
             (Some(code), _) => format!("`{}` exited with code {code}", step.tool),
             (None, signal) => format!("`{}` was killed by signal {}", step.tool, signal.unwrap_or_default()),
@@ -181,10 +181,10 @@ impl Finished {
         let text = if step.password.is_some() { text } else { with_output(&text, &self.stderr) };
         match (step.tool, self.status.code()) {
             ("useradd" | "usermod" | "groupadd" | "groupmod", Some(2 | 3 | 4 | 6 | 9)) | ("groupdel", Some(8)) => {
-                CallError::InvalidArgument(text)
+                HostCallError::InvalidArgument(text)
             }
-            ("usermod" | "userdel", Some(8)) => CallError::Busy(text),
-            _ => CallError::Other(text),
+            ("usermod" | "userdel", Some(8)) => HostCallError::Busy(text),
+            _ => HostCallError::Other(text),
         }
     }
 }
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn process_group_is_killed_at_deadline() {
         let result = run(shell("sleep 600 & sleep 600"), "sh", None, Instant::now() + Duration::from_millis(200));
-        assert!(matches!(result, Err(CallError::Deadline)));
+        assert!(matches!(result, Err(HostCallError::Deadline)));
     }
 
     #[test]
@@ -235,18 +235,18 @@ mod tests {
     #[test]
     fn failure_includes_tool_and_output() {
         let finished = run(shell("echo \"usermod: no 'x'\" >&2; exit 6"), "usermod", None, soon()).unwrap();
-        let error = finished.failure(&Step::new("usermod", ["x"]));
-        assert!(matches!(error, CallError::InvalidArgument(_)));
+        let error = finished.failure(&ToolCommand::new("usermod", ["x"]));
+        assert!(matches!(error, HostCallError::InvalidArgument(_)));
         assert_eq!(error.to_string(), "`usermod` exited with code 6: usermod: no 'x'");
         let finished = run(shell("kill -9 $$"), "useradd", None, soon()).unwrap();
-        let error = finished.failure(&Step::new("useradd", ["x"]));
-        assert!(matches!(error, CallError::Other(_)) && error.to_string() == "`useradd` was killed by signal 9");
+        let error = finished.failure(&ToolCommand::new("useradd", ["x"]));
+        assert!(matches!(error, HostCallError::Other(_)) && error.to_string() == "`useradd` was killed by signal 9");
     }
 
     #[test]
     fn password_tool_output_is_hidden() {
         let finished = run(shell("cat >&2; exit 1"), "chpasswd", Some(b"web:$6$abc$0123456789\n"), soon()).unwrap();
-        let error = finished.failure(&Step::password("web", false));
+        let error = finished.failure(&ToolCommand::password("web", false));
         assert_eq!(error.to_string(), "`chpasswd` exited with code 1");
     }
 }

@@ -1,18 +1,18 @@
 //! Builds the command lines of the shadow suite: `useradd`, `usermod` and similar tools.
 
-use super::{Job, NO_PASSWORD, Step};
+use super::{AccountChange, NO_PASSWORD, ToolCommand};
 use crate::accounts::change::{GroupChange, NewGroup, NewUser, UserChange};
 use crate::accounts::entry::{Group, Login, Password, PasswordAges, User};
 
 /// Returns the commands for `job`, in order.
-pub(super) fn steps(job: &Job<'_>) -> Vec<Step> {
+pub(super) fn steps(job: &AccountChange<'_>) -> Vec<ToolCommand> {
     match job {
-        Job::CreateUser { name, user } => create_user(name, user),
-        Job::ChangeUser { name, change, now, login } => change_user(name, change, now, *login),
-        Job::DeleteUser { name } => vec![Step::new("userdel", [*name])],
-        Job::CreateGroup { name, group } => create_group(name, group),
-        Job::ChangeGroup { name, change, now } => change_group(name, change, now),
-        Job::DeleteGroup { name } => vec![Step::new("groupdel", [*name])],
+        AccountChange::CreateUser { name, user } => create_user(name, user),
+        AccountChange::ChangeUser { name, change, now, login } => change_user(name, change, now, *login),
+        AccountChange::DeleteUser { name } => vec![ToolCommand::new("userdel", [*name])],
+        AccountChange::CreateGroup { name, group } => create_group(name, group),
+        AccountChange::ChangeGroup { name, change, now } => change_group(name, change, now),
+        AccountChange::DeleteGroup { name } => vec![ToolCommand::new("groupdel", [*name])],
     }
 }
 
@@ -35,13 +35,13 @@ impl Arguments {
         }
     }
 
-    fn of(mut self, tool: &'static str, name: &str) -> Step {
+    fn of(mut self, tool: &'static str, name: &str) -> ToolCommand {
         self.0.push(name.to_owned());
-        Step::new(tool, self.0)
+        ToolCommand::new(tool, self.0)
     }
 }
 
-fn create_user(name: &str, user: &NewUser) -> Vec<Step> {
+fn create_user(name: &str, user: &NewUser) -> Vec<ToolCommand> {
     let mut arguments = Arguments::default();
     arguments.flag("--system", user.system);
     arguments.value("--uid", user.id);
@@ -65,11 +65,11 @@ fn create_user(name: &str, user: &NewUser) -> Vec<Step> {
         steps.push(arguments.of("usermod", name));
     }
     steps.extend(ages(name, user.ages));
-    steps.extend(user.password.as_ref().map(|_| Step::password(name, user.locked)));
+    steps.extend(user.password.as_ref().map(|_| ToolCommand::password(name, user.locked)));
     steps
 }
 
-fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec<Step> {
+fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec<ToolCommand> {
     let mut arguments = Arguments::default();
     arguments.value("--uid", change.id);
     arguments.value("--gid", change.group.as_ref());
@@ -101,12 +101,12 @@ fn change_user(name: &str, change: &UserChange, now: &User, login: Login) -> Vec
     // A password field without a hash counts as locked, but nobody locked the account. A new hash
     // therefore unlocks it unless the change locks it explicitly.
     let stays_locked = login.locked && login.password == Password::Hash;
-    steps.extend(change.password.as_ref().map(|_| Step::password(name, change.locked.unwrap_or(stays_locked))));
+    steps.extend(change.password.as_ref().map(|_| ToolCommand::password(name, change.locked.unwrap_or(stays_locked))));
     steps
 }
 
 /// Sets the ages of the password, if there are any to set.
-fn ages(name: &str, ages: PasswordAges) -> Option<Step> {
+fn ages(name: &str, ages: PasswordAges) -> Option<ToolCommand> {
     let mut arguments = Arguments::default();
     arguments.value("--mindays", ages.minimum);
     arguments.value("--maxdays", ages.maximum);
@@ -115,7 +115,7 @@ fn ages(name: &str, ages: PasswordAges) -> Option<Step> {
     (!ages.is_empty()).then(|| arguments.of("chage", name))
 }
 
-fn create_group(name: &str, group: &NewGroup) -> Vec<Step> {
+fn create_group(name: &str, group: &NewGroup) -> Vec<ToolCommand> {
     let mut arguments = Arguments::default();
     arguments.flag("--system", group.system);
     arguments.value("--gid", group.id);
@@ -126,18 +126,18 @@ fn create_group(name: &str, group: &NewGroup) -> Vec<Step> {
     steps
 }
 
-fn change_group(name: &str, change: &GroupChange, _now: &Group) -> Vec<Step> {
+fn change_group(name: &str, change: &GroupChange, _now: &Group) -> Vec<ToolCommand> {
     let mut steps = Vec::new();
     if let Some(id) = change.id {
-        steps.push(Step::new("groupmod", ["--gid".to_owned(), id.to_string(), name.to_owned()]));
+        steps.push(ToolCommand::new("groupmod", ["--gid".to_owned(), id.to_string(), name.to_owned()]));
     }
     steps.extend(change.members.as_deref().map(|list| members(name, list)));
     steps
 }
 
 /// Sets the members with `gpasswd`, because older releases of `groupmod` have no option for them.
-fn members(name: &str, members: &[String]) -> Step {
-    Step::new("gpasswd", ["--members".to_owned(), members.join(","), name.to_owned()])
+fn members(name: &str, members: &[String]) -> ToolCommand {
+    ToolCommand::new("gpasswd", ["--members".to_owned(), members.join(","), name.to_owned()])
 }
 
 fn joined(groups: &[String]) -> Option<String> {
@@ -148,8 +148,8 @@ fn joined(groups: &[String]) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn lines(job: &Job<'_>) -> Vec<String> {
-        let line = |step: &Step| {
+    fn lines(job: &AccountChange<'_>) -> Vec<String> {
+        let line = |step: &ToolCommand| {
             let password = match &step.password {
                 Some(line) => format!(" < {}{}", line.name, if line.locked { ":!HASH" } else { ":HASH" }),
                 None => String::new(),
@@ -178,14 +178,14 @@ mod tests {
     }
 
     fn changed(change: &UserChange, now: &User, login: Login) -> Vec<String> {
-        lines(&Job::ChangeUser { name: "web", change, now, login })
+        lines(&AccountChange::ChangeUser { name: "web", change, now, login })
     }
 
     #[test]
     fn create_user_passes_only_given_options() {
         let none = NewUser::default();
         assert_eq!(
-            lines(&Job::CreateUser { name: "web", user: &none }),
+            lines(&AccountChange::CreateUser { name: "web", user: &none }),
             ["useradd --user-group --no-create-home --password * web"]
         );
         let all = NewUser {
@@ -203,7 +203,7 @@ mod tests {
             locked: true,
         };
         assert_eq!(
-            lines(&Job::CreateUser { name: "web", user: &all }),
+            lines(&AccountChange::CreateUser { name: "web", user: &all }),
             [
                 "useradd --system --uid 200 --no-user-group --gid www --groups adm,ssl --comment -r --home-dir /srv/web --create-home \
                  --shell /bin/false --expiredate 20000 web",
@@ -261,12 +261,12 @@ mod tests {
     fn group_jobs_map_to_commands() {
         let group = NewGroup { id: Some(7), system: true, members: vec!["a".into(), "b".into()] };
         let expected = ["groupadd --system --gid 7 web", "gpasswd --members a,b web"];
-        assert_eq!(lines(&Job::CreateGroup { name: "web", group: &group }), expected);
+        assert_eq!(lines(&AccountChange::CreateGroup { name: "web", group: &group }), expected);
         let change = GroupChange { id: Some(8), members: Some(Vec::new()) };
         let now = Group { id: 7, members: Vec::new(), hidden_members: Vec::new(), local: true };
         let expected = ["groupmod --gid 8 web", "gpasswd --members  web"];
-        assert_eq!(lines(&Job::ChangeGroup { name: "web", change: &change, now: &now }), expected);
-        assert_eq!(lines(&Job::DeleteGroup { name: "web" }), ["groupdel web"]);
-        assert_eq!(lines(&Job::DeleteUser { name: "web" }), ["userdel web"]);
+        assert_eq!(lines(&AccountChange::ChangeGroup { name: "web", change: &change, now: &now }), expected);
+        assert_eq!(lines(&AccountChange::DeleteGroup { name: "web" }), ["groupdel web"]);
+        assert_eq!(lines(&AccountChange::DeleteUser { name: "web" }), ["userdel web"]);
     }
 }

@@ -7,7 +7,7 @@ use super::*;
 const FILES: [(&str, &[u8]); 2] = [("app-1/bin/run", b"#!/bin/sh\n"), ("app-1/data", b"data\n")];
 
 fn plain() -> Vec<u8> {
-    tar(&FILES.map(|(name, content)| Made::File(name, 0o755, content)))
+    tar(&FILES.map(|(name, content)| TestMember::File(name, 0o755, content)))
 }
 
 fn zip(method: rawzip::CompressionMethod) -> Vec<u8> {
@@ -84,7 +84,7 @@ fn truncated_archive_is_refused() {
         for kept in [3, 20, bytes.len() / 4, bytes.len() / 3] {
             let mut bench = Bench::new(&bytes[..kept]);
             let error = bench.compare(&[]).unwrap_err();
-            assert!(matches!(error, CallError::InvalidArgument(_)), "{kept} of {}: {error:?}", bytes.len());
+            assert!(matches!(error, HostCallError::InvalidArgument(_)), "{kept} of {}: {error:?}", bytes.len());
         }
     }
 }
@@ -104,7 +104,7 @@ fn damaged_content_is_refused() {
 #[test]
 fn other_files_are_refused() {
     for bytes in [&b""[..], b"text", &[7; 2048], &gzip(b"no archive in it")] {
-        assert!(matches!(Bench::new(bytes).compare(&[]), Err(CallError::InvalidArgument(_))));
+        assert!(matches!(Bench::new(bytes).compare(&[]), Err(HostCallError::InvalidArgument(_))));
     }
 }
 

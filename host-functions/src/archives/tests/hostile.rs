@@ -3,7 +3,7 @@
 use super::*;
 
 #[track_caller]
-fn refused(members: &[Made<'_>]) -> CallError {
+fn refused(members: &[TestMember<'_>]) -> HostCallError {
     let mut bench = Bench::new(&gzip(&tar(members)));
     std::fs::write(bench.attempt.host("/opt/other"), "kept").unwrap();
     let error = bench.compare(&[]).unwrap_err();
@@ -17,40 +17,46 @@ fn refused(members: &[Made<'_>]) -> CallError {
 #[test]
 fn members_outside_directory_are_refused() {
     for name in ["../other", "a/../../other", "/opt/other", "a/..", ".runtime-0123abcd/x", "a\nb"] {
-        let error = refused(&[Made::File("x", 0o644, b"x"), Made::File(name, 0o644, b"x")]);
-        assert!(matches!(error, CallError::UnsafePath(_)), "{name}: {error:?}");
+        let error = refused(&[TestMember::File("x", 0o644, b"x"), TestMember::File(name, 0o644, b"x")]);
+        assert!(matches!(error, HostCallError::UnsafePath(_)), "{name}: {error:?}");
     }
 }
 
 #[test]
 fn links_out_of_directory_are_refused() {
     for target in ["/etc/passwd", "../other", "a/../../other", "a/..", "..", ""] {
-        let error = refused(&[Made::Symlink("x", target)]);
-        assert!(matches!(error, CallError::UnsafePath(_)), "{target}: {error:?}");
+        let error = refused(&[TestMember::Symlink("x", target)]);
+        assert!(matches!(error, HostCallError::UnsafePath(_)), "{target}: {error:?}");
     }
-    assert!(matches!(refused(&[Made::HardLink("x", "../other")]), CallError::UnsafePath(_)));
-    assert!(matches!(refused(&[Made::HardLink("x", "nothing")]), CallError::UnsafePath(_)));
-    assert!(matches!(refused(&[Made::Symlink("link", "a"), Made::HardLink("x", "link")]), CallError::UnsafePath(_)));
+    assert!(matches!(refused(&[TestMember::HardLink("x", "../other")]), HostCallError::UnsafePath(_)));
+    assert!(matches!(refused(&[TestMember::HardLink("x", "nothing")]), HostCallError::UnsafePath(_)));
+    assert!(matches!(
+        refused(&[TestMember::Symlink("link", "a"), TestMember::HardLink("x", "link")]),
+        HostCallError::UnsafePath(_)
+    ));
 }
 
 #[test]
 fn members_beneath_link_are_refused() {
-    let error = refused(&[Made::Symlink("a", "x"), Made::File("a/b", 0o644, b"x")]);
-    assert!(matches!(error, CallError::UnsafePath(_)), "{error:?}");
+    let error = refused(&[TestMember::Symlink("a", "x"), TestMember::File("a/b", 0o644, b"x")]);
+    assert!(matches!(error, HostCallError::UnsafePath(_)), "{error:?}");
 }
 
 #[test]
 fn special_members_are_refused() {
     for kind in [tar::EntryType::Char, tar::EntryType::Block, tar::EntryType::Fifo] {
-        assert!(matches!(refused(&[Made::Other("x", kind)]), CallError::UnsafePath(_)));
+        assert!(matches!(refused(&[TestMember::Other("x", kind)]), HostCallError::UnsafePath(_)));
     }
 }
 
 #[test]
 fn file_listed_twice_is_refused() {
-    let twice = [Made::File("a", 0o644, b"1"), Made::File("a", 0o644, b"2")];
-    assert!(matches!(refused(&twice), CallError::InvalidArgument(_)));
-    assert!(matches!(refused(&[Made::Directory("a/", 0o755), Made::File("a", 0o644, b"2")]), CallError::InvalidArgument(_)));
+    let twice = [TestMember::File("a", 0o644, b"1"), TestMember::File("a", 0o644, b"2")];
+    assert!(matches!(refused(&twice), HostCallError::InvalidArgument(_)));
+    assert!(matches!(
+        refused(&[TestMember::Directory("a/", 0o755), TestMember::File("a", 0o644, b"2")]),
+        HostCallError::InvalidArgument(_)
+    ));
 }
 
 #[test]
@@ -65,15 +71,15 @@ fn bombs_are_refused() {
     encoder.write_all(header.as_bytes()).unwrap();
     (0..600).for_each(|_| encoder.write_all(&vec![0; 1 << 20]).unwrap());
     let bytes = encoder.finish().unwrap();
-    assert!(matches!(Bench::new(&bytes).compare(&[]), Err(CallError::TooLarge(_))));
+    assert!(matches!(Bench::new(&bytes).compare(&[]), Err(HostCallError::TooLarge(_))));
 }
 
 /// Decoders keep a long name in memory.
 #[test]
 fn huge_headers_are_refused() {
     let name = vec![b'a'; 8 << 20];
-    let error = refused(&[Made::Other("x", tar::EntryType::Regular), Made::File("x", 0o644, b"")]);
-    assert!(matches!(error, CallError::InvalidArgument(_)));
+    let error = refused(&[TestMember::Other("x", tar::EntryType::Regular), TestMember::File("x", 0o644, b"")]);
+    assert!(matches!(error, HostCallError::InvalidArgument(_)));
     let mut builder = tar::Builder::new(Vec::new());
     let mut header = tar::Header::new_gnu();
     header.set_entry_type(tar::EntryType::GNULongName);
@@ -81,7 +87,7 @@ fn huge_headers_are_refused() {
     header.set_cksum();
     builder.append(&header, name.as_slice()).unwrap();
     let bytes = builder.into_inner().unwrap();
-    assert!(matches!(Bench::new(&bytes).compare(&[]), Err(CallError::TooLarge(_))));
+    assert!(matches!(Bench::new(&bytes).compare(&[]), Err(HostCallError::TooLarge(_))));
 }
 
 #[test]
@@ -96,12 +102,12 @@ fn number_of_members_is_limited() {
         builder.append(&header, std::io::empty()).unwrap();
     }
     let bytes = gzip(&builder.into_inner().unwrap());
-    assert!(matches!(Bench::new(&bytes).compare(&[]), Err(CallError::TooLarge(_))));
+    assert!(matches!(Bench::new(&bytes).compare(&[]), Err(HostCallError::TooLarge(_))));
 }
 
 #[test]
 fn unsafe_modes_are_corrected() {
-    let mut bench = Bench::new(&tar(&[Made::File("x", 0o6777, b"x"), Made::Directory("a/", 0o1777)]));
+    let mut bench = Bench::new(&tar(&[TestMember::File("x", 0o6777, b"x"), TestMember::Directory("a/", 0o1777)]));
     bench.unpack_all();
     let mode = |name: &str| {
         std::os::unix::fs::MetadataExt::mode(&bench.attempt.host(&format!("{DIRECTORY}/{name}")).metadata().unwrap()) & 0o7777

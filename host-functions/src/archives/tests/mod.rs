@@ -7,32 +7,32 @@ mod unpack;
 use std::io::Write as _;
 
 use crate::bindings::runtime::host::archives::{self, Host as _};
-use crate::error::CallError;
-use crate::testing::{Attempt, all_permissions, digest_of};
+use crate::error::HostCallError;
+use crate::testing::{TestAttempt, all_permissions, digest_of};
 
 /// Directory of the archive.
 pub(super) const DIRECTORY: &str = "/opt/app";
 
 /// Attempt with one archive.
 pub(super) struct Bench {
-    pub(super) attempt: Attempt,
+    pub(super) attempt: TestAttempt,
     pub(super) archive: archives::Archive,
 }
 
 impl Bench {
     /// Creates a node with the directory `/opt`.
     pub(super) fn new(bytes: &[u8]) -> Self {
-        let attempt = Attempt::with_assets(all_permissions("archive.test"), &[bytes]);
+        let attempt = TestAttempt::with_assets(all_permissions("archive.test"), &[bytes]);
         std::fs::create_dir(attempt.host("/opt")).unwrap();
         Self { attempt, archive: archive(bytes) }
     }
 
-    pub(super) fn compare(&mut self, recorded: &[&str]) -> Result<archives::Comparison, CallError> {
+    pub(super) fn compare(&mut self, recorded: &[&str]) -> Result<archives::Comparison, HostCallError> {
         let context = &mut self.attempt.context;
         archives::Host::compare(context, DIRECTORY.into(), self.archive.clone(), strings(recorded))
     }
 
-    pub(super) fn unpack(&mut self, members: &[&str], obsolete: &[&str]) -> Result<(), CallError> {
+    pub(super) fn unpack(&mut self, members: &[&str], obsolete: &[&str]) -> Result<(), HostCallError> {
         self.attempt.context.unpack(DIRECTORY.into(), self.archive.clone(), strings(members), strings(obsolete))
     }
 
@@ -64,7 +64,7 @@ pub(super) fn archive(bytes: &[u8]) -> archives::Archive {
 }
 
 /// Member of a test archive.
-pub(super) enum Made<'a> {
+pub(super) enum TestMember<'a> {
     File(&'a str, u32, &'a [u8]),
     Directory(&'a str, u32),
     Symlink(&'a str, &'a str),
@@ -73,16 +73,16 @@ pub(super) enum Made<'a> {
 }
 
 /// Returns a tar archive. Names are written as they are, however hostile.
-pub(super) fn tar(members: &[Made<'_>]) -> Vec<u8> {
+pub(super) fn tar(members: &[TestMember<'_>]) -> Vec<u8> {
     let mut builder = tar::Builder::new(Vec::new());
     for member in members {
         let mut header = tar::Header::new_gnu();
         let (name, mode, kind, link, content) = match *member {
-            Made::File(name, mode, content) => (name, mode, tar::EntryType::Regular, "", content),
-            Made::Directory(name, mode) => (name, mode, tar::EntryType::Directory, "", &b""[..]),
-            Made::Symlink(name, target) => (name, 0o777, tar::EntryType::Symlink, target, &b""[..]),
-            Made::HardLink(name, target) => (name, 0o644, tar::EntryType::Link, target, &b""[..]),
-            Made::Other(name, kind) => (name, 0o644, kind, "", &b""[..]),
+            TestMember::File(name, mode, content) => (name, mode, tar::EntryType::Regular, "", content),
+            TestMember::Directory(name, mode) => (name, mode, tar::EntryType::Directory, "", &b""[..]),
+            TestMember::Symlink(name, target) => (name, 0o777, tar::EntryType::Symlink, target, &b""[..]),
+            TestMember::HardLink(name, target) => (name, 0o644, tar::EntryType::Link, target, &b""[..]),
+            TestMember::Other(name, kind) => (name, 0o644, kind, "", &b""[..]),
         };
         header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
         header.as_old_mut().linkname[..link.len()].copy_from_slice(link.as_bytes());

@@ -11,12 +11,12 @@ use crate::tree::{Holder, PathClaims};
 
 fn first() -> Vec<u8> {
     tar(&[
-        Made::Directory("./", 0o700),
-        Made::Directory("./lib/", 0o755),
-        Made::File("./lib/old", 0o644, b"old"),
-        Made::File("./app", 0o755, b"one"),
-        Made::Symlink("./latest", "lib/old"),
-        Made::HardLink("./copy", "./app"),
+        TestMember::Directory("./", 0o700),
+        TestMember::Directory("./lib/", 0o755),
+        TestMember::File("./lib/old", 0o644, b"old"),
+        TestMember::File("./app", 0o755, b"one"),
+        TestMember::Symlink("./latest", "lib/old"),
+        TestMember::HardLink("./copy", "./app"),
     ])
 }
 
@@ -87,7 +87,7 @@ fn upgrade_removes_obsolete_members() {
     let mut bench = Bench::new(&first());
     let created = bench.unpack_all();
     std::fs::write(bench.attempt.host("/opt/app/foreign"), "kept").unwrap();
-    let second = tar(&[Made::File("lib", 0o644, b"now a file"), Made::File("app/run", 0o755, b"two")]);
+    let second = tar(&[TestMember::File("lib", 0o644, b"now a file"), TestMember::File("app/run", 0o755, b"two")]);
     let mut next = Bench::new(&second);
     std::fs::remove_dir(next.attempt.host("/opt")).unwrap();
     std::fs::rename(bench.attempt.host("/opt"), next.attempt.host("/opt")).unwrap();
@@ -108,13 +108,13 @@ fn upgrade_removes_obsolete_members() {
 fn foreign_object_of_other_type_is_refused() {
     let mut bench = Bench::new(&first());
     std::fs::create_dir_all(bench.attempt.host("/opt/app/app")).unwrap();
-    assert!(matches!(bench.compare(&[]), Err(CallError::WrongKind(_))));
+    assert!(matches!(bench.compare(&[]), Err(HostCallError::WrongKind(_))));
     std::fs::remove_dir(bench.attempt.host("/opt/app/app")).unwrap();
     symlink("/etc", bench.attempt.host("/opt/app/lib")).unwrap();
-    assert!(matches!(bench.compare(&[]), Err(CallError::WrongKind(_))));
+    assert!(matches!(bench.compare(&[]), Err(HostCallError::WrongKind(_))));
     std::fs::remove_dir_all(bench.attempt.host("/opt/app")).unwrap();
     symlink("/etc", bench.attempt.host("/opt/app")).unwrap();
-    assert!(matches!(bench.compare(&[]), Err(CallError::WrongKind(_))));
+    assert!(matches!(bench.compare(&[]), Err(HostCallError::WrongKind(_))));
 }
 
 #[test]
@@ -142,7 +142,7 @@ impl PathClaims for OtherClaim {
 
 #[test]
 fn member_of_other_resource_is_only_created() {
-    let mut bench = Bench::new(&tar(&[Made::File("app", 0o644, b"one"), Made::File("data", 0o644, b"")]));
+    let mut bench = Bench::new(&tar(&[TestMember::File("app", 0o644, b"one"), TestMember::File("data", 0o644, b"")]));
     bench.attempt.context.node().set_path_claims(Arc::new(OtherClaim));
     let members = bench.unpack_all();
     let before = bench.compare(&["app"]).unwrap().fingerprint;
@@ -158,10 +158,10 @@ fn member_of_other_resource_is_only_created() {
 #[test]
 fn include_and_strip_select_members() {
     let bytes = tar(&[
-        Made::File("README", 0o644, b""),
-        Made::File("app-1/bin/run", 0o755, b""),
-        Made::File("app-1/binary", 0o755, b""),
-        Made::File("app-1/doc/x", 0o644, b""),
+        TestMember::File("README", 0o644, b""),
+        TestMember::File("app-1/bin/run", 0o755, b""),
+        TestMember::File("app-1/binary", 0o755, b""),
+        TestMember::File("app-1/doc/x", 0o644, b""),
     ]);
     let mut bench = Bench::new(&bytes);
     bench.archive.strip = 1;
@@ -169,9 +169,9 @@ fn include_and_strip_select_members() {
     bench.archive.include = strings(&["bin", "doc/x"]);
     assert_eq!(bench.compare(&[]).unwrap().members, ["./", "bin/", "bin/run", "doc/", "doc/x"]);
     bench.archive.include = strings(&["bin", "none"]);
-    assert!(matches!(bench.compare(&[]), Err(CallError::InvalidArgument(_))));
+    assert!(matches!(bench.compare(&[]), Err(HostCallError::InvalidArgument(_))));
     (bench.archive.include, bench.archive.strip) = (Vec::new(), 9);
-    assert!(matches!(bench.compare(&[]), Err(CallError::InvalidArgument(_))), "nothing is left to unpack");
+    assert!(matches!(bench.compare(&[]), Err(HostCallError::InvalidArgument(_))), "nothing is left to unpack");
 }
 
 /// The file system refuses a rename in the middle, like a crash there.
@@ -184,7 +184,7 @@ fn interrupted_unpack_is_undone() {
     run("chattr", &["+i", library.to_str().unwrap()]);
     let error = bench.unpack(&["app", "copy", "latest", "lib/old"], &[]);
     run("chattr", &["-i", library.to_str().unwrap()]);
-    assert!(matches!(error, Err(CallError::Other(_))), "{error:?}");
+    assert!(matches!(error, Err(HostCallError::Other(_))), "{error:?}");
     assert!(bench.attempt.context.may_have_changed() && bench.exists("app") && bench.exists(STAGING));
 
     bench.attempt.context.set_phase(Phase::Recover);

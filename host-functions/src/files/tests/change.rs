@@ -3,24 +3,24 @@
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::sync::atomic::Ordering;
 
-use host_access::Rule;
+use host_access::DenialRule;
 
 use crate::bindings::runtime::host::files::{self, Content, HostObject as _};
-use crate::error::CallError;
-use crate::testing::{Attempt, Mount, STAGING, all_permissions, assert_error, attributes, digest_of, run, stranger};
+use crate::error::HostCallError;
+use crate::testing::{STAGING, TestAttempt, TestMount, all_permissions, assert_error, attributes, digest_of, run, stranger};
 
-fn mode(attempt: &Attempt, path: &str) -> u32 {
+fn mode(attempt: &TestAttempt, path: &str) -> u32 {
     std::fs::symlink_metadata(attempt.host(path)).unwrap().permissions().mode() & 0o7777
 }
 
-fn owner(attempt: &Attempt, path: &str) -> (u32, u32) {
+fn owner(attempt: &TestAttempt, path: &str) -> (u32, u32) {
     let metadata = std::fs::symlink_metadata(attempt.host(path)).unwrap();
     (metadata.uid(), metadata.gid())
 }
 
 #[test]
 fn new_file_is_staged_before_commit() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/motd");
     let staged =
         attempt.stage_with(handle, Content::Inline(b"hello".to_vec()), attributes(Some(12), Some(34), Some(0o4711))).unwrap();
@@ -29,14 +29,14 @@ fn new_file_is_staged_before_commit() {
     attempt.commit(staged).unwrap();
     assert_eq!(attempt.names("/"), ["motd"]);
     assert_eq!(std::fs::read(attempt.host("/motd")).unwrap(), b"hello");
-    assert_error!(attempt.commit(staged), CallError::InvalidArgument(_));
+    assert_error!(attempt.commit(staged), HostCallError::InvalidArgument(_));
     attempt.drop_staged(staged);
     assert_eq!(attempt.names("/"), ["motd"], "dropping a committed file removes nothing");
 }
 
 #[test]
 fn new_objects_ignore_umask() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.put("/f", b"").unwrap();
     let handle = attempt.open("/d").unwrap();
     attempt.context.make_directory(handle.borrow(), attributes(None, None, None)).unwrap();
@@ -45,7 +45,7 @@ fn new_objects_ignore_umask() {
 
 #[test]
 fn replaced_file_keeps_unset_attributes() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
     chown(attempt.host("/f"), Some(12), Some(34)).unwrap();
     std::fs::set_permissions(attempt.host("/f"), std::fs::Permissions::from_mode(0o2750)).unwrap();
@@ -60,7 +60,7 @@ fn replaced_file_keeps_unset_attributes() {
 
 #[test]
 fn handle_tracks_its_own_changes() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/f");
     for content in [b"1", b"2"] {
         let staged = attempt.stage(handle, content).unwrap();
@@ -78,7 +78,7 @@ fn handle_tracks_its_own_changes() {
 #[test]
 fn assets_are_streamed_and_checked() {
     let large = vec![b'x'; 1 << 20];
-    let mut attempt = Attempt::with_assets(all_permissions("file.a"), &[&large]);
+    let mut attempt = TestAttempt::with_assets(all_permissions("file.a"), &[&large]);
     let handle = attempt.observed("/f");
     let digest = digest_of(&large).to_string();
     let staged = attempt.stage_with(handle, Content::Asset(digest.clone()), attributes(None, None, None)).unwrap();
@@ -87,11 +87,11 @@ fn assets_are_streamed_and_checked() {
     for bad in ["", "sha256:00", "x"] {
         assert_error!(
             attempt.stage_with(handle, Content::Asset(bad.into()), attributes(None, None, None)),
-            CallError::InvalidArgument(_)
+            HostCallError::InvalidArgument(_)
         );
     }
     let other = digest_of(b"another's").to_string();
-    assert_error!(attempt.stage_with(handle, Content::Asset(other), attributes(None, None, None)), CallError::Denied(_));
+    assert_error!(attempt.stage_with(handle, Content::Asset(other), attributes(None, None, None)), HostCallError::Denied(_));
 }
 
 #[test]
@@ -99,18 +99,18 @@ fn asset_with_wrong_digest_is_rejected() {
     use host_access::Sensitivity;
 
     use crate::testing::{TestAssets, attempt_on};
-    let attempt = Attempt::new();
+    let attempt = TestAttempt::new();
     let promised = digest_of(b"promised");
     let mut permissions = all_permissions("file.a");
     permissions.assets.insert(host_access::AssetName::Plain(promised), Sensitivity::Plain);
     let assets = TestAssets([(promised, b"other".to_vec())].into());
     let node = attempt.context.node().clone();
     let context = attempt_on(node, permissions, std::sync::Arc::new(assets), attempt.gate.clone());
-    let mut attempt = Attempt { context, gate: attempt.gate.clone(), directory: attempt.directory };
+    let mut attempt = TestAttempt { context, gate: attempt.gate.clone(), directory: attempt.directory };
     let handle = attempt.observed("/f");
     let staged = attempt.stage_with(handle, Content::Asset(promised.to_string()), attributes(None, None, None));
     match staged {
-        Err(CallError::Other(text)) => assert!(text.contains("digest mismatch"), "{text}"),
+        Err(HostCallError::Other(text)) => assert!(text.contains("digest mismatch"), "{text}"),
         other => panic!("{:?}", other.map(|_| ())),
     }
     assert!(attempt.names("/").is_empty());
@@ -118,49 +118,49 @@ fn asset_with_wrong_digest_is_rejected() {
 
 #[test]
 fn invalid_arguments_are_rejected() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/f");
     for bad in
         [attributes(None, None, Some(0o10000)), attributes(Some(u32::MAX), None, None), attributes(None, Some(u32::MAX), None)]
     {
-        assert_error!(attempt.context.make_directory(handle.borrow(), bad), CallError::InvalidArgument(_));
-        assert_error!(attempt.stage_with(handle, Content::Inline(vec![]), bad), CallError::InvalidArgument(_));
+        assert_error!(attempt.context.make_directory(handle.borrow(), bad), HostCallError::InvalidArgument(_));
+        assert_error!(attempt.stage_with(handle, Content::Inline(vec![]), bad), HostCallError::InvalidArgument(_));
     }
-    assert_error!(attempt.stage(handle, &vec![0; super::super::MAX_INLINE + 1]), CallError::TooLarge(_));
+    assert_error!(attempt.stage(handle, &vec![0; super::super::MAX_INLINE + 1]), HostCallError::TooLarge(_));
     for (target, long) in [(b"".to_vec(), false), (b"a\0b".to_vec(), false), (vec![b'x'; 4096], true)] {
         let error = attempt.context.make_symlink(handle.borrow(), target, attributes(None, None, None)).unwrap_err();
-        assert_eq!(matches!(error, CallError::TooLarge(_)), long);
-        assert_eq!(matches!(error, CallError::InvalidArgument(_)), !long);
+        assert_eq!(matches!(error, HostCallError::TooLarge(_)), long);
+        assert_eq!(matches!(error, HostCallError::InvalidArgument(_)), !long);
     }
     assert!(attempt.names("/").is_empty());
 }
 
 #[test]
 fn change_requires_observation() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"kept");
     let handle = attempt.open("/f").unwrap();
-    assert_error!(attempt.stage(handle, b"x"), CallError::InvalidArgument(_));
-    assert_error!(attempt.context.remove(handle.borrow(), false), CallError::InvalidArgument(_));
+    assert_error!(attempt.stage(handle, b"x"), HostCallError::InvalidArgument(_));
+    assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::InvalidArgument(_));
     assert_error!(
         attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))),
-        CallError::InvalidArgument(_)
+        HostCallError::InvalidArgument(_)
     );
     assert_error!(
         attempt.context.make_symlink(handle.borrow(), b"/x".to_vec(), attributes(None, None, None)),
-        CallError::InvalidArgument(_)
+        HostCallError::InvalidArgument(_)
     );
     assert_eq!(std::fs::read(attempt.host("/f")).unwrap(), b"kept");
 }
 
 #[test]
 fn foreign_changes_are_not_overwritten() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
     // Between observing and staging.
     let handle = attempt.observed("/f");
     attempt.write("/f", b"theirs");
-    assert_error!(attempt.stage(handle, b"ours"), CallError::Changed(_));
+    assert_error!(attempt.stage(handle, b"ours"), HostCallError::Changed(_));
     // Between staging and committing: changed in place, replaced, gone, and a directory.
     for change in ["write", "replace", "remove", "directory"] {
         attempt.write("/f", b"old");
@@ -177,7 +177,7 @@ fn foreign_changes_are_not_overwritten() {
         if change == "directory" {
             std::fs::create_dir(attempt.host("/f")).unwrap();
         }
-        assert_error!(attempt.commit(staged), CallError::Changed(_));
+        assert_error!(attempt.commit(staged), HostCallError::Changed(_));
         attempt.drop_staged(staged);
         match change {
             "remove" => assert!(attempt.names("/").is_empty()),
@@ -189,7 +189,7 @@ fn foreign_changes_are_not_overwritten() {
     let handle = attempt.observed("/new");
     let staged = attempt.stage(handle, b"ours").unwrap();
     attempt.write("/new", b"theirs");
-    assert_error!(attempt.commit(staged), CallError::Changed(_));
+    assert_error!(attempt.commit(staged), HostCallError::Changed(_));
     attempt.drop_staged(staged);
     assert_eq!(std::fs::read(attempt.host("/new")).unwrap(), b"theirs");
     assert_eq!(attempt.names("/"), ["new"]);
@@ -197,13 +197,13 @@ fn foreign_changes_are_not_overwritten() {
 
 #[test]
 fn commit_detects_replaced_directory() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/d/f", b"old");
     let handle = attempt.observed("/d/f");
     let staged = attempt.stage(handle, b"ours").unwrap();
     std::fs::rename(attempt.host("/d"), attempt.host("/was-d")).unwrap();
     attempt.write("/d/f", b"theirs");
-    assert_error!(attempt.commit(staged), CallError::Changed(_));
+    assert_error!(attempt.commit(staged), HostCallError::Changed(_));
     attempt.drop_staged(staged);
     assert_eq!(attempt.names("/was-d"), ["f"], "what was staged in the old directory is gone");
     assert_eq!(std::fs::read(attempt.host("/d/f")).unwrap(), b"theirs");
@@ -211,22 +211,22 @@ fn commit_detects_replaced_directory() {
 
 #[test]
 fn attributes_apply_to_observed_object() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"x");
     let handle = attempt.observed("/f");
     attempt.write("/f", b"other content does not matter");
     attempt.context.set_attributes(handle.borrow(), attributes(Some(12), Some(34), Some(0o640))).unwrap();
     assert_eq!((mode(&attempt, "/f"), owner(&attempt, "/f")), (0o640, (12, 34)));
     std::fs::remove_file(attempt.host("/f")).unwrap();
-    assert_error!(attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))), CallError::NotFound);
+    assert_error!(attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))), HostCallError::NotFound);
     std::fs::create_dir(attempt.host("/f")).unwrap();
-    assert_error!(attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))), CallError::Changed(_));
+    assert_error!(attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0))), HostCallError::Changed(_));
     assert_eq!(mode(&attempt, "/f"), 0o755);
 }
 
 #[test]
 fn foreign_module_needs_setuid_to_change_such_program() {
-    let mut attempt = Attempt::with(stranger(|grant| {
+    let mut attempt = TestAttempt::with(stranger(|grant| {
         grant.files.read = vec!["/srv/**".parse().unwrap()];
         grant.files.write = grant.files.read.clone();
     }));
@@ -234,13 +234,13 @@ fn foreign_module_needs_setuid_to_change_such_program() {
     std::fs::set_permissions(attempt.host("/srv/app/program"), std::fs::Permissions::from_mode(0o4750)).unwrap();
     let for_all = files::Permissions { owner: None, group: None, remove: 0, add: 0o005, add_execute: 0 };
     let result = files::Host::set_permissions(&mut attempt.context, "/srv/app".into(), for_all);
-    assert!(matches!(result, Err(CallError::Denied(_))), "{result:?}");
+    assert!(matches!(result, Err(HostCallError::Denied(_))), "{result:?}");
     assert_eq!(mode(&attempt, "/srv/app/program"), 0o4750);
 }
 
 #[test]
 fn new_owner_clears_set_id_bits() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"x");
     std::fs::set_permissions(attempt.host("/f"), std::fs::Permissions::from_mode(0o6755)).unwrap();
     let handle = attempt.observed("/f");
@@ -250,39 +250,39 @@ fn new_owner_clears_set_id_bits() {
 
 #[test]
 fn root_directory_cannot_be_replaced() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/");
     attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o711))).unwrap();
     assert_eq!(mode(&attempt, "/"), 0o711);
-    assert_error!(attempt.context.make_directory(handle.borrow(), attributes(None, None, None)), CallError::AlreadyExists);
+    assert_error!(attempt.context.make_directory(handle.borrow(), attributes(None, None, None)), HostCallError::AlreadyExists);
     // The root contains protected directories, so it must not be replaced.
-    assert_error!(attempt.stage(handle, b""), CallError::Denied(_));
+    assert_error!(attempt.stage(handle, b""), HostCallError::Denied(_));
     assert_error!(
         attempt.context.make_symlink(handle.borrow(), b"x".to_vec(), attributes(None, None, None)),
-        CallError::Denied(_)
+        HostCallError::Denied(_)
     );
-    assert_error!(attempt.context.remove(handle.borrow(), true), CallError::Denied(_));
+    assert_error!(attempt.context.remove(handle.borrow(), true), HostCallError::Denied(_));
 }
 
 #[test]
 fn make_directory_needs_existing_parent() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let handle = attempt.open("/d").unwrap();
     attempt.context.make_directory(handle.borrow(), attributes(Some(12), Some(34), Some(0o1770))).unwrap();
     assert_eq!((mode(&attempt, "/d"), owner(&attempt, "/d")), (0o1770, (12, 34)));
-    assert_error!(attempt.stage(handle, b""), CallError::WrongKind(_));
-    assert_error!(attempt.context.make_directory(handle.borrow(), attributes(None, None, None)), CallError::AlreadyExists);
+    assert_error!(attempt.stage(handle, b""), HostCallError::WrongKind(_));
+    assert_error!(attempt.context.make_directory(handle.borrow(), attributes(None, None, None)), HostCallError::AlreadyExists);
     let deep = attempt.open("/x/y").unwrap();
-    assert_error!(attempt.context.make_directory(deep.borrow(), attributes(None, None, None)), CallError::NotFound);
+    assert_error!(attempt.context.make_directory(deep.borrow(), attributes(None, None, None)), HostCallError::NotFound);
     symlink("/d", attempt.host("/link")).unwrap();
     let link = attempt.open("/link").unwrap();
-    assert_error!(attempt.context.make_directory(link.borrow(), attributes(None, None, None)), CallError::AlreadyExists);
+    assert_error!(attempt.context.make_directory(link.borrow(), attributes(None, None, None)), HostCallError::AlreadyExists);
     assert_eq!(attempt.names("/"), ["d", "link"]);
 }
 
 #[test]
 fn symlink_replaces_links_and_files() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/file", b"x");
     std::fs::create_dir(attempt.host("/d")).unwrap();
     for path in ["/new", "/file"] {
@@ -300,33 +300,33 @@ fn symlink_replaces_links_and_files() {
     let directory = attempt.observed("/d");
     assert_error!(
         attempt.context.make_symlink(directory.borrow(), b"x".to_vec(), attributes(None, None, None)),
-        CallError::WrongKind(_)
+        HostCallError::WrongKind(_)
     );
     assert_eq!(attempt.names("/"), ["d", "file", "new"]);
 }
 
 #[test]
 fn change_needs_open_intent() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
     let handle = attempt.observed("/f");
     let staged = attempt.stage(handle, b"new").unwrap();
     attempt.gate.0.store(false, Ordering::SeqCst);
-    assert_error!(attempt.commit(staged), CallError::Denied(_));
-    assert_error!(attempt.stage(handle, b"new"), CallError::Denied(_));
-    assert_error!(attempt.context.remove(handle.borrow(), false), CallError::Denied(_));
+    assert_error!(attempt.commit(staged), HostCallError::Denied(_));
+    assert_error!(attempt.stage(handle, b"new"), HostCallError::Denied(_));
+    assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::Denied(_));
     assert_eq!(std::fs::read(attempt.host("/f")).unwrap(), b"old");
     assert_eq!(attempt.context.denied_change().unwrap().call, "files.staged.commit");
 }
 
 #[test]
 fn allowed_change_sets_change_mark() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/proc-like");
     let protected = attempt.open("/proc/x");
-    assert_error!(protected, CallError::Denied(_));
+    assert_error!(protected, HostCallError::Denied(_));
     attempt.gate.0.store(false, Ordering::SeqCst);
-    assert_error!(attempt.stage(handle, b""), CallError::Denied(_));
+    assert_error!(attempt.stage(handle, b""), HostCallError::Denied(_));
     assert!(!attempt.context.may_have_changed());
     attempt.context.forget_denials();
     attempt.gate.0.store(true, Ordering::SeqCst);
@@ -336,23 +336,23 @@ fn allowed_change_sets_change_mark() {
 
 #[test]
 fn failed_removal_clears_change_mark() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     std::fs::create_dir(attempt.host("/d")).unwrap();
     attempt.write("/d/kept", b"");
     let handle = attempt.observed("/d");
-    assert_error!(attempt.context.remove(handle.borrow(), false), CallError::NotEmpty);
+    assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::NotEmpty);
     assert!(!attempt.context.may_have_changed());
     let other = attempt.observed("/f");
     attempt.stage(other, b"").unwrap();
-    assert_error!(attempt.context.remove(handle.borrow(), false), CallError::NotEmpty);
+    assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::NotEmpty);
     assert!(attempt.context.may_have_changed(), "what was changed before stays noted");
 }
 
 #[test]
 fn system_error_clears_change_mark() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     std::fs::create_dir(attempt.host("/d")).unwrap();
-    let mount = Mount::new(&["-t", "tmpfs", "tmpfs"], &attempt.host("/d"));
+    let mount = TestMount::new(&["-t", "tmpfs", "tmpfs"], &attempt.host("/d"));
     attempt.write("/d/f", b"old");
     let (new, old) = (attempt.observed("/d/new"), attempt.observed("/d/f"));
     run("mount", &["-o", "remount,ro", attempt.host("/d").to_str().unwrap()]);
@@ -367,22 +367,22 @@ fn system_error_clears_change_mark() {
 
 #[test]
 fn attempt_end_removes_staged_file() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
     let handle = attempt.observed("/f");
     let staged = attempt.stage(handle, b"1").unwrap();
-    assert_error!(attempt.stage(handle, b"2"), CallError::Busy(_));
+    assert_error!(attempt.stage(handle, b"2"), HostCallError::Busy(_));
     attempt.drop_staged(staged);
     assert_eq!(attempt.names("/"), ["f"]);
     attempt.stage(handle, b"3").unwrap();
-    let Attempt { context, directory, .. } = attempt;
+    let TestAttempt { context, directory, .. } = attempt;
     drop(context);
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1, "dropped with its store");
 }
 
 #[test]
 fn foreign_staging_file_is_kept() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/f");
     let staged = attempt.stage(handle, b"ours").unwrap();
     std::fs::remove_file(attempt.host(STAGING)).unwrap();
@@ -393,7 +393,7 @@ fn foreign_staging_file_is_kept() {
 
 #[test]
 fn dropping_staged_file_clears_mark() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/f");
     let staged = attempt.stage(handle, b"x").unwrap();
     assert!(attempt.context.may_have_changed());
@@ -409,12 +409,12 @@ fn dropping_staged_file_clears_mark() {
 
 #[test]
 fn denied_change_ends_all_changes() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let handle = attempt.observed("/f");
     attempt.gate.0.store(false, Ordering::SeqCst);
-    assert_error!(attempt.stage(handle, b"x"), CallError::Denied(_));
+    assert_error!(attempt.stage(handle, b"x"), HostCallError::Denied(_));
     attempt.gate.0.store(true, Ordering::SeqCst);
-    let Err(CallError::Denied(denial)) = attempt.stage(handle, b"x") else { panic!("it was allowed") };
-    assert_eq!(denial.rule, Rule::AfterDenial);
+    let Err(HostCallError::Denied(denial)) = attempt.stage(handle, b"x") else { panic!("it was allowed") };
+    assert_eq!(denial.rule, DenialRule::AfterDenial);
     attempt.observe(handle).unwrap();
 }

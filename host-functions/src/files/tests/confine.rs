@@ -5,20 +5,20 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::sync::Arc;
 
-use host_access::{Grant, PathPattern, Rule};
+use host_access::{DenialRule, Grant, PathPattern};
 
 use crate::bindings::runtime::host::files::{Content, HostObject as _};
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::node::Node;
-use crate::testing::{Attempt, Mount, all_permissions, assert_error, attempt_on, attributes, stranger};
+use crate::testing::{TestAttempt, TestMount, all_permissions, assert_error, attempt_on, attributes, stranger};
 
 fn patterns(texts: &[&str]) -> Vec<PathPattern> {
     texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect()
 }
 
 /// Returns an attempt of an external module that may read and write beneath `/srv/app`.
-fn app(more: impl FnOnce(&mut Grant)) -> Attempt {
-    let attempt = Attempt::with(stranger(|grant| {
+fn app(more: impl FnOnce(&mut Grant)) -> TestAttempt {
+    let attempt = TestAttempt::with(stranger(|grant| {
         grant.files.read = patterns(&["/srv/app/**"]);
         grant.files.write = patterns(&["/srv/app/**"]);
         more(grant);
@@ -28,9 +28,9 @@ fn app(more: impl FnOnce(&mut Grant)) -> Attempt {
     attempt
 }
 
-fn denied<T>(result: Result<T, CallError>) -> Rule {
+fn denied<T>(result: Result<T, HostCallError>) -> DenialRule {
     match result {
-        Err(CallError::Denied(denial)) => denial.rule,
+        Err(HostCallError::Denied(denial)) => denial.rule,
         Err(other) => panic!("{other:?}"),
         Ok(_) => panic!("it was allowed"),
     }
@@ -47,7 +47,7 @@ fn grant_applies_behind_links() {
     for path in ["/srv/app/link/shadow", "/srv/app/link/none", "/srv/app/dangling/x"] {
         let handle = attempt.open(path).unwrap();
         let rule = denied(attempt.observe(handle));
-        assert!(matches!(rule, Rule::NotGranted { .. }), "{path}: {rule:?}");
+        assert!(matches!(rule, DenialRule::NotGranted { .. }), "{path}: {rule:?}");
     }
     let (denials, _) = attempt.context.denials();
     assert_eq!(
@@ -59,13 +59,13 @@ fn grant_applies_behind_links() {
 
 #[test]
 fn file_grant_covers_only_that_file() {
-    let mut attempt = Attempt::with(stranger(|grant| {
+    let mut attempt = TestAttempt::with(stranger(|grant| {
         grant.files.read = patterns(&["/etc/motd", "/"]);
         grant.files.write = patterns(&["/etc/motd"]);
     }));
     attempt.write("/etc/motd", b"x");
     attempt.put("/etc/motd", b"y").unwrap();
-    assert!(matches!(denied(attempt.open("/etc/passwd")), Rule::NotGranted { .. }));
+    assert!(matches!(denied(attempt.open("/etc/passwd")), DenialRule::NotGranted { .. }));
     let root = attempt.open("/").unwrap();
     attempt.observe(root).unwrap().unwrap();
 }
@@ -76,14 +76,17 @@ fn privileged_attributes_need_policy_flags() {
     let new = attempt.observed("/srv/app/new");
     for mode in [0o4755, 0o2755, 0o1755] {
         let staged = attempt.stage_with(new, Content::Inline(vec![]), attributes(None, None, Some(mode)));
-        assert!(matches!(denied(staged), Rule::PrivilegeFlag { flag: "setuid", .. }));
+        assert!(matches!(denied(staged), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
     }
     for given in [attributes(Some(33), None, None), attributes(None, Some(33), None)] {
-        assert!(matches!(denied(attempt.context.make_directory(new.borrow(), given)), Rule::PrivilegeFlag { flag: "chown", .. }));
+        assert!(matches!(
+            denied(attempt.context.make_directory(new.borrow(), given)),
+            DenialRule::PrivilegeFlag { flag: "chown", .. }
+        ));
     }
     for target in ["/etc/shadow", "../../../etc/shadow", "../other", "/srv/app"] {
         let made = attempt.context.make_symlink(new.borrow(), target.into(), attributes(None, None, None));
-        assert!(matches!(denied(made), Rule::PrivilegeFlag { flag: "links", .. }), "{target}");
+        assert!(matches!(denied(made), DenialRule::PrivilegeFlag { flag: "links", .. }), "{target}");
     }
     assert_eq!(attempt.names("/srv/app"), ["sub"]);
     attempt.context.forget_denials();
@@ -105,10 +108,10 @@ fn external_module_cannot_change_setuid_file() {
     let mut attempt = app(|_| {});
     std::fs::set_permissions(attempt.host("/srv/app/sub/f"), std::fs::Permissions::from_mode(0o4755)).unwrap();
     let handle = attempt.observed("/srv/app/sub/f");
-    assert!(matches!(denied(attempt.stage(handle, b"mine")), Rule::PrivilegeFlag { flag: "setuid", .. }));
+    assert!(matches!(denied(attempt.stage(handle, b"mine")), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
     attempt.context.forget_denials();
     let kept = attempt.context.set_attributes(handle.borrow(), attributes(Some(0), None, None));
-    assert!(matches!(denied(kept), Rule::PrivilegeFlag { flag: "setuid", .. }));
+    assert!(matches!(denied(kept), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
     attempt.context.forget_denials();
     attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o755))).unwrap();
     let staged = attempt.stage(handle, b"mine").unwrap();
@@ -120,23 +123,29 @@ fn change_through_hard_link_is_refused() {
     let mut attempt = app(|_| {});
     std::fs::hard_link(attempt.host("/etc/shadow"), attempt.host("/srv/app/linked")).unwrap();
     let handle = attempt.observed("/srv/app/linked");
-    assert_error!(attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o666))), CallError::UnsafePath(_));
+    assert_error!(
+        attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o666))),
+        HostCallError::UnsafePath(_)
+    );
     let staged = attempt.stage(handle, b"a file of its own").unwrap();
     attempt.commit(staged).unwrap();
     assert_eq!(std::fs::read(attempt.host("/etc/shadow")).unwrap(), b"out", "replacing one name leaves the other");
 
-    let mut trusted = Attempt::new();
+    let mut trusted = TestAttempt::new();
     trusted.write("/a/f", b"");
     std::fs::hard_link(trusted.host("/a/f"), trusted.host("/a/g")).unwrap();
     let handle = trusted.observed("/a/g");
     trusted.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o600))).unwrap();
     std::fs::set_permissions(trusted.host("/a"), std::fs::Permissions::from_mode(0o777)).unwrap();
-    assert_error!(trusted.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o666))), CallError::UnsafePath(_));
+    assert_error!(
+        trusted.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o666))),
+        HostCallError::UnsafePath(_)
+    );
 }
 
 #[test]
 fn tree_removal_needs_whole_grant() {
-    let mut attempt = Attempt::with(stranger(|grant| {
+    let mut attempt = TestAttempt::with(stranger(|grant| {
         grant.files.read = patterns(&["/srv/**"]);
         grant.files.write = patterns(&["/srv/*", "/srv/whole/**"]);
         grant.files.deny = patterns(&["/srv/whole/kept/x"]);
@@ -145,9 +154,9 @@ fn tree_removal_needs_whole_grant() {
         attempt.write(path, b"");
     }
     let d = attempt.observed("/srv/d");
-    assert!(matches!(denied(attempt.context.remove(d.borrow(), true)), Rule::NotGranted { beneath: true, .. }));
+    assert!(matches!(denied(attempt.context.remove(d.borrow(), true)), DenialRule::NotGranted { beneath: true, .. }));
     let whole = attempt.observed("/srv/whole");
-    assert!(matches!(denied(attempt.context.remove(whole.borrow(), true)), Rule::PolicyDenies { .. }));
+    assert!(matches!(denied(attempt.context.remove(whole.borrow(), true)), DenialRule::PolicyDenies { .. }));
     let a = attempt.observed("/srv/whole/a");
     attempt.context.forget_denials();
     attempt.context.remove(a.borrow(), true).unwrap();
@@ -155,8 +164,8 @@ fn tree_removal_needs_whole_grant() {
 }
 
 /// Returns an attempt on a root that contains the host's own files, like a real system.
-fn with_own_objects() -> Attempt {
-    let attempt = Attempt::new();
+fn with_own_objects() -> TestAttempt {
+    let attempt = TestAttempt::new();
     attempt.write("/var/lib/runtime/state.db", b"state");
     attempt.write("/etc/runtime/policy.hcl", b"policy");
     let own = [attempt.host("/var/lib/runtime"), attempt.host("/etc/runtime/policy.hcl"), attempt.host("/var/cache/runtime")];
@@ -164,7 +173,7 @@ fn with_own_objects() -> Attempt {
     let node = Arc::new(Node::open(attempt.directory.path(), &own).unwrap());
     let gate = attempt.gate.clone();
     let context = attempt_on(node, all_permissions("file.test"), Arc::new(crate::assets::NoAssets), gate);
-    Attempt { context, gate: attempt.gate, directory: attempt.directory }
+    TestAttempt { context, gate: attempt.gate, directory: attempt.directory }
 }
 
 #[test]
@@ -174,7 +183,7 @@ fn host_files_are_protected_everywhere() {
     symlink("/var/lib/runtime", attempt.host("/link")).unwrap();
     std::fs::hard_link(attempt.host("/etc/runtime/policy.hcl"), attempt.host("/hard")).unwrap();
     std::fs::create_dir(attempt.host("/bound")).unwrap();
-    let _mount = Mount::new(&["--bind", lib.to_str().unwrap()], &attempt.host("/bound"));
+    let _mount = TestMount::new(&["--bind", lib.to_str().unwrap()], &attempt.host("/bound"));
     for path in [
         "/var/lib/runtime",
         "/var/lib/runtime/state.db",
@@ -189,7 +198,9 @@ fn host_files_are_protected_everywhere() {
     ] {
         let handle = attempt.open(path).unwrap();
         match attempt.observe(handle) {
-            Err(CallError::Denied(denial)) => assert!(matches!(denial.rule, Rule::Protected { .. }), "{path}: {denial}"),
+            Err(HostCallError::Denied(denial)) => {
+                assert!(matches!(denial.rule, DenialRule::Protected { .. }), "{path}: {denial}")
+            }
             // The parent directory does not exist, so there is nothing to protect yet.
             Ok(None) if path == "/var/lib/runtime/deep/er" || path == "/var/cache/runtime/x" => {}
             other => panic!("{path}: {other:?}"),
@@ -206,7 +217,7 @@ fn parents_of_host_files_stay() {
     for path in ["/var", "/var/lib", "/etc/runtime", "/etc"] {
         let handle = attempt.observed(path);
         let rule = denied(attempt.context.remove(handle.borrow(), true));
-        assert!(matches!(rule, Rule::Protected { .. }), "{path}");
+        assert!(matches!(rule, DenialRule::Protected { .. }), "{path}");
         attempt.context.forget_denials();
     }
     let handle = attempt.observed("/var");
@@ -222,32 +233,32 @@ fn protection_can_be_added_later() {
     node.protect(&attempt.host("/var/cache/runtime")).unwrap();
     symlink("/var/cache/runtime", attempt.host("/link")).unwrap();
     let handle = attempt.open("/link/x").unwrap();
-    assert!(matches!(denied(attempt.observe(handle)), Rule::Protected { .. }));
+    assert!(matches!(denied(attempt.observe(handle)), DenialRule::Protected { .. }));
 }
 
 #[test]
 fn kernel_file_systems_are_protected() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     for path in ["/proc", "/proc/self/mem", "/sys/power/state", "/dev/null", "/dev"] {
-        assert!(matches!(denied(attempt.open(path)), Rule::Protected { .. }), "{path}");
+        assert!(matches!(denied(attempt.open(path)), DenialRule::Protected { .. }), "{path}");
     }
     std::fs::create_dir(attempt.host("/elsewhere")).unwrap();
-    let mount = Mount::new(&["-t", "proc", "proc"], &attempt.host("/elsewhere"));
+    let mount = TestMount::new(&["-t", "proc", "proc"], &attempt.host("/elsewhere"));
     for path in ["/elsewhere/uptime", "/elsewhere/sys/kernel/core_pattern"] {
         let handle = attempt.open(path).unwrap();
-        assert!(matches!(denied(attempt.observe(handle)), Rule::Protected { .. }), "{path}");
+        assert!(matches!(denied(attempt.observe(handle)), DenialRule::Protected { .. }), "{path}");
     }
     let handle = attempt.open("/elsewhere/self/root/x").unwrap();
-    assert_error!(attempt.observe(handle), CallError::UnsafePath(_));
+    assert_error!(attempt.observe(handle), HostCallError::UnsafePath(_));
     symlink("elsewhere/self/cwd", attempt.host("/magic")).unwrap();
     let handle = attempt.open("/magic/x").unwrap();
-    assert_error!(attempt.observe(handle), CallError::UnsafePath(_));
+    assert_error!(attempt.observe(handle), HostCallError::UnsafePath(_));
     drop(mount);
 }
 
 #[test]
 fn object_has_only_one_holder() {
-    let mut first = Attempt::with(all_permissions("file.first"));
+    let mut first = TestAttempt::with(all_permissions("file.first"));
     first.write("/srv/d/f", b"x");
     symlink("/srv/d", first.host("/alias")).unwrap();
     let gate = first.gate.clone();

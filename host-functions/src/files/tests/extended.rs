@@ -9,8 +9,8 @@ use rustix::fs::XattrFlags;
 use rustix::io::Errno;
 
 use crate::bindings::runtime::host::files::{HostObject as _, Obstacles};
-use crate::error::CallError;
-use crate::testing::{Attempt, TestAssets, all_permissions, assert_error, attempt_on};
+use crate::error::HostCallError;
+use crate::testing::{TestAssets, TestAttempt, all_permissions, assert_error, attempt_on};
 
 const ACCESS_LIST: &str = "system.posix_acl_access";
 
@@ -25,13 +25,13 @@ fn access_list(mask: u16) -> Vec<u8> {
     [&2_u32.to_le_bytes()[..], &entries.concat()].concat()
 }
 
-fn set(attempt: &Attempt, path: &str, name: &str, value: &[u8]) {
+fn set(attempt: &TestAttempt, path: &str, name: &str, value: &[u8]) {
     rustix::fs::setxattr(attempt.host(path), name, value, XattrFlags::empty()).unwrap_or_else(|errno| {
         panic!("these tests need root, and a temporary directory whose file system has `{name}`: {errno}")
     });
 }
 
-fn get(attempt: &Attempt, path: &str, name: &str) -> Option<Vec<u8>> {
+fn get(attempt: &TestAttempt, path: &str, name: &str) -> Option<Vec<u8>> {
     let mut value = vec![0; 1024];
     match rustix::fs::getxattr(attempt.host(path), name, value.as_mut_slice()) {
         Ok(length) => {
@@ -43,13 +43,13 @@ fn get(attempt: &Attempt, path: &str, name: &str) -> Option<Vec<u8>> {
     }
 }
 
-fn mode(attempt: &Attempt, path: &str) -> u32 {
+fn mode(attempt: &TestAttempt, path: &str) -> u32 {
     std::fs::metadata(attempt.host(path)).unwrap().permissions().mode() & 0o7777
 }
 
 #[test]
 fn new_file_inherits_extended_attributes() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
     set(&attempt, "/f", "user.note", b"mine");
     set(&attempt, "/f", ACCESS_LIST, &access_list(4));
@@ -65,7 +65,7 @@ fn new_file_inherits_extended_attributes() {
 #[test]
 fn security_label_is_copied() {
     let label = b"system_u:object_r:etc_t:s0\0";
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
     set(&attempt, "/f", "security.selinux", label);
     attempt.put("/f", b"new").unwrap();
@@ -74,7 +74,7 @@ fn security_label_is_copied() {
 
 #[test]
 fn explicit_mode_sets_access_mask() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
     set(&attempt, "/f", ACCESS_LIST, &access_list(4));
     let handle = attempt.observed("/f");
@@ -87,7 +87,7 @@ fn explicit_mode_sets_access_mask() {
 
 #[test]
 fn replaced_file_ignores_default_access_list() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/d/f", b"old");
     set(&attempt, "/d", "system.posix_acl_default", &access_list(4));
     attempt.put("/d/f", b"new").unwrap();
@@ -101,7 +101,7 @@ const CAPABILITY: [u8; 20] = [1, 0, 0, 2, 0, 0x20, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,
 
 #[test]
 fn replaced_file_keeps_capabilities() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
     set(&attempt, "/f", "security.capability", &CAPABILITY);
     attempt.put("/f", b"new").unwrap();
@@ -110,16 +110,16 @@ fn replaced_file_keeps_capabilities() {
     let all = all_permissions("file.a");
     let mut grant = Grant::clone(&all.grant);
     grant.files.setuid = false;
-    let mut stranger = Attempt::with(Permissions { grant: Arc::new(grant), ..all });
+    let mut stranger = TestAttempt::with(Permissions { grant: Arc::new(grant), ..all });
     stranger.write("/f", b"old");
     set(&stranger, "/f", "security.capability", &CAPABILITY);
-    assert_error!(stranger.put("/f", b"new"), CallError::Denied(_));
+    assert_error!(stranger.put("/f", b"new"), HostCallError::Denied(_));
     assert_eq!(std::fs::read(stranger.host("/f")).unwrap(), b"old");
 }
 
 #[test]
 fn only_new_owner_clears_capabilities() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"x");
     set(&attempt, "/f", "security.capability", &CAPABILITY);
     let handle = attempt.observed("/f");
@@ -138,7 +138,7 @@ fn only_new_owner_clears_capabilities() {
 #[test]
 fn observation_reports_capability_loss() {
     std::thread::spawn(|| {
-        let before = Attempt::new();
+        let before = TestAttempt::new();
         before.write("/f", b"x");
         before.write("/plain", b"x");
         set(&before, "/f", "security.capability", &CAPABILITY);
@@ -147,8 +147,8 @@ fn observation_reports_capability_loss() {
         rustix::thread::set_capabilities(None, sets).unwrap();
         let node = Arc::new(crate::Node::open(before.directory.path(), &[]).unwrap());
         let context = attempt_on(node, all_permissions("file.a"), Arc::new(TestAssets::default()), before.gate.clone());
-        let mut attempt = Attempt { context, gate: before.gate.clone(), directory: before.directory };
-        let obstacles = |attempt: &mut Attempt, path: &str| {
+        let mut attempt = TestAttempt { context, gate: before.gate.clone(), directory: before.directory };
+        let obstacles = |attempt: &mut TestAttempt, path: &str| {
             let handle = attempt.open(path).unwrap();
             attempt.observe(handle).unwrap().unwrap().obstacles
         };

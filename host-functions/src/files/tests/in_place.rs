@@ -6,24 +6,24 @@ use std::sync::Arc;
 use host_access::{Grant, Permissions};
 
 use crate::bindings::runtime::host::files::{Content, HostObject as _, Obstacles};
-use crate::error::CallError;
-use crate::testing::{Attempt, Handle, Mount, all_permissions, assert_error, attributes, effect};
+use crate::error::HostCallError;
+use crate::testing::{Handle, TestAttempt, TestMount, all_permissions, assert_error, attributes, effect};
 
-fn read(attempt: &Attempt, path: &str) -> String {
+fn read(attempt: &TestAttempt, path: &str) -> String {
     std::fs::read_to_string(attempt.host(path)).unwrap()
 }
 
-fn mode(attempt: &Attempt, path: &str) -> u32 {
+fn mode(attempt: &TestAttempt, path: &str) -> u32 {
     std::fs::metadata(attempt.host(path)).unwrap().permissions().mode() & 0o7777
 }
 
 #[test]
 fn mounted_file_is_written_in_place() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"beneath");
     attempt.write("/source", b"mounted, and long");
     let source = attempt.host("/source");
-    let mount = Mount::new(&["--bind", source.to_str().unwrap()], &attempt.host("/f"));
+    let mount = TestMount::new(&["--bind", source.to_str().unwrap()], &attempt.host("/f"));
     let handle = attempt.open("/f").unwrap();
     assert_eq!(attempt.observe(handle).unwrap().unwrap().obstacles, Obstacles::MOUNTED);
     attempt.write_in_place(handle, b"new").unwrap();
@@ -36,7 +36,7 @@ fn mounted_file_is_written_in_place() {
 
 #[test]
 fn write_in_place_keeps_inode() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"old");
     std::fs::set_permissions(attempt.host("/f"), std::fs::Permissions::from_mode(0o4755)).unwrap();
     let before = std::fs::metadata(attempt.host("/f")).unwrap().ino();
@@ -54,7 +54,7 @@ fn write_in_place_keeps_inode() {
 fn write_in_place_keeps_backups() {
     let names = ["/f.~0~", "/f.~1~", "/f.~2~"].map(|name| effect(name, &["write"]));
     let effects = [effect("/f", &["read", "write"])].into_iter().chain(names).collect();
-    let mut attempt = Attempt::with(Permissions { effects, ..all_permissions("file.kept") });
+    let mut attempt = TestAttempt::with(Permissions { effects, ..all_permissions("file.kept") });
     attempt.write("/f", b"1");
     std::fs::set_permissions(attempt.host("/f"), std::fs::Permissions::from_mode(0o4750)).unwrap();
     let handle = attempt.observed("/f");
@@ -67,7 +67,7 @@ fn write_in_place_keeps_backups() {
 }
 
 /// Asserts that nothing is written and no change is recorded.
-fn assert_untouched(attempt: &mut Attempt, handle: Handle, path: &str, error: fn(&CallError) -> bool) {
+fn assert_untouched(attempt: &mut TestAttempt, handle: Handle, path: &str, error: fn(&HostCallError) -> bool) {
     let before = read(attempt, path);
     let refused = attempt.write_in_place(handle, &vec![b'x'; 200 << 10]).unwrap_err();
     assert!(error(&refused), "{refused:?}");
@@ -77,29 +77,29 @@ fn assert_untouched(attempt: &mut Attempt, handle: Handle, path: &str, error: fn
 
 #[test]
 fn failed_check_writes_nothing() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     std::fs::create_dir(attempt.host("/small")).unwrap();
-    let mount = Mount::new(&["-t", "tmpfs", "-o", "size=64k", "tmpfs"], &attempt.host("/small"));
+    let mount = TestMount::new(&["-t", "tmpfs", "-o", "size=64k", "tmpfs"], &attempt.host("/small"));
     attempt.write("/small/f", b"old");
     let handle = attempt.observed("/small/f");
-    assert_untouched(&mut attempt, handle, "/small/f", |error| matches!(error, CallError::NoSpace));
+    assert_untouched(&mut attempt, handle, "/small/f", |error| matches!(error, HostCallError::NoSpace));
     attempt.write("/small/f", b"theirs");
-    assert_untouched(&mut attempt, handle, "/small/f", |error| matches!(error, CallError::Changed(_)));
+    assert_untouched(&mut attempt, handle, "/small/f", |error| matches!(error, HostCallError::Changed(_)));
     drop(mount);
     let nowhere = attempt.observed("/none");
-    assert_error!(attempt.write_in_place(nowhere, b"x"), CallError::NotFound);
+    assert_error!(attempt.write_in_place(nowhere, b"x"), HostCallError::NotFound);
     let root = attempt.observed("/small");
-    assert_error!(attempt.write_in_place(root, b"x"), CallError::WrongKind(_));
+    assert_error!(attempt.write_in_place(root, b"x"), HostCallError::WrongKind(_));
 }
 
 /// A single file of a kernel file system can be mounted anywhere.
 #[test]
 fn kernel_file_is_never_written() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"");
-    let mount = Mount::new(&["--bind", "/proc/sys/kernel/ostype"], &attempt.host("/f"));
+    let mount = TestMount::new(&["--bind", "/proc/sys/kernel/ostype"], &attempt.host("/f"));
     let handle = attempt.observed("/f");
-    assert_untouched(&mut attempt, handle, "/f", |error| matches!(error, CallError::Denied(_)));
+    assert_untouched(&mut attempt, handle, "/f", |error| matches!(error, HostCallError::Denied(_)));
     drop(mount);
 }
 
@@ -108,14 +108,14 @@ fn external_module_cannot_write_privileged_file() {
     let all = all_permissions("stranger.a");
     let mut grant = Grant::clone(&all.grant);
     (grant.builtin, grant.files.setuid) = (false, false);
-    let mut attempt = Attempt::with(Permissions { grant: Arc::new(grant), ..all });
+    let mut attempt = TestAttempt::with(Permissions { grant: Arc::new(grant), ..all });
     attempt.write("/f", b"old");
     std::fs::set_permissions(attempt.host("/f"), std::fs::Permissions::from_mode(0o4755)).unwrap();
     let handle = attempt.observed("/f");
-    assert_untouched(&mut attempt, handle, "/f", |error| matches!(error, CallError::Denied(_)));
+    assert_untouched(&mut attempt, handle, "/f", |error| matches!(error, HostCallError::Denied(_)));
     attempt.context.forget_denials();
     std::fs::set_permissions(attempt.host("/f"), std::fs::Permissions::from_mode(0o755)).unwrap();
     std::fs::hard_link(attempt.host("/f"), attempt.host("/other")).unwrap();
     let handle = attempt.observed("/f");
-    assert_untouched(&mut attempt, handle, "/f", |error| matches!(error, CallError::UnsafePath(_)));
+    assert_untouched(&mut attempt, handle, "/f", |error| matches!(error, HostCallError::UnsafePath(_)));
 }

@@ -5,12 +5,12 @@ use std::fs::{self, hard_link, read_to_string};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::sync::Arc;
 
-use host_access::{Grant, PathPattern, Permissions, Phase, Rule, Sensitivity};
+use host_access::{DenialRule, Grant, PathPattern, Permissions, Phase, Sensitivity};
 use rustix::fs::XattrFlags;
 
 use crate::bindings::runtime::host::files::{Content, Host as _, HostStaged as _};
-use crate::error::CallError;
-use crate::testing::{Attempt, Handle, STAGING, all_permissions, assert_error, attributes, effect};
+use crate::error::HostCallError;
+use crate::testing::{Handle, STAGING, TestAttempt, all_permissions, assert_error, attributes, effect};
 
 /// Returns permissions for `/f` and `count` backups of it.
 fn permissions(count: u32) -> Permissions {
@@ -18,24 +18,24 @@ fn permissions(count: u32) -> Permissions {
     Permissions { effects: [effect("/f", &["read", "write"])].into_iter().chain(names).collect(), ..all_permissions("file.f") }
 }
 
-fn keeping(count: u32) -> Attempt {
-    Attempt::with(permissions(count))
+fn keeping(count: u32) -> TestAttempt {
+    TestAttempt::with(permissions(count))
 }
 
-fn put_at(attempt: &mut Attempt, handle: Handle, content: &str) -> Result<(), CallError> {
+fn put_at(attempt: &mut TestAttempt, handle: Handle, content: &str) -> Result<(), HostCallError> {
     let staged = attempt.stage(handle, content.as_bytes())?;
     let committed = attempt.context.commit_keeping(staged.borrow());
     attempt.drop_staged(staged);
     committed
 }
 
-fn put(attempt: &mut Attempt, content: &str) -> Result<(), CallError> {
+fn put(attempt: &mut TestAttempt, content: &str) -> Result<(), HostCallError> {
     let handle = attempt.observed("/f");
     put_at(attempt, handle, content)
 }
 
 /// Returns all files in the root directory, as `NAME=CONTENT`.
-fn files(attempt: &Attempt) -> Vec<String> {
+fn files(attempt: &TestAttempt) -> Vec<String> {
     let content = |name: &String| format!("{name}={}", read_to_string(attempt.host(name)).unwrap());
     attempt.names("/").iter().map(content).collect()
 }
@@ -143,7 +143,7 @@ fn blocked_backup_name_stops_commit() {
                 .unwrap(),
             }
             match put(&mut attempt, "new") {
-                Err(CallError::WrongKind(text)) => {
+                Err(HostCallError::WrongKind(text)) => {
                     assert_eq!(text, format!("the backup path `/f.~{number}~` is not a regular file"))
                 }
                 other => panic!("{other:?}"),
@@ -161,7 +161,7 @@ fn backup_detects_foreign_change() {
     let handle = attempt.observed("/f");
     let staged = attempt.stage(handle, b"new").unwrap();
     attempt.write("/f", b"theirs");
-    assert_error!(attempt.context.commit_keeping(staged.borrow()), CallError::Changed(_));
+    assert_error!(attempt.context.commit_keeping(staged.borrow()), HostCallError::Changed(_));
     attempt.drop_staged(staged);
     assert_eq!(files(&attempt), ["f=theirs"]);
 }
@@ -175,7 +175,7 @@ fn immutable_file_gets_no_backup() {
     rustix::fs::ioctl_setflags(&file, flags | rustix::fs::IFlags::IMMUTABLE).unwrap();
     let refused = put(&mut attempt, "new");
     rustix::fs::ioctl_setflags(&file, flags).unwrap();
-    assert_error!(refused, CallError::PermissionDenied(_));
+    assert_error!(refused, HostCallError::PermissionDenied(_));
     assert_eq!(files(&attempt), ["f=old"]);
 }
 
@@ -228,18 +228,20 @@ fn next_commit_numbers_pending_backup() {
 #[test]
 fn each_backup_name_needs_permission() {
     let mut undeclared =
-        Attempt::with(Permissions { effects: vec![effect("/**", &["read", "write"])], ..all_permissions("file.f") });
+        TestAttempt::with(Permissions { effects: vec![effect("/**", &["read", "write"])], ..all_permissions("file.f") });
     undeclared.write("/f", b"old");
-    assert!(matches!(put(&mut undeclared, "new"), Err(CallError::Denied(denial)) if matches!(denial.rule, Rule::Effects { .. })));
+    assert!(
+        matches!(put(&mut undeclared, "new"), Err(HostCallError::Denied(denial)) if matches!(denial.rule, DenialRule::Effects { .. }))
+    );
     assert_eq!(files(&undeclared), ["f=old"], "a tree does not say how many");
 
     let all = permissions(2);
     let mut grant = Grant::clone(&all.grant);
     grant.files.deny = vec![PathPattern::parse("/f.~2~").unwrap()];
-    let mut denied = Attempt::with(Permissions { grant: Arc::new(grant), ..all });
+    let mut denied = TestAttempt::with(Permissions { grant: Arc::new(grant), ..all });
     denied.write("/f", b"old");
     let refused = put(&mut denied, "new");
-    assert!(matches!(refused, Err(CallError::Denied(denial)) if matches!(denial.rule, Rule::PolicyDenies { .. })));
+    assert!(matches!(refused, Err(HostCallError::Denied(denial)) if matches!(denial.rule, DenialRule::PolicyDenies { .. })));
     assert_eq!(files(&denied), ["f=old"]);
 }
 
@@ -251,7 +253,7 @@ fn backup_cannot_replace_protected_file() {
     hard_link(attempt.host("/policy.hcl"), attempt.host("/f.~1~")).unwrap();
     attempt.context.node().protect(&attempt.host("/policy.hcl")).unwrap();
     let refused = put(&mut attempt, "new");
-    assert!(matches!(refused, Err(CallError::Denied(denial)) if matches!(denial.rule, Rule::Protected { .. })));
+    assert!(matches!(refused, Err(HostCallError::Denied(denial)) if matches!(denial.rule, DenialRule::Protected { .. })));
     assert_eq!(files(&attempt), ["f=old", "f.~1~=rules", "policy.hcl=rules"]);
 }
 
@@ -261,7 +263,7 @@ fn secrets_get_no_backup() {
     let mut own = permissions(1);
     own.assets.insert(NAME.parse().unwrap(), Sensitivity::Sensitive);
     for (permissions, is_marked) in [(own, false), (permissions(1), true)] {
-        let mut attempt = Attempt::with(permissions);
+        let mut attempt = TestAttempt::with(permissions);
         if is_marked {
             attempt.mark_secret("/f");
         }

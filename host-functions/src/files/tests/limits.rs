@@ -10,12 +10,12 @@ use host_access::{MAX_NAME, MAX_PATH, Permissions};
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 
 use crate::bindings::runtime::host::files::HostObject as _;
-use crate::error::CallError;
-use crate::testing::{Attempt, all_permissions, assert_error, attributes, digest_of, effect};
+use crate::error::HostCallError;
+use crate::testing::{TestAttempt, all_permissions, assert_error, attributes, digest_of, effect};
 
 #[test]
 fn longest_file_name_is_supported() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let name = "n".repeat(MAX_NAME);
     let path = format!("/{name}");
     attempt.put(&path, b"old").unwrap();
@@ -26,7 +26,7 @@ fn longest_file_name_is_supported() {
     assert_eq!(attempt.observe(handle).unwrap().unwrap().target.map(|target| target.len()), Some(MAX_PATH - 1));
     attempt.context.remove(handle.borrow(), false).unwrap();
     attempt.context.make_directory(handle.borrow(), attributes(None, None, None)).unwrap();
-    assert_error!(attempt.open(&format!("/{}", "n".repeat(MAX_NAME + 1))).map(|_| ()), CallError::UnsafePath(_));
+    assert_error!(attempt.open(&format!("/{}", "n".repeat(MAX_NAME + 1))).map(|_| ()), HostCallError::UnsafePath(_));
 }
 
 #[test]
@@ -34,12 +34,12 @@ fn backup_name_must_fit_limit() {
     let path = format!("/{}", "n".repeat(MAX_NAME - 3));
     let names = (0..=1).map(|number| effect(&format!("{path}.~{number}~"), &["write"]));
     let effects = [effect(&path, &["read", "write"])].into_iter().chain(names).collect();
-    let mut attempt = Attempt::with(Permissions { effects, ..all_permissions("file.n") });
+    let mut attempt = TestAttempt::with(Permissions { effects, ..all_permissions("file.n") });
     attempt.write(&path, b"old");
     let handle = attempt.observed(&path);
     let staged = attempt.stage(handle, b"new").unwrap();
     let kept = crate::bindings::runtime::host::files::HostStaged::commit_keeping(&mut attempt.context, staged.borrow());
-    assert_error!(kept, CallError::UnsafePath(_));
+    assert_error!(kept, HostCallError::UnsafePath(_));
     attempt.drop_staged(staged);
     assert_eq!(std::fs::read(attempt.host(&path)).unwrap(), b"old");
     assert_eq!(attempt.names("/").len(), 1);
@@ -49,7 +49,7 @@ fn backup_name_must_fit_limit() {
 /// directory of this test.
 #[test]
 fn longest_path_is_supported() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let flags = OFlags::DIRECTORY | OFlags::CLOEXEC;
     let mut directory = rustix::fs::open(attempt.directory.path(), flags, Mode::empty()).unwrap();
     let mut path = String::new();
@@ -69,14 +69,14 @@ fn longest_path_is_supported() {
     }
     let file = openat(&directory, &last, OFlags::RDONLY, Mode::empty()).unwrap();
     assert_eq!(rustix::fs::fstat(&file).unwrap().st_size, 3);
-    assert_error!(attempt.open(&format!("/{}", "d/".repeat(MAX_PATH))).map(|_| ()), CallError::TooLarge(_));
+    assert_error!(attempt.open(&format!("/{}", "d/".repeat(MAX_PATH))).map(|_| ()), HostCallError::TooLarge(_));
 }
 
 /// No manifest can name such files, but a directory to remove may contain them, and a link may
 /// lead to them.
 #[test]
 fn non_utf8_names_are_supported() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let name = OsStr::from_bytes(b"caf\xe9\n\x1b[0m");
     let tree = attempt.host("/d");
     std::fs::create_dir_all(tree.join(name)).unwrap();
@@ -103,7 +103,7 @@ const DIGEST: &str = "sha256:318e01702cd7413290bc5004d33f5a0bc296ca51e70ed23a0c4
 
 #[test]
 fn files_over_4_gib_are_supported() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.context.set_deadline(Instant::now() + Duration::from_secs(600));
     let file = std::fs::File::create(attempt.host("/f")).unwrap();
     // A sparse file takes no disk space.
@@ -121,13 +121,13 @@ fn files_over_4_gib_are_supported() {
 
 #[test]
 fn holes_are_read_as_zeros() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let bytes = [vec![0; 1 << 20], b"end".to_vec()].concat();
     let sparse = std::fs::File::create(attempt.host("/f")).unwrap();
     sparse.write_at(b"end", 1 << 20).unwrap();
     let handle = attempt.open("/f").unwrap();
     assert_eq!(attempt.digest(handle).unwrap().unwrap().digest, Some(digest_of(&bytes).to_string()));
-    let room = |attempt: &Attempt| std::fs::metadata(attempt.host("/f")).unwrap().blocks() * 512;
+    let room = |attempt: &TestAttempt| std::fs::metadata(attempt.host("/f")).unwrap().blocks() * 512;
     assert!(room(&attempt) < 1 << 20);
     attempt.put("/f", &bytes[..1 << 20]).unwrap();
     assert!(room(&attempt) >= 1 << 20, "what is written is written in full");

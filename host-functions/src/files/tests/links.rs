@@ -3,17 +3,17 @@
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, lchown, symlink};
 
-use crate::error::CallError;
-use crate::testing::{Attempt, assert_error};
+use crate::error::HostCallError;
+use crate::testing::{TestAttempt, assert_error};
 
-fn content_at(attempt: &mut Attempt, path: &str) -> Result<Vec<u8>, CallError> {
+fn content_at(attempt: &mut TestAttempt, path: &str) -> Result<Vec<u8>, HostCallError> {
     let handle = attempt.open(path)?;
     crate::bindings::runtime::host::files::HostObject::read(&mut attempt.context, handle.borrow(), 0, 100)
 }
 
 #[test]
 fn trusted_links_are_followed() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/srv/real/deep/file", b"here");
     for (target, link) in [
         ("/srv/real", "/absolute"),
@@ -33,7 +33,7 @@ fn trusted_links_are_followed() {
 
 #[test]
 fn links_never_leave_the_root() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/etc/hostname", b"the node's own");
     symlink("/../../../../etc", attempt.host("/up")).unwrap();
     symlink("/etc", attempt.host("/absolute")).unwrap();
@@ -47,23 +47,23 @@ fn links_never_leave_the_root() {
 
 #[test]
 fn untrusted_links_are_not_followed() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/real/file", b"here");
     for mode in [0o777, 0o1777, 0o775, 0o757] {
         let directory = attempt.host(&format!("/open{mode:o}"));
         std::fs::create_dir(&directory).unwrap();
         symlink("/real", directory.join("link")).unwrap();
         std::fs::set_permissions(&directory, std::fs::Permissions::from_mode(mode)).unwrap();
-        assert_error!(content_at(&mut attempt, &format!("/open{mode:o}/link/file")), CallError::UnsafePath(_));
-        assert_error!(attempt.put(&format!("/open{mode:o}/link/new"), b""), CallError::UnsafePath(_));
+        assert_error!(content_at(&mut attempt, &format!("/open{mode:o}/link/file")), HostCallError::UnsafePath(_));
+        assert_error!(attempt.put(&format!("/open{mode:o}/link/new"), b""), HostCallError::UnsafePath(_));
     }
     std::fs::create_dir(attempt.host("/home")).unwrap();
     symlink("/real", attempt.host("/home/link")).unwrap();
     chown(attempt.host("/home"), Some(1000), None).unwrap();
-    assert_error!(content_at(&mut attempt, "/home/link/file"), CallError::UnsafePath(_));
+    assert_error!(content_at(&mut attempt, "/home/link/file"), HostCallError::UnsafePath(_));
     symlink("/real", attempt.host("/theirs")).unwrap();
     lchown(attempt.host("/theirs"), Some(1000), None).unwrap();
-    assert_error!(content_at(&mut attempt, "/theirs/file"), CallError::UnsafePath(_));
+    assert_error!(content_at(&mut attempt, "/theirs/file"), HostCallError::UnsafePath(_));
     assert_eq!(attempt.names("/real"), ["file"]);
     // Others may be able to write to the directory itself. Only its links are untrusted.
     attempt.put("/open777/plain", b"x").unwrap();
@@ -71,10 +71,10 @@ fn untrusted_links_are_not_followed() {
 
 #[test]
 fn link_at_path_is_not_followed() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/target", b"kept");
     symlink("/target", attempt.host("/link")).unwrap();
-    assert_error!(content_at(&mut attempt, "/link"), CallError::WrongKind(_));
+    assert_error!(content_at(&mut attempt, "/link"), HostCallError::WrongKind(_));
     let handle = attempt.open("/link").unwrap();
     let seen = attempt.digest(handle).unwrap().unwrap();
     assert_eq!(seen.target.as_deref(), Some(&b"/target"[..]));
@@ -86,13 +86,13 @@ fn link_at_path_is_not_followed() {
 
 #[test]
 fn circular_links_are_rejected() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     symlink("/b", attempt.host("/a")).unwrap();
     symlink("/a", attempt.host("/b")).unwrap();
     symlink("grow/grow", attempt.host("/grow")).unwrap();
     for path in ["/a/x", "/grow/x"] {
         match content_at(&mut attempt, path) {
-            Err(CallError::UnsafePath(text)) => assert!(text.contains("40 symbolic links"), "{text}"),
+            Err(HostCallError::UnsafePath(text)) => assert!(text.contains("40 symbolic links"), "{text}"),
             other => panic!("{other:?}"),
         }
     }
@@ -100,7 +100,7 @@ fn circular_links_are_rejected() {
 
 #[test]
 fn dangling_links_count_as_missing() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/file", b"");
     symlink("/nowhere/at/all", attempt.host("/dangling")).unwrap();
     symlink("/file", attempt.host("/to-file")).unwrap();
@@ -109,16 +109,16 @@ fn dangling_links_count_as_missing() {
         assert!(attempt.observe(handle).unwrap().is_none(), "{path}");
         crate::bindings::runtime::host::files::HostObject::remove(&mut attempt.context, handle.borrow(), false).unwrap();
     }
-    assert_error!(attempt.put("/dangling/x", b""), CallError::NotFound);
+    assert_error!(attempt.put("/dangling/x", b""), HostCallError::NotFound);
     match attempt.put("/to-file/x", b"") {
-        Err(CallError::WrongKind(text)) => assert_eq!(text, "`/file` is not a directory"),
+        Err(HostCallError::WrongKind(text)) => assert_eq!(text, "`/file` is not a directory"),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
 fn links_of_own_user_are_trusted() {
-    let attempt = Attempt::new();
+    let attempt = TestAttempt::new();
     attempt.write("/real/file", b"here");
     chown(attempt.directory.path(), Some(65534), Some(65534)).unwrap();
     symlink("/real", attempt.host("/link")).unwrap();
@@ -137,6 +137,6 @@ fn links_of_own_user_are_trusted() {
         .unwrap()
     };
     assert_eq!(read(65534).unwrap().unwrap(), b"here");
-    assert_error!(read(0), CallError::UnsafePath(_));
+    assert_error!(read(0), HostCallError::UnsafePath(_));
     assert_eq!(std::fs::metadata(attempt.host("/real")).unwrap().uid(), 0);
 }

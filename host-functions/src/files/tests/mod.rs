@@ -23,12 +23,12 @@ use std::sync::Arc;
 
 use host_access::Permissions;
 
-use crate::testing::{Attempt, TestAssets, attempt_on, digest_of};
+use crate::testing::{TestAssets, TestAttempt, attempt_on, digest_of};
 
 /// Returns an attempt with these permissions and one more asset in the bundle.
-fn with_sensitive(permissions: Permissions, asset: &[u8]) -> Attempt {
-    let attempt = Attempt::new();
+fn with_sensitive(permissions: Permissions, asset: &[u8]) -> TestAttempt {
+    let attempt = TestAttempt::new();
     let assets = TestAssets([(digest_of(asset), asset.to_vec())].into());
     let context = attempt_on(attempt.context.node().clone(), permissions, Arc::new(assets), attempt.gate.clone());
-    Attempt { context, gate: attempt.gate, directory: attempt.directory }
+    TestAttempt { context, gate: attempt.gate, directory: attempt.directory }
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::process::Command;
 
 use crate::bindings::runtime::host::files::HostObject as _;
-use crate::testing::{Attempt, attributes};
+use crate::testing::{TestAttempt, attributes};
 
 /// Returns an access list in the kernel's format. Each entry has a tag, permissions, and the id of
 /// a named user or group.
@@ -16,7 +16,7 @@ fn access_list(entries: &[(u16, u16, u32)]) -> Vec<u8> {
 }
 
 /// Returns the group, mode and access list of the object at `path`.
-fn rights(attempt: &Attempt, path: &str) -> (u32, u32, Option<Vec<u8>>) {
+fn rights(attempt: &TestAttempt, path: &str) -> (u32, u32, Option<Vec<u8>>) {
     let metadata = std::fs::metadata(attempt.host(path)).unwrap();
     let mut list = vec![0; 1024];
     let length = rustix::fs::getxattr(attempt.host(path), "system.posix_acl_access", list.as_mut_slice());
@@ -30,7 +30,7 @@ fn new_object_inherits_from_directory() {
     let plain = access_list(&[(1, 7, NOBODY), (4, 5, NOBODY), (0x20, 0, NOBODY)]);
     let extended = access_list(&[(1, 7, NOBODY), (2, 7, 1000), (4, 5, NOBODY), (0x10, 7, NOBODY), (0x20, 1, NOBODY)]);
     for (mode, list) in [(0o755, None), (0o2775, None), (0o2775, Some(&plain)), (0o755, Some(&extended))] {
-        let mut attempt = Attempt::new();
+        let mut attempt = TestAttempt::new();
         let directory = attempt.host("/d");
         std::fs::create_dir(&directory).unwrap();
         chown(&directory, None, Some(34)).unwrap();

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use rustix::fs::{CWD, FileType, Mode};
 
 use crate::bindings::runtime::host::files::{HostObject as _, Kind};
-use crate::error::CallError;
-use crate::testing::{Attempt, assert_error, attributes, digest_of};
+use crate::error::HostCallError;
+use crate::testing::{TestAttempt, assert_error, attributes, digest_of};
 
 #[test]
 fn observation_reports_file_metadata() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/etc/motd", b"hello\n");
     chown(attempt.host("/etc/motd"), Some(12), Some(34)).unwrap();
     std::fs::set_permissions(attempt.host("/etc/motd"), std::fs::Permissions::from_mode(0o4751)).unwrap();
@@ -25,7 +25,7 @@ fn observation_reports_file_metadata() {
 
 #[test]
 fn names_are_bytes() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let name = b"/caf\xe9\n\x1b".to_vec();
     let object = attempt.context.open(name).unwrap();
     attempt.context.make_directory(object, attributes(None, None, None)).unwrap();
@@ -34,7 +34,7 @@ fn names_are_bytes() {
 
 #[test]
 fn special_files_are_never_opened() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let make = |name: &str, kind, device| {
         rustix::fs::mknodat(CWD, attempt.host(name), kind, Mode::from_raw_mode(0o600), device).unwrap();
     };
@@ -48,7 +48,7 @@ fn special_files_are_never_opened() {
         let handle = attempt.open(path).unwrap();
         let seen = attempt.digest(handle).unwrap().unwrap();
         assert_eq!((seen.kind, seen.digest), (kind, None));
-        assert_error!(attempt.context.read(handle.borrow(), 0, 1), CallError::WrongKind(_));
+        assert_error!(attempt.context.read(handle.borrow(), 0, 1), HostCallError::WrongKind(_));
         attempt.context.set_attributes(handle.borrow(), attributes(Some(7), Some(8), Some(0o640))).unwrap();
         let seen = attempt.observe(handle).unwrap().unwrap();
         assert_eq!((seen.owner, seen.group, seen.mode), (7, 8, 0o640), "{path}");
@@ -57,7 +57,7 @@ fn special_files_are_never_opened() {
 
 #[test]
 fn read_respects_offset_and_length() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"0123456789");
     let handle = attempt.open("/f").unwrap();
     let mut read = |offset, length| attempt.context.read(handle.borrow(), offset, length).unwrap();
@@ -67,7 +67,7 @@ fn read_respects_offset_and_length() {
     assert_eq!(read(u64::MAX, u32::MAX), b"");
     assert_eq!(read(i64::MAX as u64, 1), b"");
     let missing = attempt.open("/none").unwrap();
-    assert_error!(attempt.context.read(missing.borrow(), 0, 1), CallError::NotFound);
+    assert_error!(attempt.context.read(missing.borrow(), 0, 1), HostCallError::NotFound);
     attempt.write("/large", &vec![b'x'; 3 << 20]);
     let large = attempt.open("/large").unwrap();
     assert_eq!(attempt.context.read(large.borrow(), 0, u32::MAX).unwrap().len(), 1 << 20, "at most 1 MiB");
@@ -75,7 +75,7 @@ fn read_respects_offset_and_length() {
 
 #[test]
 fn permission_error_is_not_absence() {
-    let attempt = Attempt::new();
+    let attempt = TestAttempt::new();
     attempt.write("/closed/file", b"x");
     attempt.write("/open/secret", b"x");
     std::fs::set_permissions(attempt.host("/closed"), std::fs::Permissions::from_mode(0o700)).unwrap();
@@ -88,14 +88,14 @@ fn permission_error_is_not_absence() {
         rustix::thread::set_thread_res_uid(nobody, nobody, nobody).unwrap();
         for path in ["/closed/file", "/closed/none", "/closed/none/deeper"] {
             let handle = attempt.open(path).unwrap();
-            assert_error!(attempt.observe(handle), CallError::PermissionDenied(_));
-            assert_error!(attempt.context.remove(handle.borrow(), false), CallError::PermissionDenied(_));
+            assert_error!(attempt.observe(handle), HostCallError::PermissionDenied(_));
+            assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::PermissionDenied(_));
         }
         let handle = attempt.open("/open/secret").unwrap();
-        assert_error!(attempt.digest(handle), CallError::PermissionDenied(_));
-        assert_error!(attempt.context.read(handle.borrow(), 0, 1), CallError::PermissionDenied(_));
+        assert_error!(attempt.digest(handle), HostCallError::PermissionDenied(_));
+        assert_error!(attempt.context.read(handle.borrow(), 0, 1), HostCallError::PermissionDenied(_));
         assert_eq!(attempt.observe(handle).unwrap().unwrap().size, 1, "what it is may be seen");
-        assert_error!(attempt.stage(handle, b"x"), CallError::PermissionDenied(_));
+        assert_error!(attempt.stage(handle, b"x"), HostCallError::PermissionDenied(_));
         let missing = attempt.open("/open/none").unwrap();
         assert!(attempt.observe(missing).unwrap().is_none());
         attempt
@@ -106,7 +106,7 @@ fn permission_error_is_not_absence() {
 
 #[test]
 fn reading_keeps_access_time() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"x");
     let times = rustix::fs::Timestamps {
         last_access: rustix::fs::Timespec { tv_sec: 1_000, tv_nsec: 0 },
@@ -121,38 +121,38 @@ fn reading_keeps_access_time() {
 
 #[test]
 fn calls_fail_after_deadline() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.write("/f", b"x");
     let handle = attempt.observed("/f");
     attempt.context.set_deadline(Instant::now());
-    assert_error!(attempt.digest(handle), CallError::Deadline);
-    assert_error!(attempt.stage(handle, b"y"), CallError::Deadline);
+    assert_error!(attempt.digest(handle), HostCallError::Deadline);
+    assert_error!(attempt.stage(handle, b"y"), HostCallError::Deadline);
     assert_eq!(attempt.names("/"), ["f"]);
 }
 
 #[test]
 fn hashing_stops_at_deadline() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     let file = std::fs::File::create(attempt.host("/huge")).unwrap();
     // This sparse file would take minutes to hash, but takes no disk space.
     file.set_len(1 << 40).unwrap();
     let handle = attempt.open("/huge").unwrap();
     attempt.context.set_deadline(Instant::now() + Duration::from_millis(100));
-    assert_error!(attempt.digest(handle), CallError::Deadline);
+    assert_error!(attempt.digest(handle), HostCallError::Deadline);
 }
 
 #[test]
 fn number_of_handles_is_limited() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     for _ in 0..crate::error::MAX_HANDLES {
         attempt.open("/x").unwrap();
     }
-    assert_error!(attempt.open("/x"), CallError::TooLarge(_));
+    assert_error!(attempt.open("/x"), HostCallError::TooLarge(_));
 }
 
 #[test]
 fn read_directory_returns_sorted_names() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     for path in ["/sites/b", "/sites/a", "/sites/.c"] {
         attempt.write(path, b"");
     }
@@ -160,18 +160,18 @@ fn read_directory_returns_sorted_names() {
     let names = attempt.context.read_directory(directory.borrow()).unwrap();
     assert_eq!(names, [b".c".as_slice(), b"a", b"b"]);
     let file = attempt.open("/sites/a").unwrap();
-    assert_error!(attempt.context.read_directory(file.borrow()), CallError::WrongKind(_));
+    assert_error!(attempt.context.read_directory(file.borrow()), HostCallError::WrongKind(_));
     let absent = attempt.open("/nothing").unwrap();
-    assert_error!(attempt.context.read_directory(absent.borrow()), CallError::NotFound);
+    assert_error!(attempt.context.read_directory(absent.borrow()), HostCallError::NotFound);
 }
 
 #[test]
 fn read_directory_limits_total_size() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     std::fs::create_dir(attempt.host("/full")).unwrap();
     for number in 0..4200 {
         std::fs::write(attempt.host("/full").join(format!("{number:0>250}")), b"").unwrap();
     }
     let directory = attempt.open("/full").unwrap();
-    assert_error!(attempt.context.read_directory(directory.borrow()), CallError::TooLarge(_));
+    assert_error!(attempt.context.read_directory(directory.borrow()), HostCallError::TooLarge(_));
 }

@@ -4,11 +4,11 @@
 use std::os::unix::fs::symlink;
 use std::sync::Arc;
 
-use host_access::{MAKE_DIRECTORY, Permissions, Phase, Rule};
+use host_access::{DenialRule, MAKE_DIRECTORY, Permissions, Phase};
 
 use crate::bindings::runtime::host::files::{Attributes, Content, HostObject as _};
-use crate::error::CallError;
-use crate::testing::{Attempt, Handle, STAGING, all_permissions, assert_error, attempt_on, attributes, effect};
+use crate::error::HostCallError;
+use crate::testing::{Handle, STAGING, TestAttempt, all_permissions, assert_error, attempt_on, attributes, effect};
 
 /// Returns the permissions of a resource that writes `/srv/f` and may only create `directories`.
 fn permissions(resource: &str, directories: &[&str]) -> Permissions {
@@ -18,22 +18,22 @@ fn permissions(resource: &str, directories: &[&str]) -> Permissions {
 
 const PLAIN: Attributes = Attributes { owner: None, group: None, mode: None };
 
-fn make(attempt: &mut Attempt, handle: Handle, given: Attributes) -> Result<(), CallError> {
+fn make(attempt: &mut TestAttempt, handle: Handle, given: Attributes) -> Result<(), HostCallError> {
     attempt.context.make_directory(handle.borrow(), given)
 }
 
-fn is_outside_effects<T>(result: Result<T, CallError>) -> bool {
-    matches!(result, Err(CallError::Denied(denial)) if matches!(denial.rule, Rule::Effects { .. }))
+fn is_outside_effects<T>(result: Result<T, HostCallError>) -> bool {
+    matches!(result, Err(HostCallError::Denied(denial)) if matches!(denial.rule, DenialRule::Effects { .. }))
 }
 
 #[test]
 fn make_directory_effect_allows_nothing_else() {
-    let mut attempt = Attempt::with(permissions("file.a", &["/srv"]));
+    let mut attempt = TestAttempt::with(permissions("file.a", &["/srv"]));
     let handle = attempt.observed("/srv");
     assert!(is_outside_effects(make(&mut attempt, handle, attributes(None, None, Some(0o755)))));
     let mut foreign = permissions("file.a", &["/srv"]);
     Arc::make_mut(&mut foreign.grant).builtin = false;
-    let mut foreign = Attempt::with(foreign);
+    let mut foreign = TestAttempt::with(foreign);
     let other = foreign.observed("/srv");
     for given in [attributes(Some(0), None, None), attributes(None, Some(0), None)] {
         assert!(is_outside_effects(make(&mut foreign, other, given)));
@@ -47,7 +47,7 @@ fn make_directory_effect_allows_nothing_else() {
     assert!(is_outside_effects(attempt.stage_with(handle, Content::Inline(vec![]), PLAIN)));
     assert!(is_outside_effects(attempt.context.make_symlink(handle.borrow(), b"/etc".to_vec(), PLAIN)));
     attempt.context.forget_denials();
-    assert_error!(make(&mut attempt, handle, PLAIN), CallError::AlreadyExists);
+    assert_error!(make(&mut attempt, handle, PLAIN), HostCallError::AlreadyExists);
     let above = attempt.open("/other");
     assert!(is_outside_effects(above), "no directory but those that the effects name");
     assert_eq!(attempt.names("/srv"), ["f"]);
@@ -55,7 +55,7 @@ fn make_directory_effect_allows_nothing_else() {
 
 #[test]
 fn shared_parent_has_no_holder() {
-    let mut first = Attempt::with(permissions("file.first", &["/srv"]));
+    let mut first = TestAttempt::with(permissions("file.first", &["/srv"]));
     std::fs::create_dir(first.host("/real")).unwrap();
     symlink("/real", first.host("/alias")).unwrap();
     let second = Permissions { effects: vec![effect("/alias/srv", &["read", MAKE_DIRECTORY])], ..all_permissions("file.second") };
@@ -77,7 +77,7 @@ fn shared_parent_has_no_holder() {
 
 #[test]
 fn staged_parent_directory_is_discarded() {
-    let mut attempt = Attempt::with(permissions("file.a", &["/srv"]));
+    let mut attempt = TestAttempt::with(permissions("file.a", &["/srv"]));
     std::fs::create_dir(attempt.host(STAGING)).unwrap();
     std::fs::create_dir(attempt.host("/srv")).unwrap();
     attempt.write(&format!("/srv/{STAGING}"), b"half");

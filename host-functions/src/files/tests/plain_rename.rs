@@ -10,8 +10,8 @@ use seccompiler::{
 };
 
 use crate::bindings::runtime::host::files::HostObject as _;
-use crate::error::CallError;
-use crate::testing::{Attempt, assert_error, attributes};
+use crate::error::HostCallError;
+use crate::testing::{TestAttempt, assert_error, attributes};
 
 /// Runs `test` on a thread where every rename with a flag fails.
 fn without_flags(test: fn()) {
@@ -33,7 +33,7 @@ fn without_flags(test: fn()) {
 #[test]
 fn changes_work_with_plain_rename() {
     without_flags(|| {
-        let mut attempt = Attempt::new();
+        let mut attempt = TestAttempt::new();
         let nothing = || attributes(None, None, None);
         attempt.put("/f", b"new").unwrap();
         attempt.put("/f", b"newer").unwrap();
@@ -50,13 +50,13 @@ fn changes_work_with_plain_rename() {
 #[test]
 fn plain_rename_detects_foreign_change() {
     without_flags(|| {
-        let mut attempt = Attempt::new();
+        let mut attempt = TestAttempt::new();
         for (path, before) in [("/f", Some(b"old")), ("/new", None)] {
             before.inspect(|content| attempt.write(path, *content));
             let handle = attempt.observed(path);
             let staged = attempt.stage(handle, b"ours").unwrap();
             attempt.write(path, b"theirs");
-            assert_error!(attempt.commit(staged), CallError::Changed(_));
+            assert_error!(attempt.commit(staged), HostCallError::Changed(_));
             attempt.drop_staged(staged);
             assert_eq!(std::fs::read(attempt.host(path)).unwrap(), b"theirs");
         }

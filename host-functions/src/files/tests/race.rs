@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{CWD, RenameFlags};
 
-use crate::error::CallError;
-use crate::testing::{Attempt, Mount};
+use crate::error::HostCallError;
+use crate::testing::{TestAttempt, TestMount};
 
 const ROUNDS: u32 = 4_000;
 
@@ -17,10 +17,10 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Returns an attempt with an in-memory file system at `/m`. Syncing takes no time there, which
 /// allows many rounds.
-fn in_memory() -> (Attempt, Mount) {
-    let attempt = Attempt::new();
+fn in_memory() -> (TestAttempt, TestMount) {
+    let attempt = TestAttempt::new();
     std::fs::create_dir(attempt.host("/m")).unwrap();
-    let mount = Mount::new(&["-t", "tmpfs", "-o", "size=16m,mode=755", "tmpfs"], &attempt.host("/m"));
+    let mount = TestMount::new(&["-t", "tmpfs", "-o", "size=16m,mode=755", "tmpfs"], &attempt.host("/m"));
     (attempt, mount)
 }
 
@@ -52,7 +52,7 @@ fn swapped_directory_never_leads_outside() {
     for round in (0..ROUNDS).take_while(|_| start.elapsed() < PATIENCE) {
         match attempt.put("/m/work/dir/inside", format!("round {round}").as_bytes()) {
             Ok(()) => done += 1,
-            Err(CallError::UnsafePath(_) | CallError::Changed(_) | CallError::Busy(_)) => refused += 1,
+            Err(HostCallError::UnsafePath(_) | HostCallError::Changed(_) | HostCallError::Busy(_)) => refused += 1,
             Err(other) => panic!("{other:?}"),
         }
     }
@@ -89,7 +89,7 @@ fn swapped_file_is_never_lost() {
         let ours = format!("ours {round}");
         match attempt.put("/m/f", ours.as_bytes()) {
             Ok(()) => done += 1,
-            Err(CallError::Changed(_) | CallError::Busy(_)) => {
+            Err(HostCallError::Changed(_) | HostCallError::Busy(_)) => {
                 refused += 1;
                 let now = std::fs::read_to_string(attempt.host("/m/f")).unwrap();
                 assert_ne!(now, ours, "it is in place, and said to be refused");

@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use host_access::{Permissions, Sensitivity};
 
 use crate::bindings::runtime::host::files::{Content, HostObject as _};
-use crate::error::CallError;
-use crate::testing::{Attempt, all_permissions, assert_error, attributes, digest_of};
+use crate::error::HostCallError;
+use crate::testing::{TestAttempt, all_permissions, assert_error, attributes, digest_of};
 
 const NAME: &str = "secret:file.a/content";
 
@@ -20,13 +20,13 @@ fn permissions() -> Permissions {
     permissions
 }
 
-fn mode(attempt: &Attempt, path: &str) -> u32 {
+fn mode(attempt: &TestAttempt, path: &str) -> u32 {
     std::fs::metadata(attempt.host(path)).unwrap().permissions().mode() & 0o7777
 }
 
 #[test]
 fn secret_file_is_private_and_hidden() {
-    let mut attempt = Attempt::with_assets(permissions(), &[b"plain"]);
+    let mut attempt = TestAttempt::with_assets(permissions(), &[b"plain"]);
     let handle = attempt.observed("/f");
     let staged = attempt.stage_with(handle, Content::Asset(NAME.into()), attributes(None, None, None)).unwrap();
     attempt.commit(staged).unwrap();
@@ -34,7 +34,7 @@ fn secret_file_is_private_and_hidden() {
     assert_eq!(mode(&attempt, "/f"), 0o600, "nothing says otherwise");
     let seen = attempt.digest(handle).unwrap().unwrap();
     assert_eq!((seen.digest.as_deref(), seen.size), (Some(NAME), 0));
-    assert_error!(attempt.context.read(handle.borrow(), 0, 100), CallError::Denied(_));
+    assert_error!(attempt.context.read(handle.borrow(), 0, 100), HostCallError::Denied(_));
     attempt.write("/f", b"anything");
     assert_eq!(attempt.digest(handle).unwrap().unwrap().digest.as_deref(), Some("hidden"), "no digest of what may be a secret");
     attempt.write("/f", b"plain");
@@ -44,7 +44,7 @@ fn secret_file_is_private_and_hidden() {
 
 #[test]
 fn explicit_mode_applies_to_secret() {
-    let mut attempt = Attempt::with(permissions());
+    let mut attempt = TestAttempt::with(permissions());
     let handle = attempt.observed("/f");
     let staged = attempt.stage_with(handle, Content::Asset(NAME.into()), attributes(None, None, Some(0o640))).unwrap();
     attempt.commit(staged).unwrap();
@@ -56,18 +56,18 @@ fn explicit_mode_applies_to_secret() {
 
 #[test]
 fn secret_of_earlier_run_stays_hidden() {
-    let mut attempt = Attempt::with_assets(all_permissions("file.a"), &[b"plain"]);
+    let mut attempt = TestAttempt::with_assets(all_permissions("file.a"), &[b"plain"]);
     attempt.mark_secret("/f");
     attempt.write("/f", b"hunter2");
     let handle = attempt.observed("/f");
     let seen = attempt.digest(handle).unwrap().unwrap();
     assert_eq!((seen.digest.as_deref(), seen.size), (Some("hidden"), 0));
-    assert_error!(attempt.context.read(handle.borrow(), 0, 100), CallError::Denied(_));
+    assert_error!(attempt.context.read(handle.borrow(), 0, 100), HostCallError::Denied(_));
 }
 
 #[test]
 fn mark_holds_under_other_names() {
-    let mut attempt = Attempt::new();
+    let mut attempt = TestAttempt::new();
     attempt.mark_secret("/srv/f");
     for path in ["/srv/f", "/srv/.runtime-1", "/etc/f"] {
         attempt.write(path, b"hunter2");
@@ -83,7 +83,7 @@ fn mark_holds_under_other_names() {
 #[test]
 fn only_plain_content_removes_mark() {
     for (reads_first, is_marked) in [(true, true), (false, false)] {
-        let mut attempt = Attempt::with(Permissions { reads_secret_files: true, ..all_permissions("line.a") });
+        let mut attempt = TestAttempt::with(Permissions { reads_secret_files: true, ..all_permissions("line.a") });
         attempt.mark_secret("/f");
         attempt.write("/f", b"hunter2");
         let handle = attempt.observed("/f");
@@ -99,11 +99,11 @@ fn only_plain_content_removes_mark() {
 
 #[test]
 fn foreign_secret_is_denied() {
-    let mut attempt = Attempt::with(permissions());
+    let mut attempt = TestAttempt::with(permissions());
     let handle = attempt.observed("/f");
     for other in ["secret:file.b/content", "secret:file.a/content#0"] {
         let staged = attempt.stage_with(handle, Content::Asset(other.into()), attributes(None, None, None));
-        assert_error!(staged, CallError::Denied(_));
+        assert_error!(staged, HostCallError::Denied(_));
     }
     let records = attempt.context.node().audit().records();
     assert!(!format!("{records:?}").contains("FILE.A/CONTENT"));

@@ -21,8 +21,8 @@ use crate::accounts::PasswordAges;
 use crate::bindings::runtime::host::accounts::{Host as _, NewUser};
 use crate::bindings::runtime::host::files::{self, Host as _, HostObject as _, HostStaged as _};
 use crate::bindings::runtime::host::processes::{self, Host as _};
-use crate::error::CallError;
-use crate::testing::{Attempt, Mount, STAGING, attributes, digest_of, stranger};
+use crate::error::HostCallError;
+use crate::testing::{STAGING, TestAttempt, TestMount, attributes, digest_of, stranger};
 
 /// Number of calls after which a storm gives up waiting for the race.
 const MAX_CALLS: usize = 200_000;
@@ -41,7 +41,7 @@ fn the_process_that_swaps() {
     swap_if_told();
 }
 
-type Call = fn(&mut Attempt, &str) -> Result<(), CallError>;
+type Call = fn(&mut TestAttempt, &str) -> Result<(), HostCallError>;
 
 /// One call for each function of the WIT that takes a path.
 const CALLS: [(&str, Call); 20] = [
@@ -105,10 +105,10 @@ const ALL_WRITE: files::Permissions = files::Permissions { owner: None, group: N
 const PATHS: [&str; 5] = ["/m/x/a/kept", "/m/x/a/deep/kept", "/m/x/a/deep", "/m/x/a/new", "/m/x/a/deep/new"];
 
 fn with_object(
-    attempt: &mut Attempt,
+    attempt: &mut TestAttempt,
     path: &str,
-    act: impl FnOnce(&mut Attempt, Resource<crate::files::Object>) -> Result<(), CallError>,
-) -> Result<(), CallError> {
+    act: impl FnOnce(&mut TestAttempt, Resource<crate::files::FileHandle>) -> Result<(), HostCallError>,
+) -> Result<(), HostCallError> {
     let object = attempt.open(path)?;
     let seen = attempt.context.observe(object.borrow(), files::Detail::empty());
     let answer = seen.and_then(|seen| {
@@ -121,10 +121,10 @@ fn with_object(
 }
 
 fn with_staged(
-    attempt: &mut Attempt,
+    attempt: &mut TestAttempt,
     path: &str,
-    act: impl FnOnce(&mut Attempt, Resource<crate::files::Staged>) -> Result<(), CallError>,
-) -> Result<(), CallError> {
+    act: impl FnOnce(&mut TestAttempt, Resource<crate::files::Staged>) -> Result<(), HostCallError>,
+) -> Result<(), HostCallError> {
     with_object(attempt, path, |attempt, object| {
         let content = files::Content::Inline(b"ours".to_vec());
         let staged = attempt.context.stage(object, content, attributes(None, None, None))?.rep();
@@ -134,7 +134,7 @@ fn with_staged(
     })
 }
 
-fn observe(attempt: &mut Attempt, object: Resource<crate::files::Object>) -> Result<(), CallError> {
+fn observe(attempt: &mut TestAttempt, object: Resource<crate::files::FileHandle>) -> Result<(), HostCallError> {
     let seen = attempt.context.observe(object, files::Detail::DIGEST)?;
     assert_not_secret("a digest", seen.as_ref());
     let digest = seen.and_then(|seen| seen.digest);
@@ -142,7 +142,7 @@ fn observe(attempt: &mut Attempt, object: Resource<crate::files::Object>) -> Res
     Ok(())
 }
 
-fn read(attempt: &mut Attempt, object: Resource<crate::files::Object>) -> Result<(), CallError> {
+fn read(attempt: &mut TestAttempt, object: Resource<crate::files::FileHandle>) -> Result<(), HostCallError> {
     let bytes = attempt.context.read(object, 0, 4_096)?;
     assert!(!bytes.starts_with(b"canary"), "the secret was read");
     Ok(())
@@ -245,8 +245,8 @@ fn link(directory: &OwnedFd, name: &str, target: &str, owner: u32) {
     rustix::fs::renameat(directory, "link", directory, name).unwrap();
 }
 
-fn is_of_the_race(error: &CallError) -> bool {
-    use CallError as E;
+fn is_of_the_race(error: &HostCallError) -> bool {
+    use HostCallError as E;
     matches!(
         error,
         E::Denied(_)
@@ -262,13 +262,13 @@ fn is_of_the_race(error: &CallError) -> bool {
 
 /// Makes at least `min_calls` calls while directories are swapped for links that belong to `owner`.
 fn storm(owner: u32, min_calls: usize) {
-    let mut attempt = Attempt::with(stranger(|grant| {
+    let mut attempt = TestAttempt::with(stranger(|grant| {
         grant.files.read = vec![PathPattern::parse("/m/x/**").unwrap()];
         grant.files.write = grant.files.read.clone();
         grant.files.code = true;
     }));
     std::fs::create_dir(attempt.host("/m")).unwrap();
-    let _mount = Mount::new(&["-t", "tmpfs", "-o", "size=16m,mode=755", "tmpfs"], &attempt.host("/m"));
+    let _mount = TestMount::new(&["-t", "tmpfs", "-o", "size=16m,mode=755", "tmpfs"], &attempt.host("/m"));
     for name in ["x/a/deep", "secret/deep"] {
         std::fs::create_dir_all(attempt.host(&format!("/m/{name}"))).unwrap();
     }
@@ -308,8 +308,8 @@ fn storm(owner: u32, min_calls: usize) {
         let path = PATHS[turn / CALLS.len() % PATHS.len()];
         let answer = match call(&mut attempt, path) {
             Ok(()) => "done",
-            Err(CallError::Denied(_)) => "denied",
-            Err(CallError::UnsafePath(_)) => "unsafe",
+            Err(HostCallError::Denied(_)) => "denied",
+            Err(HostCallError::UnsafePath(_)) => "unsafe",
             Err(error) if is_of_the_race(&error) => "refused",
             Err(other) => panic!("{function} on {path}: {other:?}"),
         };

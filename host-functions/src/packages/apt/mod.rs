@@ -9,11 +9,11 @@ mod parse;
 use super::driver::{Driver, PackageFile};
 use super::index::{Dated, Index};
 use super::table::Table;
-use super::tools::{Finished, Mode, Order, Tools};
+use super::tools::{Finished, Mode, ToolInvocation, Tools};
 use super::transaction::changes_versions;
-use super::verify_transaction::Step;
-use super::{Change, ConfigurationFiles, Offer, Subject, Transaction, Verb};
-use crate::error::CallError;
+use super::verify_transaction::TransactionStep;
+use super::{ConfigurationFiles, PackageChange, PackageName, PackageOffer, PackageVerb, Transaction};
+use crate::error::HostCallError;
 
 const APT_GET: &[&str] = &["/usr/bin/apt-get"];
 const APT_CACHE: &[&str] = &["/usr/bin/apt-cache"];
@@ -51,8 +51,8 @@ const QUIET: [&str; 9] =
 pub(super) struct Apt;
 
 impl Driver for Apt {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, CallError> {
-        let order = Order::new(Mode::Read, DPKG_QUERY, &["-W", FORMAT]);
+    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
+        let order = ToolInvocation::new(Mode::Read, DPKG_QUERY, &["-W", FORMAT]);
         let finished = tools.run(&order)?;
         let mut table = match finished.code {
             Some(0) => parse::table(&finished.text())?,
@@ -70,8 +70,8 @@ impl Driver for Apt {
         Ok(table)
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<Vec<Offer>, CallError> {
-        let order = Order::new(Mode::Read, APT_CACHE, &["policy", "--"]).and(subjects.iter().map(word));
+    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
+        let order = ToolInvocation::new(Mode::Read, APT_CACHE, &["policy", "--"]).and(subjects.iter().map(word));
         let finished = tools.run(&order)?;
         // apt-cache fails if it knows none of the packages, and omits single packages that it does
         // not know.
@@ -82,19 +82,24 @@ impl Driver for Apt {
         Ok(subjects.iter().map(|subject| offers.remove(&word(subject)).unwrap_or_default()).collect())
     }
 
-    fn names(&self, tools: &dyn Tools) -> Result<String, CallError> {
-        Ok(tools.run(&Order::new(Mode::Read, APT_CACHE, &["pkgnames"]))?.text().into_owned())
+    fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
+        Ok(tools.run(&ToolInvocation::new(Mode::Read, APT_CACHE, &["pkgnames"]))?.text().into_owned())
     }
 
-    fn simulate(&self, tools: &dyn Tools, transaction: &Transaction, _before: &Table) -> Result<Vec<Step>, CallError> {
-        let order = Order::new(Mode::Read, APT_GET, &["-s"]).and(install(transaction));
+    fn simulate(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        _before: &Table,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
+        let order = ToolInvocation::new(Mode::Read, APT_GET, &["-s"]).and(install(transaction));
         simulated(tools, order.and(words(transaction)))
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[Step]) -> Result<(), CallError> {
-        mark(tools, "unhold", of(transaction, Verb::Unhold))?;
+    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
+        mark(tools, "unhold", of(transaction, PackageVerb::Unhold))?;
         if transaction.changes.iter().any(changes_versions) {
-            let mut order = Order::new(Mode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
+            let mut order = ToolInvocation::new(Mode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
             if steps.iter().all(|step| step.after.is_some()) {
                 // The simulation removes no package, so the real transaction must not either. The
                 // packages may have changed since.
@@ -103,16 +108,17 @@ impl Driver for Apt {
             changed_in(tools, order.and(words(transaction)), environment(transaction))?;
         }
         purge_rest(tools, transaction)?;
-        mark(tools, "hold", of(transaction, Verb::Hold))
+        mark(tools, "hold", of(transaction, PackageVerb::Hold))
     }
 
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<(), CallError> {
+    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
         mark(tools, "manual", subjects.iter().map(word).collect())
     }
 
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), CallError> {
+    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
         // Makes an unreachable repository an error instead of a warning.
-        let order = Order::new(Mode::Fetch, APT_GET, &["-q", "-o", "APT::Update::Error-Mode=any"]).and(lock_timeout(tools));
+        let order =
+            ToolInvocation::new(Mode::Fetch, APT_GET, &["-q", "-o", "APT::Update::Error-Mode=any"]).and(lock_timeout(tools));
         changed(tools, order.and(["update"]))
     }
 
@@ -125,23 +131,31 @@ impl Driver for Apt {
         &["/var/lib/dpkg/lock-frontend", "/var/lib/dpkg/lock", "/var/lib/apt/lists/lock", "/var/cache/apt/archives/lock"]
     }
 
-    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, CallError> {
-        let order =
-            Order::new(Mode::Read, DPKG_DEB, &["--show", "--showformat=${Package}\\t${Version}\\t${Architecture}\\n", path]);
+    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
+        let order = ToolInvocation::new(
+            Mode::Read,
+            DPKG_DEB,
+            &["--show", "--showformat=${Package}\\t${Version}\\t${Architecture}\\n", path],
+        );
         let finished = tools.run(&order)?;
         if finished.code != Some(0) {
-            return Err(CallError::invalid(format!("invalid `.deb` package file: {}", finished.failure("dpkg-deb"))));
+            return Err(HostCallError::invalid(format!("invalid `.deb` package file: {}", finished.failure("dpkg-deb"))));
         }
         parse::package_file(&finished.text())
     }
 
-    fn simulate_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<Vec<Step>, CallError> {
-        let order = Order::new(Mode::Read, APT_GET, &["-s"]).and(install(transaction));
+    fn simulate_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        transaction: &Transaction,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
+        let order = ToolInvocation::new(Mode::Read, APT_GET, &["-s"]).and(install(transaction));
         simulated(tools, order.and(["--", path]))
     }
 
-    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), CallError> {
-        let order = Order::new(Mode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
+    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError> {
+        let order = ToolInvocation::new(Mode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
         changed_in(tools, order.and(["--no-remove", "--", path]), environment(transaction))
     }
 
@@ -156,7 +170,7 @@ impl Driver for Apt {
 
 /// Returns the arguments of a transaction, without the packages.
 fn install(transaction: &Transaction) -> Vec<&'static str> {
-    let has = |verb: Verb| transaction.changes.iter().any(|change| change.verb == verb);
+    let has = |verb: PackageVerb| transaction.changes.iter().any(|change| change.verb == verb);
     let mut arguments = QUIET.to_vec();
     arguments.extend(match transaction.configuration_files {
         ConfigurationFiles::Keep => ["-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold"].as_slice(),
@@ -164,13 +178,13 @@ fn install(transaction: &Transaction) -> Vec<&'static str> {
     });
     arguments
         .extend(transaction.recommends.map(|wanted| if wanted { "--install-recommends" } else { "--no-install-recommends" }));
-    arguments.extend(has(Verb::Downgrade).then_some("--allow-downgrades"));
+    arguments.extend(has(PackageVerb::Downgrade).then_some("--allow-downgrades"));
     // `judge` checks which held packages may change. Packages that this transaction unholds are
     // still held during the simulation.
-    arguments.extend((transaction.change_held || has(Verb::Unhold)).then_some("--allow-change-held-packages"));
+    arguments.extend((transaction.change_held || has(PackageVerb::Unhold)).then_some("--allow-change-held-packages"));
     // If the transaction also removes packages without purging them, `purge_rest` purges the
     // others afterwards.
-    arguments.extend((has(Verb::Purge) && !has(Verb::Remove)).then_some("--purge"));
+    arguments.extend((has(PackageVerb::Purge) && !has(PackageVerb::Remove)).then_some("--purge"));
     arguments.push("install");
     arguments
 }
@@ -182,7 +196,7 @@ fn words(transaction: &Transaction) -> Vec<String> {
 }
 
 /// Formats a change as `NAME:ARCHITECTURE=VERSION`. A `-` at the end means removal.
-fn change_word(change: &Change) -> String {
+fn change_word(change: &PackageChange) -> String {
     let mut word = word(&change.subject);
     if let Some(version) = &change.version {
         word = format!("{word}={version}");
@@ -190,7 +204,7 @@ fn change_word(change: &Change) -> String {
     if change.verb.removes() { word + "-" } else { word }
 }
 
-fn word(subject: &Subject) -> String {
+fn word(subject: &PackageName) -> String {
     match &subject.architecture {
         Some(architecture) if architecture != "all" => format!("{}:{architecture}", subject.name),
         _ => subject.name.clone(),
@@ -202,12 +216,12 @@ fn lock_timeout(tools: &dyn Tools) -> [String; 2] {
     ["-o".to_owned(), format!("DPkg::Lock::Timeout={left}")]
 }
 
-fn simulated(tools: &dyn Tools, mut order: Order) -> Result<Vec<Step>, CallError> {
+fn simulated(tools: &dyn Tools, mut order: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
     order.environment = ENVIRONMENT;
     let finished = tools.run(&order)?;
     match finished.code {
         Some(0) => parse::simulation(&finished.text()),
-        _ if is_unknown(&finished) => Err(CallError::NotFound),
+        _ if is_unknown(&finished) => Err(HostCallError::NotFound),
         _ => Err(finished.failure("apt-get")),
     }
 }
@@ -216,21 +230,21 @@ fn environment(transaction: &Transaction) -> &'static [(&'static str, &'static s
     if transaction.start_services { ENVIRONMENT } else { OFFLINE_ENVIRONMENT }
 }
 
-fn changed(tools: &dyn Tools, order: Order) -> Result<(), CallError> {
+fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
     changed_in(tools, order, ENVIRONMENT)
 }
 
 fn changed_in(
     tools: &dyn Tools,
-    mut order: Order,
+    mut order: ToolInvocation,
     environment: &'static [(&'static str, &'static str)],
-) -> Result<(), CallError> {
+) -> Result<(), HostCallError> {
     order.environment = environment;
     let mut finished = tools.run(&order)?;
     if finished.everything().contains("dpkg was interrupted") {
         // apt refuses all changes until this is done. If a package's script fails again, the
         // second attempt reports it.
-        let mut configure = Order::new(Mode::Change, DPKG, &["--force-confdef", "--force-confold", "--configure", "-a"]);
+        let mut configure = ToolInvocation::new(Mode::Change, DPKG, &["--force-confdef", "--force-confold", "--configure", "-a"]);
         configure.environment = environment;
         tools.run(&configure)?;
         finished = tools.run(&order)?;
@@ -238,7 +252,7 @@ fn changed_in(
     match finished.code {
         Some(0) => Ok(()),
         _ if finished.everything().contains("Could not get lock") => {
-            Err(CallError::Busy(finished.failure("apt-get").to_string()))
+            Err(HostCallError::Busy(finished.failure("apt-get").to_string()))
         }
         _ => Err(finished.failure("apt-get")),
     }
@@ -251,23 +265,23 @@ fn is_unknown(finished: &Finished) -> bool {
 }
 
 /// Purges packages separately if the transaction also removes others without purging them.
-fn purge_rest(tools: &dyn Tools, transaction: &Transaction) -> Result<(), CallError> {
-    let of = |verb: Verb| transaction.changes.iter().filter(move |change| change.verb == verb);
-    if of(Verb::Purge).next().is_none() || of(Verb::Remove).next().is_none() {
+fn purge_rest(tools: &dyn Tools, transaction: &Transaction) -> Result<(), HostCallError> {
+    let of = |verb: PackageVerb| transaction.changes.iter().filter(move |change| change.verb == verb);
+    if of(PackageVerb::Purge).next().is_none() || of(PackageVerb::Remove).next().is_none() {
         return Ok(());
     }
-    let order = Order::new(Mode::Change, APT_GET, &QUIET).and(lock_timeout(tools)).and(["purge", "--"]);
-    changed(tools, order.and(of(Verb::Purge).map(|change| word(&change.subject))))
+    let order = ToolInvocation::new(Mode::Change, APT_GET, &QUIET).and(lock_timeout(tools)).and(["purge", "--"]);
+    changed(tools, order.and(of(PackageVerb::Purge).map(|change| word(&change.subject))))
 }
 
 /// Returns the packages to which the transaction applies this verb.
-fn of(transaction: &Transaction, verb: Verb) -> Vec<String> {
+fn of(transaction: &Transaction, verb: PackageVerb) -> Vec<String> {
     transaction.changes.iter().filter(|change| change.verb == verb).map(|change| word(&change.subject)).collect()
 }
 
-fn mark(tools: &dyn Tools, action: &str, named: Vec<String>) -> Result<(), CallError> {
+fn mark(tools: &dyn Tools, action: &str, named: Vec<String>) -> Result<(), HostCallError> {
     if named.is_empty() {
         return Ok(());
     }
-    changed(tools, Order::new(Mode::Change, APT_MARK, &[action, "--"]).and(named))
+    changed(tools, ToolInvocation::new(Mode::Change, APT_MARK, &[action, "--"]).and(named))
 }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::packages::driver::PackageFile;
 use crate::packages::table::Table;
-use crate::packages::verify_transaction::Step;
-use crate::packages::{Offer, Package, State};
+use crate::packages::verify_transaction::TransactionStep;
+use crate::packages::{Package, PackageOffer, PackageState};
 
 /// Parses the output of dpkg-query.
-pub(super) fn table(text: &str) -> Result<Table, CallError> {
+pub(super) fn table(text: &str) -> Result<Table, HostCallError> {
     let mut packages = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
         packages.extend(package(line)?);
@@ -20,17 +20,17 @@ pub(super) fn table(text: &str) -> Result<Table, CallError> {
 }
 
 /// Parses one package. Returns `None` if nothing of it is on the node.
-fn package(line: &str) -> Result<Option<Package>, CallError> {
+fn package(line: &str) -> Result<Option<Package>, HostCallError> {
     let fields: Vec<&str> = line.split('\t').collect();
     let [name, architecture, version, want, flag, status] = fields[..] else {
-        return Err(CallError::Other("unexpected line in the output of `dpkg-query`".into()));
+        return Err(HostCallError::Other("unexpected line in the output of `dpkg-query`".into()));
     };
     let (state, detail) = match (status, flag) {
         ("not-installed", _) => return Ok(None),
-        ("config-files", _) => (State::ConfigurationFiles, None),
-        ("installed", "ok") => (State::Installed, None),
-        ("installed", _) => (State::Partial, Some("reinstallation-required".to_owned())),
-        (other, _) => (State::Partial, Some(host_access::text::escape(other))),
+        ("config-files", _) => (PackageState::ConfigurationFiles, None),
+        ("installed", "ok") => (PackageState::Installed, None),
+        ("installed", _) => (PackageState::Partial, Some("reinstallation-required".to_owned())),
+        (other, _) => (PackageState::Partial, Some(host_access::text::escape(other))),
     };
     let (name, architecture, version) = (name.to_owned(), architecture.to_owned(), version.to_owned());
     Ok(Some(Package { name, architecture, version, state, detail, held: want == "hold", automatic: false }))
@@ -52,8 +52,8 @@ pub(super) fn automatic(text: &str) -> BTreeMap<&str, Vec<&str>> {
 /// Parses the output of `apt-cache policy`. Returns the offers by package name, as apt prints it.
 /// The output lists the sources below each version. dpkg's status file is also listed as a source,
 /// but it is not a repository.
-pub(super) fn policy(text: &str) -> BTreeMap<String, Offer> {
-    let mut offers: BTreeMap<String, Offer> = BTreeMap::new();
+pub(super) fn policy(text: &str) -> BTreeMap<String, PackageOffer> {
+    let mut offers: BTreeMap<String, PackageOffer> = BTreeMap::new();
     let (mut package, mut version) = (String::new(), "");
     for line in text.lines() {
         if let Some(name) = line.strip_suffix(':').filter(|_| !line.starts_with(' ')) {
@@ -76,7 +76,7 @@ pub(super) fn policy(text: &str) -> BTreeMap<String, Offer> {
 }
 
 /// Parses the steps in the output of `apt-get -s`.
-pub(super) fn simulation(text: &str) -> Result<Vec<Step>, CallError> {
+pub(super) fn simulation(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     let (mut steps, mut configured) = (Vec::new(), Vec::new());
     for line in text.lines() {
         let Some((word, rest)) = line.split_once(' ') else { continue };
@@ -89,15 +89,15 @@ pub(super) fn simulation(text: &str) -> Result<Vec<Step>, CallError> {
     }
     // A package that is only configured was unpacked earlier. The transaction completes its
     // installation.
-    configured.retain(|conf: &Step| !steps.iter().any(|step: &Step| step.name == conf.name));
+    configured.retain(|conf: &TransactionStep| !steps.iter().any(|step: &TransactionStep| step.name == conf.name));
     steps.extend(configured);
     Ok(steps)
 }
 
 /// Parses `NAME [BEFORE] (AFTER ORIGIN [ARCHITECTURE]) …`. All parts except the name may be
 /// missing.
-fn step(rest: &str, installs: bool) -> Result<Step, CallError> {
-    let no_step = || CallError::Other("unexpected line in the output of `apt-get -s`".into());
+fn step(rest: &str, installs: bool) -> Result<TransactionStep, HostCallError> {
+    let no_step = || HostCallError::Other("unexpected line in the output of `apt-get -s`".into());
     let (word, rest) = rest.split_once(' ').unwrap_or((rest, ""));
     let (name, foreign) = word.split_once(':').map_or((word, None), |(name, foreign)| (name, Some(foreign)));
     if name.is_empty() {
@@ -110,20 +110,20 @@ fn step(rest: &str, installs: bool) -> Result<Step, CallError> {
     if installs && after.is_none() {
         return Err(no_step());
     }
-    Ok(Step {
+    Ok(TransactionStep {
         name: name.to_owned(),
         architecture: architecture.or(foreign).map(str::to_owned),
         before,
         after: after.filter(|_| installs),
-        ..Step::default()
+        ..TransactionStep::default()
     })
 }
 
 /// Parses the metadata of a package file.
-pub(super) fn package_file(text: &str) -> Result<PackageFile, CallError> {
+pub(super) fn package_file(text: &str) -> Result<PackageFile, HostCallError> {
     let fields: Vec<&str> = text.trim_end().split('\t').collect();
     let [name, version, architecture] = fields[..] else {
-        return Err(CallError::invalid("invalid `.deb` package file"));
+        return Err(HostCallError::invalid("invalid `.deb` package file"));
     };
     Ok(PackageFile { name: name.to_owned(), version: version.to_owned(), architecture: architecture.to_owned() })
 }
@@ -131,7 +131,7 @@ pub(super) fn package_file(text: &str) -> Result<PackageFile, CallError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::packages::{Manager, Subject};
+    use crate::packages::{PackageManager, PackageName};
 
     #[test]
     fn table_parses_dpkg_states() {
@@ -143,13 +143,13 @@ mod tests {
             never\tall\t\tunknown\tok\tnot-installed\n";
         let table = table(text).unwrap();
         let found = |name: &str| {
-            let subject = Subject { name: name.into(), architecture: None };
-            table.find(Manager::Apt, &subject).map(|package| (package.state, package.detail.as_deref(), package.held))
+            let subject = PackageName { name: name.into(), architecture: None };
+            table.find(PackageManager::Apt, &subject).map(|package| (package.state, package.detail.as_deref(), package.held))
         };
-        assert_eq!(found("held"), Some((State::Installed, None, true)));
-        assert_eq!(found("old"), Some((State::ConfigurationFiles, None, false)));
-        assert_eq!(found("half"), Some((State::Partial, Some("half-configured"), false)));
-        assert_eq!(found("bad"), Some((State::Partial, Some("reinstallation-required"), false)));
+        assert_eq!(found("held"), Some((PackageState::Installed, None, true)));
+        assert_eq!(found("old"), Some((PackageState::ConfigurationFiles, None, false)));
+        assert_eq!(found("half"), Some((PackageState::Partial, Some("half-configured"), false)));
+        assert_eq!(found("bad"), Some((PackageState::Partial, Some("reinstallation-required"), false)));
         assert_eq!(found("never"), None);
         assert!(super::table("one\ttwo\n").is_err());
     }
@@ -159,8 +159,8 @@ mod tests {
         let text = "demo:\n  Installed: 1.0\n  Candidate: 3.0\n  Version table:\n     3.0 500\n        500 file:/r ./ Packages\n        500 file:/s ./ Packages\n     \
             2.0 500\n        500 file:/r ./ Packages\n *** 1.0 100\n        100 /var/lib/dpkg/status\nrc:\n  Installed: (none)\n  Candidate: (none)\n";
         let offers = policy(text);
-        assert_eq!(offers["demo"], Offer { candidate: Some("3.0".into()), versions: vec!["3.0".into(), "2.0".into()] });
-        assert_eq!(offers["rc"], Offer::default());
+        assert_eq!(offers["demo"], PackageOffer { candidate: Some("3.0".into()), versions: vec!["3.0".into(), "2.0".into()] });
+        assert_eq!(offers["rc"], PackageOffer::default());
     }
 
     #[test]

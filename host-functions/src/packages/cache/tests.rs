@@ -3,8 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::path::Path;
 
-use super::super::State;
-use super::super::tools::{Finished, Order};
+use super::super::PackageState;
+use super::super::tools::{Finished, ToolInvocation};
 use super::*;
 use crate::tree::root::Root;
 
@@ -32,7 +32,7 @@ impl Counting<'_> {
 }
 
 impl Tools for Counting<'_> {
-    fn run(&self, order: &Order) -> Result<Finished, CallError> {
+    fn run(&self, order: &ToolInvocation) -> Result<Finished, HostCallError> {
         self.ran.borrow_mut().push(order.name());
         let version = self.version.get();
         if let Some(cache) = self.interrupts.take() {
@@ -61,18 +61,18 @@ impl Tools for Counting<'_> {
     }
 }
 
-fn subject(number: usize) -> Subject {
-    Subject { name: format!("p{number}"), architecture: None }
+fn subject(number: usize) -> PackageName {
+    PackageName { name: format!("p{number}"), architecture: None }
 }
 
 /// Queries one package, like a resource. Returns its installed version and its candidate.
 fn ask(cache: &PackageCache, tools: &Counting<'_>, number: usize) -> (Option<String>, Option<String>) {
-    let reading = cache.read(tools, Manager::Apt, &[subject(number)], true).unwrap();
+    let reading = cache.read(tools, PackageManager::Apt, &[subject(number)], true).unwrap();
     told(&reading, &subject(number))
 }
 
-fn told(reading: &Reading, subject: &Subject) -> (Option<String>, Option<String>) {
-    let installed = reading.table.find(Manager::Apt, subject).filter(|package| package.state == State::Installed);
+fn told(reading: &PackageReading, subject: &PackageName) -> (Option<String>, Option<String>) {
+    let installed = reading.table.find(PackageManager::Apt, subject).filter(|package| package.state == PackageState::Installed);
     (installed.map(|package| package.version.clone()), reading.offers[0].candidate.clone())
 }
 
@@ -108,9 +108,9 @@ fn offers_of_missing_packages_are_cached() {
         assert_eq!(ask(&cache, &tools, number), (None, Some("2".to_owned())));
     }
     assert_eq!(tools.ran(), (1, 1));
-    let foreign = Subject { name: "p7".into(), architecture: Some("i386".into()) };
+    let foreign = PackageName { name: "p7".into(), architecture: Some("i386".into()) };
     for _ in 0..2 {
-        cache.read(&tools, Manager::Apt, std::slice::from_ref(&foreign), true).unwrap();
+        cache.read(&tools, PackageManager::Apt, std::slice::from_ref(&foreign), true).unwrap();
     }
     assert_eq!(tools.ran(), (1, 2), "those of another architecture are others");
     assert_eq!(ask(&cache, &tools, 200), (None, Some("2".to_owned())), "nobody announced it");
@@ -123,7 +123,7 @@ fn read_anew_bypasses_and_updates_cache() {
     ask(&cache, &tools, 0);
     // The version changes, but the cache is not invalidated.
     tools.version.set(2);
-    let verify = |with_offers| cache.read_anew(&tools, Manager::Apt, &[subject(0)], with_offers).unwrap();
+    let verify = |with_offers| cache.read_anew(&tools, PackageManager::Apt, &[subject(0)], with_offers).unwrap();
     assert_eq!(told(&verify(true), &subject(0)), (Some("2".to_owned()), Some("3".to_owned())));
     assert_eq!(tools.ran(), (2, 2));
     cache.invalidate();
@@ -145,7 +145,7 @@ fn interrupted_read_is_not_cached() {
     assert_eq!(tools.ran(), (2, 2));
     cache.invalidate();
     tools.interrupts.set(Some(&cache));
-    cache.read_anew(&tools, Manager::Apt, &[subject(0)], false).unwrap();
+    cache.read_anew(&tools, PackageManager::Apt, &[subject(0)], false).unwrap();
     ask(&cache, &tools, 0);
     assert_eq!(tools.ran(), (4, 3));
 }

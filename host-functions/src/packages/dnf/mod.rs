@@ -12,11 +12,11 @@ use std::collections::BTreeSet;
 use super::driver::{Driver, PackageFile};
 use super::index::{Dated, Index};
 use super::table::Table;
-use super::tools::{Finished, Mode, Order, Tools};
+use super::tools::{Finished, Mode, ToolInvocation, Tools};
 use super::transaction::changes_versions;
-use super::verify_transaction::{Step, removed_first};
-use super::{Change, Offer, Subject, Transaction, Verb, rpm};
-use crate::error::CallError;
+use super::verify_transaction::{TransactionStep, removed_first};
+use super::{PackageChange, PackageName, PackageOffer, PackageVerb, Transaction, rpm};
+use crate::error::HostCallError;
 
 const DNF: &[&str] = &["/usr/bin/dnf", "/usr/bin/dnf4", "/usr/bin/dnf5"];
 
@@ -44,7 +44,7 @@ const ERASING: &str = "--allowerasing";
 pub(super) struct Dnf;
 
 impl Driver for Dnf {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, CallError> {
+    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
         let mut table = rpm::read(tools)?;
         let locks = tools.root().read_file(b"/etc/dnf/plugins/versionlock.list", 1024 * 1024)?.unwrap_or_default();
         let locks = String::from_utf8_lossy(&locks).into_owned();
@@ -55,13 +55,13 @@ impl Driver for Dnf {
         Ok(table)
     }
 
-    fn names(&self, tools: &dyn Tools) -> Result<String, CallError> {
+    fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
         names(tools, &[])
     }
 
-    fn offers(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<Vec<Offer>, CallError> {
+    fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
         let format = "--qf=%{name}\t%{arch}\t%{epoch}:%{version}-%{release}\n";
-        let order = Order::new(Mode::Read, DNF, &["-C", "-q", "repoquery", format, "--"]);
+        let order = ToolInvocation::new(Mode::Read, DNF, &["-C", "-q", "repoquery", format, "--"]);
         let finished = tools.run(&order.and(subjects.iter().map(word)).scratch(SCRATCH))?;
         if finished.code != Some(0) && !has_no_index(&finished) {
             return Err(finished.failure("dnf"));
@@ -70,12 +70,17 @@ impl Driver for Dnf {
         Ok(subjects.iter().map(|subject| offered(&text, subject)).collect())
     }
 
-    fn simulate(&self, tools: &dyn Tools, transaction: &Transaction, _before: &Table) -> Result<Vec<Step>, CallError> {
+    fn simulate(
+        &self,
+        tools: &dyn Tools,
+        transaction: &Transaction,
+        _before: &Table,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
         // The simulation may remove conflicting packages. `judge` checks these removals afterwards.
         let options: Vec<_> = options(transaction).into_iter().chain([ERASING]).collect();
         let mut steps = Vec::new();
         for (command, words) in installations(transaction) {
-            let replaced = |step: Step| Step { replaced: step.after.is_none(), ..step };
+            let replaced = |step: TransactionStep| TransactionStep { replaced: step.after.is_none(), ..step };
             steps.extend(simulated(tools, &options, command, words)?.into_iter().map(replaced));
         }
         if let Some((command, words)) = removal(transaction, &steps) {
@@ -84,25 +89,26 @@ impl Driver for Dnf {
         Ok(steps)
     }
 
-    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[Step]) -> Result<(), CallError> {
-        lock(tools, transaction, Verb::Unhold, "delete")?;
+    fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
+        lock(tools, transaction, PackageVerb::Unhold, "delete")?;
         let erasing = steps.iter().any(|step| step.replaced).then_some(ERASING);
         for (command, words) in removal(transaction, steps).into_iter().chain(installations(transaction)) {
-            let order = Order::new(Mode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction)).and(erasing);
+            let order = ToolInvocation::new(Mode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction)).and(erasing);
             changed(tools, order.and([command, "--"]).and(words))?;
         }
-        lock(tools, transaction, Verb::Hold, "add")
+        lock(tools, transaction, PackageVerb::Hold, "add")
     }
 
     /// Tries `mark user` of dnf 5 first, then `mark install` of dnf 4.
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[Subject]) -> Result<(), CallError> {
-        let order =
-            |action| Order::new(Mode::Change, DNF, &["-q", "-C", "-y", "mark", action, "--"]).and(subjects.iter().map(word));
+    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+        let order = |action| {
+            ToolInvocation::new(Mode::Change, DNF, &["-q", "-C", "-y", "mark", action, "--"]).and(subjects.iter().map(word))
+        };
         if tools.run(&order("user"))?.code == Some(0) { Ok(()) } else { changed(tools, order("install")) }
     }
 
-    fn refresh(&self, tools: &dyn Tools) -> Result<(), CallError> {
-        changed(tools, Order::new(Mode::Fetch, DNF, &["-q", "-y", "--refresh", "makecache"]))
+    fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
+        changed(tools, ToolInvocation::new(Mode::Fetch, DNF, &["-q", "-y", "--refresh", "makecache"]))
     }
 
     /// dnf itself checks the time of `primary.xml`. It writes other files in these directories
@@ -116,16 +122,21 @@ impl Driver for Dnf {
         &["/var/lib/rpm/.rpm.lock", "/usr/lib/sysimage/rpm/.rpm.lock"]
     }
 
-    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, CallError> {
+    fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
         rpm::inspect_file(tools, path)
     }
 
-    fn simulate_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<Vec<Step>, CallError> {
+    fn simulate_file(
+        &self,
+        tools: &dyn Tools,
+        path: &str,
+        transaction: &Transaction,
+    ) -> Result<Vec<TransactionStep>, HostCallError> {
         simulated(tools, &options(transaction), command_for_file(transaction), vec![path.to_owned()])
     }
 
-    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), CallError> {
-        let order = Order::new(Mode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction));
+    fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError> {
+        let order = ToolInvocation::new(Mode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction));
         changed(tools, order.and([command_for_file(transaction), "--", path]))
     }
 
@@ -143,50 +154,55 @@ fn options(transaction: &Transaction) -> Vec<&'static str> {
 }
 
 fn command_for_file(transaction: &Transaction) -> &'static str {
-    if transaction.changes.iter().any(|change| change.verb == Verb::Downgrade) { "downgrade" } else { "install" }
+    if transaction.changes.iter().any(|change| change.verb == PackageVerb::Downgrade) { "downgrade" } else { "install" }
 }
 
 /// Returns dnf's command that removes packages, with its arguments.
-fn removal(transaction: &Transaction, steps: &[Step]) -> Option<(&'static str, Vec<String>)> {
+fn removal(transaction: &Transaction, steps: &[TransactionStep]) -> Option<(&'static str, Vec<String>)> {
     let words: Vec<String> = removed_first(transaction, steps).map(change_word).collect();
     (!words.is_empty()).then_some(("remove", words))
 }
 
 /// Returns dnf's commands that install packages, in order, each with its arguments.
 fn installations(transaction: &Transaction) -> Vec<(&'static str, Vec<String>)> {
-    let of = |wanted: &dyn Fn(&Change) -> bool| -> Vec<String> {
+    let of = |wanted: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
         transaction.changes.iter().filter(|change| changes_versions(change) && wanted(change)).map(change_word).collect()
     };
     let commands = [
         // With a version, `install` also upgrades or downgrades an installed package.
-        ("install", of(&|change| change.verb == Verb::Install || (change.verb == Verb::Upgrade && change.version.is_some()))),
-        ("upgrade", of(&|change| change.verb == Verb::Upgrade && change.version.is_none())),
-        ("downgrade", of(&|change| change.verb == Verb::Downgrade)),
+        (
+            "install",
+            of(&|change| {
+                change.verb == PackageVerb::Install || (change.verb == PackageVerb::Upgrade && change.version.is_some())
+            }),
+        ),
+        ("upgrade", of(&|change| change.verb == PackageVerb::Upgrade && change.version.is_none())),
+        ("downgrade", of(&|change| change.verb == PackageVerb::Downgrade)),
     ];
     commands.into_iter().filter(|(_, words)| !words.is_empty()).collect()
 }
 
 /// Formats a package as `NAME-EPOCH:VERSION-RELEASE.ARCHITECTURE`, without the parts that the
 /// change does not set.
-fn change_word(change: &Change) -> String {
+fn change_word(change: &PackageChange) -> String {
     let version = change.version.as_ref().map(|version| format!("-{version}")).unwrap_or_default();
     let architecture = change.subject.architecture.as_ref().map(|architecture| format!(".{architecture}")).unwrap_or_default();
     format!("{}{version}{architecture}", change.subject.name)
 }
 
-fn word(subject: &Subject) -> String {
-    change_word(&Change { subject: subject.clone(), verb: Verb::Install, version: None })
+fn word(subject: &PackageName) -> String {
+    change_word(&PackageChange { subject: subject.clone(), verb: PackageVerb::Install, version: None })
 }
 
 /// Returns the names of all offered packages, or of those that the options select. Returns no
 /// names if dnf has no index.
-fn names(tools: &dyn Tools, options: &[&str]) -> Result<String, CallError> {
-    let order = Order::new(Mode::Read, DNF, &["-C", "-q", "repoquery", "--qf=%{name}\n"]).and(options.iter().copied());
+fn names(tools: &dyn Tools, options: &[&str]) -> Result<String, HostCallError> {
+    let order = ToolInvocation::new(Mode::Read, DNF, &["-C", "-q", "repoquery", "--qf=%{name}\n"]).and(options.iter().copied());
     Ok(tools.run(&order.scratch(SCRATCH))?.text().into_owned())
 }
 
 /// Returns the versions of a subject that the repositories offer.
-fn offered(text: &str, subject: &Subject) -> Offer {
+fn offered(text: &str, subject: &PackageName) -> PackageOffer {
     let rows = text.lines().filter_map(|line| {
         let [name, architecture, version] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
         let fits = subject.architecture.as_deref().is_none_or(|wanted| wanted == architecture || architecture == "noarch");
@@ -201,18 +217,23 @@ fn has_no_index(finished: &Finished) -> bool {
     ["no cache for", "Cache-only enabled", "Cannot find"].iter().any(|words| told.contains(words))
 }
 
-fn simulated(tools: &dyn Tools, options: &[&str], command: &str, words: Vec<String>) -> Result<Vec<Step>, CallError> {
-    let order = Order::new(Mode::Read, DNF, &["-C", "--assumeno"]).and(AS_IT_IS).and(options.iter().copied());
+fn simulated(
+    tools: &dyn Tools,
+    options: &[&str],
+    command: &str,
+    words: Vec<String>,
+) -> Result<Vec<TransactionStep>, HostCallError> {
+    let order = ToolInvocation::new(Mode::Read, DNF, &["-C", "--assumeno"]).and(AS_IT_IS).and(options.iter().copied());
     let finished = tools.run(&order.and([command, "--"]).and(words).scratch(SCRATCH))?;
     let told = finished.everything();
     if told.contains("Operation aborted") || finished.code == Some(0) {
         return table::steps(&finished.text());
     }
     let unknown = ["Unable to find a match", "No match for argument", "No package", "no cache for"];
-    if unknown.iter().any(|words| told.contains(words)) { Err(CallError::NotFound) } else { Err(finished.failure("dnf")) }
+    if unknown.iter().any(|words| told.contains(words)) { Err(HostCallError::NotFound) } else { Err(finished.failure("dnf")) }
 }
 
-fn changed(tools: &dyn Tools, order: Order) -> Result<(), CallError> {
+fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
     let finished = tools.run(&order)?;
     match finished.code {
         Some(0) => Ok(()),
@@ -230,18 +251,18 @@ fn is_locked(locks: &str, name: &str) -> bool {
 }
 
 /// Holds or unholds packages with dnf's versionlock plugin, which a node may not have.
-fn lock(tools: &dyn Tools, transaction: &Transaction, verb: Verb, action: &str) -> Result<(), CallError> {
+fn lock(tools: &dyn Tools, transaction: &Transaction, verb: PackageVerb, action: &str) -> Result<(), HostCallError> {
     let named: Vec<String> =
         transaction.changes.iter().filter(|change| change.verb == verb).map(|change| change.subject.name.clone()).collect();
     if named.is_empty() {
         return Ok(());
     }
-    let finished = tools.run(&Order::new(Mode::Change, DNF, &["-q", "-C", "versionlock", action, "--"]).and(named))?;
+    let finished = tools.run(&ToolInvocation::new(Mode::Change, DNF, &["-q", "-C", "versionlock", action, "--"]).and(named))?;
     let told = finished.everything();
     match finished.code {
         Some(0) => Ok(()),
         _ if told.contains("No such command") || told.contains("Unknown argument") => {
-            Err(CallError::Unsupported("dnf cannot hold packages on this node: install its plugin `versionlock`".into()))
+            Err(HostCallError::Unsupported("dnf cannot hold packages on this node: install its plugin `versionlock`".into()))
         }
         _ => Err(finished.failure("dnf versionlock")),
     }

@@ -1,8 +1,8 @@
 //! Parser for the table of a transaction that dnf prints.
 
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::packages::rpm;
-use crate::packages::verify_transaction::Step;
+use crate::packages::verify_transaction::TransactionStep;
 
 /// Headings of the sections. The flag is true if the packages are installed afterwards.
 const SECTIONS: [(&str, bool); 11] = [
@@ -23,7 +23,7 @@ const SECTIONS: [(&str, bool); 11] = [
 /// and a size with its unit. If a value is too long for its column, the row continues on the next
 /// line. A line `replacing NAME.ARCHITECTURE VERSION` names a package that the row before it
 /// removes.
-pub(super) fn steps(text: &str) -> Result<Vec<Step>, CallError> {
+pub(super) fn steps(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     let mut steps = Vec::new();
     let mut section = None;
     let mut row: Vec<&str> = Vec::new();
@@ -34,7 +34,7 @@ pub(super) fn steps(text: &str) -> Result<Vec<Step>, CallError> {
             continue;
         }
         if section.is_none() && is_unknown_section(line) {
-            return Err(CallError::Other(format!(
+            return Err(HostCallError::Other(format!(
                 "unexpected heading in the output of `dnf`: {}",
                 host_access::text::escape(line)
             )));
@@ -49,17 +49,17 @@ pub(super) fn steps(text: &str) -> Result<Vec<Step>, CallError> {
             continue;
         }
         if !line.starts_with(' ') {
-            return Err(CallError::Other("unexpected heading in the output of `dnf`".into()));
+            return Err(HostCallError::Other("unexpected heading in the output of `dnf`".into()));
         }
         row.extend(line.split_whitespace());
         // Small sizes have no unit.
         let complete = row.len() >= 6 || (row.len() == 5 && row[4].bytes().all(|byte| byte.is_ascii_digit() || byte == b'.'));
         if complete {
-            steps.push(Step {
+            steps.push(TransactionStep {
                 name: row[0].to_owned(),
                 architecture: Some(row[1].to_owned()),
                 after: installs.then(|| rpm::plain(row[2])),
-                ..Step::default()
+                ..TransactionStep::default()
             });
             row.clear();
         }
@@ -75,11 +75,11 @@ fn is_unknown_section(line: &str) -> bool {
         && !["Skipping", "Dependencies", "Problem", "Last metadata", "Error", "Warning"].iter().any(|word| line.starts_with(word))
 }
 
-fn replaced_step(text: &str) -> Result<Step, CallError> {
+fn replaced_step(text: &str) -> Result<TransactionStep, HostCallError> {
     let word = text.split_whitespace().next().unwrap_or_default();
     let (name, architecture) =
-        word.rsplit_once('.').ok_or_else(|| CallError::Other("unexpected replaced package in the output of `dnf`".into()))?;
-    Ok(Step { name: name.to_owned(), architecture: Some(architecture.to_owned()), ..Step::default() })
+        word.rsplit_once('.').ok_or_else(|| HostCallError::Other("unexpected replaced package in the output of `dnf`".into()))?;
+    Ok(TransactionStep { name: name.to_owned(), architecture: Some(architecture.to_owned()), ..TransactionStep::default() })
 }
 
 #[cfg(test)]

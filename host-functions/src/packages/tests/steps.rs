@@ -23,7 +23,7 @@ fn a_package_is_installed_with_what_it_needs() {
     assert_eq!(told(&packages::Host::apply(&mut context, manager(), demo).unwrap()), []);
     assert!(!find(&mut context, "demo").automatic, "it is marked as wanted");
     let unknown = context.query(manager(), vec![subject("nosuch")], Detail::empty());
-    assert!(matches!(unknown, Err(CallError::Denied(_))), "its effects do not name it");
+    assert!(matches!(unknown, Err(HostCallError::Denied(_))), "its effects do not name it");
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn the_index_is_fetched_and_a_package_upgraded() {
     context.refresh_index(manager()).unwrap();
     context.set_phase(Phase::Apply);
     let refused = attempt(&[("demo", &["read"])]).refresh_index(manager());
-    assert!(matches!(refused, Err(CallError::Denied(_))), "a shared action is no change of a resource: {refused:?}");
+    assert!(matches!(refused, Err(HostCallError::Denied(_))), "a shared action is no change of a resource: {refused:?}");
     assert_eq!(find(&mut context, "demo").candidate, Some(version("2.0")));
     let upgrade = transaction(vec![change("demo", ChangeKind::Upgrade(Some(version("2.0"))))]);
     let changed = packages::Host::apply(&mut context, manager(), upgrade).unwrap();
@@ -107,7 +107,7 @@ fn what_nobody_asked_for_is_denied() {
     let before = shell("cat /usr/share/demo/version /usr/share/needs/version");
     let attempt = || attempt(&[("demo", &["remove"]), ("fights", &["install"]), ("extra", &["install"])]);
     let denied = |changes| match packages::Host::apply(&mut attempt(), manager(), transaction(changes)) {
-        Err(CallError::Denied(denial)) => format!("{} {denial}", denial.subject),
+        Err(HostCallError::Denied(denial)) => format!("{} {denial}", denial.subject),
         other => format!("{other:?}"),
     };
     let also = denied(vec![change("fights", ChangeKind::Install(None)), change("other", ChangeKind::Install(None))]);
@@ -122,10 +122,10 @@ fn what_nobody_asked_for_is_denied() {
     let mut context = attempt();
     let install = || transaction(vec![change("extra", ChangeKind::Install(None))]);
     let other = transaction(vec![change("other", ChangeKind::Install(None))]);
-    assert!(matches!(packages::Host::apply(&mut context, manager(), other), Err(CallError::Denied(_))));
+    assert!(matches!(packages::Host::apply(&mut context, manager(), other), Err(HostCallError::Denied(_))));
     let after = packages::Host::apply(&mut context, manager(), install());
     assert!(
-        matches!(&after, Err(CallError::Denied(denial)) if denial.to_string().contains("an earlier change of this resource was denied")),
+        matches!(&after, Err(HostCallError::Denied(denial)) if denial.to_string().contains("an earlier change of this resource was denied")),
         "{after:?}"
     );
     assert!(!context.may_have_changed(), "nothing has begun");
@@ -156,7 +156,7 @@ fn apt_holds_a_package() {
     let mut apply = |changes| packages::Host::apply(&mut context, Manager::Apt, transaction(changes));
     apply(vec![change("demo", ChangeKind::Install(Some("1.0".into()))), change("demo", ChangeKind::Hold)]).unwrap();
     let held = apply(vec![change("demo", ChangeKind::Upgrade(None))]);
-    assert!(matches!(held, Err(CallError::Changed(_))), "{held:?}");
+    assert!(matches!(held, Err(HostCallError::Changed(_))), "{held:?}");
     assert_eq!(shell("apt-mark showhold"), "demo\n");
     let changed = apply(vec![change("demo", ChangeKind::Unhold), change("demo", ChangeKind::Upgrade(None))]).unwrap();
     assert_eq!(told(&changed), [("demo".to_owned(), Some("1.0".to_owned()), Some("2.0".to_owned()), true)]);
@@ -210,8 +210,8 @@ fn apt_installs_a_package_file() {
         let change = change(name, ChangeKind::Install(version.map(str::to_owned)));
         context.install_file(Manager::Apt, asset.to_string(), change, keep, true)
     };
-    assert!(matches!(install("demo", None), Err(CallError::InvalidArgument(text)) if text.contains("other 1.0")));
-    assert!(matches!(install("other", Some("2.0")), Err(CallError::InvalidArgument(_))));
+    assert!(matches!(install("demo", None), Err(HostCallError::InvalidArgument(text)) if text.contains("other 1.0")));
+    assert!(matches!(install("other", Some("2.0")), Err(HostCallError::InvalidArgument(_))));
     let changed = install("other", Some("1.0")).unwrap();
     assert_eq!(told(&changed), [("other".to_owned(), None, Some("1.0".to_owned()), true)]);
     assert_eq!(shell("ls -A /var/cache | grep runtime || true"), "", "the file is gone again");
@@ -227,7 +227,7 @@ fn apt_waits_for_the_lock_and_names_its_holder() {
     context.set_deadline(Instant::now() + Duration::from_secs(2));
     let install = || transaction(vec![change("demo", ChangeKind::Install(None))]);
     let busy = packages::Host::apply(&mut context, Manager::Apt, install());
-    assert!(matches!(&busy, Err(CallError::Busy(text)) if text.contains("python3")), "{busy:?}");
+    assert!(matches!(&busy, Err(HostCallError::Busy(text)) if text.contains("python3")), "{busy:?}");
     context.set_deadline(Instant::now() + Duration::from_secs(60));
     packages::Host::apply(&mut context, Manager::Apt, install()).unwrap();
     holder.wait().unwrap();
@@ -250,9 +250,9 @@ fn apt_tells_what_broke_off() {
 fn apk_is_not_on_debian() {
     let mut context = attempt(&[("demo", &["read"])]);
     let missing = context.query(Manager::Apk, vec![subject("demo")], Detail::empty());
-    assert!(matches!(missing, Err(CallError::Unsupported(_))), "{missing:?}");
+    assert!(matches!(missing, Err(HostCallError::Unsupported(_))), "{missing:?}");
     let odd = context.query(Manager::Apt, vec![subject("demo"); 257], Detail::empty());
-    assert!(matches!(odd, Err(CallError::TooLarge(_))));
+    assert!(matches!(odd, Err(HostCallError::TooLarge(_))));
 }
 
 /// Installs each package from its own thread. All threads wait for the same transaction to finish.

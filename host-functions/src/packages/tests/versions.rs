@@ -97,7 +97,7 @@ fn versions_have_the_managers_own_order() {
     let theirs = theirs(manager, &pairs);
     assert_eq!(theirs.len(), PAIRS);
     for ((left, right), theirs) in pairs.iter().zip(theirs) {
-        let ours = crate::packages::Manager::from(manager).compare(left, right);
+        let ours = crate::packages::PackageManager::from(manager).compare(left, right);
         assert_eq!(ours, theirs, "{left} and {right}");
     }
 }

@@ -18,12 +18,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use host_access::text::with_output;
-use place::Place;
+use place::ToolSandbox;
 use rustix::process::{Pid, Signal, kill_process_group};
 use watch::Watched;
 
 use crate::Interrupt;
-use crate::error::CallError;
+use crate::error::HostCallError;
 use crate::systemd::Systemd;
 use crate::tree::root::Root;
 
@@ -49,7 +49,7 @@ pub(crate) enum Mode {
 
 /// Program to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Order {
+pub(crate) struct ToolInvocation {
     /// Possible paths of the program. The first that exists is used.
     pub programs: &'static [&'static str],
     pub arguments: Vec<String>,
@@ -61,7 +61,7 @@ pub(crate) struct Order {
     pub scratch: &'static [&'static str],
 }
 
-impl Order {
+impl ToolInvocation {
     pub(crate) fn new(mode: Mode, programs: &'static [&'static str], arguments: &[&str]) -> Self {
         let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
         Self { programs, arguments, environment: &[], mode, scratch: &[] }
@@ -106,10 +106,10 @@ impl Finished {
     }
 
     /// Converts a failure to an error, with the exit code and the end of the error output.
-    pub(crate) fn failure(&self, program: &str) -> CallError {
+    pub(crate) fn failure(&self, program: &str) -> HostCallError {
         let complaint = if self.stderr.iter().all(u8::is_ascii_whitespace) { &self.stdout } else { &self.stderr };
         let end = self.code.map_or_else(|| "killed by a signal".to_owned(), |code| format!("exit code {code}"));
-        CallError::Other(with_output(&format!("{program} failed ({end})"), complaint))
+        HostCallError::Other(with_output(&format!("{program} failed ({end})"), complaint))
     }
 }
 
@@ -120,7 +120,7 @@ pub(crate) trait Tools {
     /// # Errors
     /// Fails with `unsupported` if the program is not on the node. Kills it at the deadline and
     /// fails with `deadline`.
-    fn run(&self, order: &Order) -> Result<Finished, CallError>;
+    fn run(&self, order: &ToolInvocation) -> Result<Finished, HostCallError>;
 
     /// Returns the root of the node.
     fn root(&self) -> &Root;
@@ -138,17 +138,17 @@ pub(crate) struct NodeTools<'n> {
 }
 
 impl Tools for NodeTools<'_> {
-    fn run(&self, order: &Order) -> Result<Finished, CallError> {
-        let failed = |errno| CallError::system(errno, "creating a file for a program's output");
+    fn run(&self, order: &ToolInvocation) -> Result<Finished, HostCallError> {
+        let failed = |errno| HostCallError::system(errno, "creating a file for a program's output");
         let files = if order.mode == Mode::Change { Some(Files::new().map_err(failed)?) } else { None };
         for program in order.programs {
             match self.start(program, order, files.as_ref()) {
                 Ok(child) => return self.attend(child, order, files),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-                Err(error) => return Err(CallError::Other(format!("cannot start `{program}`: {error}"))),
+                Err(error) => return Err(HostCallError::Other(format!("cannot start `{program}`: {error}"))),
             }
         }
-        Err(CallError::Unsupported(format!("`{}` is not installed on this node", order.name())))
+        Err(HostCallError::Unsupported(format!("`{}` is not installed on this node", order.name())))
     }
 
     fn root(&self) -> &Root {
@@ -161,7 +161,7 @@ impl Tools for NodeTools<'_> {
 }
 
 impl NodeTools<'_> {
-    fn start(&self, program: &str, order: &Order, files: Option<&Files>) -> std::io::Result<Child> {
+    fn start(&self, program: &str, order: &ToolInvocation, files: Option<&Files>) -> std::io::Result<Child> {
         #[expect(clippy::disallowed_methods, reason = "runs the programs of the package managers")]
         let mut command = Command::new(program);
         command.args(&order.arguments).env_clear();
@@ -172,7 +172,7 @@ impl NodeTools<'_> {
             Some(files) => command.stdout(files.stdout.try_clone()?).stderr(files.stderr.try_clone()?),
             None => command.stdout(Stdio::piped()).stderr(Stdio::piped()),
         };
-        let place = Place::of(self.root, order)?;
+        let place = ToolSandbox::of(self.root, order)?;
         #[allow(unsafe_code, reason = "between fork and exec, only system calls run, on memory that was allocated before")]
         // SAFETY: `enter` does not allocate memory or take a lock.
         unsafe {
@@ -183,12 +183,12 @@ impl NodeTools<'_> {
 
     /// Reads the output of a program until it exits. At the deadline, leaves a program alone that
     /// changes packages, and kills any other.
-    fn attend(&self, mut child: Child, order: &Order, files: Option<Files>) -> Result<Finished, CallError> {
+    fn attend(&self, mut child: Child, order: &ToolInvocation, files: Option<Files>) -> Result<Finished, HostCallError> {
         let must_finish = order.mode == Mode::Change;
         if must_finish {
             self.give_scope(&child);
         }
-        let watched = Watched::of(&mut child).map_err(|errno| CallError::system(errno, "watching a program"));
+        let watched = Watched::of(&mut child).map_err(|errno| HostCallError::system(errno, "watching a program"));
         let mut watched = match watched {
             Ok(watched) => watched,
             Err(error) => {
@@ -201,23 +201,25 @@ impl NodeTools<'_> {
         if !watched.until(self.deadline, || must_finish && self.interrupt.is_urgent()) {
             if must_finish {
                 let told = format!("`{}` is still at work (process {}); the next run waits for it", order.name(), child.id());
-                return Err(CallError::StillAtWork(told));
+                return Err(HostCallError::StillAtWork(told));
             }
             end(&mut child, if order.mode == Mode::Fetch { GRACE } else { Duration::ZERO });
-            return Err(CallError::Deadline);
+            return Err(HostCallError::Deadline);
         }
-        let status = child.wait().map_err(|error| CallError::Other(format!("waiting for `{}`: {error}", order.name())))?;
+        let status = child.wait().map_err(|error| HostCallError::Other(format!("waiting for `{}`: {error}", order.name())))?;
         // A daemon that a package has started may keep the streams open, so this only reads the
         // available output.
         watched.drain();
         let Watched { stdout, stderr, .. } = watched;
         if stdout.cut || stderr.cut {
             let told = format!("the output of `{}` exceeds the limit of {MAX_OUTPUT} bytes", order.name());
-            return Err(CallError::TooLarge(told));
+            return Err(HostCallError::TooLarge(told));
         }
         tracing::debug!(program = order.name(), code = ?status.code(), signal = ?status.signal(), "a package manager's program ended");
         let (stdout, stderr) = match files {
-            Some(files) => files.read().map_err(|error| CallError::Other(format!("reading the output of a program: {error}")))?,
+            Some(files) => {
+                files.read().map_err(|error| HostCallError::Other(format!("reading the output of a program: {error}")))?
+            }
             None => (stdout.bytes, stderr.bytes),
         };
         Ok(Finished { code: status.code(), stdout, stderr })

@@ -7,23 +7,23 @@ use std::os::unix::ffi::OsStrExt as _;
 use rustix::io::Errno;
 use rustix::process::Signal;
 
-use super::{Mode, Order};
+use super::{Mode, ToolInvocation};
 use crate::processes::native::own_root;
-use crate::tree::identity::Identity;
+use crate::tree::identity::FileIdentity;
 use crate::tree::root::Root;
 
 /// Root and file system access of a program.
-pub(super) struct Place {
+pub(super) struct ToolSandbox {
     /// Path of the root. A file descriptor would still refer to the outer mount namespace.
     path: CString,
-    identity: Identity,
+    identity: FileIdentity,
     is_system: bool,
     mode: Mode,
     scratch: Vec<Scratch>,
 }
 
-impl Place {
-    pub(super) fn of(root: &Root, order: &Order) -> std::io::Result<Self> {
+impl ToolSandbox {
+    pub(super) fn of(root: &Root, order: &ToolInvocation) -> std::io::Result<Self> {
         let path = CString::new(root.path().as_os_str().as_bytes())?;
         let scratch = order
             .scratch
@@ -47,7 +47,7 @@ impl Place {
         if !self.is_system || self.mode == Mode::Read {
             // `ENOENT` would look like a missing program.
             rustix::process::chdir(self.path.as_c_str()).map_err(|_| Errno::STALE)?;
-            if Identity::of(&rustix::fs::stat(c".")?) != self.identity {
+            if FileIdentity::of(&rustix::fs::stat(c".")?) != self.identity {
                 return Err(Errno::STALE);
             }
         }

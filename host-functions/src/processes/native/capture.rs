@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use zeroize::Zeroizing;
 
 use super::launch::{ConfinedStatus, Launched, ended_as};
-use super::order::{Bytes, Ended, Failure, Leftovers, Order, Report};
+use super::order::{HelperError, Leftovers, ProcessReport, ProcessSpec, ProcessStatus, SensitiveBytes};
 use super::{control_group, tree};
 
 /// Time for a program to end after SIGTERM.
@@ -27,7 +27,12 @@ const STEP: Duration = Duration::from_millis(5);
 const MAX_FAILURE: usize = 16 * 1024;
 
 /// Waits for the end of `launched` and of everything that it started.
-pub(super) fn watch(order: &Order, launched: Launched, host: BorrowedFd<'_>, deadline: Instant) -> Result<Report, Failure> {
+pub(super) fn watch(
+    order: &ProcessSpec,
+    launched: Launched,
+    host: BorrowedFd<'_>,
+    deadline: Instant,
+) -> Result<ProcessReport, HelperError> {
     let Launched { child, handle, stdout, stderr, failures, status, watch } = launched;
     let limit = order.output_limit as usize;
     let mut streams = [Stream::new(stdout, limit)?, Stream::new(stderr, limit)?, Stream::new(failures, MAX_FAILURE)?];
@@ -44,7 +49,7 @@ pub(super) fn watch(order: &Order, launched: Launched, host: BorrowedFd<'_>, dea
         if let Some(group) = &order.control_group {
             control_group::kill_all(group);
         }
-        tree::end().map_err(|processes| Failure::Living { processes })?;
+        tree::end().map_err(|processes| HelperError::Living { processes })?;
     }
     streams.iter_mut().chain(&mut status).for_each(Stream::read);
     let [stdout, stderr, failures] = streams;
@@ -52,18 +57,18 @@ pub(super) fn watch(order: &Order, launched: Launched, host: BorrowedFd<'_>, dea
         return Err(failure);
     }
     let ended = match (why, status) {
-        (Why::HostGone, _) => return Err(Failure::other("watching the program", "the host process has exited")),
-        (Why::Late, _) => Some(ConfinedStatus::of(Ended::TimedOut)),
+        (Why::HostGone, _) => return Err(HelperError::other("watching the program", "the host process has exited")),
+        (Why::Late, _) => Some(ConfinedStatus::of(ProcessStatus::TimedOut)),
         (Why::Ended, Some(status)) => serde_json::from_slice(&status.kept).ok(),
         (Why::Ended, None) => ended.map(ConfinedStatus::of),
     };
-    let missing = || Failure::other("watching the program", "the program ended without an exit status");
+    let missing = || HelperError::other("watching the program", "the program ended without an exit status");
     let ConfinedStatus { ended, blocked, opened_moved_secret } = ended.ok_or_else(missing)?;
     let cut = stdout.cut || stderr.cut;
     let touched_watched = watch.is_some_and(|watch| watch.has_events());
     // The program chooses the names of sockets, so they are output too.
     let blocked = if touched_watched || opened_moved_secret == Some(true) { Vec::new() } else { blocked };
-    Ok(Report {
+    Ok(ProcessReport {
         ended,
         stdout: stdout.kept,
         stderr: stderr.kept,
@@ -153,17 +158,17 @@ fn wait<const N: usize>(streams: &mut [Stream; 3], watched: [PollFd<'_>; N], lim
 struct Stream {
     /// `None` after the end of the stream.
     end: Option<OwnedFd>,
-    kept: Bytes,
+    kept: SensitiveBytes,
     limit: usize,
     cut: bool,
 }
 
 impl Stream {
-    fn new(end: OwnedFd, limit: usize) -> Result<Self, Failure> {
+    fn new(end: OwnedFd, limit: usize) -> Result<Self, HelperError> {
         fcntl_getfl(&end)
             .and_then(|flags| fcntl_setfl(&end, flags | OFlags::NONBLOCK))
-            .map_err(|errno| Failure::other("watching the program", errno))?;
-        Ok(Self { end: Some(end), kept: Bytes::default(), limit, cut: false })
+            .map_err(|errno| HelperError::other("watching the program", errno))?;
+        Ok(Self { end: Some(end), kept: SensitiveBytes::default(), limit, cut: false })
     }
 
     /// Reads available output, at most a few buffers. A program that writes without end must not

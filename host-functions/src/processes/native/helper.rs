@@ -15,7 +15,7 @@ use std::time::Instant;
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::process::{DumpableBehavior, getpid, set_child_subreaper, set_dumpable_behavior, setsid};
 
-use super::order::{Failure, Order, Report, write_report};
+use super::order::{HelperError, ProcessReport, ProcessSpec, write_report};
 use super::{capture, launch};
 
 /// First argument that makes this executable the helper. No command of the command line can look
@@ -38,7 +38,7 @@ pub fn helper(arguments: &[OsString]) -> Option<ExitCode> {
 fn serve() -> io::Result<()> {
     let stdin = io::stdin();
     // Without a buffer, so that bytes after the order stay in the pipe.
-    let order = Order::read(&mut File::from(stdin.as_fd().try_clone_to_owned()?))?;
+    let order = ProcessSpec::read(&mut File::from(stdin.as_fd().try_clone_to_owned()?))?;
     let report = run(&order, stdin.as_fd());
     write_report(&mut io::stdout().lock(), &report)
 }
@@ -62,12 +62,12 @@ fn keep_files() -> io::Result<()> {
     Ok(())
 }
 
-fn run(order: &Order, host: BorrowedFd<'_>) -> Result<Report, Failure> {
+fn run(order: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, HelperError> {
     let deadline = Instant::now() + order.timeout;
-    keep_files().map_err(|error| Failure::other("closing inherited files", error))?;
+    keep_files().map_err(|error| HelperError::other("closing inherited files", error))?;
     // This only fails if the process already leads a group, which keeps it just as separate.
     let _ = setsid();
-    set_child_subreaper(Some(getpid())).map_err(|errno| Failure::other("becoming the subreaper of the program", errno))?;
+    set_child_subreaper(Some(getpid())).map_err(|errno| HelperError::other("becoming the subreaper of the program", errno))?;
     let launched = launch::launch(order)?;
     // A core dump of this process could contain secrets. The program has its own setting.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);

@@ -15,8 +15,8 @@ use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, pidfd_open, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
 
-use super::order::{Ended, Failure, Identity, Manner, Order, starting};
-use super::view::View;
+use super::order::{HelperError, ProcessCredentials, ProcessIsolation, ProcessSpec, ProcessStatus, starting};
+use super::view::PrivateCopy;
 use super::{confine, own_root};
 
 /// Started program, with the descriptors to watch it.
@@ -46,24 +46,24 @@ struct Ends {
     status: OwnedFd,
 }
 
-pub(super) fn launch(order: &Order) -> Result<Launched, Failure> {
-    let pipe = || pipe_with(PipeFlags::CLOEXEC).map_err(|errno| Failure::other("creating a pipe", errno));
+pub(super) fn launch(order: &ProcessSpec) -> Result<Launched, HelperError> {
+    let pipe = || pipe_with(PipeFlags::CLOEXEC).map_err(|errno| HelperError::other("creating a pipe", errno));
     let (stdout, stdout_end) = pipe()?;
     let (stderr, stderr_end) = pipe()?;
     let (failures, failures_end) = pipe()?;
     let (status, status_end) = pipe()?;
-    let stdin = input(&order.stdin).map_err(|error| Failure::other("storing the program's input", error))?;
+    let stdin = input(&order.stdin).map_err(|error| HelperError::other("storing the program's input", error))?;
     let ends = Ends { stdin, stdout: stdout_end, stderr: stderr_end, failures: failures_end, status: status_end };
     let confined = match &order.manner {
-        Manner::Confined(view) => Some((view, confine::UserNamespace::make())),
-        Manner::Free | Manner::NoNewRights => None,
+        ProcessIsolation::Confined(view) => Some((view, confine::UserNamespace::make())),
+        ProcessIsolation::Free | ProcessIsolation::NoNewRights => None,
     };
     let is_watching = confined.as_ref().is_some_and(|(view, _)| !view.watched.is_empty());
     let watch = is_watching.then(confine::FileWatch::new).transpose()?;
     let has_namespace = match (&confined, &order.root) {
         (None, None) => false,
         (Some(_), _) => {
-            separate_processes().map(|()| true).map_err(|errno| Failure::confine("creating a process namespace", errno))?
+            separate_processes().map(|()| true).map_err(|errno| HelperError::confine("creating a process namespace", errno))?
         }
         // See `own_root::enter` for containers that forbid namespaces.
         (None, Some(_)) => separate_processes().is_ok(),
@@ -73,7 +73,7 @@ pub(super) fn launch(order: &Order) -> Result<Launched, Failure> {
         None if has_namespace => first_in_root(order, ends),
         None => program(order, ends, Place::Here),
     })?;
-    let handle = pidfd_open(child, PidfdFlags::empty()).map_err(|errno| Failure::other("watching the program", errno))?;
+    let handle = pidfd_open(child, PidfdFlags::empty()).map_err(|errno| HelperError::other("watching the program", errno))?;
     Ok(Launched { child, handle, stdout, stderr, failures, status: has_namespace.then_some(status), watch })
 }
 
@@ -84,9 +84,9 @@ fn separate_processes() -> nix::Result<()> {
 
 /// Runs `child` in a new process, which ends afterwards.
 #[allow(unsafe_code, reason = "fork: this process has one thread, so its child may do anything")]
-fn in_child(child: impl FnOnce()) -> Result<Pid, Failure> {
+fn in_child(child: impl FnOnce()) -> Result<Pid, HelperError> {
     // SAFETY: the helper never starts a thread.
-    match unsafe { nix::unistd::fork() }.map_err(|errno| Failure::other("creating a process", errno))? {
+    match unsafe { nix::unistd::fork() }.map_err(|errno| HelperError::other("creating a process", errno))? {
         ForkResult::Parent { child } => Ok(Pid::from_raw(child.as_raw()).expect("a child has an id")),
         ForkResult::Child => {
             child();
@@ -107,7 +107,7 @@ fn input(bytes: &[u8]) -> io::Result<File> {
 
 /// Replaces this process with the program. Returns only if that fails, after reporting the
 /// failure.
-fn program(order: &Order, ends: Ends, place: Place<'_>) {
+fn program(order: &ProcessSpec, ends: Ends, place: Place<'_>) {
     let failures = ends.failures.as_fd().try_clone_to_owned();
     let Err(failure) = start(order, ends, place);
     if let Ok(failures) = failures {
@@ -127,16 +127,16 @@ enum Place<'a> {
 
 /// Confinement of a program.
 struct Walls<'a> {
-    view: &'a View,
+    view: &'a PrivateCopy,
     enclosure: confine::Enclosure,
     users: Option<confine::UserNamespace>,
-    offer: confine::Offer,
+    offer: confine::ListenerSender,
 }
 
 /// Result of a confined program.
 #[derive(Serialize, Deserialize)]
 pub(super) struct ConfinedStatus {
-    pub(super) ended: Ended,
+    pub(super) ended: ProcessStatus,
     /// See [`Report::blocked`](super::Report::blocked).
     pub(super) blocked: Vec<String>,
     /// See [`Report::opened_moved_secret`](super::Report::opened_moved_secret).
@@ -145,7 +145,7 @@ pub(super) struct ConfinedStatus {
 
 impl ConfinedStatus {
     /// Returns the status of a program of which only the end is known.
-    pub(super) fn of(ended: Ended) -> Self {
+    pub(super) fn of(ended: ProcessStatus) -> Self {
         Self { ended, blocked: Vec::new(), opened_moved_secret: None }
     }
 }
@@ -154,13 +154,13 @@ impl ConfinedStatus {
 /// program, reaps leftover processes, and reports the exit status. When this process ends, the
 /// kernel kills all others in the namespace.
 fn first_of_namespace(
-    order: &Order,
+    order: &ProcessSpec,
     ends: Ends,
-    view: &View,
+    view: &PrivateCopy,
     users: Option<confine::UserNamespace>,
     watch: Option<&confine::FileWatch>,
 ) {
-    let pair = || confine::pair().map_err(|errno| Failure::other("creating a pipe", errno));
+    let pair = || confine::pair().map_err(|errno| HelperError::other("creating a pipe", errno));
     let opens = view.known_secret_files.as_deref().and_then(confine::OpenWatch::new);
     let prepared = follow_parent(ends.failures.as_fd())
         .and_then(|()| confine::enclose(order.root.as_deref(), view, watch, opens.as_ref()))
@@ -187,7 +187,7 @@ fn first_of_namespace(
 }
 
 /// Runs as the first process of a program that may change its own root, but nothing outside of it.
-fn first_in_root(order: &Order, ends: Ends) {
+fn first_in_root(order: &ProcessSpec, ends: Ends) {
     let prepared = follow_parent(ends.failures.as_fd()).and_then(|()| join_group(order)).and_then(|()| enter_root(order));
     if let Err(failure) = prepared {
         return tell(ends.failures, &failure);
@@ -202,13 +202,13 @@ fn first_in_root(order: &Order, ends: Ends) {
     }
 }
 
-fn enter_root(order: &Order) -> Result<(), Failure> {
+fn enter_root(order: &ProcessSpec) -> Result<(), HelperError> {
     let Some(root) = &order.root else { return Ok(()) };
     let entered = rustix::process::chdir(root).and_then(|()| own_root::enter()).and_then(|()| own_root::limit_rights());
-    entered.map_err(|errno| Failure::other("changing to the root of the node", errno))
+    entered.map_err(|errno| HelperError::other("changing to the root of the node", errno))
 }
 
-fn await_program(program: Pid, status: OwnedFd, describe: impl Fn(Ended) -> ConfinedStatus) {
+fn await_program(program: Pid, status: OwnedFd, describe: impl Fn(ProcessStatus) -> ConfinedStatus) {
     loop {
         match rustix::process::wait(WaitOptions::empty()) {
             Ok(Some((pid, ended))) if pid == program => {
@@ -225,12 +225,12 @@ fn await_program(program: Pid, status: OwnedFd, describe: impl Fn(Ended) -> Conf
 }
 
 /// Converts the status of a child. Returns `None` if the child has only stopped.
-pub(super) fn ended_as(status: WaitStatus) -> Option<Ended> {
-    let code = status.exit_status().and_then(|code| u8::try_from(code).ok()).map(Ended::Exited);
-    code.or_else(|| status.terminating_signal().and_then(|signal| u32::try_from(signal).ok()).map(Ended::Killed))
+pub(super) fn ended_as(status: WaitStatus) -> Option<ProcessStatus> {
+    let code = status.exit_status().and_then(|code| u8::try_from(code).ok()).map(ProcessStatus::Exited);
+    code.or_else(|| status.terminating_signal().and_then(|signal| u32::try_from(signal).ok()).map(ProcessStatus::Killed))
 }
 
-fn tell(to: OwnedFd, failure: &Failure) {
+fn tell(to: OwnedFd, failure: &HelperError) {
     if let Ok(text) = serde_json::to_vec(failure) {
         // Only the helper reads this. If it is gone, nobody needs the failure.
         let _ = File::from(to).write_all(&text);
@@ -238,21 +238,21 @@ fn tell(to: OwnedFd, failure: &Failure) {
 }
 
 /// Makes the kernel kill this process when its parent ends.
-fn follow_parent(failures: BorrowedFd<'_>) -> Result<(), Failure> {
+fn follow_parent(failures: BorrowedFd<'_>) -> Result<(), HelperError> {
     set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|errno| Failure::other("linking the program to its helper", errno))?;
+        .map_err(|errno| HelperError::other("linking the program to its helper", errno))?;
     // The parent may have ended just before. Then the other end of the pipe is closed.
     let mut poll = [PollFd::from_borrowed_fd(failures, PollFlags::OUT)];
     let _ = rustix::event::poll(&mut poll, Some(&rustix::event::Timespec { tv_sec: 0, tv_nsec: 0 }));
     if poll[0].revents().contains(PollFlags::ERR) {
-        return Err(Failure::other("linking the program to its helper", "the helper has exited"));
+        return Err(HelperError::other("linking the program to its helper", "the helper has exited"));
     }
     Ok(())
 }
 
 #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
-fn start(order: &Order, ends: Ends, place: Place<'_>) -> Result<std::convert::Infallible, Failure> {
-    let failed = |doing: &str, errno: Errno| Failure::start(doing, errno);
+fn start(order: &ProcessSpec, ends: Ends, place: Place<'_>) -> Result<std::convert::Infallible, HelperError> {
+    let failed = |doing: &str, errno: Errno| HelperError::start(doing, errno);
     // In its own session, the program has no terminal, and its signals to a group reach nobody
     // else.
     rustix::process::setsid().map_err(|errno| failed("creating a session", errno))?;
@@ -274,17 +274,17 @@ fn start(order: &Order, ends: Ends, place: Place<'_>) -> Result<std::convert::In
     let use_bus = matches!(place, Place::Copy(_)).then_some(("SYSTEMCTL_FORCE_BUS", "1"));
     if let Place::Copy(Walls { view, enclosure, users, offer }) = place {
         confine::restrict(view, enclosure, users.as_ref(), offer)?;
-    } else if order.manner == Manner::NoNewRights {
+    } else if order.manner == ProcessIsolation::NoNewRights {
         rustix::thread::set_no_new_privs(true).map_err(|errno| failed("setting `no_new_privs`", errno))?;
     }
     rustix::process::umask(Mode::from_raw_mode(order.umask));
     rustix::process::chdir(order.directory.as_str())
-        .map_err(|errno| Failure::start(format!("entering the directory `{}`", order.directory), errno))?;
+        .map_err(|errno| HelperError::start(format!("entering the directory `{}`", order.directory), errno))?;
     let mut command = Command::new(&order.program);
     command.env_clear().envs(use_bus).stdin(ends.stdin).stdout(ends.stdout).stderr(ends.stderr);
     command.args(order.arguments.iter().map(|argument| os(argument)));
     command.envs(order.environment.iter().map(|(name, value)| (name, os(value))));
-    Err(Failure::start(starting(&order.program), command.exec()))
+    Err(HelperError::start(starting(&order.program), command.exec()))
 }
 
 fn os(bytes: &[u8]) -> &std::ffi::OsStr {
@@ -292,18 +292,18 @@ fn os(bytes: &[u8]) -> &std::ffi::OsStr {
 }
 
 #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
-fn join_group(order: &Order) -> Result<(), Failure> {
+fn join_group(order: &ProcessSpec) -> Result<(), HelperError> {
     let Some(group) = &order.control_group else { return Ok(()) };
-    std::fs::write(group.join("cgroup.procs"), "0").map_err(|error| Failure::other("entering the control group", error))
+    std::fs::write(group.join("cgroup.procs"), "0").map_err(|error| HelperError::other("entering the control group", error))
 }
 
 /// Switches to the user and groups of the program. The program cannot undo this.
-fn become_user(identity: Option<&Identity>) -> Result<(), Failure> {
-    let Some(Identity { user, group, groups }) = identity else { return Ok(()) };
+fn become_user(identity: Option<&ProcessCredentials>) -> Result<(), HelperError> {
+    let Some(ProcessCredentials { user, group, groups }) = identity else { return Ok(()) };
     let groups: Vec<_> = groups.iter().map(|group| nix::unistd::Gid::from_raw(*group)).collect();
     let (user, group) = (nix::unistd::Uid::from_raw(*user), nix::unistd::Gid::from_raw(*group));
     nix::unistd::setgroups(&groups)
         .and_then(|()| nix::unistd::setresgid(group, group, group))
         .and_then(|()| nix::unistd::setresuid(user, user, user))
-        .map_err(|errno| Failure::start("switching to another user", errno))
+        .map_err(|errno| HelperError::start("switching to another user", errno))
 }

@@ -23,6 +23,6 @@ mod view;
 pub use control_group::{ControlGroup, ControlGroupError};
 pub use helper::{HELPER_ARGUMENT, helper};
 pub(crate) use order::starting;
-pub use order::{Ended, Identity, Leftovers, Manner, Order, Report};
+pub use order::{Leftovers, ProcessCredentials, ProcessIsolation, ProcessReport, ProcessSpec, ProcessStatus};
 pub use runner::{RunError, Runner};
-pub use view::{Network, PlannedContent, PlannedKind, PlannedObject, View};
+pub use view::{Network, PlannedContent, PlannedKind, PlannedObject, PrivateCopy};

@@ -11,38 +11,38 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use super::view::View;
+use super::view::PrivateCopy;
 
 /// Maximum size of each of the two parts of an order or report, in bytes.
 const MAX_PART: u64 = 32 * 1024 * 1024;
 
 /// Bytes that may be sensitive. Their memory is wiped on drop.
-pub type Bytes = Zeroizing<Vec<u8>>;
+pub type SensitiveBytes = Zeroizing<Vec<u8>>;
 
 /// Program to run, with all its inputs.
-pub struct Order {
+pub struct ProcessSpec {
     /// Absolute path of the program, in `root`.
     pub program: String,
     /// Arguments, without the program itself.
-    pub arguments: Vec<Bytes>,
+    pub arguments: Vec<SensitiveBytes>,
     /// Complete environment.
-    pub environment: Vec<(String, Bytes)>,
+    pub environment: Vec<(String, SensitiveBytes)>,
     /// Absolute path of the working directory, in `root`.
     pub directory: String,
     /// Root directory of the program. `None` is the root of this process.
     pub root: Option<PathBuf>,
     /// User and groups of the program. `None` keeps those of this process.
-    pub identity: Option<Identity>,
+    pub identity: Option<ProcessCredentials>,
     /// Umask of the program.
     pub umask: u32,
     /// Standard input.
-    pub stdin: Bytes,
+    pub stdin: SensitiveBytes,
     /// Number of bytes kept of each output stream.
     pub output_limit: u32,
     /// Maximum duration.
     pub timeout: Duration,
     /// Confinement of the program.
-    pub manner: Manner,
+    pub manner: ProcessIsolation,
     /// Treatment of leftover processes.
     pub leftovers: Leftovers,
     /// Directory of a control group for this program alone.
@@ -51,7 +51,7 @@ pub struct Order {
 
 /// Numeric ids of a program.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Identity {
+pub struct ProcessCredentials {
     /// User id.
     pub user: u32,
     /// Group id.
@@ -62,11 +62,11 @@ pub struct Identity {
 
 /// Confinement of a program.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Manner {
+pub enum ProcessIsolation {
     /// The program may change the node.
     Free,
     /// The program works on a private copy of the node, see `confine`.
-    Confined(View),
+    Confined(PrivateCopy),
     /// Like `Free`, but the program cannot gain rights by executing another one.
     NoNewRights,
 }
@@ -83,7 +83,7 @@ pub enum Leftovers {
 
 /// Exit status of a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ended {
+pub enum ProcessStatus {
     /// The program exited with this code.
     Exited(u8),
     /// This signal killed the program.
@@ -93,29 +93,29 @@ pub enum Ended {
 }
 
 /// Result of a program.
-pub struct Report {
+pub struct ProcessReport {
     /// Exit status.
-    pub ended: Ended,
+    pub ended: ProcessStatus,
     /// Standard output, up to the limit.
-    pub stdout: Bytes,
+    pub stdout: SensitiveBytes,
     /// Standard error, up to the limit.
-    pub stderr: Bytes,
+    pub stderr: SensitiveBytes,
     /// True if the program wrote more than was kept.
     pub cut: bool,
     /// True if the program left processes behind, which were killed.
     pub left_processes: bool,
     /// Sockets that a confined program could not reach: paths, or addresses with a port.
     pub blocked: Vec<String>,
-    /// True if a confined program may have read a file of [`View::watched`].
+    /// True if a confined program may have read a file of [`PrivateCopy::watched`].
     pub touched_watched: bool,
-    /// True if a confined program has opened a secret that is not in [`View::known_secret_files`]. `None` if the kernel
+    /// True if a confined program has opened a secret that is not in [`PrivateCopy::known_secret_files`]. `None` if the kernel
     /// does not say, as in a container with its own users.
     pub opened_moved_secret: Option<bool>,
 }
 
 /// Error of the helper.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Failure {
+pub(super) enum HelperError {
     /// The program did not start.
     Start { doing: String, errno: i32 },
     /// The node cannot confine the program.
@@ -131,20 +131,20 @@ pub(crate) fn starting(program: &str) -> String {
     format!("starting `{program}`")
 }
 
-impl Failure {
+impl HelperError {
     /// Creates the error for a program that did not start.
     pub(super) fn start(doing: impl Into<String>, errno: impl Into<io::Error>) -> Self {
-        Failure::Start { doing: doing.into(), errno: errno.into().raw_os_error().unwrap_or(0) }
+        HelperError::Start { doing: doing.into(), errno: errno.into().raw_os_error().unwrap_or(0) }
     }
 
     /// Creates the error for a program that cannot be confined.
     pub(super) fn confine(doing: impl Into<String>, why: impl ToString) -> Self {
-        Failure::Confine { doing: doing.into(), why: why.to_string() }
+        HelperError::Confine { doing: doing.into(), why: why.to_string() }
     }
 
     /// Creates any other error.
     pub(super) fn other(doing: impl Into<String>, why: impl ToString) -> Self {
-        Failure::Other { doing: doing.into(), why: why.to_string() }
+        HelperError::Other { doing: doing.into(), why: why.to_string() }
     }
 }
 
@@ -155,12 +155,12 @@ struct OrderHead {
     environment: Vec<(String, usize)>,
     directory: String,
     root: Option<PathBuf>,
-    identity: Option<Identity>,
+    identity: Option<ProcessCredentials>,
     umask: u32,
     stdin: usize,
     output_limit: u32,
     timeout: Duration,
-    manner: Manner,
+    manner: ProcessIsolation,
     leftovers: Leftovers,
     control_group: Option<PathBuf>,
     contents: Vec<usize>,
@@ -168,7 +168,7 @@ struct OrderHead {
 
 #[derive(Serialize, Deserialize)]
 struct ReportHead {
-    ended: Ended,
+    ended: ProcessStatus,
     stdout: usize,
     stderr: usize,
     cut: bool,
@@ -178,14 +178,14 @@ struct ReportHead {
     opened_moved_secret: Option<bool>,
 }
 
-impl Manner {
-    fn contents(&self) -> impl Iterator<Item = &Bytes> {
-        let view = if let Manner::Confined(view) = self { Some(view) } else { None };
-        view.into_iter().flat_map(View::contents)
+impl ProcessIsolation {
+    fn contents(&self) -> impl Iterator<Item = &SensitiveBytes> {
+        let view = if let ProcessIsolation::Confined(view) = self { Some(view) } else { None };
+        view.into_iter().flat_map(PrivateCopy::contents)
     }
 }
 
-impl Order {
+impl ProcessSpec {
     pub(super) fn write(&self, to: &mut impl Write) -> io::Result<()> {
         let head = OrderHead {
             program: self.program.clone(),
@@ -218,7 +218,7 @@ impl Order {
         let environment = head.environment.into_iter().map(pair).collect::<io::Result<_>>()?;
         let stdin = read_bytes(from, head.stdin, &mut left)?;
         let mut manner = head.manner;
-        if let Manner::Confined(view) = &mut manner {
+        if let ProcessIsolation::Confined(view) = &mut manner {
             let contents = head.contents.iter().map(|length| read_bytes(from, *length, &mut left));
             view.set_contents(contents.collect::<io::Result<_>>()?);
         }
@@ -241,7 +241,7 @@ impl Order {
 }
 
 /// Writes the result of an order.
-pub(super) fn write_report(to: &mut impl Write, report: &Result<Report, Failure>) -> io::Result<()> {
+pub(super) fn write_report(to: &mut impl Write, report: &Result<ProcessReport, HelperError>) -> io::Result<()> {
     let head = report.as_ref().map(|report| ReportHead {
         ended: report.ended,
         stdout: report.stdout.len(),
@@ -261,8 +261,8 @@ pub(super) fn write_report(to: &mut impl Write, report: &Result<Report, Failure>
 }
 
 /// Reads the result of an order.
-pub(super) fn read_report(from: &mut impl Read) -> io::Result<Result<Report, Failure>> {
-    let head: Result<ReportHead, Failure> = read_head(from)?;
+pub(super) fn read_report(from: &mut impl Read) -> io::Result<Result<ProcessReport, HelperError>> {
+    let head: Result<ReportHead, HelperError> = read_head(from)?;
     let head = match head {
         Ok(head) => head,
         Err(failure) => return Ok(Err(failure)),
@@ -271,7 +271,7 @@ pub(super) fn read_report(from: &mut impl Read) -> io::Result<Result<Report, Fai
     let stdout = read_bytes(from, head.stdout, &mut left)?;
     let stderr = read_bytes(from, head.stderr, &mut left)?;
     let ReportHead { ended, cut, left_processes, blocked, touched_watched, opened_moved_secret, .. } = head;
-    Ok(Ok(Report { ended, stdout, stderr, cut, left_processes, blocked, touched_watched, opened_moved_secret }))
+    Ok(Ok(ProcessReport { ended, stdout, stderr, cut, left_processes, blocked, touched_watched, opened_moved_secret }))
 }
 
 fn write_head(to: &mut impl Write, head: &impl Serialize) -> io::Result<()> {
@@ -289,7 +289,7 @@ fn read_head<T: for<'a> Deserialize<'a>>(from: &mut impl Read) -> io::Result<T> 
 }
 
 /// Reads `length` bytes, and subtracts them from the number of bytes `left` to read.
-fn read_bytes(from: &mut impl Read, length: usize, left: &mut u64) -> io::Result<Bytes> {
+fn read_bytes(from: &mut impl Read, length: usize, left: &mut u64) -> io::Result<SensitiveBytes> {
     *left = left.checked_sub(length as u64).ok_or_else(|| io::Error::other("a part exceeds the size limit"))?;
     let mut bytes = Zeroizing::new(vec![0; length]);
     from.read_exact(&mut bytes)?;
@@ -308,19 +308,22 @@ mod tests {
         PlannedObject { path: path.into(), kind: PlannedKind::File(Some(content)), owner: None, group: None, mode: None }
     }
 
-    fn order() -> Order {
-        Order {
+    fn order() -> ProcessSpec {
+        ProcessSpec {
             program: "/bin/x".into(),
-            arguments: vec![Zeroizing::new(b"a\xff".to_vec()), Bytes::default()],
+            arguments: vec![Zeroizing::new(b"a\xff".to_vec()), SensitiveBytes::default()],
             environment: vec![("K".into(), Zeroizing::new(b"v".to_vec()))],
             directory: "/".into(),
             root: None,
-            identity: Some(Identity { user: 1, group: 2, groups: vec![3] }),
+            identity: Some(ProcessCredentials { user: 1, group: 2, groups: vec![3] }),
             umask: 0o22,
             stdin: Zeroizing::new(b"in".to_vec()),
             output_limit: 9,
             timeout: Duration::from_millis(7),
-            manner: Manner::Confined(View { objects: vec![planned("/a", "one"), planned("/b", "")], ..View::default() }),
+            manner: ProcessIsolation::Confined(PrivateCopy {
+                objects: vec![planned("/a", "one"), planned("/b", "")],
+                ..PrivateCopy::default()
+            }),
             leftovers: Leftovers::End,
             control_group: None,
         }
@@ -330,24 +333,24 @@ mod tests {
     fn order_survives_round_trip() {
         let mut bytes = Vec::new();
         order().write(&mut bytes).unwrap();
-        let read = Order::read(&mut bytes.as_slice()).unwrap();
+        let read = ProcessSpec::read(&mut bytes.as_slice()).unwrap();
         assert_eq!(read.manner, order().manner);
         assert_eq!((read.arguments, read.environment), (order().arguments, order().environment));
         assert_eq!((read.stdin.as_slice(), read.identity, read.timeout), (&b"in"[..], order().identity, order().timeout));
         bytes.pop();
-        assert!(Order::read(&mut bytes.as_slice()).is_err(), "one byte is missing");
+        assert!(ProcessSpec::read(&mut bytes.as_slice()).is_err(), "one byte is missing");
     }
 
     #[test]
     fn too_long_part_is_rejected() {
         let mut bytes = u64::MAX.to_le_bytes().to_vec();
         bytes.extend([0; 16]);
-        assert_eq!(Order::read(&mut bytes.as_slice()).err().unwrap().to_string(), "a part exceeds the size limit");
+        assert_eq!(ProcessSpec::read(&mut bytes.as_slice()).err().unwrap().to_string(), "a part exceeds the size limit");
     }
 
     #[test]
     fn failure_survives_round_trip() {
-        let failure = Failure::start("starting `/x`", rustix::io::Errno::NOENT);
+        let failure = HelperError::start("starting `/x`", rustix::io::Errno::NOENT);
         let mut bytes = Vec::new();
         write_report(&mut bytes, &Err(failure.clone())).unwrap();
         assert_eq!(read_report(&mut bytes.as_slice()).unwrap().err(), Some(failure));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::helper::HELPER_ARGUMENT;
-use super::order::{Failure, Order, Report, read_report};
+use super::order::{HelperError, ProcessReport, ProcessSpec, read_report};
 use super::timed_output::TimedOutput;
 use crate::Interrupt;
 use crate::subprocess::OwnedChild;
@@ -88,7 +88,7 @@ impl Runner {
     /// # Errors
     /// Fails if the program does not start, cannot be confined as ordered, or cannot be killed.
     #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
-    pub fn run(&self, order: &Order) -> Result<Report, RunError> {
+    pub fn run(&self, order: &ProcessSpec) -> Result<ProcessReport, RunError> {
         let failed = |doing: &str, error: io::Error| RunError::Helper { doing: doing.into(), why: error.to_string() };
         let mut command = Command::new(&self.helper);
         command.arg(HELPER_ARGUMENT).env_clear().current_dir("/");
@@ -110,13 +110,13 @@ impl Runner {
     }
 }
 
-impl From<Failure> for RunError {
-    fn from(failure: Failure) -> Self {
+impl From<HelperError> for RunError {
+    fn from(failure: HelperError) -> Self {
         match failure {
-            Failure::Start { doing, errno } => RunError::Start { doing, source: io::Error::from_raw_os_error(errno) },
-            Failure::Confine { doing, why } => RunError::Confine { doing, why },
-            Failure::Living { processes } => RunError::Living { processes },
-            Failure::Other { doing, why } => RunError::Helper { doing, why },
+            HelperError::Start { doing, errno } => RunError::Start { doing, source: io::Error::from_raw_os_error(errno) },
+            HelperError::Confine { doing, why } => RunError::Confine { doing, why },
+            HelperError::Living { processes } => RunError::Living { processes },
+            HelperError::Other { doing, why } => RunError::Helper { doing, why },
         }
     }
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::order::Bytes;
+use super::order::SensitiveBytes;
 
 /// Private copy of the node. Writes to it are discarded when the program ends.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct View {
+pub struct PrivateCopy {
     /// Network of the program.
     pub network: Network,
     /// Local sockets of the node, or directories of sockets, that the program may connect to. The
@@ -25,14 +25,14 @@ pub struct View {
     pub known_secret_files: Option<Vec<PathBuf>>,
 }
 
-impl View {
+impl PrivateCopy {
     /// Returns the contents of planned files, in order.
-    pub(super) fn contents(&self) -> impl Iterator<Item = &Bytes> {
+    pub(super) fn contents(&self) -> impl Iterator<Item = &SensitiveBytes> {
         self.objects.iter().filter_map(PlannedObject::content).map(|content| &*content.bytes)
     }
 
     /// Sets the contents of planned files, in the same order.
-    pub(super) fn set_contents(&mut self, contents: Vec<Bytes>) {
+    pub(super) fn set_contents(&mut self, contents: Vec<SensitiveBytes>) {
         let places = self.objects.iter_mut().filter_map(|object| match &mut object.kind {
             PlannedKind::File(content) => content.as_mut(),
             _ => None,
@@ -86,7 +86,7 @@ pub enum PlannedKind<C = PlannedContent> {
 pub struct PlannedContent {
     /// Bytes of the file. They may be sensitive, so an order sends them separately from its JSON.
     #[serde(skip)]
-    pub bytes: Arc<Bytes>,
+    pub bytes: Arc<SensitiveBytes>,
     /// True if the content is a sensitive value.
     pub is_secret: bool,
 }

@@ -12,7 +12,7 @@ mod attack;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use host_functions::processes::native::{Leftovers, Manner, Order, Runner, helper};
+use host_functions::processes::native::{Leftovers, ProcessIsolation, ProcessSpec, Runner, helper};
 use zeroize::Zeroizing;
 
 fn main() -> ExitCode {
@@ -30,7 +30,7 @@ fn main() -> ExitCode {
 }
 
 fn host(timeout: &str, program: &str, arguments: &[&str]) {
-    let order = Order {
+    let order = ProcessSpec {
         program: program.to_owned(),
         arguments: arguments.iter().map(|argument| Zeroizing::new(argument.as_bytes().to_vec())).collect(),
         environment: vec![("PATH".to_owned(), Zeroizing::new(b"/usr/sbin:/usr/bin:/sbin:/bin".to_vec()))],
@@ -41,7 +41,7 @@ fn host(timeout: &str, program: &str, arguments: &[&str]) {
         stdin: Zeroizing::default(),
         output_limit: 1024,
         timeout: Duration::from_millis(timeout.parse().expect("milliseconds")),
-        manner: Manner::Free,
+        manner: ProcessIsolation::Free,
         leftovers: Leftovers::End,
         control_group: None,
     };

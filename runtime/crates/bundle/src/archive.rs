@@ -3,7 +3,7 @@
 //! The header of a member depends only on its name and size. It is checked by building it again
 //! and comparing all 512 bytes. Members are never unpacked: they are byte ranges of the open file.
 
-use runtime_model::digest::Digest;
+use runtime_model::digest::TypedDigest;
 use tar::{EntryType, Header};
 
 use super::error::{ArchiveError, BundleError, shown};
@@ -22,7 +22,7 @@ const LAYOUT_NAME: &str = "oci-layout";
 /// Type parameter for digests of blobs of unknown kind.
 pub(super) enum Blob {}
 
-pub(super) type BlobDigest = Digest<Blob>;
+pub(super) type BlobDigest = TypedDigest<Blob>;
 
 /// Valid names of members. The variants are in the order of the archive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,7 +72,7 @@ pub(super) struct Span {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Member {
+pub(super) struct BundleMember {
     pub(super) name: MemberName,
     /// Byte range of the content.
     pub(super) span: Span,
@@ -113,7 +113,7 @@ pub(super) fn padding(size: u64) -> u64 {
 ///
 /// # Errors
 /// On the first byte that breaks the format. The content of members is not checked.
-pub(super) fn scan(source: &dyn ReadAt) -> Result<Vec<Member>, BundleError> {
+pub(super) fn scan(source: &dyn ReadAt) -> Result<Vec<BundleMember>, BundleError> {
     let mut scan = Scan { source, offset: 0, members: Vec::new() };
     scan.refuse_text()?;
     loop {
@@ -128,7 +128,7 @@ pub(super) fn scan(source: &dyn ReadAt) -> Result<Vec<Member>, BundleError> {
 struct Scan<'a> {
     source: &'a dyn ReadAt,
     offset: u64,
-    members: Vec<Member>,
+    members: Vec<BundleMember>,
 }
 
 impl Scan<'_> {
@@ -171,7 +171,7 @@ impl Scan<'_> {
         if self.left() < size + padding {
             return self.refuse(ArchiveError::Truncated { wanted: "the content of a member" });
         }
-        self.members.push(Member { name, span: Span { offset: self.offset, size } });
+        self.members.push(BundleMember { name, span: Span { offset: self.offset, size } });
         self.offset += size;
         let mut fill = [0; BLOCK as usize];
         let fill = &mut fill[..padding as usize];
@@ -221,7 +221,7 @@ impl Scan<'_> {
 
     /// Checks the end of the archive. The current block is zero. A second one must follow, then
     /// the end of the file.
-    fn end(mut self) -> Result<Vec<Member>, BundleError> {
+    fn end(mut self) -> Result<Vec<BundleMember>, BundleError> {
         self.offset += BLOCK;
         if self.block("the end of the archive")? != ZEROS {
             return self.refuse(ArchiveError::End);

@@ -5,11 +5,11 @@ use runtime_model::digest::{AssetDigest, ComponentDigest};
 
 use super::archive::BLOCK;
 use super::error::{ArchiveError, BundleError, ReferenceError};
-use super::samples::{Entry, bundle, bundle_of, catalog_of, component, open, put_together, take_apart};
+use super::samples::{SampleMember, bundle, bundle_of, catalog_of, component, open, put_together, take_apart};
 use super::{Bundle, catalog};
 
 /// Changes the members of a valid bundle, opens it, and returns the error.
-pub(super) fn attacked(change: impl FnOnce(&mut Vec<Entry>)) -> BundleError {
+pub(super) fn attacked(change: impl FnOnce(&mut Vec<SampleMember>)) -> BundleError {
     let mut entries = take_apart(&bundle(&[b"hello"]));
     change(&mut entries);
     open(&put_together(&entries)).expect_err("the attack must be found")

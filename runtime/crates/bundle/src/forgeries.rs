@@ -5,19 +5,19 @@ use runtime_model::digest::{CatalogDigest, ComponentDigest};
 use super::archive::{self, BlobDigest, MemberName};
 use super::attacks::attacked;
 use super::error::{BundleError, DocumentError, ReferenceError};
-use super::oci::{self, Manifest, Reference};
-use super::samples::{Entry, assets, bundle, bundle_of, catalog_of, component, open, put_together, take_apart};
+use super::oci::{self, OciManifest, Reference};
+use super::samples::{SampleMember, assets, bundle, bundle_of, catalog_of, component, open, put_together, take_apart};
 use super::{Bundle, catalog};
 
 /// Returns an archive member for a blob.
-fn blob(content: &[u8]) -> Entry {
+fn blob(content: &[u8]) -> SampleMember {
     let name = MemberName::Blob(BlobDigest::of(content));
     let header = archive::header(name, content.len() as u64);
-    Entry { header: tar::Header::from_byte_slice(&header).clone(), content: content.to_vec() }
+    SampleMember { header: tar::Header::from_byte_slice(&header).clone(), content: content.to_vec() }
 }
 
-fn sort(entries: &mut [Entry]) {
-    entries.sort_by_key(Entry::name);
+fn sort(entries: &mut [SampleMember]) {
+    entries.sort_by_key(SampleMember::name);
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn wrong_digest_is_rejected() {
 /// Returns an archive of `blobs` and `manifest`.
 fn with_manifest(manifest: &[u8], blobs: &[&[u8]]) -> Vec<u8> {
     let named = Reference { digest: BlobDigest::of(manifest), size: manifest.len() as u64 };
-    let document = |name, content: &[u8]| Entry {
+    let document = |name, content: &[u8]| SampleMember {
         header: tar::Header::from_byte_slice(&archive::header(name, content.len() as u64)).clone(),
         content: content.to_vec(),
     };
@@ -64,14 +64,14 @@ fn with_manifest(manifest: &[u8], blobs: &[&[u8]]) -> Vec<u8> {
 struct Sample {
     component: Vec<u8>,
     catalog: Vec<u8>,
-    manifest: Manifest,
+    manifest: OciManifest,
 }
 
 fn sample() -> Sample {
     let component = component(b"");
     let assets = assets(&[b"hello"]);
     let catalog = catalog::encode(&catalog_of(&component, &assets)).unwrap();
-    let manifest = Manifest {
+    let manifest = OciManifest {
         catalog: Reference { digest: CatalogDigest::of(&catalog), size: catalog.len() as u64 },
         components: vec![Reference { digest: ComponentDigest::of(&component), size: 8 }],
         assets: vec![Reference { digest: assets[0].digest, size: 5 }],
@@ -147,7 +147,7 @@ fn index_has_one_canonical_form() {
 fn core_module_or_elf_is_rejected() {
     for content in [b"\0asm\x01\0\0\0".as_slice(), b"\x7fELF\x02\x01\x01\0", b"\0asm"] {
         let catalog = catalog::encode(&catalog_of(content, &[])).unwrap();
-        let manifest = Manifest {
+        let manifest = OciManifest {
             catalog: Reference { digest: CatalogDigest::of(&catalog), size: catalog.len() as u64 },
             components: vec![Reference { digest: ComponentDigest::of(content), size: content.len() as u64 }],
             assets: Vec::new(),

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{
-    Asset, Catalog, Control, DeferredBlock, Edge, EdgeReason, MAX_TIMEOUT_MS, Module, Semantics, Source, State,
+    Catalog, CatalogAsset, CatalogModule, CatalogState, Control, DeferredBlock, Edge, EdgeReason, MAX_TIMEOUT_MS, Semantics,
+    SourcePosition,
 };
 use runtime_model::digest::{AssetDigest, ComponentDigest};
 use runtime_model::expression::Expression;
@@ -24,13 +25,18 @@ fn sample() -> Catalog {
 
 fn edge(prerequisite: &str, dependent: &str) -> Edge {
     let (prerequisite, dependent) = (prerequisite.parse().unwrap(), dependent.parse().unwrap());
-    Edge { prerequisite, dependent, reason: EdgeReason::Require, source: Source { file: "site.hcl".into(), line: 9, column: 5 } }
+    Edge {
+        prerequisite,
+        dependent,
+        reason: EdgeReason::Require,
+        source: SourcePosition { file: "site.hcl".into(), line: 9, column: 5 },
+    }
 }
 
 fn semantics(catalog: &mut Catalog) -> &mut Semantics {
     match &mut catalog.resources[0].state {
-        State::Compiled { semantics, .. } => semantics,
-        State::Deferred { .. } | State::Skipped => panic!("it is compiled"),
+        CatalogState::Compiled { semantics, .. } => semantics,
+        CatalogState::Deferred { .. } | CatalogState::Skipped => panic!("it is compiled"),
     }
 }
 
@@ -77,7 +83,7 @@ fn resources_and_edges_are_checked() {
 fn modules_must_match_resource_types() {
     let missing = refused(|catalog| catalog.modules.clear());
     insta::assert_snapshot!(missing, @"type `file`: no module implements it");
-    let module = |content: &[u8], schema_version| Module { component: ComponentDigest::of(content), schema_version };
+    let module = |content: &[u8], schema_version| CatalogModule { component: ComponentDigest::of(content), schema_version };
     let idle = refused(|catalog| {
         catalog.modules.insert("user".parse().unwrap(), module(b"u", 1));
     });
@@ -102,14 +108,14 @@ fn assets_must_match_references() {
     let secret = refused(|catalog| semantics(catalog).assets = vec!["secret:file.motd/content".parse().unwrap()]);
     assert!(secret.ends_with("its secret `file.motd/content` is not in `secrets`"), "{secret}");
     let idle = |catalog: &mut Catalog| {
-        catalog.assets.insert(AssetDigest::of(b"idle"), Asset { size: 4 });
+        catalog.assets.insert(AssetDigest::of(b"idle"), CatalogAsset { size: 4 });
     };
     assert!(refused(idle).ends_with("no resource refers to it"));
     let deferred = |catalog: &mut Catalog, source: &str| {
         idle(catalog);
         let sources = BTreeMap::from([(source.to_owned(), AssetDigest::of(b"idle"))]);
         let attributes = BTreeMap::from([("source".to_owned(), expression(r#"["literal","site.hcl:1:1+1","a"]"#))]);
-        catalog.resources[1].state = State::Deferred { attributes, sources, blocks: Vec::new() };
+        catalog.resources[1].state = CatalogState::Deferred { attributes, sources, blocks: Vec::new() };
     };
     let mut named = sample();
     deferred(&mut named, "source");
@@ -133,7 +139,7 @@ fn expressions_read_only_known_resources() {
     insta::assert_snapshot!(error, @"resource `file.issue`: it reads `file.other`, which is not in the catalog");
     refused(|catalog| {
         let attributes = BTreeMap::from([("path".to_owned(), reads("file.other"))]);
-        catalog.resources[1].state = State::Deferred { attributes, sources: BTreeMap::new(), blocks: Vec::new() };
+        catalog.resources[1].state = CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: Vec::new() };
     });
 }
 
@@ -199,15 +205,15 @@ fn with_blocks() -> Catalog {
     let literal = || BTreeMap::from([("page".to_owned(), expression(r#"["literal","site.hcl:1:1+1","a"]"#))]);
     let block = |label: &str, attributes| DeferredBlock { name: "vhost".into(), label: Some(label.into()), attributes };
     let blocks = vec![block("a", BTreeMap::new()), block("b", literal())];
-    catalog.assets.insert(AssetDigest::of(b"page"), Asset { size: 4 });
+    catalog.assets.insert(AssetDigest::of(b"page"), CatalogAsset { size: 4 });
     let sources = BTreeMap::from([("vhost[1].page".to_owned(), AssetDigest::of(b"page"))]);
-    catalog.resources[1].state = State::Deferred { attributes: BTreeMap::new(), sources, blocks };
+    catalog.resources[1].state = CatalogState::Deferred { attributes: BTreeMap::new(), sources, blocks };
     catalog
 }
 
 fn refused_with_blocks(change: impl FnOnce(&mut Vec<DeferredBlock>, &mut BTreeMap<String, AssetDigest>)) -> String {
     let mut catalog = with_blocks();
-    let State::Deferred { blocks, sources, .. } = &mut catalog.resources[1].state else { panic!("it waits") };
+    let CatalogState::Deferred { blocks, sources, .. } = &mut catalog.resources[1].state else { panic!("it waits") };
     change(blocks, sources);
     check(&catalog).expect_err("the change must be found").to_string()
 }

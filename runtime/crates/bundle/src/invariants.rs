@@ -10,11 +10,11 @@ use host_access::{Domain, PATH};
 use runtime_model::asset::AssetRef;
 use runtime_model::attribute_path::AttributePath;
 use runtime_model::catalog::{
-    Catalog, Claim, Control, DeferredBlock, Effect, Footprint, MAX_TIMEOUT_MS, ProviderOptions, Resource, Semantics, State,
+    Catalog, CatalogState, Claim, Control, DeferredBlock, Effect, Footprint, MAX_TIMEOUT_MS, ProviderOptions, Resource, Semantics,
 };
 use runtime_model::description::{LABEL_RULE, MAX_CHILD_BLOCKS, is_label};
 use runtime_model::digest::AssetDigest;
-use runtime_model::expression::Kind;
+use runtime_model::expression::ExpressionKind;
 use runtime_model::health::Health;
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::key::Key;
@@ -102,9 +102,9 @@ fn check_modules(catalog: &Catalog) -> Result<(), CatalogError> {
 /// Returns the digests of the assets that a resource refers to.
 fn asset_digests(resource: &Resource) -> Vec<AssetDigest> {
     let own: Vec<AssetDigest> = match &resource.state {
-        State::Compiled { semantics, .. } => semantics.assets.iter().filter_map(AssetRef::digest).collect(),
-        State::Deferred { sources, .. } => sources.values().copied().collect(),
-        State::Skipped => Vec::new(),
+        CatalogState::Compiled { semantics, .. } => semantics.assets.iter().filter_map(AssetRef::digest).collect(),
+        CatalogState::Deferred { sources, .. } => sources.values().copied().collect(),
+        CatalogState::Skipped => Vec::new(),
     };
     let of_options = |candidate: &ProviderOptions| -> Vec<AssetDigest> {
         match candidate {
@@ -145,7 +145,7 @@ fn check_exports(resource: &Resource, order: &BTreeMap<&ResourceId, usize>) -> R
     for expression in gates.chain(deferred.iter().map(|(_, expression)| *expression)) {
         let mut unknown = None;
         expression.walk(&mut |part| match &part.kind {
-            Kind::Export { resource: read, .. } if !order.contains_key(read) => unknown = Some(read),
+            ExpressionKind::Export { resource: read, .. } if !order.contains_key(read) => unknown = Some(read),
             _ => {}
         });
         if let Some(unknown) = unknown {
@@ -173,9 +173,9 @@ fn check_resource(resource: &Resource) -> Result<(), CatalogError> {
         return Err(refuse(resource, "its `control` is empty"));
     }
     match &resource.state {
-        State::Compiled { semantics, .. } => check_semantics(resource, semantics),
-        State::Deferred { sources, blocks, .. } => check_deferred(resource, sources, blocks),
-        State::Skipped => {
+        CatalogState::Compiled { semantics, .. } => check_semantics(resource, semantics),
+        CatalogState::Deferred { sources, blocks, .. } => check_deferred(resource, sources, blocks),
+        CatalogState::Skipped => {
             let is_empty = resource.footprint() == Footprint::default() && resource.providers.is_none();
             match is_empty && resource.control.as_deref().is_some_and(Control::always_skips) {
                 true => Ok(()),

@@ -46,4 +46,4 @@ pub use oci::{ARTIFACT_TYPE, CATALOG_TYPE, SECRETS_TYPE};
 pub use read::{AssetReader, Bundle};
 pub use secrets::{SALT_BYTES, SecretLayer};
 pub use source::FileSource;
-pub use write::{AssetContent, AssetFile, AssetSource, WriteError, measure, write, write_temporary};
+pub use write::{AssetContent, AssetFile, BundleAsset, WriteError, measure, write, write_temporary};

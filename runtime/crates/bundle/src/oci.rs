@@ -4,7 +4,7 @@
 //! same bytes. Our own types have only the fields that a bundle uses, so that unknown fields are
 //! rejected (docs/design/bundles.md).
 
-use runtime_model::digest::{AssetDigest, CatalogDigest, ComponentDigest, Digest};
+use runtime_model::digest::{AssetDigest, CatalogDigest, ComponentDigest, TypedDigest};
 use serde::{Deserialize, Serialize};
 
 use super::archive::BlobDigest;
@@ -37,7 +37,7 @@ pub(super) struct Reference<D> {
 
 /// Parsed OCI manifest.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Manifest {
+pub(super) struct OciManifest {
     /// Catalog, stored as the config blob.
     pub(super) catalog: Reference<CatalogDigest>,
     /// Ascending by digest.
@@ -127,7 +127,7 @@ pub(super) fn parse_index(bytes: &[u8]) -> Result<Reference<BlobDigest>, Documen
     Ok(reference)
 }
 
-pub(super) fn render_manifest(manifest: &Manifest) -> Vec<u8> {
+pub(super) fn render_manifest(manifest: &OciManifest) -> Vec<u8> {
     let components = manifest.components.iter().map(|part| layer(LayerType::Component, part));
     let assets = manifest.assets.iter().map(|part| layer(LayerType::Asset, part));
     let secrets = manifest.secrets.iter().map(|part| layer(LayerType::Secrets, part));
@@ -144,12 +144,12 @@ pub(super) fn render_manifest(manifest: &Manifest) -> Vec<u8> {
     })
 }
 
-pub(super) fn parse_manifest(bytes: &[u8]) -> Result<Manifest, DocumentError> {
+pub(super) fn parse_manifest(bytes: &[u8]) -> Result<OciManifest, DocumentError> {
     let document: ManifestDocument = parse(bytes)?;
     check_field("artifactType", &document.artifact_type, ARTIFACT_TYPE)?;
     check_field("config.mediaType", &document.config.media_type, CATALOG_TYPE)?;
     check_layers(&document.layers)?;
-    let manifest = Manifest {
+    let manifest = OciManifest {
         catalog: Reference { digest: document.config.digest, size: document.config.size },
         components: parts(&document.layers, LayerType::Component),
         assets: parts(&document.layers, LayerType::Asset),
@@ -163,13 +163,13 @@ pub(super) fn parse_manifest(bytes: &[u8]) -> Result<Manifest, DocumentError> {
     Ok(manifest)
 }
 
-fn layer<K>(media_type: LayerType, part: &Reference<Digest<K>>) -> LayerDescriptor {
+fn layer<K>(media_type: LayerType, part: &Reference<TypedDigest<K>>) -> LayerDescriptor {
     LayerDescriptor { media_type, digest: BlobDigest::from_bytes(*part.digest.bytes()), size: part.size }
 }
 
-fn parts<K>(layers: &[LayerDescriptor], kind: LayerType) -> Vec<Reference<Digest<K>>> {
+fn parts<K>(layers: &[LayerDescriptor], kind: LayerType) -> Vec<Reference<TypedDigest<K>>> {
     let of_kind = layers.iter().filter(|layer| layer.media_type == kind);
-    of_kind.map(|layer| Reference { digest: Digest::from_bytes(*layer.digest.bytes()), size: layer.size }).collect()
+    of_kind.map(|layer| Reference { digest: TypedDigest::from_bytes(*layer.digest.bytes()), size: layer.size }).collect()
 }
 
 fn check_layers(layers: &[LayerDescriptor]) -> Result<(), DocumentError> {

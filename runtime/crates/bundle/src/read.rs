@@ -5,16 +5,16 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use runtime_model::catalog::Catalog;
-use runtime_model::digest::{AssetDigest, BundleDigest, CatalogDigest, ComponentDigest, Digest};
+use runtime_model::digest::{AssetDigest, BundleDigest, CatalogDigest, ComponentDigest, TypedDigest};
 use runtime_model::ids::SecretSlot;
 use runtime_model::secret::Secrets;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-use super::archive::{BLOCK, BlobDigest, Member, MemberName, Span, read_at, scan};
+use super::archive::{BLOCK, BlobDigest, BundleMember, MemberName, Span, read_at, scan};
 use super::error::{BundleError, DocumentError, ReferenceError};
 use super::limits::{MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_MANIFEST, MAX_SECRETS};
-use super::oci::{self, LAYOUT, Manifest, Reference};
+use super::oci::{self, LAYOUT, OciManifest, Reference};
 use super::source::{FileSource, ReadAhead, ReadAt};
 use super::{catalog, secrets};
 
@@ -266,7 +266,7 @@ impl io::Read for AssetReader {
 }
 
 /// Reads `oci-layout`, `index.json` and the OCI manifest.
-fn read_documents(source: &dyn ReadAt, members: &[Member]) -> Result<(BundleDigest, Manifest), BundleError> {
+fn read_documents(source: &dyn ReadAt, members: &[BundleMember]) -> Result<(BundleDigest, OciManifest), BundleError> {
     let layout = read_document(source, members, MemberName::Layout)?;
     oci::check_same(&layout, LAYOUT).map_err(|source| BundleError::Document { document: "oci-layout", source })?;
     let index = read_document(source, members, MemberName::Index)?;
@@ -277,7 +277,7 @@ fn read_documents(source: &dyn ReadAt, members: &[Member]) -> Result<(BundleDige
 }
 
 /// Returns the bytes of a document. The archive scan has already limited its size.
-fn read_document(source: &dyn ReadAt, members: &[Member], name: MemberName) -> Result<Vec<u8>, BundleError> {
+fn read_document(source: &dyn ReadAt, members: &[BundleMember], name: MemberName) -> Result<Vec<u8>, BundleError> {
     let document = if name == MemberName::Layout { "oci-layout" } else { "index.json" };
     let Ok(at) = members.binary_search_by_key(&name, |member| member.name) else {
         return Err(BundleError::Document { document, source: DocumentError::Missing });
@@ -285,7 +285,7 @@ fn read_document(source: &dyn ReadAt, members: &[Member], name: MemberName) -> R
     read_span(source, members[at].span)
 }
 
-fn read_manifest(source: &dyn ReadAt, members: &[Member], named: Reference<BlobDigest>) -> Result<Vec<u8>, BundleError> {
+fn read_manifest(source: &dyn ReadAt, members: &[BundleMember], named: Reference<BlobDigest>) -> Result<Vec<u8>, BundleError> {
     let span = find_blob(members, "OCI manifest", named.digest, named.size)?;
     if span.size > MAX_MANIFEST {
         let source = DocumentError::TooLarge { size: span.size, cap: MAX_MANIFEST };
@@ -303,7 +303,7 @@ struct Blobs {
 }
 
 impl Blobs {
-    fn new(members: &[Member], digest: BundleDigest, manifest: &Manifest) -> Result<Self, BundleError> {
+    fn new(members: &[BundleMember], digest: BundleDigest, manifest: &OciManifest) -> Result<Self, BundleError> {
         let catalog = &manifest.catalog;
         let blobs = Self {
             catalog: find_blob(members, "catalog", catalog.digest, catalog.size)?,
@@ -327,21 +327,28 @@ impl Blobs {
     /// read.
     fn check_apart(&self, secrets: BlobDigest) -> Result<(), BundleError> {
         let bytes = *secrets.bytes();
-        if self.components.contains_key(&Digest::from_bytes(bytes)) || self.assets.contains_key(&Digest::from_bytes(bytes)) {
+        if self.components.contains_key(&TypedDigest::from_bytes(bytes))
+            || self.assets.contains_key(&TypedDigest::from_bytes(bytes))
+        {
             return Err(BundleError::Reference(ReferenceError::SecretsElsewhere { digest: secrets.to_string() }));
         }
         Ok(())
     }
 
-    fn check_all_referenced(&self, members: &[Member], digest: BundleDigest, manifest: &Manifest) -> Result<(), BundleError> {
+    fn check_all_referenced(
+        &self,
+        members: &[BundleMember],
+        digest: BundleDigest,
+        manifest: &OciManifest,
+    ) -> Result<(), BundleError> {
         for member in members {
             let MemberName::Blob(blob) = member.name else { continue };
             let bytes = *blob.bytes();
             let known = *digest.bytes() == bytes
                 || *manifest.catalog.digest.bytes() == bytes
                 || manifest.secrets.is_some_and(|part| *part.digest.bytes() == bytes)
-                || self.components.contains_key(&Digest::from_bytes(bytes))
-                || self.assets.contains_key(&Digest::from_bytes(bytes));
+                || self.components.contains_key(&TypedDigest::from_bytes(bytes))
+                || self.assets.contains_key(&TypedDigest::from_bytes(bytes));
             if !known {
                 return Err(BundleError::Reference(ReferenceError::Extra { digest: blob.to_string() }));
             }
@@ -351,15 +358,15 @@ impl Blobs {
 }
 
 fn find_blobs<K>(
-    members: &[Member],
+    members: &[BundleMember],
     kind: &'static str,
-    parts: &[Reference<Digest<K>>],
-) -> Result<BTreeMap<Digest<K>, Span>, BundleError> {
+    parts: &[Reference<TypedDigest<K>>],
+) -> Result<BTreeMap<TypedDigest<K>, Span>, BundleError> {
     parts.iter().map(|part| Ok((part.digest, find_blob(members, kind, part.digest, part.size)?))).collect()
 }
 
-fn find_blob<K>(members: &[Member], kind: &'static str, digest: Digest<K>, wanted: u64) -> Result<Span, BundleError> {
-    let name = MemberName::Blob(Digest::from_bytes(*digest.bytes()));
+fn find_blob<K>(members: &[BundleMember], kind: &'static str, digest: TypedDigest<K>, wanted: u64) -> Result<Span, BundleError> {
+    let name = MemberName::Blob(TypedDigest::from_bytes(*digest.bytes()));
     let Ok(at) = members.binary_search_by_key(&name, |member| member.name) else {
         return Err(BundleError::Reference(ReferenceError::Missing { kind, digest: digest.to_string() }));
     };
@@ -371,7 +378,7 @@ fn find_blob<K>(members: &[Member], kind: &'static str, digest: Digest<K>, wante
     Ok(span)
 }
 
-fn check_cap<K>(kind: &'static str, digest: Digest<K>, size: u64, cap: u64) -> Result<(), BundleError> {
+fn check_cap<K>(kind: &'static str, digest: TypedDigest<K>, size: u64, cap: u64) -> Result<(), BundleError> {
     if size > cap {
         let error = ReferenceError::TooLarge { kind, digest: digest.to_string(), size, cap };
         return Err(BundleError::Reference(error));
@@ -381,10 +388,10 @@ fn check_cap<K>(kind: &'static str, digest: Digest<K>, size: u64, cap: u64) -> R
 
 fn check_agree<K, V>(
     kind: &'static str,
-    catalog: &BTreeMap<Digest<K>, V>,
-    manifest: &BTreeMap<Digest<K>, V>,
+    catalog: &BTreeMap<TypedDigest<K>, V>,
+    manifest: &BTreeMap<TypedDigest<K>, V>,
 ) -> Result<(), ReferenceError> {
-    let disagree = |digest: &Digest<K>, found_in, missing_in| {
+    let disagree = |digest: &TypedDigest<K>, found_in, missing_in| {
         Err(ReferenceError::Disagree { kind, digest: digest.to_string(), found_in, missing_in })
     };
     if let Some(digest) = catalog.keys().find(|digest| !manifest.contains_key(digest)) {
@@ -404,9 +411,9 @@ fn read_span(source: &dyn ReadAt, span: Span) -> Result<Vec<u8>, BundleError> {
     Ok(bytes)
 }
 
-fn read_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: Digest<K>, span: Span) -> Result<Vec<u8>, BundleError> {
+fn read_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: TypedDigest<K>, span: Span) -> Result<Vec<u8>, BundleError> {
     let bytes = read_span(source, span)?;
-    if Digest::of(&bytes) != digest {
+    if TypedDigest::of(&bytes) != digest {
         return Err(BundleError::Reference(ReferenceError::Digest { kind, digest: digest.to_string() }));
     }
     Ok(bytes)
@@ -426,7 +433,7 @@ fn read_secrets(source: &dyn ReadAt, digest: BlobDigest, span: Span) -> Result<S
 }
 
 /// Checks the digest of a blob without holding it in memory.
-fn check_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: Digest<K>, span: Span) -> Result<(), BundleError> {
+fn check_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: TypedDigest<K>, span: Span) -> Result<(), BundleError> {
     let mut hasher = Sha256::new();
     let chunk = |left: u64| usize::try_from(left).unwrap_or(CHUNK).min(CHUNK);
     let mut buffer = vec![0; chunk(span.size)];
@@ -438,7 +445,7 @@ fn check_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: Digest<K>, spa
         offset += count as u64;
         left -= count as u64;
     }
-    if Digest::from_bytes(hasher.finalize().into()) != digest {
+    if TypedDigest::from_bytes(hasher.finalize().into()) != digest {
         return Err(BundleError::Reference(ReferenceError::Digest { kind, digest: digest.to_string() }));
     }
     Ok(())

@@ -8,9 +8,9 @@ use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
 
 use super::limits::{MAX_ASSET, MAX_COMPONENT};
 use super::samples::{self, assets, bundle_of, component};
-use super::{AssetContent, AssetFile, AssetSource, Bundle, WriteError, catalog, write};
+use super::{AssetContent, AssetFile, Bundle, BundleAsset, WriteError, catalog, write};
 
-fn write_sample(path: &Path, serial: u64, assets: &[AssetSource]) -> Result<BundleDigest, WriteError> {
+fn write_sample(path: &Path, serial: u64, assets: &[BundleAsset]) -> Result<BundleDigest, WriteError> {
     let component = component(b"x");
     let mut catalog = samples::catalog_of(&component, assets);
     catalog.serial = serial;
@@ -46,7 +46,7 @@ fn written_bundle_reads_back() {
     let content: Vec<u8> = (0..300_001_u32).map(|n| n as u8).collect();
     std::fs::write(&source, &content).unwrap();
     let asset =
-        AssetSource { digest: AssetDigest::of(&content), size: content.len() as u64, content: AssetContent::File(file(source)) };
+        BundleAsset { digest: AssetDigest::of(&content), size: content.len() as u64, content: AssetContent::File(file(source)) };
     let digest = write_sample(&path, 1, std::slice::from_ref(&asset)).unwrap();
     let bundle = Bundle::open(&path).unwrap();
     assert_eq!(bundle.digest(), digest);
@@ -123,7 +123,7 @@ fn with_secret(path: &Path, layer: bool) -> Result<BundleDigest, WriteError> {
     let component = component(b"x");
     let mut catalog = samples::catalog_of(&component, &[]);
     let slot: runtime_model::ids::SecretSlot = "file.motd/content".parse().unwrap();
-    let runtime_model::catalog::State::Compiled { semantics, .. } = &mut catalog.resources[0].state else { panic!() };
+    let runtime_model::catalog::CatalogState::Compiled { semantics, .. } = &mut catalog.resources[0].state else { panic!() };
     semantics.assets.push(runtime_model::asset::AssetRef::Secret(slot.clone()));
     catalog.secrets.push(slot.clone());
     let values = runtime_model::secret::Secrets::from([(slot, runtime_model::secret::SecretValue::of(&"Zq7#value".into()))]);

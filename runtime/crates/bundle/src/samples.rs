@@ -5,7 +5,8 @@ use std::path::Path;
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
-    Asset, CATALOG_VERSION, Catalog, Claim, Effect, LANGUAGE_VERSION, Module, Removed, Resource, Semantics, Source, State,
+    CATALOG_VERSION, Catalog, CatalogAsset, CatalogModule, CatalogState, Claim, Effect, LANGUAGE_VERSION, Removed, Resource,
+    Semantics, SourcePosition,
 };
 use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
 use serde_json::json;
@@ -15,7 +16,7 @@ use super::archive::{BLOCK, padding, scan};
 use super::catalog;
 use super::error::BundleError;
 use super::read::{Bundle, COMPONENT_PREAMBLE};
-use super::write::{AssetContent, AssetSource, Output, Parts, WriteError};
+use super::write::{AssetContent, BundleAsset, BundleOutput, Parts, WriteError};
 
 /// Returns `rest` after the first bytes of a component.
 pub(super) fn component(rest: &[u8]) -> Vec<u8> {
@@ -23,8 +24,8 @@ pub(super) fn component(rest: &[u8]) -> Vec<u8> {
 }
 
 /// Returns each of `contents` as an asset.
-pub(super) fn assets(contents: &[&[u8]]) -> Vec<AssetSource> {
-    let asset = |content: &&[u8]| AssetSource {
+pub(super) fn assets(contents: &[&[u8]]) -> Vec<BundleAsset> {
+    let asset = |content: &&[u8]| BundleAsset {
         digest: AssetDigest::of(content),
         size: content.len() as u64,
         content: AssetContent::Bytes(content.to_vec()),
@@ -33,7 +34,7 @@ pub(super) fn assets(contents: &[&[u8]]) -> Vec<AssetSource> {
 }
 
 /// Returns a resource of type `file` at `/etc/NAME` that refers to `assets`.
-pub(crate) fn resource(name: &str, assets: &[AssetSource]) -> Resource {
+pub(crate) fn resource(name: &str, assets: &[BundleAsset]) -> Resource {
     let path = format!("/etc/{name}");
     let claim = Claim { domain: "path".into(), key: path.as_str().into(), qualifier: String::new() };
     let actions = vec!["read".to_owned(), "write".to_owned()];
@@ -52,7 +53,7 @@ pub(crate) fn resource(name: &str, assets: &[AssetSource]) -> Resource {
     };
     Resource {
         id: format!("file.{name}").parse().unwrap(),
-        source: Source { file: "site.hcl".into(), line: 3, column: 1 },
+        source: SourcePosition { file: "site.hcl".into(), line: 3, column: 1 },
         claims: vec![claim],
         effects: vec![effect],
         affected_paths: vec![path.as_str().into()],
@@ -61,7 +62,7 @@ pub(crate) fn resource(name: &str, assets: &[AssetSource]) -> Resource {
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
-        state: State::Compiled {
+        state: CatalogState::Compiled {
             desired: CanonicalJson::new(&json!({ "path": path, "mode": 420 })).expect("the desired state is JSON"),
             semantics,
         },
@@ -72,8 +73,8 @@ pub(crate) fn resource(name: &str, assets: &[AssetSource]) -> Resource {
 }
 
 /// Returns a catalog with one resource, which refers to all `assets`.
-pub(super) fn catalog_of(component: &[u8], assets: &[AssetSource]) -> Catalog {
-    let module = Module { component: ComponentDigest::of(component), schema_version: 1 };
+pub(super) fn catalog_of(component: &[u8], assets: &[BundleAsset]) -> Catalog {
+    let module = CatalogModule { component: ComponentDigest::of(component), schema_version: 1 };
     Catalog {
         catalog_version: CATALOG_VERSION,
         language_version: LANGUAGE_VERSION,
@@ -84,7 +85,7 @@ pub(super) fn catalog_of(component: &[u8], assets: &[AssetSource]) -> Catalog {
         target_facts: BTreeMap::new(),
         providers: BTreeMap::new(),
         modules: BTreeMap::from([("file".parse().unwrap(), module)]),
-        assets: assets.iter().map(|asset| (asset.digest, Asset { size: asset.size })).collect(),
+        assets: assets.iter().map(|asset| (asset.digest, CatalogAsset { size: asset.size })).collect(),
         secrets: Vec::new(),
         node_secrets: Vec::new(),
         resources: vec![resource("motd", assets)],
@@ -96,12 +97,12 @@ pub(super) fn catalog_of(component: &[u8], assets: &[AssetSource]) -> Catalog {
 pub(super) fn bundle_of(
     catalog: &[u8],
     components: &[&[u8]],
-    assets: &[AssetSource],
+    assets: &[BundleAsset],
 ) -> Result<(Vec<u8>, BundleDigest), WriteError> {
     let components: Vec<_> = components.iter().map(|bytes| (ComponentDigest::of(bytes), *bytes)).collect();
     let parts = Parts::new(catalog, &components, assets, None)?;
     let mut bytes = Vec::new();
-    parts.write_to(&mut Output { writer: &mut bytes, path: Path::new("memory") })?;
+    parts.write_to(&mut BundleOutput { writer: &mut bytes, path: Path::new("memory") })?;
     Ok((bytes, parts.digest()))
 }
 
@@ -121,12 +122,12 @@ pub(super) fn open(bytes: &[u8]) -> Result<Bundle, BundleError> {
 
 /// Header and content of an archive member.
 #[derive(Clone)]
-pub(super) struct Entry {
+pub(super) struct SampleMember {
     pub(super) header: Header,
     pub(super) content: Vec<u8>,
 }
 
-impl Entry {
+impl SampleMember {
     /// Changes the header, then updates its checksum.
     pub(super) fn with_header(mut self, change: impl FnOnce(&mut Header)) -> Self {
         change(&mut self.header);
@@ -148,10 +149,10 @@ impl Entry {
 }
 
 /// Splits a bundle into its members.
-pub(super) fn take_apart(bytes: &[u8]) -> Vec<Entry> {
-    let entry = |member: super::archive::Member| {
+pub(super) fn take_apart(bytes: &[u8]) -> Vec<SampleMember> {
+    let entry = |member: super::archive::BundleMember| {
         let start = member.span.offset as usize;
-        Entry {
+        SampleMember {
             header: Header::from_byte_slice(&bytes[start - BLOCK as usize..start]).clone(),
             content: bytes[start..start + member.span.size as usize].to_vec(),
         }
@@ -160,7 +161,7 @@ pub(super) fn take_apart(bytes: &[u8]) -> Vec<Entry> {
 }
 
 /// Builds an archive from members.
-pub(super) fn put_together(entries: &[Entry]) -> Vec<u8> {
+pub(super) fn put_together(entries: &[SampleMember]) -> Vec<u8> {
     let mut bytes = Vec::new();
     for entry in entries {
         bytes.extend(entry.header.as_bytes());

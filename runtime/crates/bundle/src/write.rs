@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::archive::{BLOCK, BlobDigest, MemberName, header, padding};
 use super::limits::{MAX_ASSET, MAX_ASSETS, MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_COMPONENTS, MAX_SECRETS};
-use super::oci::{self, LAYOUT, Manifest, Reference};
+use super::oci::{self, LAYOUT, OciManifest, Reference};
 use super::read::COMPONENT_PREAMBLE;
 use super::secrets::SecretLayer;
 
@@ -21,7 +21,7 @@ const CHUNK: usize = 128 << 10;
 
 /// Asset to add to a bundle.
 #[derive(Debug, Clone)]
-pub struct AssetSource {
+pub struct BundleAsset {
     /// Expected digest.
     pub digest: AssetDigest,
     /// Expected size, in bytes.
@@ -124,7 +124,7 @@ pub fn write(
     path: &Path,
     catalog: &[u8],
     components: &[(ComponentDigest, &[u8])],
-    assets: &[AssetSource],
+    assets: &[BundleAsset],
     secrets: Option<&SecretLayer>,
 ) -> Result<(BundleDigest, u64), WriteError> {
     let parts = Parts::new(catalog, components, assets, secrets)?;
@@ -135,7 +135,7 @@ pub fn write(
     };
     let mut staged = new_file(directory, secrets.is_some()).map_err(failed("create a temporary file next to"))?;
     let mut output = BufWriter::with_capacity(CHUNK, staged.as_file_mut());
-    parts.write_to(&mut Output { writer: &mut output, path })?;
+    parts.write_to(&mut BundleOutput { writer: &mut output, path })?;
     output.flush().map_err(failed("write"))?;
     drop(output);
     staged.as_file().sync_all().map_err(failed("write"))?;
@@ -152,14 +152,14 @@ pub fn write_temporary(
     directory: &Path,
     catalog: &[u8],
     components: &[(ComponentDigest, &[u8])],
-    assets: &[AssetSource],
+    assets: &[BundleAsset],
     secrets: Option<&SecretLayer>,
 ) -> Result<File, WriteError> {
     let parts = Parts::new(catalog, components, assets, secrets)?;
     let failed = |action| move |source| WriteError::Io { action, path: directory.to_owned(), source };
     let file = tempfile::tempfile_in(directory).map_err(failed("create a temporary file in"))?;
     let mut output = BufWriter::with_capacity(CHUNK, &file);
-    parts.write_to(&mut Output { writer: &mut output, path: directory })?;
+    parts.write_to(&mut BundleOutput { writer: &mut output, path: directory })?;
     output.flush().map_err(failed("write a temporary file in"))?;
     drop(output);
     Ok(file)
@@ -173,7 +173,7 @@ pub fn write_temporary(
 pub fn measure(
     catalog: &[u8],
     components: &[(ComponentDigest, &[u8])],
-    assets: &[AssetSource],
+    assets: &[BundleAsset],
     secrets: Option<&SecretLayer>,
 ) -> Result<(BundleDigest, u64), WriteError> {
     let parts = Parts::new(catalog, components, assets, secrets)?;
@@ -208,16 +208,16 @@ pub(super) struct Parts<'a> {
 enum Blob<'a> {
     Bytes(&'a [u8]),
     Manifest(Vec<u8>),
-    Asset(&'a AssetSource),
+    Asset(&'a BundleAsset),
 }
 
 /// Destination of a bundle, with its path for messages.
-pub(super) struct Output<'a> {
+pub(super) struct BundleOutput<'a> {
     pub(super) writer: &'a mut dyn Write,
     pub(super) path: &'a Path,
 }
 
-impl Output<'_> {
+impl BundleOutput<'_> {
     fn put(&mut self, bytes: &[u8]) -> Result<(), WriteError> {
         let failed = |source| WriteError::Io { action: "write", path: self.path.to_owned(), source };
         self.writer.write_all(bytes).map_err(failed)
@@ -238,7 +238,7 @@ impl<'a> Parts<'a> {
     pub(super) fn new(
         catalog: &'a [u8],
         components: &[(ComponentDigest, &'a [u8])],
-        assets: &'a [AssetSource],
+        assets: &'a [BundleAsset],
         secrets: Option<&'a SecretLayer>,
     ) -> Result<Self, WriteError> {
         check_size("the catalog", catalog.len() as u64, MAX_CATALOG)?;
@@ -248,7 +248,7 @@ impl<'a> Parts<'a> {
         let assets = add_assets(&mut blobs, assets)?;
         let catalog = Reference { digest: catalog_digest, size: catalog.len() as u64 };
         let secrets = secrets.map(|layer| add_secrets(&mut blobs, layer)).transpose()?;
-        let manifest = oci::render_manifest(&Manifest { catalog, components, assets, secrets });
+        let manifest = oci::render_manifest(&OciManifest { catalog, components, assets, secrets });
         let digest = BlobDigest::of(&manifest);
         let index = oci::render_index(Reference { digest, size: manifest.len() as u64 });
         blobs.insert(digest, Blob::Manifest(manifest));
@@ -268,7 +268,7 @@ impl<'a> Parts<'a> {
         blobs + member(self.index.len() as u64) + member(LAYOUT.len() as u64) + 2 * BLOCK
     }
 
-    pub(super) fn write_to(&self, output: &mut Output<'_>) -> Result<(), WriteError> {
+    pub(super) fn write_to(&self, output: &mut BundleOutput<'_>) -> Result<(), WriteError> {
         for (digest, blob) in &self.blobs {
             let name = MemberName::Blob(*digest);
             match blob {
@@ -312,7 +312,7 @@ fn add_components<'a>(
 
 fn add_assets<'a>(
     blobs: &mut BTreeMap<BlobDigest, Blob<'a>>,
-    assets: &'a [AssetSource],
+    assets: &'a [BundleAsset],
 ) -> Result<Vec<Reference<AssetDigest>>, WriteError> {
     let mut references = BTreeMap::new();
     for asset in assets {
@@ -339,7 +339,7 @@ fn add_secrets<'a>(
     Ok(Reference { digest, size: bytes.len() as u64 })
 }
 
-fn write_asset(output: &mut Output<'_>, name: MemberName, asset: &AssetSource) -> Result<(), WriteError> {
+fn write_asset(output: &mut BundleOutput<'_>, name: MemberName, asset: &BundleAsset) -> Result<(), WriteError> {
     output.put(&header(name, asset.size))?;
     match &asset.content {
         AssetContent::Bytes(bytes) => copy_asset(output, asset, bytes.as_slice(), None)?,
@@ -353,8 +353,8 @@ fn write_asset(output: &mut Output<'_>, name: MemberName, asset: &AssetSource) -
 
 /// Copies an asset, and checks that its size and digest are unchanged.
 fn copy_asset(
-    output: &mut Output<'_>,
-    asset: &AssetSource,
+    output: &mut BundleOutput<'_>,
+    asset: &BundleAsset,
     mut content: impl Read,
     from: Option<&Path>,
 ) -> Result<(), WriteError> {

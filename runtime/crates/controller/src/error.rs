@@ -92,7 +92,7 @@ pub enum ControllerError {
     /// The facts of this machine cannot be gathered.
     #[cfg(target_os = "linux")]
     #[error(transparent)]
-    OwnFacts(#[from] host_functions::node::NodeError),
+    OwnFacts(#[from] host_functions::node::OpenNodeError),
     /// The output path is a source of the bundle.
     #[error("the output would overwrite `{}`, which is a source of the bundle", path.display())]
     OutputIsSource { path: std::path::PathBuf },

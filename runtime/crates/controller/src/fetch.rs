@@ -15,10 +15,10 @@ use runtime_model::digest::AssetDigest;
 
 use crate::encrypted::not_started;
 use crate::error::ControllerError;
-use crate::manifest::{COPIES, Directory, LOCK, Lock, Locked, Repository, digest, repositories};
+use crate::manifest::{COPIES, LOCK, Lock, Locked, ManifestDirectory, Repository, digest, repositories};
 use crate::preparation::{Parsed, Preparation};
 use crate::request::CompileRequest;
-use crate::sources::{AcquireError, Progress};
+use crate::sources::{AcquireError, DownloadProgress};
 
 /// Command of git that writes the files of a commit as a tar archive.
 const EXPORT: &str = "archive --format=tar";
@@ -69,7 +69,8 @@ pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<Fetched>, Con
         if done.len() >= MAX_REPOSITORIES {
             return Err(failed(format!("the roles use more than {MAX_REPOSITORIES} repositories")));
         }
-        let files = Directory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+        let files =
+            ManifestDirectory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
         let mut lock = Lock::read(&files).map_err(failed)?;
         let known = lock.roles.get(&repository.source()).filter(|_| !update).cloned();
         let is_new = known.is_none() || lock.check(repository, &files).is_err();
@@ -98,10 +99,11 @@ pub struct Pinned {
 ///
 /// # Errors
 /// If an address is not allowed, or cannot be fetched. Earlier pins stay.
-pub fn pin(request: &CompileRequest, update: bool, progress: Arc<dyn Progress>) -> Result<Vec<Pinned>, ControllerError> {
+pub fn pin(request: &CompileRequest, update: bool, progress: Arc<dyn DownloadProgress>) -> Result<Vec<Pinned>, ControllerError> {
     let directory = Parsed::new(request)?.directory;
     let acquirer = on_large_stack(|| Preparation::new(request)?.find_downloads(progress))?;
-    let files = Directory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+    let files =
+        ManifestDirectory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
     let pin = |address: String| {
         let failed = |reason: String| ControllerError::Fetch {
             repository: address.split(['?', '#']).next().unwrap_or_default().to_owned(),
@@ -143,7 +145,7 @@ fn copy(repository: &Repository, locked: Option<&Locked>, directory: &Path) -> R
     fs::create_dir_all(clone.join("info")).and_then(|()| fs::write(clone.join("info/attributes"), AS_COMMITTED)).map_err(io)?;
     fs::create_dir(&new).map_err(io)?;
     unpack(&at, &commit, &new)?;
-    let files = Directory::open(staging.path()).map_err(io)?;
+    let files = ManifestDirectory::open(staging.path()).map_err(io)?;
     let digest = digest("files", &files).map_err(|error| error.describe())?;
     if let Some(locked) = locked.filter(|locked| locked.digest != digest) {
         let reason = format!("commit {commit} has the digest {digest}, but `{LOCK}` has {}", locked.digest);

@@ -5,11 +5,11 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use runtime_engine::{CompileLimits, Job};
+use runtime_engine::{CompileLimits, SubprocessJob};
 use runtime_language::jinja;
-use runtime_language::jinja::{Rendered, Request};
+use runtime_language::jinja::{RenderRequest, Rendered};
 
-const JOB: Job = Job { argument: "\u{1}jinja", max_input: 256 << 20 };
+const JOB: SubprocessJob = SubprocessJob { argument: "\u{1}jinja", max_input: 256 << 20 };
 
 /// Time that all templates of a manifest may take together.
 const TOTAL_TIME: Duration = Duration::from_secs(120);
@@ -26,7 +26,7 @@ pub fn renderer(arguments: &[OsString]) -> Option<ExitCode> {
 ///
 /// # Errors
 /// Returns a message that names the exceeded limit.
-pub(super) fn render(request: &Request, spent: Duration) -> Result<Rendered, String> {
+pub(super) fn render(request: &RenderRequest, spent: Duration) -> Result<Rendered, String> {
     let limits = CompileLimits { cpu_seconds: 20, memory_bytes: 512 << 20, wall: TOTAL_TIME.saturating_sub(spent) };
     let input = serde_json::to_vec(request).map_err(|error| error.to_string())?;
     match JOB.run(limits, &input) {

@@ -35,7 +35,7 @@ use runtime_model::catalog::Catalog;
 use runtime_model::description::Description;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::provider::ProviderDescription;
-use sources::Progress;
+use sources::DownloadProgress;
 pub use test_runs::{TestResult, test};
 
 /// Compiles a manifest and writes its bundle, which replaces an older file. Reports downloads to
@@ -43,7 +43,7 @@ pub use test_runs::{TestResult, test};
 ///
 /// # Errors
 /// See [`ControllerError`]. An older file is then unchanged.
-pub fn compile(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<CompileSummary, ControllerError> {
+pub fn compile(request: &CompileRequest, progress: Arc<dyn DownloadProgress>) -> Result<CompileSummary, ControllerError> {
     let compiled = preparation::compile_request(request, progress)?;
     compiled.check_output(&request.output)?;
     let written = compiled.write(&request.output)?;
@@ -54,7 +54,7 @@ pub fn compile(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<
 ///
 /// # Errors
 /// See [`ControllerError`].
-pub fn compile_here(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<BundleFile, ControllerError> {
+pub fn compile_here(request: &CompileRequest, progress: Arc<dyn DownloadProgress>) -> Result<BundleFile, ControllerError> {
     Ok(BundleFile::Temporary(Arc::new(preparation::compile_request(request, progress)?.write_temporary(&request.scratch)?)))
 }
 
@@ -62,7 +62,7 @@ pub fn compile_here(request: &CompileRequest, progress: Arc<dyn Progress>) -> Re
 ///
 /// # Errors
 /// Same as [`compile`].
-pub fn validate(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<CompileSummary, ControllerError> {
+pub fn validate(request: &CompileRequest, progress: Arc<dyn DownloadProgress>) -> Result<CompileSummary, ControllerError> {
     let compiled = preparation::compile_request(request, progress)?;
     let measured = compiled.measure()?;
     Ok(compiled.summary(&measured))

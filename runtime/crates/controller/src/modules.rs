@@ -9,16 +9,16 @@ use runtime_engine::{Engine, Loaded, Module, Provider};
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
-use crate::compile::Providers;
+use crate::compile::ProvidersByType;
 use crate::error::ControllerError;
 use crate::preparation::read;
 
 /// Modules that a manifest can use.
 #[derive(Default)]
-pub(super) struct Modules {
+pub(super) struct LoadedModules {
     /// Modules by resource type.
     pub(super) types: BTreeMap<TypeName, Module>,
-    pub(super) providers: Providers,
+    pub(super) providers: ProvidersByType,
     /// Bytes of each component, for the bundle.
     pub(super) bytes: BTreeMap<ComponentDigest, Arc<[u8]>>,
 }
@@ -31,8 +31,8 @@ pub(super) fn load_modules(
     engine: &Engine,
     given: &[(String, PathBuf)],
     declared: &BTreeSet<&TypeName>,
-) -> Result<Modules, ControllerError> {
-    let mut modules = Modules::default();
+) -> Result<LoadedModules, ControllerError> {
+    let mut modules = LoadedModules::default();
     // The name of a provider starts with its type.
     let type_of = |name: &str| name.split('_').next().unwrap_or_default().to_owned();
     let names: BTreeSet<&str> =
@@ -63,7 +63,7 @@ pub(super) fn load_modules(
     Ok(modules)
 }
 
-impl Modules {
+impl LoadedModules {
     fn add(&mut self, loaded: Loaded, bytes: Arc<[u8]>) {
         let digest = match loaded {
             Loaded::Type(module) => {

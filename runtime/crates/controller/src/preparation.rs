@@ -7,29 +7,29 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use runtime_bundle::{AssetContent, AssetFile, AssetSource, SALT_BYTES, SecretLayer};
+use runtime_bundle::{AssetContent, AssetFile, BundleAsset, SALT_BYTES, SecretLayer};
 use runtime_engine::{Engine, EngineOptions, Module, on_large_stack};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::source::without_byte_order_mark;
 use runtime_language::suggest;
-use runtime_model::catalog::{Catalog, State};
+use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::digest::{AssetDigest, BundleDigest, ComponentDigest};
 use runtime_model::ids::TypeName;
 use serde_json::Value as Json;
 
-use crate::compile::{Asset, Compiled, Content, Sources};
+use crate::compile::{AssetLocation, CompileInputs, CompiledAsset, CompiledManifest};
 use crate::encrypted::{decrypt, not_started};
 use crate::error::ControllerError;
 use crate::manifest;
-use crate::manifest::{Directory, FileError, Files, Host, Inputs, Manifest};
+use crate::manifest::{FileError, Files, Host, Manifest, ManifestDirectory, VariableInputs};
 use crate::manifest_tests::TestRun;
-use crate::modules::{Modules, load_modules};
+use crate::modules::{LoadedModules, load_modules};
 use crate::request::{CompileRequest, CompileSummary, TargetFacts, Unsaved};
-use crate::sources::{Acquire, Acquirer, Places, Progress, Silent};
+use crate::sources::{Acquire, Acquirer, DownloadDirectories, DownloadProgress, NoProgress};
 
 /// A compiled manifest with everything that its bundle contains.
 pub(super) struct Packed {
-    compiled: Compiled,
+    compiled: CompiledManifest,
     components: BTreeMap<ComponentDigest, Arc<[u8]>>,
     secrets: Option<SecretLayer>,
     /// Files next to the manifest that its expressions read.
@@ -96,11 +96,11 @@ impl Parsed {
 /// A manifest, and what its bundles for all machines have in common.
 pub struct Preparation {
     request: CompileRequest,
-    modules: Modules,
+    modules: LoadedModules,
     manifest: Arc<Manifest>,
     directory: PathBuf,
     /// Values from variable files.
-    inputs: Inputs,
+    inputs: VariableInputs,
     /// True if the manifest may read facts. Templates cannot read them.
     reads_facts: bool,
     /// The engine has instance slots for one compilation at a time.
@@ -122,7 +122,7 @@ impl Preparation {
     pub(super) fn with_engine(request: &CompileRequest, engine: &Engine) -> Result<Self, ControllerError> {
         let Parsed { manifest, directory, reads_facts } = Parsed::new(request)?;
         let modules = load_modules(engine, &request.modules, &manifest.types())?;
-        let mut inputs = Inputs::default();
+        let mut inputs = VariableInputs::default();
         for path in &request.variable_files {
             match decrypt(path, request.age_identity.as_deref())? {
                 Some((name, text)) => inputs.sensitive_file(&name, text),
@@ -157,7 +157,7 @@ impl Preparation {
         &self,
         host: &Host,
         facts: Json,
-        progress: Arc<dyn Progress>,
+        progress: Arc<dyn DownloadProgress>,
     ) -> Result<(File, Vec<Diagnostic>), ControllerError> {
         let mut inputs = self.inputs.clone();
         inputs.host(host, &self.manifest);
@@ -168,14 +168,14 @@ impl Preparation {
         Ok((file, packed.compiled.warnings))
     }
 
-    fn distrust_facts(&self, inputs: &mut Inputs) {
+    fn distrust_facts(&self, inputs: &mut VariableInputs) {
         let CompileRequest { variable_files, hosts, age_identity, .. } = &self.request;
         let private_files = variable_files.iter().chain(hosts).chain(age_identity).filter_map(|path| path.file_name());
         inputs.distrust_facts(private_files.map(|name| name.to_string_lossy().into_owned()).collect());
     }
 
     /// Compiles the manifest with the inputs of a test.
-    pub(super) fn compile_test(&self, run: &TestRun, progress: Arc<dyn Progress>) -> Result<Packed, ControllerError> {
+    pub(super) fn compile_test(&self, run: &TestRun, progress: Arc<dyn DownloadProgress>) -> Result<Packed, ControllerError> {
         let mut inputs = self.inputs.clone();
         inputs.values_of(&format!("the test `{}`", run.name), run.variables.clone());
         run.node.clone().into_iter().for_each(|state| inputs.node_state(state));
@@ -193,12 +193,12 @@ impl Preparation {
         let mut inputs = self.inputs.clone();
         inputs.draft();
         let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
-        let acquire = acquirer(&self.request, &self.manifest, &self.directory, Arc::new(Silent))?;
+        let acquire = acquirer(&self.request, &self.manifest, &self.directory, Arc::new(NoProgress))?;
         self.with_sources(inputs, None, &files, &acquire, |sources| crate::compile::check(Arc::clone(&self.manifest), sources))
     }
 
     /// Returns an acquirer that knows the downloads without a checksum. Other errors of the manifest do not matter here.
-    pub(super) fn find_downloads(&self, progress: Arc<dyn Progress>) -> Result<Arc<Acquirer>, ControllerError> {
+    pub(super) fn find_downloads(&self, progress: Arc<dyn DownloadProgress>) -> Result<Arc<Acquirer>, ControllerError> {
         let mut inputs = self.inputs.clone();
         inputs.draft();
         let facts = if let TargetFacts::File(path) = &self.request.facts { Some(read_facts(path)?) } else { None };
@@ -213,16 +213,16 @@ impl Preparation {
     /// Calls `run` with everything that the compiler needs.
     fn with_sources<T>(
         &self,
-        mut inputs: Inputs,
+        mut inputs: VariableInputs,
         facts: Option<&Json>,
         files: &Arc<Noting>,
         acquire: &Arc<Acquirer>,
-        run: impl FnOnce(&Sources<'_>) -> Result<T, Diagnostics>,
+        run: impl FnOnce(&CompileInputs<'_>) -> Result<T, Diagnostics>,
     ) -> Result<T, ControllerError> {
         for (name, value) in &self.request.variables {
             inputs.variable(&format!("{name}={value}")).map_err(|error| ControllerError::Manifest(alone(*error)))?;
         }
-        let sources = Sources {
+        let sources = CompileInputs {
             inputs: &inputs,
             facts,
             files: Arc::clone(files) as Arc<dyn Files>,
@@ -234,10 +234,15 @@ impl Preparation {
         run(&sources).map_err(ControllerError::Manifest)
     }
 
-    fn pack(&self, inputs: Inputs, facts: Option<&Json>, progress: Arc<dyn Progress>) -> Result<Packed, ControllerError> {
+    fn pack(
+        &self,
+        inputs: VariableInputs,
+        facts: Option<&Json>,
+        progress: Arc<dyn DownloadProgress>,
+    ) -> Result<Packed, ControllerError> {
         let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
         let acquire = acquirer(&self.request, &self.manifest, &self.directory, progress)?;
-        let compile = |sources: &Sources<'_>| crate::compile::compile(Arc::clone(&self.manifest), sources);
+        let compile = |sources: &CompileInputs<'_>| crate::compile::compile(Arc::clone(&self.manifest), sources);
         let mut compiled = self.with_sources(inputs, facts, &files, &acquire, compile)?;
         if let TargetFacts::Own(_) = self.request.facts {
             // The bundle stays on this machine. Facts such as free memory may change before the run.
@@ -252,7 +257,7 @@ impl Preparation {
     }
 }
 
-pub(super) fn compile_request(request: &CompileRequest, progress: Arc<dyn Progress>) -> Result<Packed, ControllerError> {
+pub(super) fn compile_request(request: &CompileRequest, progress: Arc<dyn DownloadProgress>) -> Result<Packed, ControllerError> {
     // On one thread, each step reuses the memory that the step before has freed.
     on_large_stack(|| {
         let prepared = Preparation::new(request)?;
@@ -309,7 +314,7 @@ pub fn hosts(given: Option<&Path>, directory: &Path) -> Result<Vec<Host>, Contro
 
 /// Files next to a manifest. Records which of them are read.
 struct Noting {
-    directory: Directory,
+    directory: ManifestDirectory,
     path: PathBuf,
     read: Mutex<BTreeSet<PathBuf>>,
     /// Texts that replace those of the files.
@@ -318,7 +323,8 @@ struct Noting {
 
 impl Noting {
     fn open(path: &Path, unsaved: &Unsaved) -> Result<Self, ControllerError> {
-        let directory = Directory::open(path).map_err(|source| ControllerError::Input { path: path.to_owned(), source })?;
+        let directory =
+            ManifestDirectory::open(path).map_err(|source| ControllerError::Input { path: path.to_owned(), source })?;
         Ok(Self { directory, path: path.to_owned(), read: Mutex::default(), unsaved: Arc::clone(unsaved) })
     }
 
@@ -371,14 +377,15 @@ fn acquirer(
     request: &CompileRequest,
     manifest: &Manifest,
     directory: &Path,
-    progress: Arc<dyn Progress>,
+    progress: Arc<dyn DownloadProgress>,
 ) -> Result<Arc<Acquirer>, ControllerError> {
     let directory =
         std::path::absolute(directory).map_err(|source| ControllerError::Input { path: directory.to_owned(), source })?;
-    let places = Places { cache: request.cache.clone(), scratch: request.scratch.clone() };
+    let places = DownloadDirectories { cache: request.cache.clone(), scratch: request.scratch.clone() };
     let mut settings = request.sources.clone();
     settings.directories.extend(manifest.sibling_directories().iter().map(|sibling| directory.join(sibling)));
-    let files = Directory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
+    let files =
+        ManifestDirectory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
     settings.pins =
         manifest::Lock::read(&files).map_err(|reason| ControllerError::Manifest(alone(Diagnostic::general(reason))))?.downloads;
     let acquirer = Acquirer::new(&directory, settings, places, progress).map_err(ControllerError::Sources)?;
@@ -430,7 +437,7 @@ impl Packed {
         &self.compiled.catalog
     }
 
-    pub(super) fn assets(&self) -> &BTreeMap<AssetDigest, Asset> {
+    pub(super) fn assets(&self) -> &BTreeMap<AssetDigest, CompiledAsset> {
         &self.compiled.assets
     }
 
@@ -441,8 +448,8 @@ impl Packed {
         let Ok(output) = output.canonicalize() else { return Ok(()) };
         let size = output.metadata().ok().map(|it| it.len());
         let stored = self.compiled.assets.values().filter_map(|asset| match &asset.content {
-            Content::Stored(stored) => Some(&stored.path),
-            Content::Bytes(_) => None,
+            AssetLocation::Stored(stored) => Some(&stored.path),
+            AssetLocation::Bytes(_) => None,
         });
         let may_be_output = |path: &&PathBuf| path.metadata().ok().map(|it| it.len()) == size;
         match stored.chain(&self.read).filter(may_be_output).find(|path| path.canonicalize().is_ok_and(|path| path == output)) {
@@ -471,7 +478,7 @@ impl Packed {
 
     pub(super) fn summary(&self, measured: &Measured) -> CompileSummary {
         let catalog = &self.compiled.catalog;
-        let deferred = catalog.resources.iter().filter(|resource| matches!(resource.state, State::Deferred { .. }));
+        let deferred = catalog.resources.iter().filter(|resource| matches!(resource.state, CatalogState::Deferred { .. }));
         CompileSummary {
             bundle: measured.digest,
             size: measured.size,
@@ -492,17 +499,17 @@ impl Packed {
         self.components.iter().map(|(digest, bytes)| (*digest, &**bytes)).collect()
     }
 
-    fn asset_list(&self) -> Vec<AssetSource> {
+    fn asset_list(&self) -> Vec<BundleAsset> {
         self.compiled.assets.iter().map(|(digest, asset)| Self::asset(*digest, asset)).collect()
     }
 
-    fn asset(digest: AssetDigest, asset: &Asset) -> AssetSource {
+    fn asset(digest: AssetDigest, asset: &CompiledAsset) -> BundleAsset {
         let content = match &asset.content {
-            Content::Bytes(bytes) => AssetContent::Bytes(bytes.to_vec()),
-            Content::Stored(stored) => {
+            AssetLocation::Bytes(bytes) => AssetContent::Bytes(bytes.to_vec()),
+            AssetLocation::Stored(stored) => {
                 AssetContent::File(AssetFile { path: stored.path.clone(), open: Arc::clone(&stored.open) })
             }
         };
-        AssetSource { digest, size: asset.size, content }
+        BundleAsset { digest, size: asset.size, content }
     }
 }

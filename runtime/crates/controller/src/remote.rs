@@ -85,14 +85,14 @@ pub enum RemoteError {
 
 /// This program, for copying it to hosts.
 #[derive(Debug, Clone)]
-pub struct Program {
+pub struct OwnProgram {
     path: PathBuf,
     digest: String,
     /// System that it runs on, as `uname -sm` prints it. `None` if that is not Linux.
     system: Option<&'static str>,
 }
 
-impl Program {
+impl OwnProgram {
     /// Reads the program at `path`.
     ///
     /// # Errors
@@ -128,7 +128,7 @@ pub struct Remote<'h> {
     pub destination: &'h str,
     /// The `ssh` program and its options.
     pub ssh: &'h [String],
-    pub program: &'h Program,
+    pub program: &'h OwnProgram,
     /// Password for `sudo`, if it needs one.
     pub sudo_password: Option<&'h str>,
     /// True once `sudo` on this host has asked for the password. Until then, it is not sent.
@@ -153,7 +153,7 @@ impl Remote<'_> {
     #[expect(clippy::disallowed_methods, reason = "reads this program")]
     pub fn query(&self, arguments: &[String]) -> Result<Output, RemoteError> {
         let arguments = quoted(arguments);
-        let Program { path, digest, .. } = self.program;
+        let OwnProgram { path, digest, .. } = self.program;
         let is_program = |file: &str| format!("safe {file} && [ \"$(sha256sum < {file})\" = \"{digest}  -\" ]");
         let run = format!("./program-{digest} {arguments} < /dev/null");
         let find = format!("if {}; then {run}; exit; fi; uname -sm; exit {NO_PROGRAM}", is_program(&format!("program-{digest}")));

@@ -35,7 +35,7 @@ pub struct CompileRequest {
     /// Modules that are not built in, by name.
     pub modules: Vec<(String, PathBuf)>,
     /// Limits for local files and downloads that become assets.
-    pub sources: sources::Settings,
+    pub sources: sources::SourceSettings,
     /// Directory for compiled code and fetched sources.
     pub cache: Option<PathBuf>,
     /// Parent of the temporary directory for fetched sources, if there is no cache.

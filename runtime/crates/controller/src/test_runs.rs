@@ -7,17 +7,17 @@ use std::sync::Arc;
 
 use runtime_language::diagnostic::Diagnostics;
 use runtime_model::asset::AssetRef;
-use runtime_model::catalog::{Catalog, State};
+use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::ResourceId;
 
-use crate::compile::Content;
+use crate::compile::AssetLocation;
 use crate::error::ControllerError;
 use crate::manifest_tests;
-use crate::manifest_tests::{Check, Compiled, Contents, Expectation, ExpectationError, TestRun};
+use crate::manifest_tests::{Check, Contents, Expectation, ExpectationError, TestRun, TestedManifest};
 use crate::preparation::{Packed, Preparation, read_text};
 use crate::request::CompileRequest;
-use crate::sources::Progress;
+use crate::sources::DownloadProgress;
 
 /// Result of one test.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub fn test(
     request: &CompileRequest,
     tests: &Path,
     filter: &str,
-    progress: &Arc<dyn Progress>,
+    progress: &Arc<dyn DownloadProgress>,
 ) -> Result<Vec<TestResult>, ControllerError> {
     let runs = manifest_tests::read(&tests.display().to_string(), read_text(tests)?).map_err(ControllerError::Manifest)?;
     let runs: Vec<TestRun> = runs.into_iter().filter(|run| run.name.contains(filter)).collect();
@@ -48,7 +48,7 @@ pub fn test(
     runs.into_iter().map(|run| run_one(&prepared, run, Arc::clone(progress))).collect()
 }
 
-fn run_one(prepared: &Preparation, run: TestRun, progress: Arc<dyn Progress>) -> Result<TestResult, ControllerError> {
+fn run_one(prepared: &Preparation, run: TestRun, progress: Arc<dyn DownloadProgress>) -> Result<TestResult, ControllerError> {
     let failures = match prepared.compile_test(&run, progress) {
         Ok(packed) => {
             let invalid = run
@@ -78,12 +78,12 @@ fn compare_errors(errors: &Diagnostics, run: &TestRun) -> Vec<(SourceSpan, Strin
 }
 
 fn compare(prepared: &Preparation, packed: &Packed, run: &TestRun) -> Vec<(SourceSpan, String)> {
-    let compiled = Compiled { catalog: packed.catalog(), modules: prepared.modules(), contents: packed };
+    let compiled = TestedManifest { catalog: packed.catalog(), modules: prepared.modules(), contents: packed };
     let mut failures = Vec::new();
     for expected in &run.expected {
         let id = &expected.id;
         let is_declared =
-            compiled.catalog.resources.iter().any(|resource| resource.id == *id && resource.state != State::Skipped);
+            compiled.catalog.resources.iter().any(|resource| resource.id == *id && resource.state != CatalogState::Skipped);
         if expected.checks.is_empty() && !is_declared {
             failures.push((expected.span.clone(), format!("`{id}` is not declared")));
         }
@@ -98,7 +98,7 @@ fn compare(prepared: &Preparation, packed: &Packed, run: &TestRun) -> Vec<(Sourc
 }
 
 fn failures_of(
-    compiled: &Compiled<'_>,
+    compiled: &TestedManifest<'_>,
     id: &ResourceId,
     is_declared: bool,
     check: &Check,
@@ -142,8 +142,8 @@ impl Contents for Packed {
     fn read(&self, asset: &AssetRef, cap: u64) -> io::Result<Vec<u8>> {
         let found = asset.digest().and_then(|digest| self.assets().get(&digest));
         match found.map(|asset| &asset.content) {
-            Some(Content::Bytes(bytes)) => Ok(bytes.to_vec()),
-            Some(Content::Stored(stored)) => {
+            Some(AssetLocation::Bytes(bytes)) => Ok(bytes.to_vec()),
+            Some(AssetLocation::Stored(stored)) => {
                 let mut bytes = Vec::new();
                 (stored.open)()?.take(cap + 1).read_to_end(&mut bytes)?;
                 Ok(bytes)

@@ -13,7 +13,7 @@ use wasmtime::{AsContextMut, Store};
 
 use super::bindings::runtime::module::{catalog_view, parameters};
 use super::definition::{DefinitionState, Session, on_large_stack};
-use super::error::{CallError, EngineError};
+use super::error::{EngineError, GuestCallError};
 use super::purity;
 #[cfg(target_os = "linux")]
 use super::store::LifecycleState;
@@ -25,12 +25,12 @@ type LifecycleState = ();
 const DEFINITION_IMPORTS: [&str; 2] = ["runtime:module/parameters@0.1.0", "runtime:module/catalog-view@0.1.0"];
 
 /// Kind of component, defined by a world in `wit/`.
-pub trait Kind: Sized + 'static {
+pub trait ComponentWorld: Sized + 'static {
     type Description: Send + Sync;
     /// Interface with the definition functions, which are pure.
-    type Definition: Interface;
+    type Definition: ExportedInterface;
     /// Interface with the functions that run on the node.
-    type Lifecycle: Interface;
+    type Lifecycle: ExportedInterface;
 
     /// Returns the resource type that the component implements or is a provider for.
     fn type_name(description: &Self::Description) -> &TypeName;
@@ -40,11 +40,11 @@ pub trait Kind: Sized + 'static {
 
     /// Asks a component to describe itself. The inner error says why the host cannot use the
     /// description.
-    fn describe(session: &mut Session<Self>) -> Result<Result<Self::Description, String>, CallError>;
+    fn describe(session: &mut Session<Self>) -> Result<Result<Self::Description, String>, GuestCallError>;
 }
 
 /// An exported interface. Its functions are looked up once for all instances.
-pub trait Interface: Send + Sync + Sized {
+pub trait ExportedInterface: Send + Sync + Sized {
     /// Functions of one instance.
     type Guest;
 
@@ -55,10 +55,10 @@ pub trait Interface: Send + Sync + Sized {
     fn load(&self, store: impl AsContextMut, instance: &Instance) -> wasmtime::Result<Self::Guest>;
 }
 
-/// Implements [`Interface`] for a module of generated bindings.
+/// Implements [`ExportedInterface`] for a module of generated bindings.
 macro_rules! interface {
     ($interface:ident) => {
-        impl $crate::component::Interface for $interface::GuestIndices {
+        impl $crate::component::ExportedInterface for $interface::GuestIndices {
             type Guest = $interface::Guest;
 
             fn find<T>(instance: &wasmtime::component::InstancePre<T>) -> wasmtime::Result<Self> {
@@ -78,9 +78,9 @@ macro_rules! interface {
 pub(super) use interface;
 
 /// A component that fits the contract and has described itself. Cheap to clone.
-pub struct Component<K: Kind>(Arc<Inner<K>>);
+pub struct Component<K: ComponentWorld>(Arc<Inner<K>>);
 
-struct Inner<K: Kind> {
+struct Inner<K: ComponentWorld> {
     wasmtime: wasmtime::Engine,
     digest: ComponentDigest,
     definition_deadline: Duration,
@@ -98,14 +98,14 @@ struct Half<State: 'static, I> {
     interface: I,
 }
 
-impl<State: 'static, I: Interface> Half<State, I> {
+impl<State: 'static, I: ExportedInterface> Half<State, I> {
     fn new(linker: &Linker<State>, code: &Code) -> wasmtime::Result<Self> {
         let instance = linker.instantiate_pre(code)?;
         Ok(Self { interface: I::find(&instance)?, instance })
     }
 }
 
-fn link_definition<I: Interface>(code: &Code) -> wasmtime::Result<Half<DefinitionState, I>> {
+fn link_definition<I: ExportedInterface>(code: &Code) -> wasmtime::Result<Half<DefinitionState, I>> {
     let mut linker = Linker::new(code.engine());
     parameters::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
     catalog_view::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
@@ -114,7 +114,7 @@ fn link_definition<I: Interface>(code: &Code) -> wasmtime::Result<Half<Definitio
 }
 
 #[cfg(target_os = "linux")]
-fn link_lifecycle<I: Interface>(code: &Code) -> wasmtime::Result<Half<LifecycleState, I>> {
+fn link_lifecycle<I: ExportedInterface>(code: &Code) -> wasmtime::Result<Half<LifecycleState, I>> {
     let mut linker = Linker::new(code.engine());
     host_functions::add_to_linker(&mut linker)?;
     wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
@@ -127,13 +127,13 @@ fn link_lifecycle<I: Interface>(code: &Code) -> wasmtime::Result<Half<LifecycleS
 
 /// Only checks that the functions for the node exist. Controllers on other systems never call them.
 #[cfg(not(target_os = "linux"))]
-fn link_lifecycle<I: Interface>(code: &Code) -> wasmtime::Result<Half<LifecycleState, I>> {
+fn link_lifecycle<I: ExportedInterface>(code: &Code) -> wasmtime::Result<Half<LifecycleState, I>> {
     let mut linker = Linker::new(code.engine());
     purity::trap_other_imports(&mut linker, code, &BTreeSet::new())?;
     Half::new(&linker, code)
 }
 
-impl<K: Kind> Component<K> {
+impl<K: ComponentWorld> Component<K> {
     /// Links a compiled component and has it describe itself, without host functions.
     pub(super) fn load(
         digest: ComponentDigest,
@@ -206,7 +206,7 @@ impl<K: Kind> Component<K> {
     pub(super) fn instantiate_definition(
         &self,
         store: &mut Store<DefinitionState>,
-    ) -> wasmtime::Result<(Instance, <K::Definition as Interface>::Guest)> {
+    ) -> wasmtime::Result<(Instance, <K::Definition as ExportedInterface>::Guest)> {
         let instance = self.0.definition.instance.instantiate(&mut *store)?;
         Ok((instance, self.0.definition.interface.load(store, &instance)?))
     }
@@ -216,7 +216,7 @@ impl<K: Kind> Component<K> {
     pub(super) async fn instantiate(
         &self,
         store: &mut Store<LifecycleState>,
-    ) -> wasmtime::Result<<K::Lifecycle as Interface>::Guest> {
+    ) -> wasmtime::Result<<K::Lifecycle as ExportedInterface>::Guest> {
         let instance = self.0.lifecycle.instance.instantiate_async(&mut *store).await?;
         self.0.lifecycle.interface.load(store, &instance)
     }
@@ -227,13 +227,13 @@ fn is_of_moment(interface: &str) -> bool {
     interface.starts_with("wasi:clocks/") || interface.starts_with("wasi:random/")
 }
 
-impl<K: Kind> Clone for Component<K> {
+impl<K: ComponentWorld> Clone for Component<K> {
     fn clone(&self) -> Self {
         Self(Arc::clone(&self.0))
     }
 }
 
-impl<K: Kind> fmt::Debug for Component<K> {
+impl<K: ComponentWorld> fmt::Debug for Component<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Component({}, {})", self.module_name(), self.digest())
     }

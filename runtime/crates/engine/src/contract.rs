@@ -76,13 +76,13 @@ impl fmt::Debug for Peer {
 
 /// A compiled declaration, or compiled options of a provider. Debug output omits values.
 #[derive(Clone, PartialEq)]
-pub struct Compiled {
+pub struct CompiledDeclaration {
     /// Desired state, with placeholders for assets.
     pub desired: Json,
     pub assets: Vec<AssetRequest>,
 }
 
-impl fmt::Debug for Compiled {
+impl fmt::Debug for CompiledDeclaration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Compiled").field("desired", &Unshown(&self.desired)).field("assets", &self.assets).finish()
     }
@@ -93,7 +93,7 @@ impl fmt::Debug for Compiled {
 pub struct AssetRequest {
     /// Name of the asset within the resource.
     pub slot: String,
-    pub source: AssetSource,
+    pub source: RequestedContent,
     /// Expected digest.
     pub checksum: Option<AssetDigest>,
     /// Error message for a wrong digest.
@@ -104,7 +104,7 @@ pub struct AssetRequest {
 
 /// Source of an asset's content. Debug output omits text.
 #[derive(Clone, PartialEq, Eq)]
-pub enum AssetSource {
+pub enum RequestedContent {
     /// Text of the attribute at this path.
     Parameter(String),
     /// Literal text.
@@ -115,7 +115,7 @@ pub enum AssetSource {
     Url(String),
 }
 
-impl fmt::Debug for AssetSource {
+impl fmt::Debug for RequestedContent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Parameter(path) => write!(f, "Parameter({path})"),
@@ -128,7 +128,7 @@ impl fmt::Debug for AssetSource {
 
 /// Result of validating a desired state or the options of a provider.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Validated<S = Semantics> {
+pub struct ValidatedState<S = Semantics> {
     /// Claims, effects and affected paths. For options: only those beyond the footprint of the
     /// resource type.
     pub footprint: Footprint,

@@ -5,7 +5,7 @@ use host_access::text::{escape, truncate};
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical;
 use runtime_model::canonical::{CanonicalJson, Unfit};
-use runtime_model::catalog::{Claim, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS, Program, Semantics};
+use runtime_model::catalog::{Claim, DeclaredProgram, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS, Semantics};
 use runtime_model::description::{
     Attribute, AttributeType, Block, BlockKind, Capability, Description, Ensure, Output, Selectors,
 };
@@ -16,8 +16,10 @@ use serde_json::Value as Json;
 use super::bindings::exports::runtime::module::definition as wit;
 use super::bindings::runtime::module::catalog_view::Peer as WitPeer;
 use super::bindings::runtime::module::types as wit_types;
-use super::contract::{AssetRequest, AssetSource, Compiled, DerivedEdge, Peer, RecordedState, TestedState, Validated};
-use super::error::{DefinitionError, Diagnostic};
+use super::contract::{
+    AssetRequest, CompiledDeclaration, DerivedEdge, Peer, RecordedState, RequestedContent, TestedState, ValidatedState,
+};
+use super::error::{DefinitionError, ModuleDiagnostic};
 
 /// Maximum size of JSON text from a guest, in bytes.
 const MAX_JSON_BYTES: usize = 4 << 20;
@@ -85,8 +87,8 @@ pub(super) fn lines(text: &str) -> String {
     lines.join("\n").chars().take(MAX_MESSAGE_CHARS).collect()
 }
 
-pub(super) fn diagnostic(from: wit_types::Diagnostic) -> Diagnostic {
-    Diagnostic {
+pub(super) fn diagnostic(from: wit_types::Diagnostic) -> ModuleDiagnostic {
+    ModuleDiagnostic {
         attribute: from.attribute.map(|text| message(&text)),
         message: message(&from.message),
         hint: from.hint.map(|text| message(&text)),
@@ -153,8 +155,8 @@ pub(super) fn footprint(
     crate::footprint::normalise(type_name, claims, effects, affected_paths.into_iter().map(Key).collect())
 }
 
-pub(super) fn compiled(from: wit::Compiled) -> Result<Compiled, String> {
-    Ok(Compiled { desired: parse_json(&from.desired)?, assets: asset_requests(from.assets)? })
+pub(super) fn compiled(from: wit::Compiled) -> Result<CompiledDeclaration, String> {
+    Ok(CompiledDeclaration { desired: parse_json(&from.desired)?, assets: asset_requests(from.assets)? })
 }
 
 /// Converts asset requests. Each must have its own slot.
@@ -174,18 +176,18 @@ fn asset_request(from: wit::AssetRequest) -> Result<AssetRequest, String> {
     Ok(AssetRequest {
         slot: from.slot,
         source: match from.source {
-            wit::AssetSource::Parameter(name) => AssetSource::Parameter(name),
-            wit::AssetSource::Inline(text) => AssetSource::Inline(text),
-            wit::AssetSource::Local(path) => AssetSource::Local(path),
-            wit::AssetSource::Url(url) => AssetSource::Url(url),
+            wit::AssetSource::Parameter(name) => RequestedContent::Parameter(name),
+            wit::AssetSource::Inline(text) => RequestedContent::Inline(text),
+            wit::AssetSource::Local(path) => RequestedContent::Local(path),
+            wit::AssetSource::Url(url) => RequestedContent::Url(url),
         },
-        checksum: checksum.map_err(|error: runtime_model::digest::DigestError| error.to_string())?,
+        checksum: checksum.map_err(|error: runtime_model::digest::TypedDigestError| error.to_string())?,
         checksum_error: from.checksum_error.map(|text| message(&text)),
         attribute: message(&from.attribute),
     })
 }
 
-pub(super) fn validated(type_name: &TypeName, from: wit::Semantics) -> Result<Validated, String> {
+pub(super) fn validated(type_name: &TypeName, from: wit::Semantics) -> Result<ValidatedState, String> {
     check_count("capabilities", from.capabilities.len())?;
     check_count("prerequisites", from.prerequisites.len())?;
     check_count("programs", from.programs.len())?;
@@ -193,7 +195,7 @@ pub(super) fn validated(type_name: &TypeName, from: wit::Semantics) -> Result<Va
         return Err(format!("the timeout of {} ms is not between 1 and {MAX_TIMEOUT_MS}", from.timeout_ms));
     }
     let assets = asset_refs(&from.assets)?;
-    Ok(Validated {
+    Ok(ValidatedState {
         footprint: footprint(type_name, from.claims, from.effects, from.affected_paths)?,
         semantics: Semantics {
             capabilities: sorted(from.capabilities),
@@ -208,7 +210,7 @@ pub(super) fn validated(type_name: &TypeName, from: wit::Semantics) -> Result<Va
     })
 }
 
-fn program(from: wit::Program) -> Result<Program, String> {
+fn program(from: wit::Program) -> Result<DeclaredProgram, String> {
     if from.line.len() > MAX_ARGUMENTS + 1 {
         return Err(format!("a program with {} arguments exceeds the limit of {MAX_ARGUMENTS}", from.line.len() - 1));
     }
@@ -216,7 +218,7 @@ fn program(from: wit::Program) -> Result<Program, String> {
     let wit::Program { changes, line, environment, directory, user, group, stdin, open_umask } = from;
     match line.first() {
         Some(Some(path)) if path.starts_with('/') => {
-            Ok(Program { changes, line, environment, directory, user, group, stdin, open_umask })
+            Ok(DeclaredProgram { changes, line, environment, directory, user, group, stdin, open_umask })
         }
         _ => Err("a program does not start with an absolute path".to_owned()),
     }

@@ -23,9 +23,9 @@ pub use self::stacks::{of_each_on_large_stacks, on_large_stack};
 pub use self::state::{CatalogViewHandle, ParametersHandle};
 pub(super) use self::state::{DefinitionState, is_identity};
 use super::bindings::exports::runtime::module::definition::DefinitionError as WitError;
-use super::component::{Component, Interface, Kind};
+use super::component::{Component, ComponentWorld, ExportedInterface};
 use super::contract::Parameters;
-use super::error::{CallError, DefinitionError, Fault};
+use super::error::{DefinitionError, Fault, GuestCallError};
 use super::{clock, convert, fault};
 
 /// Memory limit of a definition call, in bytes. It is fixed so that no result depends on the
@@ -37,11 +37,11 @@ const HOSTCALL_BYTES: usize = 16 << 20;
 
 /// An instance of a component for calls of definition functions. It is unusable after a call fails
 /// with [`DefinitionError::Call`].
-pub struct Session<K: Kind> {
+pub struct Session<K: ComponentWorld> {
     pub(super) component: Component<K>,
     pub(super) store: Store<DefinitionState>,
     pub(super) instance: wasmtime::component::Instance,
-    pub(super) guest: <K::Definition as Interface>::Guest,
+    pub(super) guest: <K::Definition as ExportedInterface>::Guest,
     /// Function that is being called.
     function: &'static str,
     started: Instant,
@@ -49,12 +49,12 @@ pub struct Session<K: Kind> {
     calls: usize,
 }
 
-impl<K: Kind> Component<K> {
+impl<K: ComponentWorld> Component<K> {
     /// Creates an instance whose first call is `function`. Errors name that function.
     ///
     /// # Errors
     /// If the instance cannot be created.
-    pub fn session(&self, function: &'static str) -> Result<Session<K>, CallError> {
+    pub fn session(&self, function: &'static str) -> Result<Session<K>, GuestCallError> {
         one_instance::drop_idle();
         let started = Instant::now();
         let mut store = Store::new(self.wasmtime(), DefinitionState::new());
@@ -68,19 +68,19 @@ impl<K: Kind> Component<K> {
     }
 }
 
-fn failure<K: Kind>(
+fn failure<K: ComponentWorld>(
     component: &Component<K>,
     function: &'static str,
     store: &Store<DefinitionState>,
     error: &wasmtime::Error,
     started: Instant,
-) -> CallError {
+) -> GuestCallError {
     let exceeded = store.data().limiter.exceeded().cloned();
     let fault = fault::classify(error, exceeded, started, component.definition_deadline());
-    CallError { module: component.module_name().to_string(), function, fault }
+    GuestCallError { module: component.module_name().to_string(), function, fault }
 }
 
-impl<K: Kind> Session<K> {
+impl<K: ComponentWorld> Session<K> {
     /// Starts a call with a new deadline.
     pub(super) fn begin(&mut self, function: &'static str) {
         self.calls += 1;
@@ -93,19 +93,19 @@ impl<K: Kind> Session<K> {
     ///
     /// # Errors
     /// If the call fails.
-    pub fn describe(&mut self) -> Result<Result<K::Description, String>, CallError> {
+    pub fn describe(&mut self) -> Result<Result<K::Description, String>, GuestCallError> {
         self.begin("describe");
         K::describe(self)
     }
 
     /// Creates a guest handle for `attributes`.
-    pub(super) fn give(&mut self, attributes: Rc<dyn Parameters>) -> Result<Resource<ParametersHandle>, CallError> {
+    pub(super) fn give(&mut self, attributes: Rc<dyn Parameters>) -> Result<Resource<ParametersHandle>, GuestCallError> {
         let handle = self.store.data_mut().give(attributes, None);
         handle.map_err(|error| self.broken(error.to_string()))
     }
 
     /// Converts the result of a function that returns no error.
-    pub(super) fn returned<R>(&self, answer: wasmtime::Result<R>) -> Result<R, CallError> {
+    pub(super) fn returned<R>(&self, answer: wasmtime::Result<R>) -> Result<R, GuestCallError> {
         answer.map_err(|error| failure(&self.component, self.function, &self.store, &error, self.started))
     }
 
@@ -116,7 +116,7 @@ impl<K: Kind> Session<K> {
     }
 
     /// Converts an argument to canonical JSON.
-    pub(super) fn argument(&self, json: &Json) -> Result<String, CallError> {
+    pub(super) fn argument(&self, json: &Json) -> Result<String, GuestCallError> {
         convert::canonical(json).map_err(|message| self.broken(message))
     }
 
@@ -125,8 +125,8 @@ impl<K: Kind> Session<K> {
         converted.map_err(|message| self.broken(message).into())
     }
 
-    pub(super) fn broken(&self, message: String) -> CallError {
+    pub(super) fn broken(&self, message: String) -> GuestCallError {
         let module = self.component.module_name().to_string();
-        CallError { module, function: self.function, fault: Fault::Answer { message } }
+        GuestCallError { module, function: self.function, fault: Fault::Answer { message } }
     }
 }

@@ -57,14 +57,14 @@ pub enum EngineError {
     Describe {
         digest: ComponentDigest,
         #[source]
-        source: CallError,
+        source: GuestCallError,
     },
 }
 
 /// A call into a component that returned no valid answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("module `{module}` failed in `{function}`: {fault}")]
-pub struct CallError {
+pub struct GuestCallError {
     pub module: String,
     /// Name of the function in the contract.
     pub function: &'static str,
@@ -134,13 +134,13 @@ impl Fault {
 #[derive(Debug, thiserror::Error)]
 pub enum DefinitionError {
     #[error(transparent)]
-    Call(#[from] CallError),
+    Call(#[from] GuestCallError),
     /// A parameter could not be read. The [`Parameters`](super::Parameters) keeps the reason.
     #[error("cannot read an attribute")]
     Parameter,
     /// The module rejects the declaration.
     #[error("{}", .0.message)]
-    Invalid(Diagnostic),
+    Invalid(ModuleDiagnostic),
     /// The type does not have this function.
     #[error("unsupported by `{type_name}`: {message}")]
     Unsupported { type_name: TypeName, message: String },
@@ -150,7 +150,7 @@ pub enum DefinitionError {
 
 /// A module's message about an attribute or a whole resource, escaped and truncated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Diagnostic {
+pub struct ModuleDiagnostic {
     /// Attribute that the message refers to.
     pub attribute: Option<String>,
     pub message: String,

@@ -39,18 +39,19 @@ mod watch;
 
 #[cfg(target_os = "linux")]
 pub use attached_code::attach_code;
-pub use compiler::{CompileLimits, Compiler, Job, compiler};
+pub use compiler::{CompileLimits, Compiler, SubprocessJob, compiler};
 pub use contract::{
-    AssetRequest, AssetSource, Child, Compiled, DerivedEdge, ParameterError, Parameters, Peer, RecordedState, TestedState,
-    Validated,
+    AssetRequest, Child, CompiledDeclaration, DerivedEdge, ParameterError, Parameters, Peer, RecordedState, RequestedContent,
+    TestedState, ValidatedState,
 };
 pub use convert::canonical_json;
 pub use definition::{DEFINITION_MEMORY_BYTES, OneInstance, Peers, of_each_on_large_stacks, on_large_stack};
-pub use error::{CallError, DefinitionError, Diagnostic, EngineError, Fault};
+pub use error::{DefinitionError, EngineError, Fault, GuestCallError, ModuleDiagnostic};
 #[cfg(target_os = "linux")]
 pub use lifecycle::{
-    Attempt, AttemptError, AttemptLimits, CheckResult, Conflict, ContentChange, GuestChange, Interrupted, LifecycleError, Needed,
-    OperationReason, Outcome, Prior, Reading, Reason, Safety, Validation, Verification, milliseconds_left,
+    ApplyOutcome, Attempt, AttemptError, AttemptLimits, CheckResult, CompositionConflict, ContentChange, GuestChange,
+    InSyncReading, Interrupted, LifecycleError, Needed, OperationReason, Prior, Reason, Safety, Validation, Verification,
+    milliseconds_left,
 };
 pub use load::{Loaded, MAX_COMPONENT_BYTES};
 pub use pool::MAX_ATTEMPTS;

@@ -10,8 +10,8 @@ mod translate;
 use std::time::{Duration, Instant};
 
 pub use answers::{
-    AttemptError, AttemptLimits, CheckResult, Conflict, ContentChange, GuestChange, Interrupted, LifecycleError, Needed,
-    OperationReason, Outcome, Prior, Reading, Reason, Safety, Validation, Verification,
+    ApplyOutcome, AttemptError, AttemptLimits, CheckResult, CompositionConflict, ContentChange, GuestChange, InSyncReading,
+    Interrupted, LifecycleError, Needed, OperationReason, Prior, Reason, Safety, Validation, Verification,
 };
 use host_access::Phase;
 use host_functions::HostContext;
@@ -21,7 +21,7 @@ use wasmtime::Store;
 use wasmtime::component::ResourceAny;
 
 use super::bindings::exports::runtime::module::lifecycle as wit;
-use super::error::{CallError, Fault};
+use super::error::{Fault, GuestCallError};
 use super::resource_type::Module;
 use super::store::{LifecycleState, new_store};
 use super::{clock, convert, fault};
@@ -56,7 +56,7 @@ impl Attempt {
     ///
     /// # Errors
     /// If the instance cannot be created within its limits.
-    pub async fn start(module: &Module, host: HostContext, limits: AttemptLimits) -> Result<Self, CallError> {
+    pub async fn start(module: &Module, host: HostContext, limits: AttemptLimits) -> Result<Self, GuestCallError> {
         Self::resume(module, host, limits, Instant::now()).await
     }
 
@@ -65,7 +65,12 @@ impl Attempt {
     ///
     /// # Errors
     /// If the instance cannot be created within its limits.
-    pub async fn resume(module: &Module, host: HostContext, limits: AttemptLimits, started: Instant) -> Result<Self, CallError> {
+    pub async fn resume(
+        module: &Module,
+        host: HostContext,
+        limits: AttemptLimits,
+        started: Instant,
+    ) -> Result<Self, GuestCallError> {
         let mut store = new_store(module.wasmtime(), host, limits.memory_bytes);
         clock::hold_to(&mut store, started + limits.deadline);
         match module.instantiate(&mut store).await {
@@ -86,7 +91,7 @@ impl Attempt {
             Err(error) => {
                 let exceeded = store.data().exceeded();
                 let fault = fault::classify(&error, exceeded, started, limits.deadline);
-                Err(CallError { module: module.module_name().to_string(), function: "instantiate", fault })
+                Err(GuestCallError { module: module.module_name().to_string(), function: "instantiate", fault })
             }
         }
     }
@@ -152,7 +157,7 @@ impl Attempt {
         group: &[(ResourceId, CanonicalJson)],
         within: Duration,
         reason: &Reason,
-    ) -> Result<Vec<Conflict>, AttemptError> {
+    ) -> Result<Vec<CompositionConflict>, AttemptError> {
         let (own_start, own_limit) = (self.started, self.limit);
         self.hold_to(Instant::now(), within);
         let answer = self.ask_for_conflicts(group, reason).await;
@@ -172,7 +177,7 @@ impl Attempt {
         &mut self,
         group: &[(ResourceId, CanonicalJson)],
         reason: &Reason,
-    ) -> Result<Vec<Conflict>, AttemptError> {
+    ) -> Result<Vec<CompositionConflict>, AttemptError> {
         const FUNCTION: &str = "composition-conflicts";
         let (_, context) = self.prepare(FUNCTION, Phase::Inspect, None, reason)?;
         let mut declared = Vec::with_capacity(group.len());
@@ -182,7 +187,8 @@ impl Attempt {
         let guest = &self.guest;
         let answer = guest.call_composition_conflicts(&mut self.store, &declared, &context).await;
         let conflicts = self.answer(FUNCTION, answer)?;
-        let conflicts: Result<Vec<Conflict>, String> = conflicts.into_iter().take(MAX_LIST).map(translate::conflict).collect();
+        let conflicts: Result<Vec<CompositionConflict>, String> =
+            conflicts.into_iter().take(MAX_LIST).map(translate::conflict).collect();
         conflicts.map_err(|message| self.broken(FUNCTION, message).into())
     }
 
@@ -195,7 +201,7 @@ impl Attempt {
         let (answer, exposed_secret) = (self.answer(FUNCTION, answer)?, self.host().exposed_secret.take());
         match answer {
             wit::CheckResult::InSync(_) if let Some(message) = exposed_secret => Err(LifecycleError::exposed(message).into()),
-            wit::CheckResult::InSync(reading) => Ok(CheckResult::InSync(Reading {
+            wit::CheckResult::InSync(reading) => Ok(CheckResult::InSync(InSyncReading {
                 observed: self.kept(FUNCTION, reading.observed)?,
                 outputs: self.outputs(FUNCTION, reading.outputs)?,
                 refreshable: reading.refreshable,
@@ -230,7 +236,7 @@ impl Attempt {
     ///
     /// # Errors
     /// See [`AttemptError`]. If the call does not return, its outcome is unknown.
-    pub async fn apply(&mut self, reason: &Reason) -> Result<Outcome, AttemptError> {
+    pub async fn apply(&mut self, reason: &Reason) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "work.apply";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Apply, None, reason)?;
@@ -276,7 +282,7 @@ impl Attempt {
     ///
     /// # Errors
     /// See [`AttemptError`]. If the call does not return, its outcome is unknown.
-    pub async fn refresh(&mut self, desired: &CanonicalJson, reason: &Reason) -> Result<Outcome, AttemptError> {
+    pub async fn refresh(&mut self, desired: &CanonicalJson, reason: &Reason) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "refresh";
         let (desired, context) = self.prepare(FUNCTION, Phase::Apply, Some(desired), reason)?;
         let guest = &self.guest;
@@ -286,7 +292,12 @@ impl Attempt {
     }
 
     /// Runs a shared action that the check requested.
-    pub async fn perform(&mut self, action: &str, desired: &CanonicalJson, reason: &Reason) -> Result<Outcome, AttemptError> {
+    pub async fn perform(
+        &mut self,
+        action: &str,
+        desired: &CanonicalJson,
+        reason: &Reason,
+    ) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "perform";
         let (desired, context) = self.prepare(FUNCTION, Phase::Perform, Some(desired), reason)?;
         let guest = &self.guest;
@@ -306,8 +317,8 @@ impl Attempt {
         Ok(self.outputs(FUNCTION, outputs)?)
     }
 
-    fn work(&self, function: &'static str) -> Result<ResourceAny, CallError> {
-        self.work.ok_or_else(|| CallError {
+    fn work(&self, function: &'static str) -> Result<ResourceAny, GuestCallError> {
+        self.work.ok_or_else(|| GuestCallError {
             module: self.module.module_name().to_string(),
             function,
             fault: Fault::Answer { message: "the last check found nothing to apply".into() },
@@ -321,7 +332,7 @@ impl Attempt {
         phase: Phase,
         desired: Option<&CanonicalJson>,
         reason: &Reason,
-    ) -> Result<(String, wit::Context), CallError> {
+    ) -> Result<(String, wit::Context), GuestCallError> {
         if self.over {
             return Err(self.broken(function, "the instance failed before and cannot be used again".into()));
         }
@@ -350,28 +361,28 @@ impl Attempt {
             }),
             Err(error) => {
                 self.over = true;
-                if let Some(of_provider) = error.downcast_ref::<CallError>() {
+                if let Some(of_provider) = error.downcast_ref::<GuestCallError>() {
                     return Err(of_provider.clone().into());
                 }
                 let exceeded = self.store.data().exceeded();
                 let fault = fault::classify(&error, exceeded, self.started, self.limit);
-                Err(CallError { module: self.module.module_name().to_string(), function, fault }.into())
+                Err(GuestCallError { module: self.module.module_name().to_string(), function, fault }.into())
             }
         }
     }
 
     /// Ends the attempt like a trap, because an answer violates the contract.
-    fn broken(&mut self, function: &'static str, message: String) -> CallError {
+    fn broken(&mut self, function: &'static str, message: String) -> GuestCallError {
         self.over = true;
-        CallError { module: self.module.module_name().to_string(), function, fault: Fault::Answer { message } }
+        GuestCallError { module: self.module.module_name().to_string(), function, fault: Fault::Answer { message } }
     }
 
     /// Checks state that the module wants to keep for the next run.
-    fn kept(&mut self, function: &'static str, text: Option<String>) -> Result<Option<CanonicalJson>, CallError> {
+    fn kept(&mut self, function: &'static str, text: Option<String>) -> Result<Option<CanonicalJson>, GuestCallError> {
         text.map(convert::kept_json).transpose().map_err(|message| self.broken(function, message))
     }
 
-    fn changes(&mut self, function: &'static str, from: Vec<wit::Change>) -> Result<Vec<GuestChange>, CallError> {
+    fn changes(&mut self, function: &'static str, from: Vec<wit::Change>) -> Result<Vec<GuestChange>, GuestCallError> {
         if from.len() > MAX_LIST {
             return Err(self.broken(function, format!("{} changes exceed the limit of {MAX_LIST}", from.len())));
         }

@@ -10,10 +10,10 @@ use runtime_model::ids::{ResourceId, TypeName};
 use serde_json::Value as Json;
 
 use super::bindings::exports::runtime::module::{definition, lifecycle};
-use super::component::{Component, Kind, interface};
-use super::contract::{Compiled, DerivedEdge, Parameters, RecordedState, TestedState, Validated};
+use super::component::{Component, ComponentWorld, interface};
+use super::contract::{CompiledDeclaration, DerivedEdge, Parameters, RecordedState, TestedState, ValidatedState};
 use super::definition::{OneInstance, Peers, Session, is_identity};
-use super::error::{CallError, DefinitionError};
+use super::error::{DefinitionError, GuestCallError};
 use super::{convert, registration};
 
 pub type Module = Component<ResourceTypeWorld>;
@@ -27,7 +27,7 @@ pub enum ResourceTypeWorld {}
 interface!(definition);
 interface!(lifecycle);
 
-impl Kind for ResourceTypeWorld {
+impl ComponentWorld for ResourceTypeWorld {
     type Description = Description;
     type Definition = definition::GuestIndices;
     type Lifecycle = lifecycle::GuestIndices;
@@ -40,7 +40,7 @@ impl Kind for ResourceTypeWorld {
         description.type_name.clone()
     }
 
-    fn describe(session: &mut Session<Self>) -> Result<Result<Description, String>, CallError> {
+    fn describe(session: &mut Session<Self>) -> Result<Result<Description, String>, GuestCallError> {
         let answer = session.guest.call_describe(&mut session.store);
         let described = convert::description(session.returned(answer)?);
         Ok(described.and_then(|description| {
@@ -77,7 +77,7 @@ impl Module {
     }
 
     /// Compiles a declaration to its desired state.
-    pub fn compile(&self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError> {
+    pub fn compile(&self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
         OneInstance::new(self).call("compile", |session| session.compile(id, parameters))
     }
 
@@ -87,7 +87,7 @@ impl Module {
     }
 
     /// Checks a desired state and returns its semantics.
-    pub fn validate(&self, desired: &Json) -> Result<Validated, DefinitionError> {
+    pub fn validate(&self, desired: &Json) -> Result<ValidatedState, DefinitionError> {
         OneInstance::new(self).call("validate", |session| session.validate(desired))
     }
 
@@ -138,7 +138,7 @@ impl TypeSession {
     }
 
     /// Compiles a declaration to its desired state.
-    pub fn compile(&mut self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError> {
+    pub fn compile(&mut self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
         self.begin("compile");
         let handle = self.give(parameters)?;
         let answer = self.guest.call_compile(&mut self.store, &convert::resource_id(id), handle);
@@ -156,7 +156,7 @@ impl TypeSession {
     }
 
     /// Checks a desired state and returns its semantics.
-    pub fn validate(&mut self, desired: &Json) -> Result<Validated, DefinitionError> {
+    pub fn validate(&mut self, desired: &Json) -> Result<ValidatedState, DefinitionError> {
         self.begin("validate");
         let desired = self.argument(desired)?;
         let answer = self.guest.call_validate(&mut self.store, &desired);

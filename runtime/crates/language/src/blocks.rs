@@ -11,22 +11,22 @@ use runtime_model::expression::SourceSpan;
 use serde_json::Value as Json;
 
 use crate::diagnostic::Diagnostic;
-use crate::names::Names;
-use crate::source::Source;
+use crate::names::DeclaredNames;
+use crate::source::SourceText;
 use crate::value::Value;
 use crate::{Lowering, suggest};
 
-/// Blocks that can occur several times. [`Reader::content`] returns only the last one.
+/// Blocks that can occur several times. [`BlockReader::content`] returns only the last one.
 const REPEATED: [&str; 3] = ["validation", "precondition", "health"];
 
 /// Parser for the blocks of one text. It collects errors and continues.
-pub struct Reader<'s> {
-    pub source: &'s Source,
+pub struct BlockReader<'s> {
+    pub source: &'s SourceText,
     pub errors: Vec<Diagnostic>,
 }
 
 /// Names that are allowed in a block.
-pub struct Allowed {
+pub struct AllowedNames {
     /// Description of the block for messages: "a `variable` block".
     pub block: &'static str,
     pub attributes: &'static [&'static str],
@@ -42,7 +42,7 @@ pub struct Found<'b> {
     pub blocks: BTreeMap<&'b str, &'b Block>,
 }
 
-impl Reader<'_> {
+impl BlockReader<'_> {
     pub fn span(&self, range: Option<Range<usize>>) -> SourceSpan {
         self.source.span(range.unwrap_or(0..0))
     }
@@ -61,7 +61,7 @@ impl Reader<'_> {
     }
 
     /// Collects the content of a block. Reports unknown names and duplicate blocks.
-    pub fn content<'b>(&mut self, body: &'b Body, allowed: &Allowed) -> Found<'b> {
+    pub fn content<'b>(&mut self, body: &'b Body, allowed: &AllowedNames) -> Found<'b> {
         let mut found = Found::default();
         for structure in body.iter() {
             match structure {
@@ -92,7 +92,7 @@ impl Reader<'_> {
         found
     }
 
-    pub fn unknown(&mut self, span: &SourceSpan, name: &str, kind: &str, allowed: &Allowed) {
+    pub fn unknown(&mut self, span: &SourceSpan, name: &str, kind: &str, allowed: &AllowedNames) {
         if allowed.later.contains(&name) {
             self.error(span, format!("`{name}` in {} is not supported by this version", allowed.block));
             return;
@@ -133,7 +133,7 @@ impl Reader<'_> {
 
     /// Like [`Self::constant`], with the notation of the value.
     pub fn constant_value(&mut self, attribute: &Attribute) -> Option<(Value, SourceSpan)> {
-        let names = Names::default();
+        let names = DeclaredNames::default();
         let span = self.span(attribute.value.span());
         let mut lowering = Lowering::new(self.source, &names);
         let value = if refers(&attribute.value) { None } else { Some(lowering.root(&attribute.value)) };

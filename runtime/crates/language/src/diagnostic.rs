@@ -8,7 +8,7 @@ use host_access::text::{escape, needs_escape};
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::ResourceId;
 
-use super::source::Sources;
+use super::source::SourceTexts;
 
 /// Maximum number of messages shown. The others are counted.
 const MAX_SHOWN: usize = 50;
@@ -24,7 +24,7 @@ const MAX_AT_PLACE: usize = 3;
 const MAX_LINE: usize = 160;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
+pub enum DiagnosticSeverity {
     /// The manifest is rejected.
     Error,
     /// The manifest is accepted, but the author should check it.
@@ -53,7 +53,7 @@ impl fmt::Display for Problem {
 /// An error or a warning.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Diagnostic {
-    pub severity: Severity,
+    pub severity: DiagnosticSeverity,
     /// Description of the problem: one sentence without a full stop.
     pub summary: String,
     /// Location in the source, if any.
@@ -77,7 +77,7 @@ impl Diagnostic {
     /// Creates an error without a location.
     pub fn general(summary: impl Into<String>) -> Self {
         Self {
-            severity: Severity::Error,
+            severity: DiagnosticSeverity::Error,
             summary: summary.into(),
             span: None,
             label: String::new(),
@@ -125,11 +125,11 @@ impl Diagnostic {
     }
 
     /// Renders the message as text, with source lines if `sources` has them.
-    pub fn render(&self, sources: &Sources) -> String {
+    pub fn render(&self, sources: &SourceTexts) -> String {
         let mut out = String::new();
         let heading = match self.severity {
-            Severity::Error => "error",
-            Severity::Warning => "warning",
+            DiagnosticSeverity::Error => "error",
+            DiagnosticSeverity::Warning => "warning",
         };
         let width = self.gutter();
         // Writing to a string cannot fail.
@@ -159,7 +159,7 @@ impl Diagnostic {
     }
 }
 
-fn snippet(out: &mut String, sources: &Sources, span: &SourceSpan, label: &str, mark: char, width: usize) {
+fn snippet(out: &mut String, sources: &SourceTexts, span: &SourceSpan, label: &str, mark: char, width: usize) {
     let _ = writeln!(out, "{:width$}--> {}", "", escape(&span.to_string()));
     let Some(source) = sources.get(&span.file) else { return };
     let column = span.column.saturating_sub(1) as usize;
@@ -190,7 +190,7 @@ fn window(line: &str, column: usize) -> (String, usize) {
 pub struct Diagnostics {
     /// Messages in the order of discovery, or by location after `sort`.
     pub list: Vec<Diagnostic>,
-    pub sources: Sources,
+    pub sources: SourceTexts,
 }
 
 impl Diagnostics {
@@ -206,7 +206,7 @@ impl Diagnostics {
 
     /// Returns true if any message is an error.
     pub fn has_errors(&self) -> bool {
-        self.list.iter().any(|diagnostic| diagnostic.severity == Severity::Error)
+        self.list.iter().any(|diagnostic| diagnostic.severity == DiagnosticSeverity::Error)
     }
 }
 
@@ -244,12 +244,12 @@ impl std::error::Error for Diagnostics {}
 mod tests {
     use std::sync::Arc;
 
-    use super::super::source::Source;
+    use super::super::source::SourceText;
     use super::*;
 
-    fn sources(text: &str) -> (Sources, Arc<Source>) {
-        let source = Arc::new(Source::new("site.hcl", text.to_owned()));
-        let mut sources = Sources::default();
+    fn sources(text: &str) -> (SourceTexts, Arc<SourceText>) {
+        let source = Arc::new(SourceText::new("site.hcl", text.to_owned()));
+        let mut sources = SourceTexts::default();
         sources.add(source.clone());
         (sources, source)
     }
@@ -294,7 +294,7 @@ mod tests {
         let (_, source) = sources("a = 1\nb = 2\n");
         let mut list: Vec<_> = (0..9).map(|n| Diagnostic::error(&source.span(0..1), format!("message {n}"))).collect();
         list.push(Diagnostic::error(&source.span(6..7), "another"));
-        let text = Diagnostics { list, sources: Sources::default() }.to_string();
+        let text = Diagnostics { list, sources: SourceTexts::default() }.to_string();
         let lines: Vec<&str> = text.lines().filter(|line| !line.contains("-->") && !line.is_empty()).collect();
         let wanted =
             ["error: message 0", "error: message 1", "error: message 2", "and 6 more at the same place", "error: another"];
@@ -304,7 +304,7 @@ mod tests {
     #[test]
     fn many_messages_are_counted() {
         let list = (0..60).map(|n| Diagnostic::general(format!("message {n}"))).collect();
-        let text = Diagnostics { list, sources: Sources::default() }.to_string();
+        let text = Diagnostics { list, sources: SourceTexts::default() }.to_string();
         assert!(text.ends_with("\nand 10 more\n"), "{text}");
     }
 }

@@ -8,13 +8,13 @@ use hcl_edit::expr::{Expression, ObjectKey, TraversalOperator};
 use hcl_edit::structure::Block;
 use hcl_edit::template::Element;
 use host_access::text::needs_escape;
-use runtime_model::expression::Kind;
+use runtime_model::expression::ExpressionKind;
 use runtime_model::ids::ResourceId;
 use serde_json::Value as Json;
 
 use super::lower::Lowering;
 use super::parse;
-use super::source::Source;
+use super::source::SourceText;
 
 /// Reason why an attribute cannot be changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -140,10 +140,10 @@ pub fn expression(value: &Json, indent: &str) -> String {
 
 /// Returns the value that a manifest gets from `written`. `None` if that is anything but one constant.
 fn parse_constant(written: &str) -> Option<Json> {
-    let source = Source::new("", format!("value = {written}\n"));
+    let source = SourceText::new("", format!("value = {written}\n"));
     let body = parse::body(&source).ok().filter(|body| body.len() == 1)?;
     match Lowering::of_template(&source).root(&body.get_attribute("value")?.value).kind {
-        Kind::Literal(value) => Some(value),
+        ExpressionKind::Literal(value) => Some(value),
         _ => None,
     }
 }

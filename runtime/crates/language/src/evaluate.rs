@@ -1,6 +1,6 @@
 //! Evaluates expressions: on the controller from a manifest, and on the node from a catalog.
 //!
-//! The same evaluator does both. For a value that is not known yet, the [`Scope`] returns a
+//! The same evaluator does both. For a value that is not known yet, the [`EvaluationScope`] returns a
 //! deferred value. Everything computed from it becomes an expression again, with the known parts
 //! filled in. If the scope knows all values, nothing is deferred.
 //!
@@ -22,7 +22,7 @@ mod selection;
 use std::sync::Arc;
 
 use host_access::text::{escape, truncate};
-use runtime_model::expression::{EachPart, Expression, Kind, SourceSpan};
+use runtime_model::expression::{EachPart, Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
 use runtime_model::node_query::NodeQuery;
 use runtime_model::secret::{SECRET_FUNCTION, SecretValue};
@@ -41,7 +41,7 @@ pub const MAX_EVALUATION_DEPTH: u32 = 512;
 
 /// Reason why an expression has no value.
 #[derive(Debug, Clone)]
-pub enum Failure {
+pub enum EvaluationError {
     /// The expression is invalid for its values. `try` and `can` catch this.
     Wrong(Box<Diagnostic>),
     /// Evaluation cannot continue because of a limit, a cycle or a file.
@@ -50,7 +50,7 @@ pub enum Failure {
     Reported,
 }
 
-impl Failure {
+impl EvaluationError {
     /// Creates an error that `try` catches.
     pub fn wrong(span: &SourceSpan, summary: impl Into<String>) -> Self {
         Self::Wrong(Box::new(Diagnostic::error(span, summary)))
@@ -83,10 +83,10 @@ impl Failure {
     }
 }
 
-pub type Evaluated = Result<Value, Failure>;
+pub type Evaluated = Result<Value, EvaluationError>;
 
 /// Values that expressions can read.
-pub trait Scope {
+pub trait EvaluationScope {
     /// Returns the budget that all evaluation in this scope shares.
     fn budget(&self) -> &Budget;
 
@@ -106,7 +106,7 @@ pub trait Scope {
     ///
     /// # Errors
     /// If it may not.
-    fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), Failure> {
+    fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), EvaluationError> {
         let _ = (path, taint, span);
         Ok(())
     }
@@ -115,9 +115,9 @@ pub trait Scope {
     ///
     /// # Errors
     /// If the template exceeds a limit.
-    fn jinja(&self, request: &jinja::Request, span: &SourceSpan) -> Result<jinja::Rendered, Failure> {
+    fn jinja(&self, request: &jinja::RenderRequest, span: &SourceSpan) -> Result<jinja::Rendered, EvaluationError> {
         let _ = request;
-        Err(Failure::wrong(span, "only the controller can read templates"))
+        Err(EvaluationError::wrong(span, "only the controller can read templates"))
     }
 
     /// Returns an attribute of another resource. `depth` is the current depth of evaluation.
@@ -132,17 +132,17 @@ pub trait Scope {
     /// # Errors
     /// If the node cannot provide the secret.
     fn secret(&self, name: &SecretName, span: &SourceSpan) -> Evaluated {
-        let name = Expression::new(Kind::Literal(Json::String(name.to_string())), span);
-        let kind = Kind::Call { name: SECRET_FUNCTION.to_owned(), arguments: vec![name], expand: false };
+        let name = Expression::new(ExpressionKind::Literal(Json::String(name.to_string())), span);
+        let kind = ExpressionKind::Call { name: SECRET_FUNCTION.to_owned(), arguments: vec![name], expand: false };
         let deferred = Value::deferred(Expression::new(kind, span), Marks::sensitive_at(span));
-        deferred.map_err(|error| Failure::of_value(span, error))
+        deferred.map_err(|error| EvaluationError::of_value(span, error))
     }
 
     /// Returns the answer to a question about the node. `None` defers it to the node.
     ///
     /// # Errors
     /// If the node cannot be read.
-    fn query(&self, query: NodeQuery, subject: &str, span: &SourceSpan) -> Result<Option<Json>, Failure> {
+    fn query(&self, query: NodeQuery, subject: &str, span: &SourceSpan) -> Result<Option<Json>, EvaluationError> {
         let _ = (query, subject, span);
         Ok(None)
     }
@@ -152,7 +152,7 @@ pub trait Scope {
     /// # Errors
     /// If the slot has no value.
     fn slot(&self, slot: &SecretSlot, span: &SourceSpan) -> Evaluated {
-        Err(Failure::wrong(span, format!("the sensitive value `{slot}` is not available here")))
+        Err(EvaluationError::wrong(span, format!("the sensitive value `{slot}` is not available here")))
     }
 
     /// Returns `var.NAME`. `depth` is the current depth of evaluation.
@@ -161,7 +161,7 @@ pub trait Scope {
     /// If the variable does not exist.
     fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
         let _ = depth;
-        Err(Failure::wrong(span, format!("the variable `{name}` is not available here")))
+        Err(EvaluationError::wrong(span, format!("the variable `{name}` is not available here")))
     }
 
     /// Returns `local.NAME`. `depth` is the current depth of evaluation.
@@ -170,7 +170,7 @@ pub trait Scope {
     /// If the local cannot be evaluated.
     fn local(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
         let _ = depth;
-        Err(Failure::wrong(span, format!("the local `{name}` is not available here")))
+        Err(EvaluationError::wrong(span, format!("the local `{name}` is not available here")))
     }
 
     /// Returns the instances of a resource with `for_each`, by key. `depth` is the current depth
@@ -180,7 +180,7 @@ pub trait Scope {
     /// If its `for_each` cannot be evaluated.
     fn group(&self, group: &ResourceId, span: &SourceSpan, depth: u32) -> Evaluated {
         let _ = depth;
-        Err(Failure::wrong(span, format!("the instances of `{group}` are not available here")))
+        Err(EvaluationError::wrong(span, format!("the instances of `{group}` are not available here")))
     }
 
     /// Returns `each.key` or `each.value`. `depth` is the current depth of evaluation.
@@ -189,61 +189,61 @@ pub trait Scope {
     /// If it cannot be evaluated, or the resource has no `for_each`.
     fn each(&self, part: EachPart, span: &SourceSpan, depth: u32) -> Evaluated {
         let _ = (part, depth);
-        Err(Failure::wrong(span, "`each` is not available here"))
+        Err(EvaluationError::wrong(span, "`each` is not available here"))
     }
 
     /// Returns the text of a file below the manifest's directory.
     ///
     /// # Errors
     /// If the file cannot be read.
-    fn file(&self, path: &str, span: &SourceSpan) -> Result<Arc<str>, Failure> {
+    fn file(&self, path: &str, span: &SourceSpan) -> Result<Arc<str>, EvaluationError> {
         let _ = path;
-        Err(Failure::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::wrong(span, "only the controller can read files"))
     }
 
     /// Returns the bytes of a file below the manifest's directory.
     ///
     /// # Errors
     /// If the file cannot be read.
-    fn file_bytes(&self, path: &str, span: &SourceSpan) -> Result<Vec<u8>, Failure> {
+    fn file_bytes(&self, path: &str, span: &SourceSpan) -> Result<Vec<u8>, EvaluationError> {
         let _ = path;
-        Err(Failure::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::wrong(span, "only the controller can read files"))
     }
 
     /// Returns true if the file exists below the manifest's directory.
     ///
     /// # Errors
     /// If the path is not allowed.
-    fn file_exists(&self, path: &str, span: &SourceSpan) -> Result<bool, Failure> {
+    fn file_exists(&self, path: &str, span: &SourceSpan) -> Result<bool, EvaluationError> {
         let _ = path;
-        Err(Failure::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::wrong(span, "only the controller can read files"))
     }
 
     /// Returns the paths of all files beneath a directory in the manifest's directory, relative to it.
     ///
     /// # Errors
     /// If the directory cannot be read.
-    fn files(&self, directory: &str, span: &SourceSpan) -> Result<Vec<String>, Failure> {
+    fn files(&self, directory: &str, span: &SourceSpan) -> Result<Vec<String>, EvaluationError> {
         let _ = directory;
-        Err(Failure::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::wrong(span, "only the controller can read files"))
     }
 
     /// Returns a template file below the manifest's directory.
     ///
     /// # Errors
     /// If the file cannot be read or is not a template.
-    fn template(&self, path: &str, span: &SourceSpan) -> Result<Arc<Expression>, Failure> {
+    fn template(&self, path: &str, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
         let _ = path;
-        Err(Failure::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::wrong(span, "only the controller can read files"))
     }
 
     /// Returns a template from a string.
     ///
     /// # Errors
     /// If the text is not a template.
-    fn template_string(&self, text: &str, is_sensitive: bool, span: &SourceSpan) -> Result<Arc<Expression>, Failure> {
+    fn template_string(&self, text: &str, is_sensitive: bool, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
         let _ = (text, is_sensitive);
-        Err(Failure::wrong(span, "only the controller can read templates"))
+        Err(EvaluationError::wrong(span, "only the controller can read templates"))
     }
 }
 
@@ -253,7 +253,7 @@ pub trait Scope {
 ///
 /// # Errors
 /// The first error.
-pub fn evaluate(expression: &Expression, scope: &dyn Scope, depth: u32) -> Evaluated {
+pub fn evaluate(expression: &Expression, scope: &dyn EvaluationScope, depth: u32) -> Evaluated {
     Evaluator { scope, bound: Vec::new(), in_template: false, in_try: false, depth, binders: 0 }.value(expression)
 }
 
@@ -263,13 +263,13 @@ pub fn evaluate(expression: &Expression, scope: &dyn Scope, depth: u32) -> Evalu
 /// The error of the first failed member.
 pub fn whole(value: Value) -> Evaluated {
     match value.failures().first() {
-        Some(error) => Err(Failure::Wrong(Box::new((*error).clone()))),
+        Some(error) => Err(EvaluationError::Wrong(Box::new((*error).clone()))),
         None => Ok(value),
     }
 }
 
 struct Evaluator<'s> {
-    scope: &'s dyn Scope,
+    scope: &'s dyn EvaluationScope,
     /// Names bound by `for` expressions and templates, innermost last.
     bound: Vec<(String, Value)>,
     in_template: bool,
@@ -284,7 +284,7 @@ struct Evaluator<'s> {
 impl Evaluator<'_> {
     fn value(&mut self, expression: &Expression) -> Evaluated {
         if self.depth >= MAX_EVALUATION_DEPTH {
-            return Err(Failure::fatal(&expression.span, format!("evaluation exceeds {MAX_EVALUATION_DEPTH} levels")));
+            return Err(EvaluationError::fatal(&expression.span, format!("evaluation exceeds {MAX_EVALUATION_DEPTH} levels")));
         }
         self.spend(1, &expression.span)?;
         self.depth += 1;
@@ -300,73 +300,73 @@ impl Evaluator<'_> {
     /// only where the member is used.
     fn member(&mut self, expression: &Expression) -> Evaluated {
         match self.value(expression) {
-            Err(Failure::Wrong(message)) => Ok(Value::failed(*message)),
+            Err(EvaluationError::Wrong(message)) => Ok(Value::failed(*message)),
             value => value,
         }
     }
 
-    fn kind(&mut self, kind: &Kind, span: &SourceSpan) -> Evaluated {
+    fn kind(&mut self, kind: &ExpressionKind, span: &SourceSpan) -> Evaluated {
         match kind {
-            Kind::Literal(json) => self.literal(json, span),
-            Kind::Template(parts) => self.template(parts, span),
-            Kind::Variable(name) => self.scope.variable(name, span, self.depth),
-            Kind::Local(name) => self.scope.local(name, span, self.depth),
-            Kind::Fact(path) => self.scope.fact(path, span),
-            Kind::Export { resource, attribute } => self.export(resource, attribute, span),
-            Kind::Address(resource) => Ok(Value::resource(resource)),
-            Kind::Group(group) => self.scope.group(group, span, self.depth),
-            Kind::Each(part) => self.scope.each(*part, span, self.depth),
-            Kind::Iterator(name) => self.iterator(name, span),
-            Kind::Get { of, name } => self.get(of, name, span),
-            Kind::Index { of, key } => self.index(of, key, span),
-            Kind::Splat { of, name, each } => self.splat(of, name, each, span),
-            Kind::Call { name, arguments, expand } => self.call(name, arguments, *expand, span),
-            Kind::If { condition, then, otherwise } => self.choice(condition, then, otherwise, span),
-            Kind::Not(of) => self.not(of, span),
-            Kind::Negate(of) => self.negate(of, span),
-            Kind::Binary { operator, left, right } => self.binary(*operator, left, right, span),
-            Kind::List(items) => self.list(items, span),
-            Kind::Object(members) => self.object(members, span),
-            Kind::For(each) => self.each(each, span),
-            Kind::Hidden(value) => self.hidden(value, span),
-            Kind::Secret(slot) => self.slot(slot, span),
-            Kind::Fail(message) => Err(Failure::wrong(span, message.as_str())),
-            Kind::Hole => Err(Failure::Reported),
+            ExpressionKind::Literal(json) => self.literal(json, span),
+            ExpressionKind::Template(parts) => self.template(parts, span),
+            ExpressionKind::Variable(name) => self.scope.variable(name, span, self.depth),
+            ExpressionKind::Local(name) => self.scope.local(name, span, self.depth),
+            ExpressionKind::Fact(path) => self.scope.fact(path, span),
+            ExpressionKind::Export { resource, attribute } => self.export(resource, attribute, span),
+            ExpressionKind::Address(resource) => Ok(Value::resource(resource)),
+            ExpressionKind::Group(group) => self.scope.group(group, span, self.depth),
+            ExpressionKind::Each(part) => self.scope.each(*part, span, self.depth),
+            ExpressionKind::Iterator(name) => self.iterator(name, span),
+            ExpressionKind::Get { of, name } => self.get(of, name, span),
+            ExpressionKind::Index { of, key } => self.index(of, key, span),
+            ExpressionKind::Splat { of, name, each } => self.splat(of, name, each, span),
+            ExpressionKind::Call { name, arguments, expand } => self.call(name, arguments, *expand, span),
+            ExpressionKind::If { condition, then, otherwise } => self.choice(condition, then, otherwise, span),
+            ExpressionKind::Not(of) => self.not(of, span),
+            ExpressionKind::Negate(of) => self.negate(of, span),
+            ExpressionKind::Binary { operator, left, right } => self.binary(*operator, left, right, span),
+            ExpressionKind::List(items) => self.list(items, span),
+            ExpressionKind::Object(members) => self.object(members, span),
+            ExpressionKind::For(each) => self.each(each, span),
+            ExpressionKind::Hidden(value) => self.hidden(value, span),
+            ExpressionKind::Secret(slot) => self.slot(slot, span),
+            ExpressionKind::Fail(message) => Err(EvaluationError::wrong(span, message.as_str())),
+            ExpressionKind::Hole => Err(EvaluationError::Reported),
         }
     }
 
-    fn spend(&self, steps: u64, span: &SourceSpan) -> Result<(), Failure> {
-        self.scope.budget().spend(steps).map_err(|limit| Failure::fatal(span, limit))
+    fn spend(&self, steps: u64, span: &SourceSpan) -> Result<(), EvaluationError> {
+        self.scope.budget().spend(steps).map_err(|limit| EvaluationError::fatal(span, limit))
     }
 
     /// Checks a new value, and charges its size to the budget.
     fn made(&self, value: Result<Value, ValueError>, span: &SourceSpan) -> Evaluated {
-        let value = value.map_err(|error| Failure::of_value(span, error))?;
+        let value = value.map_err(|error| EvaluationError::of_value(span, error))?;
         self.spend(value.weight() / 64, span)?;
         Ok(value)
     }
 
     /// Checks the size of the parts of a deferred expression before they are copied into it.
-    fn check_parts<'v>(&self, parts: impl IntoIterator<Item = &'v Value>, span: &SourceSpan) -> Result<(), Failure> {
+    fn check_parts<'v>(&self, parts: impl IntoIterator<Item = &'v Value>, span: &SourceSpan) -> Result<(), EvaluationError> {
         let weight = parts.into_iter().map(Value::weight).fold(0, u64::saturating_add);
-        check_left_over(weight).map_err(|error| Failure::of_value(span, error))
+        check_left_over(weight).map_err(|error| EvaluationError::of_value(span, error))
     }
 
     /// Returns a value that the node computes by an expression of `kind`.
-    fn deferred(&self, kind: Kind, span: &SourceSpan, marks: Marks) -> Evaluated {
+    fn deferred(&self, kind: ExpressionKind, span: &SourceSpan, marks: Marks) -> Evaluated {
         self.made(Value::deferred(Expression::new(kind, span), marks), span)
     }
 
     /// Evaluates a part that may not be needed. An error becomes part of the returned expression.
-    fn speculate(&mut self, expression: &Expression, marks: &mut Marks) -> Result<Expression, Failure> {
+    fn speculate(&mut self, expression: &Expression, marks: &mut Marks) -> Result<Expression, EvaluationError> {
         match self.value(expression) {
             Ok(value) => {
                 marks.join(&value.marks());
                 Ok(value.to_expression(&expression.span))
             }
-            Err(Failure::Wrong(message)) => {
+            Err(EvaluationError::Wrong(message)) => {
                 let span = message.span.as_ref().unwrap_or(&expression.span);
-                Ok(Expression::new(Kind::Fail(message.summary.clone()), span))
+                Ok(Expression::new(ExpressionKind::Fail(message.summary.clone()), span))
             }
             Err(failure) => Err(failure),
         }
@@ -393,7 +393,7 @@ impl Evaluator<'_> {
         if let Some((_, value)) = self.bound.iter().rev().find(|(bound, _)| bound == name) {
             return Ok(value.clone());
         }
-        let failure = Failure::wrong(span, format!("unknown name `{name}`"));
+        let failure = EvaluationError::wrong(span, format!("unknown name `{name}`"));
         if !self.in_template {
             return Err(failure);
         }
@@ -412,10 +412,10 @@ impl Evaluator<'_> {
             Data::Resource(resource) => Ok(self.export(resource, name, span)?.marked(of.own_marks())),
             Data::Deferred(_) => {
                 check_part(&of, self.scope.taint(&[]), span)?;
-                let kind = Kind::Get { of: Box::new(of.to_expression(span)), name: name.to_owned() };
+                let kind = ExpressionKind::Get { of: Box::new(of.to_expression(span)), name: name.to_owned() };
                 self.deferred(kind, span, of.marks())
             }
-            _ => Err(Failure::wrong(span, format!("cannot read `{name}`: {} has no members", of.type_name()))),
+            _ => Err(EvaluationError::wrong(span, format!("cannot read `{name}`: {} has no members", of.type_name()))),
         }
     }
 
@@ -434,7 +434,8 @@ impl Evaluator<'_> {
         let found = match (of.data(), at.data()) {
             (Data::Deferred(_), _) | (_, Data::Deferred(_)) => {
                 marks.join(&of.marks());
-                let kind = Kind::Index { of: Box::new(of.to_expression(span)), key: Box::new(at.to_expression(&key.span)) };
+                let kind =
+                    ExpressionKind::Index { of: Box::new(of.to_expression(span)), key: Box::new(at.to_expression(&key.span)) };
                 selected(of, at.marks().taint(), span)?;
                 return self.deferred(kind, span, marks);
             }
@@ -445,11 +446,11 @@ impl Evaluator<'_> {
             (Data::Object(members), Data::Text(key)) => members.get(key.as_ref()).ok_or("the object has no member with this key"),
             (Data::List(_), _) => Err("the index of a list must be a number"),
             (Data::Object(_), _) => Err("the key of an object must be a string"),
-            _ => return Err(Failure::wrong(span, format!("cannot use an index on {}", of.type_name()))),
+            _ => return Err(EvaluationError::wrong(span, format!("cannot use an index on {}", of.type_name()))),
         };
         match (found, of.data()) {
             (Ok(value), _) => Ok(selected(value.clone().marked(of.own_marks()), at.marks().taint(), span)?.marked(&marks)),
-            (Err(_), Data::Object(members)) if let Kind::Group(group) = &written.kind => {
+            (Err(_), Data::Object(members)) if let ExpressionKind::Group(group) = &written.kind => {
                 Err(no_instance(group, members.keys(), &at, &key.span))
             }
             (Err(_), Data::Object(_))
@@ -458,15 +459,15 @@ impl Evaluator<'_> {
             {
                 Err(self.no_member(&of, name, &key.span))
             }
-            (Err(message), _) => Err(Failure::wrong(&key.span, message)),
+            (Err(message), _) => Err(EvaluationError::wrong(&key.span, message)),
         }
     }
 
     /// Returns the error for a missing member. Suggests a similar key, unless the keys are sensitive or nobody sees the error.
-    fn no_member(&self, object: &Value, name: &str, span: &SourceSpan) -> Failure {
+    fn no_member(&self, object: &Value, name: &str, span: &SourceSpan) -> EvaluationError {
         /// Steps that the comparison with one key costs.
         const STEPS: u64 = 16;
-        let failure = Failure::wrong(span, format!("the object has no member `{}`", escape(&truncate(name, 200))));
+        let failure = EvaluationError::wrong(span, format!("the object has no member `{}`", escape(&truncate(name, 200))));
         if self.in_try || object.own_marks().is_sensitive() {
             return failure;
         }
@@ -485,11 +486,16 @@ impl Evaluator<'_> {
 
 /// Returns the error for a key without an instance. Suggests similar keys only if the requested
 /// key is not sensitive.
-fn no_instance<'k>(group: &ResourceId, keys: impl Iterator<Item = &'k String> + Clone, at: &Value, span: &SourceSpan) -> Failure {
+fn no_instance<'k>(
+    group: &ResourceId,
+    keys: impl Iterator<Item = &'k String> + Clone,
+    at: &Value,
+    span: &SourceSpan,
+) -> EvaluationError {
     let wanted = match at.data() {
         Data::Text(key) if !at.marks().is_sensitive() => key,
         _ => "",
     };
-    let failure = Failure::wrong(span, format!("`{group}` has no instance with this key"));
+    let failure = EvaluationError::wrong(span, format!("`{group}` has no instance with this key"));
     failure.hint(suggest::one_of(wanted, keys.map(String::as_str)).unwrap_or_else(|| "`for_each` is empty".to_owned()))
 }

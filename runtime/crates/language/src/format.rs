@@ -4,7 +4,7 @@
 
 pub mod tokens;
 
-use tokens::{Kind, Token, tokens};
+use tokens::{Token, TokenKind, tokens};
 
 /// Spaces of one level.
 const INDENT: usize = 2;
@@ -25,7 +25,7 @@ struct Line {
 pub fn format(text: &str) -> String {
     let (mark, text) = text.strip_prefix('\u{feff}').map_or(("", text), |text| ("\u{feff}", text));
     let tokens = tokens(text);
-    let first = tokens.iter().find(|token| token.kind == Kind::NewLine);
+    let first = tokens.iter().find(|token| token.kind == TokenKind::NewLine);
     let end = if first.is_some_and(|first| text[..first.start].ends_with('\r')) { "\r\n" } else { "\n" };
     let mut lines = lines(&tokens);
     append_column(&mut lines, |line| line.assignment.take());
@@ -37,9 +37,9 @@ fn lines(tokens: &[Token<'_>]) -> Vec<Line> {
     // For each level, the brackets that its first line has left open.
     let mut levels: Vec<isize> = Vec::new();
     let line = |tokens: &[Token<'_>]| {
-        let tokens = tokens.split(|token| token.kind == Kind::NewLine).next().unwrap_or_default();
+        let tokens = tokens.split(|token| token.kind == TokenKind::NewLine).next().unwrap_or_default();
         let (tokens, comment) = match tokens {
-            [rest @ .., last] if last.kind == Kind::LineComment && !rest.is_empty() => (rest, Some(joined(&[*last]))),
+            [rest @ .., last] if last.kind == TokenKind::LineComment && !rest.is_empty() => (rest, Some(joined(&[*last]))),
             all => (all, None),
         };
         let mut opened = open_brackets(tokens);
@@ -56,7 +56,7 @@ fn lines(tokens: &[Token<'_>]) -> Vec<Line> {
         let (name, assignment) = tokens.split_at(equals.unwrap_or(tokens.len()));
         Line { text: " ".repeat(indent) + &joined(name), assignment: equals.map(|_| joined(assignment)), comment }
     };
-    tokens.split_inclusive(|token| token.kind == Kind::NewLine).map(line).collect()
+    tokens.split_inclusive(|token| token.kind == TokenKind::NewLine).map(line).collect()
 }
 
 /// Returns the number of opening brackets, less that of closing ones.
@@ -90,7 +90,7 @@ fn joined(tokens: &[Token<'_>]) -> String {
 
 /// Returns true if a space separates two tokens. `earlier` precedes them.
 fn has_space(earlier: Option<&Token<'_>>, left: &Token<'_>, right: &Token<'_>) -> bool {
-    let is_word = |token: &Token<'_>| token.kind == Kind::Word;
+    let is_word = |token: &Token<'_>| token.kind == TokenKind::Word;
     match (left.text, right.text) {
         (_, "(") if is_word(left) => false,
         ("{", "}") | ("." | "::", _) | (_, "," | "." | "..." | "::") => false,

@@ -24,7 +24,7 @@ use minijinja::machinery::{self, Token, ast};
 use minijinja::syntax::SyntaxConfig;
 use serde::{Deserialize, Serialize};
 
-use self::object::{Object, Outcome};
+use self::object::{JinjaResult, JinjaValue};
 use self::statements::Interpreter;
 
 /// Maximum number of steps of a template.
@@ -32,7 +32,7 @@ const FUEL: u64 = 2_000_000;
 
 /// A template with its variables.
 #[derive(Serialize, Deserialize)]
-pub struct Request {
+pub struct RenderRequest {
     pub template: String,
     /// Templates that it includes, imports or extends, by the names that it uses. `None` if the file does not exist.
     pub includes: BTreeMap<String, Option<String>>,
@@ -53,7 +53,7 @@ pub struct Rendered {
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RenderError {
     Invalid(String),
-    /// The template needs another one, which is not in [`Request::includes`].
+    /// The template needs another one, which is not in [`RenderRequest::includes`].
     Needs(String),
 }
 
@@ -64,13 +64,13 @@ struct Parsed<'t> {
 }
 
 /// Renders a template. Only its steps are limited, so it can take all memory or overflow the stack.
-pub fn render(request: &Request) -> Rendered {
+pub fn render(request: &RenderRequest) -> Rendered {
     let mut fuel = 0;
     let text = render_counting(request, &mut fuel);
     Rendered { text, fuel }
 }
 
-fn render_counting(request: &Request, fuel: &mut u64) -> Result<String, RenderError> {
+fn render_counting(request: &RenderRequest, fuel: &mut u64) -> Result<String, RenderError> {
     let invalid = |name: &str, line: usize, detail: &str| {
         let template = if name.is_empty() { "the template".to_owned() } else { format!("`{name}`") };
         let detail = if request.shows_values { detail } else { "the reason is hidden, because a variable is sensitive" };
@@ -103,7 +103,7 @@ fn render_counting(request: &Request, fuel: &mut u64) -> Result<String, RenderEr
 }
 
 /// Returns the variables that the templates do more with than print them, each with the members that follow its name.
-pub fn inspected_variables(request: &Request) -> Vec<Vec<&str>> {
+pub fn inspected_variables(request: &RenderRequest) -> Vec<Vec<&str>> {
     const WHOLE_FILTERS: [&str; 9] =
         ["lower", "quote", "string", "to_json", "to_nice_json", "to_nice_yaml", "to_yaml", "trim", "upper"];
     const CAPTURES: [&str; 7] = ["endcall", "endfilter", "endmacro", "endset", "recursive", "self", "super"];
@@ -140,11 +140,11 @@ pub fn inspected_variables(request: &Request) -> Vec<Vec<&str>> {
 }
 
 /// Returns the text of the output. As in Ansible, it ends with as many line breaks as the template, at least.
-fn finish(output: &Object, template: &str) -> Outcome<String> {
+fn finish(output: &JinjaValue, template: &str) -> JinjaResult<String> {
     let final_breaks = |text: &str| text.len() - text.trim_end_matches('\n').len();
     match output {
-        Object::None => Ok(String::new()),
-        Object::Text(text) => Ok(format!("{text}{}", "\n".repeat(final_breaks(template).saturating_sub(final_breaks(text))))),
+        JinjaValue::None => Ok(String::new()),
+        JinjaValue::Text(text) => Ok(format!("{text}{}", "\n".repeat(final_breaks(template).saturating_sub(final_breaks(text))))),
         other => other.printed(),
     }
 }
@@ -155,7 +155,7 @@ fn normalise(source: &str) -> String {
 }
 
 /// Returns the syntax that a first line such as `#jinja2: lstrip_blocks: True` selects, and the text after that line.
-fn read_header(template: &str) -> Outcome<(SyntaxConfig, &str)> {
+fn read_header(template: &str) -> JinjaResult<(SyntaxConfig, &str)> {
     let (header, body) = match template.strip_prefix("#jinja2:") {
         Some(rest) => rest.split_once('\n').ok_or("the header has no line break")?,
         None => ("", template),

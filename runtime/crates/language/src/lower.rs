@@ -5,13 +5,13 @@ use std::ops::Range;
 
 use hcl_edit::Span;
 use hcl_edit::expr::{self as hcl, BinaryOperator, UnaryOperator};
-use runtime_model::expression::{Expression, For, ForForm, Kind, MAX_EXPRESSION_DEPTH, Operator, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, For, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan};
 use runtime_model::ids::ResourceId;
 use serde_json::{Map, Number, Value as Json};
 
 use super::diagnostic::Diagnostic;
-use super::names::Names;
-use super::source::Source;
+use super::names::DeclaredNames;
+use super::source::SourceText;
 use super::value::Value;
 use super::{functions, number, suggest};
 
@@ -20,9 +20,9 @@ pub(super) const MAX_STEPS: usize = 32;
 
 /// Converts the expressions of one source text and collects their errors.
 pub struct Lowering<'s> {
-    pub(super) source: &'s Source,
+    pub(super) source: &'s SourceText,
     /// Declared names. `None` in a template file, which receives its names when it is rendered.
-    pub(super) names: Option<&'s Names>,
+    pub(super) names: Option<&'s DeclaredNames>,
     /// Names bound by enclosing `for` expressions.
     pub(super) bound: Vec<String>,
     /// Resource whose block is being read.
@@ -36,12 +36,12 @@ pub struct Lowering<'s> {
 
 impl<'s> Lowering<'s> {
     /// Creates a converter for the expressions of a manifest.
-    pub fn new(source: &'s Source, names: &'s Names) -> Self {
+    pub fn new(source: &'s SourceText, names: &'s DeclaredNames) -> Self {
         Self { source, names: Some(names), bound: Vec::new(), here: None, each: false, roles: false, errors: Vec::new() }
     }
 
     /// Creates a converter for a template file.
-    pub fn of_template(source: &'s Source) -> Self {
+    pub fn of_template(source: &'s SourceText) -> Self {
         Self { source, names: None, bound: Vec::new(), here: None, each: false, roles: false, errors: Vec::new() }
     }
 
@@ -86,12 +86,14 @@ impl<'s> Lowering<'s> {
         let kind = match expression {
             hcl::Expression::Parenthesis(inner) => return self.holding_addresses(inner.inner()),
             hcl::Expression::Traversal(traversal) => match self.bare_address(traversal) {
-                Some(address) => Kind::Address(address),
+                Some(address) => ExpressionKind::Address(address),
                 None => return self.expression(expression),
             },
-            hcl::Expression::Array(items) => Kind::List(items.iter().map(|item| self.holding_addresses(item)).collect()),
+            hcl::Expression::Array(items) => {
+                ExpressionKind::List(items.iter().map(|item| self.holding_addresses(item)).collect())
+            }
             hcl::Expression::Object(object) => self.object(object, Self::holding_addresses),
-            hcl::Expression::Conditional(choice) => Kind::If {
+            hcl::Expression::Conditional(choice) => ExpressionKind::If {
                 condition: self.boxed(&choice.cond_expr),
                 then: Box::new(self.holding_addresses(&choice.true_expr)),
                 otherwise: Box::new(self.holding_addresses(&choice.false_expr)),
@@ -112,43 +114,43 @@ impl<'s> Lowering<'s> {
             let summary = format!("the expression is nested deeper than {MAX_EXPRESSION_DEPTH} levels");
             let hint = "move parts of the expression to a `locals` block".to_owned();
             self.errors.push(Diagnostic::error(&lowered.span, summary).hint(hint));
-            return Expression::new(Kind::Hole, &lowered.span);
+            return Expression::new(ExpressionKind::Hole, &lowered.span);
         }
         lowered
     }
 
     /// Records an error, and returns a placeholder for the invalid expression.
-    pub(super) fn fail(&mut self, error: Diagnostic) -> Kind {
+    pub(super) fn fail(&mut self, error: Diagnostic) -> ExpressionKind {
         self.errors.push(error);
-        Kind::Hole
+        ExpressionKind::Hole
     }
 
     pub(super) fn expression(&mut self, expression: &hcl::Expression) -> Expression {
         let span = self.span(expression.span());
         let kind = match expression {
-            hcl::Expression::Null(_) => Kind::Literal(Json::Null),
-            hcl::Expression::Bool(value) => Kind::Literal(Json::Bool(*value.value())),
-            hcl::Expression::String(text) => Kind::Literal(Json::String(text.value().clone())),
+            hcl::Expression::Null(_) => ExpressionKind::Literal(Json::Null),
+            hcl::Expression::Bool(value) => ExpressionKind::Literal(Json::Bool(*value.value())),
+            hcl::Expression::String(text) => ExpressionKind::Literal(Json::String(text.value().clone())),
             hcl::Expression::Number(value) => self.number(value, &span),
-            hcl::Expression::Array(items) => Kind::List(items.iter().map(|item| self.expression(item)).collect()),
+            hcl::Expression::Array(items) => ExpressionKind::List(items.iter().map(|item| self.expression(item)).collect()),
             hcl::Expression::Object(object) => self.object(object, Self::expression),
             hcl::Expression::Parenthesis(inner) => return self.expression(inner.inner()),
             hcl::Expression::StringTemplate(template) => return self.string_template(template, &span),
             hcl::Expression::HeredocTemplate(heredoc) => return self.heredoc(heredoc, &span),
             hcl::Expression::Variable(_) => return self.reference(expression, &[], &span),
-            hcl::Expression::Traversal(_) if self.names.is_some_and(|names| names.is_refused(expression)) => Kind::Hole,
+            hcl::Expression::Traversal(_) if self.names.is_some_and(|names| names.is_refused(expression)) => ExpressionKind::Hole,
             hcl::Expression::Traversal(traversal) => return self.reference(&traversal.expr, &traversal.operators, &span),
             hcl::Expression::FuncCall(call) => self.call(call, &span),
-            hcl::Expression::Conditional(choice) => Kind::If {
+            hcl::Expression::Conditional(choice) => ExpressionKind::If {
                 condition: self.boxed(&choice.cond_expr),
                 then: self.boxed(&choice.true_expr),
                 otherwise: self.boxed(&choice.false_expr),
             },
             hcl::Expression::UnaryOp(unary) => match unary.operator.value() {
-                UnaryOperator::Not => Kind::Not(self.boxed(&unary.expr)),
-                UnaryOperator::Neg => Kind::Negate(self.boxed(&unary.expr)),
+                UnaryOperator::Not => ExpressionKind::Not(self.boxed(&unary.expr)),
+                UnaryOperator::Neg => ExpressionKind::Negate(self.boxed(&unary.expr)),
             },
-            hcl::Expression::BinaryOp(binary) => Kind::Binary {
+            hcl::Expression::BinaryOp(binary) => ExpressionKind::Binary {
                 operator: operator(*binary.operator.value()),
                 left: self.boxed(&binary.lhs_expr),
                 right: self.boxed(&binary.rhs_expr),
@@ -162,32 +164,32 @@ impl<'s> Lowering<'s> {
         Box::new(self.expression(expression))
     }
 
-    fn number(&mut self, written: &hcl_edit::Formatted<hcl_edit::Number>, span: &SourceSpan) -> Kind {
+    fn number(&mut self, written: &hcl_edit::Formatted<hcl_edit::Number>, span: &SourceSpan) -> ExpressionKind {
         let value = written.value();
         let has_fraction = written.span().and_then(|range| self.source.text().get(range)).is_some_and(|text| text.contains('.'));
         // Whole numbers are checked before they can be rounded.
         let exact = value.as_u64().map(Number::from).or_else(|| value.as_i64().map(Number::from));
         let exact = exact.or_else(|| value.as_f64().and_then(Number::from_f64));
         match exact.map(|exact| number::from_json(&exact).and_then(number::to_json)) {
-            Some(Ok(json)) if has_fraction => Kind::Literal(json.as_f64().into()),
-            Some(Ok(json)) => Kind::Literal(json),
+            Some(Ok(json)) if has_fraction => ExpressionKind::Literal(json.as_f64().into()),
+            Some(Ok(json)) => ExpressionKind::Literal(json),
             _ => self.fail(Diagnostic::error(span, number::TOO_LARGE).hint("write the number as a string".to_owned())),
         }
     }
 
-    fn object(&mut self, object: &hcl::Object, of_member: fn(&mut Self, &hcl::Expression) -> Expression) -> Kind {
+    fn object(&mut self, object: &hcl::Object, of_member: fn(&mut Self, &hcl::Expression) -> Expression) -> ExpressionKind {
         let mut members = Vec::with_capacity(object.len());
         for (key, value) in object.iter() {
             let key = match key {
                 hcl::ObjectKey::Ident(name) => {
                     let span = self.span(name.span());
-                    Expression { kind: Kind::Literal(Json::String(name.as_str().to_owned())), span }
+                    Expression { kind: ExpressionKind::Literal(Json::String(name.as_str().to_owned())), span }
                 }
                 hcl::ObjectKey::Expression(expression) => self.object_key(expression),
             };
             members.push((key, of_member(self, value.expr())));
         }
-        Kind::Object(members)
+        ExpressionKind::Object(members)
     }
 
     /// Converts an object key. As in HCL, `1 = "x"` and `true = "x"` have the string keys `1` and
@@ -195,13 +197,17 @@ impl<'s> Lowering<'s> {
     fn object_key(&mut self, expression: &hcl::Expression) -> Expression {
         let key = self.expression(expression);
         match &key.kind {
-            Kind::Literal(Json::Number(number)) => Expression::new(Kind::Literal(Json::String(number.to_string())), &key.span),
-            Kind::Literal(Json::Bool(flag)) => Expression::new(Kind::Literal(Json::String(flag.to_string())), &key.span),
+            ExpressionKind::Literal(Json::Number(number)) => {
+                Expression::new(ExpressionKind::Literal(Json::String(number.to_string())), &key.span)
+            }
+            ExpressionKind::Literal(Json::Bool(flag)) => {
+                Expression::new(ExpressionKind::Literal(Json::String(flag.to_string())), &key.span)
+            }
             _ => key,
         }
     }
 
-    fn call(&mut self, call: &hcl::FuncCall, span: &SourceSpan) -> Kind {
+    fn call(&mut self, call: &hcl::FuncCall, span: &SourceSpan) -> ExpressionKind {
         let name = call.name.name.as_str().to_owned();
         let name_span = self.span(call.name.name.span());
         let arguments: Vec<Expression> = call.args.iter().map(|argument| self.expression(argument)).collect();
@@ -223,10 +229,10 @@ impl<'s> Lowering<'s> {
             let summary = format!("`{name}` expects {wanted}, found {}", arguments.len());
             return self.fail(Diagnostic::error(span, summary).hint(format!("usage: `{}`", function.signature())));
         }
-        Kind::Call { name, arguments, expand }
+        ExpressionKind::Call { name, arguments, expand }
     }
 
-    fn for_expression(&mut self, each: &hcl::ForExpr) -> Kind {
+    fn for_expression(&mut self, each: &hcl::ForExpr) -> ExpressionKind {
         let intro = &each.intro;
         let of = self.expression(&intro.collection_expr);
         let value = intro.value_var.as_str().to_owned();
@@ -237,7 +243,7 @@ impl<'s> Lowering<'s> {
         let body = self.expression(&each.value_expr);
         let condition = each.cond.as_ref().map(|condition| self.expression(&condition.expr));
         self.bound.truncate(depth);
-        Kind::For(Box::new(For { key, value, of, condition, form: form.unwrap_or(ForForm::List), body }))
+        ExpressionKind::For(Box::new(For { key, value, of, condition, form: form.unwrap_or(ForForm::List), body }))
     }
 
     /// Binds the names of a `for`. Returns the length to which the caller truncates `bound`
@@ -283,18 +289,18 @@ fn operator(operator: BinaryOperator) -> Operator {
 
 /// Converts lists and objects of literals to literals, so that large constants are evaluated in
 /// one step.
-fn literal_if_constant(kind: Kind) -> Kind {
+fn literal_if_constant(kind: ExpressionKind) -> ExpressionKind {
     match &kind {
-        Kind::List(items) if items.iter().all(is_literal) => {
-            Kind::Literal(Json::Array(items.iter().filter_map(literal).cloned().collect()))
+        ExpressionKind::List(items) if items.iter().all(is_literal) => {
+            ExpressionKind::Literal(Json::Array(items.iter().filter_map(literal).cloned().collect()))
         }
-        Kind::Object(members) if members.iter().all(|(key, value)| is_text(key) && is_literal(value)) => {
+        ExpressionKind::Object(members) if members.iter().all(|(key, value)| is_text(key) && is_literal(value)) => {
             let pairs =
                 members.iter().filter_map(|(key, value)| Some((literal(key)?.as_str()?.to_owned(), literal(value)?.clone())));
             let object: Map<String, Json> = pairs.collect();
             // A literal would lose the order of the members.
             let is_sorted = members.iter().map(|(key, _)| literal(key).and_then(Json::as_str)).is_sorted();
-            if object.len() == members.len() && is_sorted { Kind::Literal(Json::Object(object)) } else { kind }
+            if object.len() == members.len() && is_sorted { ExpressionKind::Literal(Json::Object(object)) } else { kind }
         }
         _ => kind,
     }
@@ -302,7 +308,7 @@ fn literal_if_constant(kind: Kind) -> Kind {
 
 fn literal(expression: &Expression) -> Option<&Json> {
     match &expression.kind {
-        Kind::Literal(json) => Some(json),
+        ExpressionKind::Literal(json) => Some(json),
         _ => None,
     }
 }

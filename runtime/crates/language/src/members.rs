@@ -13,7 +13,7 @@ use hcl_edit::Ident;
 const MAX_LEVELS: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum ContainerKind {
     Body,
     /// Text that contains `${` and `%{`.
     Template,
@@ -23,8 +23,8 @@ pub(super) enum Kind {
 ///
 /// # Errors
 /// The byte offset of a part that has no end, or that only the full parser can read.
-pub(super) fn of_objects(text: &str, kind: Kind) -> Result<usize, usize> {
-    let outermost = if kind == Kind::Body { Level::Body { in_value: false } } else { Level::Text };
+pub(super) fn of_objects(text: &str, kind: ContainerKind) -> Result<usize, usize> {
+    let outermost = if kind == ContainerKind::Body { Level::Body { in_value: false } } else { Level::Text };
     let mut reader = Reader { text, at: 0, levels: vec![(outermost, 0)], members: 0 };
     reader.read()?;
     Ok(reader.members)
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     fn in_body(text: &str) -> usize {
-        of_objects(text, Kind::Body).unwrap_or_else(|at| panic!("not followed from {at} on: {text}"))
+        of_objects(text, ContainerKind::Body).unwrap_or_else(|at| panic!("not followed from {at} on: {text}"))
     }
 
     #[test]
@@ -232,7 +232,7 @@ mod tests {
         assert_eq!(in_body("a = <<E\nE2\nE\nb = { c = 1 }\n"), 1);
         assert_eq!(in_body("a = \"${ { b = 1, c = 2 }.b }\"\n"), 2);
         let template = "a = b { c = d } ${ { e = 1 }.e } %{ if { f = 1 }.f }=\"%{ endif }";
-        assert_eq!(of_objects(template, Kind::Template), Ok(2));
+        assert_eq!(of_objects(template, ContainerKind::Template), Ok(2));
     }
 
     #[test]
@@ -264,7 +264,7 @@ mod tests {
             ("a = <<E\n%{ if true }\nE\n%{ endif }\nE\n", 8),
             (&deep, MAX_LEVELS - 1),
         ] {
-            assert_eq!(of_objects(text, Kind::Body), Err(at), "{text}");
+            assert_eq!(of_objects(text, ContainerKind::Body), Err(at), "{text}");
         }
     }
 
@@ -314,7 +314,7 @@ mod tests {
         })
     }
 
-    fn check(text: &str, kind: Kind, visit: impl FnOnce(&mut Members)) -> Result<(), TestCaseError> {
+    fn check(text: &str, kind: ContainerKind, visit: impl FnOnce(&mut Members)) -> Result<(), TestCaseError> {
         let mut members = Members::default();
         visit(&mut members);
         // After an error there is no count to compare.
@@ -329,11 +329,11 @@ mod tests {
         fn count_covers_all_parsed_objects(first in expression(), second in expression()) {
             let text = format!("b {{\n  a = {first}\n  c {{\n  }}\n  d = {second}\n}}\n");
             if let Ok(body) = parse_body(&text) {
-                check(&text, Kind::Body, |members| members.visit_body(&body))?;
+                check(&text, ContainerKind::Body, |members| members.visit_body(&body))?;
             }
             let text = format!("}}\"{{${{ {first} }}%{{ if {second} }}\"%{{ endif }}");
             if let Ok(template) = parse_template(&text) {
-                check(&text, Kind::Template, |members| members.visit_template(&template))?;
+                check(&text, ContainerKind::Template, |members| members.visit_template(&template))?;
             }
         }
     }

@@ -45,7 +45,7 @@ pub fn split_local(name: &str) -> Option<(ResourceId, &str)> {
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Names {
+pub struct DeclaredNames {
     /// Names of `variable` blocks.
     pub variables: BTreeSet<String>,
     /// Members of `locals` blocks.
@@ -65,7 +65,7 @@ pub struct Names {
     pub is_from_git: bool,
 }
 
-impl Names {
+impl DeclaredNames {
     /// Returns true if the resource is declared.
     pub fn has_resource(&self, id: &ResourceId) -> bool {
         if id.is_role() {

@@ -2,15 +2,15 @@
 
 use std::fmt;
 
-use runtime_model::expression::{Expression, ForForm, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, ForForm, SourceSpan};
 use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
 use runtime_model::kind::Unshown;
 use runtime_model::node_query::NodeQuery;
 use runtime_model::secret::SECRET_FUNCTION;
 use serde_json::Value as Json;
 
-use super::evaluate::{Budget, Evaluated, Failure, Scope, evaluate, whole};
-use super::functions::{self, Run};
+use super::evaluate::{Budget, Evaluated, EvaluationError, EvaluationScope, evaluate, whole};
+use super::functions::{self, FunctionBody};
 use super::value::Value;
 
 /// Values that an expression can read on the node.
@@ -49,7 +49,7 @@ pub trait NodeScope {
 
 /// A fully known value. Debug output shows only its type.
 #[derive(Clone, PartialEq)]
-pub struct Settled {
+pub struct NodeValue {
     /// The value with its marks.
     pub value: Value,
     /// The value as JSON.
@@ -58,7 +58,7 @@ pub struct Settled {
     pub sensitive: bool,
 }
 
-impl fmt::Debug for Settled {
+impl fmt::Debug for NodeValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Settled").field("json", &Unshown(&self.json)).field("sensitive", &self.sensitive).finish()
     }
@@ -67,7 +67,7 @@ impl fmt::Debug for Settled {
 /// Reason why an expression has no value on this node. Quotes no value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{summary}")]
-pub struct NodeError {
+pub struct NodeEvaluationError {
     pub summary: String,
     /// Location in the manifest or in a template.
     pub span: SourceSpan,
@@ -79,58 +79,58 @@ pub struct NodeError {
 ///
 /// # Errors
 /// The first error.
-pub fn evaluate_on_node(expression: &Expression, scope: &dyn NodeScope) -> Result<Settled, NodeError> {
+pub fn evaluate_on_node(expression: &Expression, scope: &dyn NodeScope) -> Result<NodeValue, NodeEvaluationError> {
     let on_node = OnNode(scope);
     let value = evaluate(expression, &on_node, 0).and_then(whole).map_err(|failure| to_error(failure, expression))?;
     let sensitive = value.marks().is_sensitive();
     let json = value.json().ok_or_else(|| error(&expression.span, "the value is not known on the node"))?;
-    Ok(Settled { value, json, sensitive })
+    Ok(NodeValue { value, json, sensitive })
 }
 
-fn error(span: &SourceSpan, summary: &str) -> NodeError {
-    NodeError { summary: summary.to_owned(), span: span.clone(), hint: None }
+fn error(span: &SourceSpan, summary: &str) -> NodeEvaluationError {
+    NodeEvaluationError { summary: summary.to_owned(), span: span.clone(), hint: None }
 }
 
-fn to_error(failure: Failure, expression: &Expression) -> NodeError {
+fn to_error(failure: EvaluationError, expression: &Expression) -> NodeEvaluationError {
     match failure {
-        Failure::Wrong(message) | Failure::Fatal(message) => NodeError {
+        EvaluationError::Wrong(message) | EvaluationError::Fatal(message) => NodeEvaluationError {
             summary: message.summary,
             span: message.span.unwrap_or_else(|| expression.span.clone()),
             hint: message.hint,
         },
-        Failure::Reported => error(&expression.span, "a value that the expression reads failed"),
+        EvaluationError::Reported => error(&expression.span, "a value that the expression reads failed"),
     }
 }
 
 struct OnNode<'n>(&'n dyn NodeScope);
 
-impl Scope for OnNode<'_> {
+impl EvaluationScope for OnNode<'_> {
     fn budget(&self) -> &Budget {
         self.0.budget()
     }
 
     fn fact(&self, path: &[String], span: &SourceSpan) -> Evaluated {
         let json = self.0.fact(path);
-        let json = json.ok_or_else(|| Failure::wrong(span, format!("the node has no fact `{}`", path.join("."))))?;
-        Value::from_json(&json).map_err(|error| Failure::wrong(span, error.to_string()))
+        let json = json.ok_or_else(|| EvaluationError::wrong(span, format!("the node has no fact `{}`", path.join("."))))?;
+        Value::from_json(&json).map_err(|error| EvaluationError::wrong(span, error.to_string()))
     }
 
     fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, _depth: u32) -> Evaluated {
-        self.0.export(resource, attribute).map_err(|message| Failure::fatal(span, message))
+        self.0.export(resource, attribute).map_err(|message| EvaluationError::fatal(span, message))
     }
 
     fn secret(&self, name: &SecretName, span: &SourceSpan) -> Evaluated {
-        let json = self.0.secret(name).map_err(|message| Failure::fatal(span, message))?;
-        Value::from_json(&json).map_err(|error| Failure::wrong(span, error.to_string()))
+        let json = self.0.secret(name).map_err(|message| EvaluationError::fatal(span, message))?;
+        Value::from_json(&json).map_err(|error| EvaluationError::wrong(span, error.to_string()))
     }
 
-    fn query(&self, query: NodeQuery, subject: &str, span: &SourceSpan) -> Result<Option<Json>, Failure> {
-        self.0.query(query, subject).map(Some).map_err(|message| Failure::fatal(span, message))
+    fn query(&self, query: NodeQuery, subject: &str, span: &SourceSpan) -> Result<Option<Json>, EvaluationError> {
+        self.0.query(query, subject).map(Some).map_err(|message| EvaluationError::fatal(span, message))
     }
 
     fn slot(&self, slot: &SecretSlot, span: &SourceSpan) -> Evaluated {
-        let json = self.0.slot(slot).map_err(|message| Failure::fatal(span, message))?;
-        Value::from_json(&json).map_err(|error| Failure::wrong(span, error.to_string()))
+        let json = self.0.slot(slot).map_err(|message| EvaluationError::fatal(span, message))?;
+        Value::from_json(&json).map_err(|error| EvaluationError::wrong(span, error.to_string()))
     }
 }
 
@@ -166,34 +166,34 @@ pub fn check_travelled(expression: &Expression) -> Result<(), TravelError> {
 
 fn check<'e>(expression: &'e Expression, bound: &mut Vec<&'e str>) -> Result<(), TravelError> {
     match &expression.kind {
-        Kind::Iterator(name) if !bound.contains(&name.as_str()) => return Err(TravelError::Unbound(name.clone())),
-        Kind::Hidden(_) => return Err(TravelError::Hidden),
-        Kind::Call { name, arguments, expand } if name == SECRET_FUNCTION => {
+        ExpressionKind::Iterator(name) if !bound.contains(&name.as_str()) => return Err(TravelError::Unbound(name.clone())),
+        ExpressionKind::Hidden(_) => return Err(TravelError::Hidden),
+        ExpressionKind::Call { name, arguments, expand } if name == SECRET_FUNCTION => {
             return match arguments.as_slice() {
-                [Expression { kind: Kind::Literal(Json::String(name)), .. }] if !expand => {
+                [Expression { kind: ExpressionKind::Literal(Json::String(name)), .. }] if !expand => {
                     name.parse::<SecretName>().map(drop).map_err(|_| TravelError::Secret)
                 }
                 _ => Err(TravelError::Secret),
             };
         }
-        Kind::Call { name, arguments, expand } if let Some((query, subject)) = NodeQuery::of_call(name, arguments) => {
+        ExpressionKind::Call { name, arguments, expand } if let Some((query, subject)) = NodeQuery::of_call(name, arguments) => {
             return subject.filter(|_| !expand).map(drop).ok_or(TravelError::Query(query.as_str()));
         }
-        Kind::Call { name, arguments, expand } => {
+        ExpressionKind::Call { name, arguments, expand } => {
             let function = functions::find(name).ok_or_else(|| TravelError::Function(name.clone()))?;
-            if matches!(function.run, Run::Special(special) if special.needs_controller()) {
+            if matches!(function.run, FunctionBody::Special(special) if special.needs_controller()) {
                 return Err(TravelError::Function(name.clone()));
             }
             function.check_count(arguments.len(), *expand).map_err(|_| TravelError::Arguments(function.name))?;
         }
-        Kind::Splat { of, name, each } => {
+        ExpressionKind::Splat { of, name, each } => {
             check(of, bound)?;
             bound.push(name);
             check(each, bound)?;
             bound.pop();
             return Ok(());
         }
-        Kind::For(each) => {
+        ExpressionKind::For(each) => {
             check(&each.of, bound)?;
             let depth = bound.len();
             bound.extend(each.key.as_deref());
@@ -253,7 +253,7 @@ mod tests {
         serde_json::from_value(json).unwrap()
     }
 
-    fn settle(json: Json) -> Result<Settled, NodeError> {
+    fn settle(json: Json) -> Result<NodeValue, NodeEvaluationError> {
         evaluate_on_node(&expression(json), &Node(Budget::new(Budget::NODE)))
     }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use runtime_model::description::Attribute;
-use runtime_model::expression::{Expression, Kind};
+use runtime_model::expression::{Expression, ExpressionKind};
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Error as _, Serialize, Serializer};
 use serde_json::Value as Json;
@@ -93,13 +93,13 @@ impl Value {
     /// Returns the value of an expression that has only literals.
     pub fn of_constant(expression: &Expression) -> Option<Self> {
         let member = |(key, value): &(Expression, Expression)| match &key.kind {
-            Kind::Literal(Json::String(key)) => Some((key.clone(), Self::of_constant(value)?)),
+            ExpressionKind::Literal(Json::String(key)) => Some((key.clone(), Self::of_constant(value)?)),
             _ => None,
         };
         match &expression.kind {
-            Kind::Literal(json) => Self::from_json(json).ok(),
-            Kind::List(items) => Self::list(items.iter().map(Self::of_constant).collect::<Option<_>>()?).ok(),
-            Kind::Object(members) => Self::ordered_object(members.iter().map(member).collect::<Option<Vec<_>>>()?).ok(),
+            ExpressionKind::Literal(json) => Self::from_json(json).ok(),
+            ExpressionKind::List(items) => Self::list(items.iter().map(Self::of_constant).collect::<Option<_>>()?).ok(),
+            ExpressionKind::Object(members) => Self::ordered_object(members.iter().map(member).collect::<Option<Vec<_>>>()?).ok(),
             _ => None,
         }
     }

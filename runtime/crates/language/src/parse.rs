@@ -12,9 +12,9 @@ use hcl_edit::structure::Body;
 use hcl_edit::template::Template;
 
 use super::diagnostic::{Diagnostic, Diagnostics};
-use super::format::tokens::{Kind as TokenKind, Token, tokens};
-use super::members::{self, Kind};
-use super::source::{Source, Sources};
+use super::format::tokens::{Token, TokenKind, tokens};
+use super::members::{self, ContainerKind};
+use super::source::{SourceText, SourceTexts};
 
 /// Maximum size of a source text, in bytes. Enough for some hundred thousand declarations.
 pub const MAX_SOURCE: usize = 16 << 20;
@@ -27,8 +27,8 @@ const MAX_MEMBERS: usize = 100_000;
 ///
 /// # Errors
 /// Same as [`body`].
-pub fn file(source: &Arc<Source>) -> Result<(Body, Sources), Diagnostics> {
-    let mut sources = Sources::default();
+pub fn file(source: &Arc<SourceText>) -> Result<(Body, SourceTexts), Diagnostics> {
+    let mut sources = SourceTexts::default();
     sources.add(Arc::clone(source));
     match body(source) {
         Ok(body) => Ok((body, sources)),
@@ -40,9 +40,9 @@ pub fn file(source: &Arc<Source>) -> Result<(Body, Sources), Diagnostics> {
 ///
 /// # Errors
 /// The first syntax error. The parser stops there.
-pub fn body(source: &Source) -> Result<Body, Box<Diagnostic>> {
+pub fn body(source: &SourceText) -> Result<Body, Box<Diagnostic>> {
     check_size(source)?;
-    check_members(source, Kind::Body)?;
+    check_members(source, ContainerKind::Body)?;
     let parsed = parse_body(source.text()).or_else(|error| match error.message().contains("nesting depth") {
         true => Err(error),
         false => parse_body(&with_one_line_loops(source.text())).map_err(|_| error),
@@ -75,13 +75,13 @@ fn with_one_line_loops(text: &str) -> String {
 ///
 /// # Errors
 /// Same as [`body`].
-pub fn template(source: &Source) -> Result<Template, Box<Diagnostic>> {
+pub fn template(source: &SourceText) -> Result<Template, Box<Diagnostic>> {
     check_size(source)?;
-    check_members(source, Kind::Template)?;
+    check_members(source, ContainerKind::Template)?;
     parse_template(source.text()).map_err(|error| Box::new(syntax_error(source, &error)))
 }
 
-fn check_size(source: &Source) -> Result<(), Box<Diagnostic>> {
+fn check_size(source: &SourceText) -> Result<(), Box<Diagnostic>> {
     if source.text().len() > MAX_SOURCE {
         let summary = format!("`{}` is larger than {} MiB", source.name(), MAX_SOURCE >> 20);
         return Err(Box::new(Diagnostic::general(summary)));
@@ -89,7 +89,7 @@ fn check_size(source: &Source) -> Result<(), Box<Diagnostic>> {
     Ok(())
 }
 
-fn check_members(source: &Source, kind: Kind) -> Result<(), Box<Diagnostic>> {
+fn check_members(source: &SourceText, kind: ContainerKind) -> Result<(), Box<Diagnostic>> {
     // Each member needs one of these characters. Most texts have too few of them to exceed the
     // limit.
     if source.text().bytes().filter(|byte| matches!(byte, b'=' | b':')).count() <= MAX_MEMBERS {
@@ -110,7 +110,7 @@ fn check_members(source: &Source, kind: Kind) -> Result<(), Box<Diagnostic>> {
     }
 }
 
-fn syntax_error(source: &Source, error: &Error) -> Diagnostic {
+fn syntax_error(source: &SourceText, error: &Error) -> Diagnostic {
     // The parser can stop within a character.
     let offset = source.text().floor_char_boundary(error.location().offset());
     if source.text().contains("sensitive") {
@@ -135,7 +135,7 @@ fn syntax_error(source: &Source, error: &Error) -> Diagnostic {
 }
 
 /// Returns advice for mistakes that the parser's message does not explain.
-fn hint(source: &Source, offset: usize) -> Option<String> {
+fn hint(source: &SourceText, offset: usize) -> Option<String> {
     let rest = source.text().get(offset..)?;
     if rest.starts_with('\'') {
         return Some("write strings in double quotes".to_owned());
@@ -155,15 +155,15 @@ mod tests {
     use super::*;
 
     fn refusal(text: String) -> String {
-        let refused = body(&Source::new("site.hcl", text)).expect_err("it is refused");
+        let refused = body(&SourceText::new("site.hcl", text)).expect_err("it is refused");
         format!("{refused:?}")
     }
 
     #[test]
     fn syntax_error_hides_values_beside_sensitive() {
-        let source = Source::new("site.hcl", "variable \"pw\" { sensitive = true, default = \"hunter2\" }\n".to_owned());
+        let source = SourceText::new("site.hcl", "variable \"pw\" { sensitive = true, default = \"hunter2\" }\n".to_owned());
         let error = body(&source).unwrap_err();
-        let mut sources = Sources::default();
+        let mut sources = SourceTexts::default();
         sources.add(Arc::new(source));
         let shown = Diagnostics { list: vec![*error], sources }.to_string();
         assert!(shown.contains("invalid HCL syntax") && !shown.contains("hunter2"), "{shown}");
@@ -172,13 +172,13 @@ mod tests {
     #[test]
     fn loop_of_object_spans_lines() {
         let text = "a = { for k in l : k => c # why\n  ? 1\n  : { x = 1\n y = 2 }\n}\n";
-        assert!(body(&Source::new("site.hcl", text.to_owned())).is_ok());
+        assert!(body(&SourceText::new("site.hcl", text.to_owned())).is_ok());
     }
 
     #[test]
     fn only_object_members_are_limited() {
         let blocks = "x \"y\" {\n  a = 1\n  b = 2\n  c = 3\n}\n".repeat(MAX_MEMBERS / 2);
-        assert_eq!(body(&Source::new("site.hcl", blocks.clone())).unwrap().len(), MAX_MEMBERS / 2);
+        assert_eq!(body(&SourceText::new("site.hcl", blocks.clone())).unwrap().len(), MAX_MEMBERS / 2);
         let objects = format!("{blocks}z = [{}]\n", "{ a = 1 }, ".repeat(MAX_MEMBERS + 1));
         assert!(refusal(objects).contains("the objects in `site.hcl` have more than 100000 members"));
         let open = refusal(format!("{blocks}z = {{\n  a = 1\n"));
@@ -189,9 +189,9 @@ mod tests {
     #[test]
     fn templates_have_same_member_limit() {
         let text = "a = 1\n".repeat(MAX_MEMBERS + 1);
-        assert!(template(&Source::new("a.tpl", text.clone())).is_ok());
+        assert!(template(&SourceText::new("a.tpl", text.clone())).is_ok());
         let objects = format!("{text}${{[{}]}}", "{ a = 1 }, ".repeat(MAX_MEMBERS + 1));
-        let refused = template(&Source::new("a.tpl", objects)).expect_err("it is refused");
+        let refused = template(&SourceText::new("a.tpl", objects)).expect_err("it is refused");
         assert!(refused.summary.contains("the objects in `a.tpl` have more than 100000 members"), "{refused:?}");
     }
 
@@ -202,6 +202,6 @@ mod tests {
         let many = format!("a = {}{}\n", "[".repeat(300), "]".repeat(300));
         assert!(refusal(many).contains("nested deeper than 64 levels"));
         let empty = "a = <<E\nE\nb = \"%{ if true }\"%{ endif }\"\n".to_owned();
-        assert!(body(&Source::new("site.hcl", empty)).is_ok());
+        assert!(body(&SourceText::new("site.hcl", empty)).is_ok());
     }
 }

@@ -3,13 +3,13 @@
 
 use hcl_edit::expr::{self as hcl, TraversalOperator};
 use hcl_edit::{Decorated, Span};
-use runtime_model::expression::{EachPart, Expression, Kind, SourceSpan};
+use runtime_model::expression::{EachPart, Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 
 use super::diagnostic::Diagnostic;
 use super::lower::{Lowering, MAX_STEPS};
-use super::names::{HOST_MEMBERS, Names, host_member, local_of, output as output_name};
+use super::names::{DeclaredNames, HOST_MEMBERS, host_member, local_of, output as output_name};
 use super::number;
 
 /// Name of the element in a splat. No identifier can have this name.
@@ -46,10 +46,10 @@ impl Lowering<'_> {
         at: &SourceSpan,
         steps: Steps<'_>,
         whole: &SourceSpan,
-    ) -> Result<(Kind, usize), Box<Diagnostic>> {
-        let Some(names) = self.names else { return Ok((Kind::Iterator(name.to_owned()), 0)) };
+    ) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
+        let Some(names) = self.names else { return Ok((ExpressionKind::Iterator(name.to_owned()), 0)) };
         if self.bound.iter().any(|bound| bound == name) {
-            return Ok((Kind::Iterator(name.to_owned()), 0));
+            return Ok((ExpressionKind::Iterator(name.to_owned()), 0));
         }
         let member = steps.first().and_then(attribute_step);
         // `host` is also a resource type. A declared resource takes precedence.
@@ -61,34 +61,36 @@ impl Lowering<'_> {
                 let error = Diagnostic::error(at, format!("a role from git cannot read `{name}`"));
                 Err(Box::new(error.hint("declare a variable, and set it in the `role` block".to_owned())))
             }
-            (_, Some(member)) if is_host && HOST_MEMBERS.contains(&member) => Ok((Kind::Variable(host_member(member)), 1)),
+            (_, Some(member)) if is_host && HOST_MEMBERS.contains(&member) => {
+                Ok((ExpressionKind::Variable(host_member(member)), 1))
+            }
             _ if is_host && steps.len() < 2 => {
                 let error = Diagnostic::error(whole, "`host` has the members `name`, `address`, `labels` and `variables`");
                 Err(Box::new(error.hint("write `host.name`".to_owned())))
             }
-            ("var", Some(member)) if names.variables.contains(member) => Ok((Kind::Variable(member.to_owned()), 1)),
+            ("var", Some(member)) if names.variables.contains(member) => Ok((ExpressionKind::Variable(member.to_owned()), 1)),
             ("var", Some(member)) => Err(Box::new(names.unknown_variable(whole, member))),
-            ("local", Some(member)) if names.locals.contains(member) => Ok((Kind::Local(member.to_owned()), 1)),
+            ("local", Some(member)) if names.locals.contains(member) => Ok((ExpressionKind::Local(member.to_owned()), 1)),
             ("local", Some(member)) => Err(Box::new(names.unknown_local(whole, member))),
             ("var" | "local" | "facts", None) => {
                 let error = Diagnostic::error(whole, format!("`{name}` alone is not a value"));
                 Err(Box::new(error.hint(format!("write `{name}.NAME`"))))
             }
-            ("each", member) if self.each => each(member, whole).map(|part| (Kind::Each(part), 1)),
+            ("each", member) if self.each => each(member, whole).map(|part| (ExpressionKind::Each(part), 1)),
             ("each", _) => Err(Box::new(names.unknown_root(at, name, &self.bound))),
             // Paths are relative to the manifest or role that contains them.
-            ("path", Some("module")) => Ok((Kind::Literal(Json::String(".".to_owned())), 1)),
+            ("path", Some("module")) => Ok((ExpressionKind::Literal(Json::String(".".to_owned())), 1)),
             ("facts", _) => {
                 let path: Vec<String> = steps.iter().map_while(attribute_step).map(str::to_owned).collect();
                 let taken = path.len();
-                Ok((Kind::Fact(path), taken))
+                Ok((ExpressionKind::Fact(path), taken))
             }
             ("hosts", _) => match steps.first().and_then(resource_step) {
                 Some(host) => match names.hosts.get(host) {
-                    Some(entry) => Ok((Kind::Literal(entry.clone()), 1)),
+                    Some(entry) => Ok((ExpressionKind::Literal(entry.clone()), 1)),
                     None => Err(Box::new(names.unknown_host(whole, host))),
                 },
-                None => Ok((Kind::Literal(names.hosts.clone().into()), 0)),
+                None => Ok((ExpressionKind::Literal(names.hosts.clone().into()), 0)),
             },
             ("role", _) => role(names, steps, whole),
             _ if names.resources.contains_key(name) || steps.len() >= 2 => self.export(name, steps, at, whole),
@@ -102,7 +104,7 @@ impl Lowering<'_> {
         steps: Steps<'_>,
         at: &SourceSpan,
         whole: &SourceSpan,
-    ) -> Result<(Kind, usize), Box<Diagnostic>> {
+    ) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
         let Some(names) = self.names else { return Err(Box::new(Diagnostic::error(at, "resources are not available here"))) };
         let parsed = steps.first().and_then(resource_step).and_then(|step| address(name, step));
         let known = names.resources.contains_key(name);
@@ -131,7 +133,7 @@ impl Lowering<'_> {
             let error = Diagnostic::error(whole, format!("`{id}` reads its own attribute `{attribute}`"));
             return Err(Box::new(error.hint("define the value as a local, and use the local in both attributes".to_owned())));
         }
-        Ok((Kind::Export { resource: id, attribute: attribute.to_owned() }, 2))
+        Ok((ExpressionKind::Export { resource: id, attribute: attribute.to_owned() }, 2))
     }
 
     /// Returns the address in a traversal that names a declared resource and reads no attribute.
@@ -156,8 +158,8 @@ impl Lowering<'_> {
         for (index, step) in steps.iter().enumerate() {
             let span = base.span.clone();
             let kind = match step.value() {
-                TraversalOperator::GetAttr(name) => Kind::Get { of: Box::new(base), name: name.as_str().to_owned() },
-                TraversalOperator::Index(key) => Kind::Index { of: Box::new(base), key: self.boxed(key) },
+                TraversalOperator::GetAttr(name) => ExpressionKind::Get { of: Box::new(base), name: name.as_str().to_owned() },
+                TraversalOperator::Index(key) => ExpressionKind::Index { of: Box::new(base), key: self.boxed(key) },
                 TraversalOperator::LegacyIndex(position) => self.legacy_index(base, *position.value()),
                 TraversalOperator::FullSplat(_) => return self.splat(base, &steps[index + 1..]),
                 TraversalOperator::AttrSplat(_) => {
@@ -174,15 +176,15 @@ impl Lowering<'_> {
 
     fn splat(&mut self, base: Expression, each: Steps<'_>) -> Expression {
         let span = base.span.clone();
-        let element = Expression::new(Kind::Iterator(ELEMENT.to_owned()), &span);
+        let element = Expression::new(ExpressionKind::Iterator(ELEMENT.to_owned()), &span);
         let each = Box::new(self.steps(element, each));
-        Expression { kind: Kind::Splat { of: Box::new(base), name: ELEMENT.to_owned(), each }, span }
+        Expression { kind: ExpressionKind::Splat { of: Box::new(base), name: ELEMENT.to_owned(), each }, span }
     }
 
-    fn legacy_index(&mut self, base: Expression, position: u64) -> Kind {
+    fn legacy_index(&mut self, base: Expression, position: u64) -> ExpressionKind {
         let span = base.span.clone();
         let key = if position <= number::MAX_WHOLE { json!(position) } else { Json::Null };
-        Kind::Index { of: Box::new(base), key: Box::new(Expression::new(Kind::Literal(key), &span)) }
+        ExpressionKind::Index { of: Box::new(base), key: Box::new(Expression::new(ExpressionKind::Literal(key), &span)) }
     }
 
     /// Returns the span from the start of `root` to `end`.
@@ -194,7 +196,7 @@ impl Lowering<'_> {
 }
 
 /// Resolves `role.NAME.OUTPUT`. Returns its expression and the number of steps that belong to it.
-fn role(names: &Names, steps: Steps<'_>, whole: &SourceSpan) -> Result<(Kind, usize), Box<Diagnostic>> {
+fn role(names: &DeclaredNames, steps: Steps<'_>, whole: &SourceSpan) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
     let Some(name) = steps.first().and_then(attribute_step) else {
         let error = Diagnostic::error(whole, "`role` alone is not a value");
         return Err(Box::new(error.hint("write `role.NAME.OUTPUT`".to_owned())));
@@ -204,7 +206,7 @@ fn role(names: &Names, steps: Steps<'_>, whole: &SourceSpan) -> Result<(Kind, us
     let next = steps.get(1);
     if !names.groups.contains(&id) {
         return match next.and_then(attribute_step) {
-            Some(output) => Ok((Kind::Local(local_of(&id, &output_name(output))), 2)),
+            Some(output) => Ok((ExpressionKind::Local(local_of(&id, &output_name(output))), 2)),
             None => {
                 let error = Diagnostic::error(whole, format!("the role `{id}` is not a value"));
                 let hint = format!("write `{id}.OUTPUT` to read an output, or `meta {{ require = [{id}] }}` to order resources");
@@ -218,14 +220,18 @@ fn role(names: &Names, steps: Steps<'_>, whole: &SourceSpan) -> Result<(Kind, us
         );
     let instance = key.and_then(|key| id.instance(key.as_str()).ok());
     match (instance, steps.get(2).and_then(attribute_step)) {
-        (Some(instance), Some(output)) => Ok((Kind::Local(local_of(&instance, &output_name(output))), 3)),
+        (Some(instance), Some(output)) => Ok((ExpressionKind::Local(local_of(&instance, &output_name(output))), 3)),
         _ => {
-            let all = Kind::Local(local_of(&id, &output_name("")));
+            let all = ExpressionKind::Local(local_of(&id, &output_name("")));
             let is_splat = |step: &Decorated<TraversalOperator>| {
                 matches!(step.value(), TraversalOperator::FullSplat(_) | TraversalOperator::AttrSplat(_))
             };
             let kind = match next.is_some_and(is_splat) {
-                true => Kind::Call { name: "values".to_owned(), arguments: vec![Expression::new(all, whole)], expand: false },
+                true => ExpressionKind::Call {
+                    name: "values".to_owned(),
+                    arguments: vec![Expression::new(all, whole)],
+                    expand: false,
+                },
                 false => all,
             };
             Ok((kind, 1))
@@ -261,7 +267,7 @@ fn group(
     id: ResourceId,
     next: Option<&Decorated<TraversalOperator>>,
     whole: &SourceSpan,
-) -> Result<(Kind, usize), Box<Diagnostic>> {
+) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
     match next.map(Decorated::value) {
         Some(TraversalOperator::GetAttr(name)) => {
             let name = name.as_str();
@@ -270,10 +276,10 @@ fn group(
             Err(Box::new(error.hint(format!("write `{id}[\"KEY\"].{name}`, or {all}"))))
         }
         Some(TraversalOperator::FullSplat(_) | TraversalOperator::AttrSplat(_)) => {
-            let group = Expression::new(Kind::Group(id), whole);
-            Ok((Kind::Call { name: "values".to_owned(), arguments: vec![group], expand: false }, 1))
+            let group = Expression::new(ExpressionKind::Group(id), whole);
+            Ok((ExpressionKind::Call { name: "values".to_owned(), arguments: vec![group], expand: false }, 1))
         }
-        _ => Ok((Kind::Group(id), 1)),
+        _ => Ok((ExpressionKind::Group(id), 1)),
     }
 }
 

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use runtime_model::attribute_path::AttributePath;
-use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{NameError, ResourceId, SecretSlot, slot_text};
 use runtime_model::secret;
 use runtime_model::secret::{ReservedKey, SECRET_FUNCTION, SecretReads, Secrets};
@@ -108,12 +108,12 @@ pub fn travelling(value: &Value, sensitive: bool, span: &SourceSpan) -> Expressi
         _ if sensitive => marked(value.residual_within(span, true), span),
         Data::List(items) => {
             let items = items.iter().map(|item| travelling(item, false, span)).collect();
-            Expression::new(Kind::List(items), span)
+            Expression::new(ExpressionKind::List(items), span)
         }
         Data::Object(members) => {
-            let key = |name: &String| Expression::new(Kind::Literal(Json::String(name.clone())), span);
+            let key = |name: &String| Expression::new(ExpressionKind::Literal(Json::String(name.clone())), span);
             let members = members.iter().map(|(name, member)| (key(name), travelling(member, false, span)));
-            Expression::new(Kind::Object(members.collect()), span)
+            Expression::new(ExpressionKind::Object(members.collect()), span)
         }
         _ => value.residual_within(span, false),
     }
@@ -124,11 +124,11 @@ pub fn travelling(value: &Value, sensitive: bool, span: &SourceSpan) -> Expressi
 pub fn outline(expression: &Expression) -> Option<Json> {
     let sensitive = || Some(serde_json::json!({ secret::SECRET_KEY: "sensitive" }));
     match &expression.kind {
-        Kind::Literal(json) => Some(json.clone()),
-        Kind::Hidden(_) | Kind::Secret(_) => sensitive(),
-        Kind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => sensitive(),
-        Kind::List(items) => items.iter().map(outline).collect(),
-        Kind::Object(members) => {
+        ExpressionKind::Literal(json) => Some(json.clone()),
+        ExpressionKind::Hidden(_) | ExpressionKind::Secret(_) => sensitive(),
+        ExpressionKind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => sensitive(),
+        ExpressionKind::List(items) => items.iter().map(outline).collect(),
+        ExpressionKind::Object(members) => {
             let member = |(name, value): &(Expression, Expression)| Some((outline(name)?.as_str()?.to_owned(), outline(value)?));
             members.iter().map(member).collect::<Option<Map<_, _>>>().map(Json::Object)
         }
@@ -138,9 +138,9 @@ pub fn outline(expression: &Expression) -> Option<Json> {
 
 fn marked(expression: Expression, span: &SourceSpan) -> Expression {
     match &expression.kind {
-        Kind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => expression,
+        ExpressionKind::Call { name, .. } if name == "sensitive" || name == SECRET_FUNCTION => expression,
         _ => {
-            let kind = Kind::Call { name: "sensitive".to_owned(), arguments: vec![expression], expand: false };
+            let kind = ExpressionKind::Call { name: "sensitive".to_owned(), arguments: vec![expression], expand: false };
             Expression::new(kind, span)
         }
     }
@@ -154,15 +154,15 @@ fn marked(expression: Expression, span: &SourceSpan) -> Expression {
 pub fn extract(expression: Expression, path: &SlotPath, secrets: &mut Secrets) -> Result<Expression, NameError> {
     let (mut number, mut failed) = (0, None);
     let extracted = expression.map_leaves(&mut |leaf| match leaf {
-        Kind::Hidden(value) => match path.part(number).slot() {
+        ExpressionKind::Hidden(value) => match path.part(number).slot() {
             Ok(slot) => {
                 number += 1;
                 secrets.insert(slot.clone(), value);
-                Kind::Secret(slot)
+                ExpressionKind::Secret(slot)
             }
             Err(error) => {
                 failed = Some(error);
-                Kind::Hidden(value)
+                ExpressionKind::Hidden(value)
             }
         },
         leaf => leaf,
@@ -175,7 +175,7 @@ pub fn holds_secret(expression: &Expression) -> bool {
     let mut reads = SecretReads::default();
     reads.add(expression);
     let mut hidden = false;
-    expression.walk(&mut |part| hidden |= matches!(part.kind, Kind::Hidden(_)));
+    expression.walk(&mut |part| hidden |= matches!(part.kind, ExpressionKind::Hidden(_)));
     hidden || !reads.is_empty()
 }
 
@@ -263,7 +263,7 @@ mod tests {
     #[test]
     fn deferred_values_keep_sensitive_marks() {
         let span = SourceSpan { file: "site.hcl".into(), line: 1, column: 1, length: 1 };
-        let fact = Expression::new(Kind::Fact(vec!["hostname".into()]), &span);
+        let fact = Expression::new(ExpressionKind::Fact(vec!["hostname".into()]), &span);
         let deferred = |marks| Value::deferred(fact.clone(), marks).unwrap();
         let value = Value::list(vec![deferred(Marks::sensitive()), hidden(text("hunter2")), deferred(Marks::default())]).unwrap();
         let mut secrets = Secrets::new();
@@ -278,7 +278,7 @@ mod tests {
         assert_eq!(serde_json::to_value(&expression).unwrap(), expected);
         assert_eq!(secrets[&"file.motd/content#0".parse().unwrap()].json(), json!("hunter2"));
         let whole = extract(travelling(&value, true, &span), &path(), &mut secrets).unwrap();
-        assert!(matches!(&whole.kind, Kind::Call { name, .. } if name == "sensitive"));
+        assert!(matches!(&whole.kind, ExpressionKind::Call { name, .. } if name == "sensitive"));
         let within = hidden(Value::list(vec![text("hunter3"), deferred(Marks::default())]).unwrap());
         let whole = extract(travelling(&within, false, &span), &path(), &mut secrets).unwrap();
         assert!(!serde_json::to_string(&whole).unwrap().contains("hunter3"), "what holds it makes it sensitive");

@@ -12,7 +12,7 @@ use runtime_model::expression::SourceSpan;
 const STRIDE: usize = 32;
 
 /// A source text. It can hold sensitive values, so debug output shows only its name.
-pub struct Source {
+pub struct SourceText {
     name: Arc<str>,
     text: String,
     /// Byte offset of the start of each line.
@@ -26,13 +26,13 @@ pub struct Source {
 /// Replacement for a character that is not shown.
 const HIDDEN: char = '\u{2022}';
 
-impl fmt::Debug for Source {
+impl fmt::Debug for SourceText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Source({})", self.name)
     }
 }
 
-impl Source {
+impl SourceText {
     /// Creates a source text. Spans in it carry `name`. Removes a leading byte order mark.
     pub fn new(name: &str, text: String) -> Self {
         let text = without_byte_order_mark(text);
@@ -119,28 +119,28 @@ fn count_characters(bytes: &[u8]) -> u32 {
 
 /// Source texts by name, for messages that refer to them. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct Sources(BTreeMap<Arc<str>, Arc<Source>>);
+pub struct SourceTexts(BTreeMap<Arc<str>, Arc<SourceText>>);
 
-impl Sources {
+impl SourceTexts {
     /// Returns the size of all texts, in bytes.
     pub fn bytes(&self) -> usize {
         self.0.values().map(|source| source.text().len()).sum()
     }
 
     /// Adds a text. Replaces one with the same name.
-    pub fn add(&mut self, source: Arc<Source>) {
+    pub fn add(&mut self, source: Arc<SourceText>) {
         self.0.insert(source.name().clone(), source);
     }
 
     /// Returns these texts and those of `others`.
     #[must_use]
-    pub fn joined(&self, others: &Sources) -> Self {
+    pub fn joined(&self, others: &SourceTexts) -> Self {
         let mut joined = self.clone();
         joined.0.extend(others.0.iter().map(|(name, source)| (name.clone(), source.clone())));
         joined
     }
 
-    pub fn get(&self, name: &str) -> Option<&Arc<Source>> {
+    pub fn get(&self, name: &str) -> Option<&Arc<SourceText>> {
         self.0.get(name)
     }
 }
@@ -151,23 +151,23 @@ mod tests {
 
     #[test]
     fn hidden_text_keeps_columns() {
-        let source = Source::new("a", "é = \"hush\" # x\nb = 1\n".to_owned());
+        let source = SourceText::new("a", "é = \"hush\" # x\nb = 1\n".to_owned());
         let start = source.text().find("hush").unwrap();
         source.hide(start..start + 4);
         assert_eq!((source.shown(1).as_str(), source.shown(2).as_str()), ("é = \"••••\" # x", "b = 1"));
-        assert_eq!(Source::private("a", "a = 1\n".to_owned()).shown(1), "• • •");
+        assert_eq!(SourceText::private("a", "a = 1\n".to_owned()).shown(1), "• • •");
         assert_eq!(source.shown(99), "");
     }
 
     #[test]
     fn source_leaves_out_byte_order_mark() {
-        let source = Source::new("a", "\u{feff}a = \u{feff}1\n".to_owned());
+        let source = SourceText::new("a", "\u{feff}a = \u{feff}1\n".to_owned());
         assert_eq!((source.text(), source.span(0..1).column), ("a = \u{feff}1\n", 1));
     }
 
     #[test]
     fn spans_count_characters() {
-        let source = Source::new("a", format!("x = 1\r\n{}é = \"y\nz\"\n", "ü".repeat(300)));
+        let source = SourceText::new("a", format!("x = 1\r\n{}é = \"y\nz\"\n", "ü".repeat(300)));
         let span = source.span(0..1);
         assert_eq!((span.line, span.column, span.length), (1, 1, 1));
         let start = source.text().find('é').unwrap();

@@ -11,7 +11,7 @@
 use hcl_edit::Span;
 use hcl_edit::parser::parse_expr;
 use hcl_edit::template::{Directive, Element, ForDirective, HeredocTemplate, IfDirective, Strip, Template};
-use runtime_model::expression::{Expression, For, ForForm, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, For, ForForm, SourceSpan};
 use serde_json::json;
 
 use super::diagnostic::Diagnostic;
@@ -242,10 +242,10 @@ fn build(pieces: Vec<Piece>, span: &SourceSpan) -> Expression {
 }
 
 fn push_text(parts: &mut Vec<Expression>, text: String, span: &SourceSpan) {
-    if let Some(Expression { kind: Kind::Literal(serde_json::Value::String(before)), .. }) = parts.last_mut() {
+    if let Some(Expression { kind: ExpressionKind::Literal(serde_json::Value::String(before)), .. }) = parts.last_mut() {
         before.push_str(&text);
     } else if !text.is_empty() {
-        parts.push(Expression::new(Kind::Literal(json!(text)), span));
+        parts.push(Expression::new(ExpressionKind::Literal(json!(text)), span));
     }
 }
 
@@ -258,22 +258,25 @@ fn close(directive: Open, inner: Vec<Expression>) -> Expression {
                 None => (inner, Vec::new()),
             };
             let (then, otherwise) = (Box::new(text_of(then, &span)), Box::new(text_of(otherwise, &span)));
-            Expression { kind: Kind::If { condition: Box::new(condition), then, otherwise }, span }
+            Expression { kind: ExpressionKind::If { condition: Box::new(condition), then, otherwise }, span }
         }
         Open::For { key, value, of } => {
             let span = of.span.clone();
             let body = text_of(inner, &span);
-            Expression { kind: Kind::For(Box::new(For { key, value, of, condition: None, form: ForForm::Text, body })), span }
+            Expression {
+                kind: ExpressionKind::For(Box::new(For { key, value, of, condition: None, form: ForForm::Text, body })),
+                span,
+            }
         }
     }
 }
 
 /// Returns one expression that joins the parts to a text.
 fn text_of(mut parts: Vec<Expression>, span: &SourceSpan) -> Expression {
-    let literal = |part: &Expression| matches!(&part.kind, Kind::Literal(serde_json::Value::String(_)));
+    let literal = |part: &Expression| matches!(&part.kind, ExpressionKind::Literal(serde_json::Value::String(_)));
     if parts.len() == 1 && literal(&parts[0]) {
         return parts.remove(0);
     }
-    let kind = if parts.is_empty() { Kind::Literal(json!("")) } else { Kind::Template(parts) };
+    let kind = if parts.is_empty() { ExpressionKind::Literal(json!("")) } else { ExpressionKind::Template(parts) };
     Expression::new(kind, span)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use runtime_model::expression::{Expression, Kind, MAX_EXPRESSION_DEPTH, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, MAX_EXPRESSION_DEPTH, SourceSpan};
 use runtime_model::ids::ResourceId;
 use runtime_model::secret::SecretValue;
 use serde_json::{Map, Value as Json};
@@ -180,7 +180,7 @@ impl Value {
         let weight = weigh(&expression);
         check_left_over(weight)?;
         let mut resources = false;
-        expression.walk(&mut |part| resources |= matches!(part.kind, Kind::Address(_)));
+        expression.walk(&mut |part| resources |= matches!(part.kind, ExpressionKind::Address(_)));
         Self { marks, known: false, resources, ..Self::scalar(Data::Deferred(Arc::new(expression)), weight) }.checked()
     }
 
@@ -313,7 +313,9 @@ impl Value {
             Data::Resource(id) => vec![id],
             Data::Deferred(expression) => {
                 let mut resources = Vec::new();
-                expression.walk(&mut |part| resources.extend(if let Kind::Address(id) = &part.kind { Some(id) } else { None }));
+                expression.walk(&mut |part| {
+                    resources.extend(if let ExpressionKind::Address(id) = &part.kind { Some(id) } else { None })
+                });
                 resources
             }
             Data::List(items) => items.iter().flat_map(Self::resources).collect(),
@@ -337,7 +339,7 @@ impl Value {
             }
             Data::Deferred(expression) => {
                 let with_addresses = expression.as_ref().clone().map_leaves(&mut |leaf| match leaf {
-                    Kind::Address(id) => Kind::Literal(Json::String(id.to_string())),
+                    ExpressionKind::Address(id) => ExpressionKind::Literal(Json::String(id.to_string())),
                     leaf => leaf,
                 });
                 Self::deferred(with_addresses, Marks::default())
@@ -400,7 +402,7 @@ impl Value {
     }
 
     /// Returns an expression that gives the value on the node. Known parts become literals, and
-    /// sensitive ones [`Kind::Hidden`].
+    /// sensitive ones [`ExpressionKind::Hidden`].
     pub fn to_expression(&self, span: &SourceSpan) -> Expression {
         self.residual_within(span, false)
     }
@@ -414,26 +416,28 @@ impl Value {
         match &self.data {
             Data::List(items) => {
                 let items = items.iter().map(|item| item.residual_within(span, sensitive)).collect();
-                Expression::new(Kind::List(items), span)
+                Expression::new(ExpressionKind::List(items), span)
             }
             Data::Object(members) => {
-                let key = |key: &String| Expression::new(Kind::Literal(Json::String(key.clone())), span);
+                let key = |key: &String| Expression::new(ExpressionKind::Literal(Json::String(key.clone())), span);
                 let member = |(name, value): (&String, &Value)| (key(name), value.residual_within(span, sensitive));
-                Expression::new(Kind::Object(members.iter().map(member).collect()), span)
+                Expression::new(ExpressionKind::Object(members.iter().map(member).collect()), span)
             }
-            Data::Resource(id) => Expression::new(Kind::Address(id.clone()), span),
+            Data::Resource(id) => Expression::new(ExpressionKind::Address(id.clone()), span),
             Data::Deferred(expression) => expression.as_ref().clone(),
-            Data::Failed(error) => Expression::new(Kind::Fail(error.summary.clone()), error.span.as_ref().unwrap_or(span)),
+            Data::Failed(error) => {
+                Expression::new(ExpressionKind::Fail(error.summary.clone()), error.span.as_ref().unwrap_or(span))
+            }
             _ => Expression::new(self.known_kind(sensitive), span),
         }
     }
 
-    fn known_kind(&self, sensitive: bool) -> Kind {
+    fn known_kind(&self, sensitive: bool) -> ExpressionKind {
         match self.json().unwrap_or(Json::Null) {
             // A null value reveals no secret.
-            Json::Null => Kind::Literal(Json::Null),
-            json if sensitive => Kind::Hidden(SecretValue::of(&json)),
-            json => Kind::Literal(json),
+            Json::Null => ExpressionKind::Literal(Json::Null),
+            json if sensitive => ExpressionKind::Hidden(SecretValue::of(&json)),
+            json => ExpressionKind::Literal(json),
         }
     }
 }
@@ -470,9 +474,9 @@ fn weigh(expression: &Expression) -> u64 {
     let mut weight = 0_u64;
     expression.walk(&mut |part| {
         weight = weight.saturating_add(match &part.kind {
-            Kind::Literal(json) => 24 + json_weight(json),
-            Kind::Hidden(value) => 24 + value.text().len() as u64,
-            Kind::Fail(message) => 24 + message.len() as u64,
+            ExpressionKind::Literal(json) => 24 + json_weight(json),
+            ExpressionKind::Hidden(value) => 24 + value.text().len() as u64,
+            ExpressionKind::Fail(message) => 24 + message.len() as u64,
             _ => 48,
         });
     });

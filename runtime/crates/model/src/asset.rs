@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::digest::{AssetDigest, DigestError};
+use super::digest::{AssetDigest, TypedDigestError};
 use super::ids::{NameError, SecretSlot};
 
 /// Prefix of a reference to sensitive bytes.
@@ -52,7 +52,7 @@ impl AssetRef {
 pub enum AssetRefError {
     /// The text is not a digest.
     #[error(transparent)]
-    Digest(#[from] DigestError),
+    Digest(#[from] TypedDigestError),
     /// The text has the prefix of a slot, but no valid slot name.
     #[error(transparent)]
     Slot(#[from] NameError),

@@ -17,7 +17,7 @@ pub struct AttributePath {
 /// Error for text that is not an [`AttributePath`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("an attribute path must be NAME, BLOCK[N] or BLOCK[N].NAME")]
-pub struct PathError;
+pub struct AttributePathError;
 
 impl fmt::Display for AttributePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -30,27 +30,27 @@ impl fmt::Display for AttributePath {
 }
 
 impl FromStr for AttributePath {
-    type Err = PathError;
+    type Err = AttributePathError;
 
-    fn from_str(text: &str) -> Result<Self, PathError> {
+    fn from_str(text: &str) -> Result<Self, AttributePathError> {
         let Some((block, rest)) = text.split_once('[') else {
             return Ok(Self { block: None, name: Some(name(text)?) });
         };
-        let (digits, rest) = rest.split_once(']').ok_or(PathError)?;
-        let index: usize = digits.parse().map_err(|_| PathError)?;
+        let (digits, rest) = rest.split_once(']').ok_or(AttributePathError)?;
+        let index: usize = digits.parse().map_err(|_| AttributePathError)?;
         let tail = match rest {
             "" => None,
-            rest => Some(name(rest.strip_prefix('.').ok_or(PathError)?)?),
+            rest => Some(name(rest.strip_prefix('.').ok_or(AttributePathError)?)?),
         };
         let path = Self { block: Some((name(block)?, index)), name: tail };
         // The integer parser also accepts `+1` and `01`. A path has only one spelling.
-        if path.to_string() == text { Ok(path) } else { Err(PathError) }
+        if path.to_string() == text { Ok(path) } else { Err(AttributePathError) }
     }
 }
 
-fn name(text: &str) -> Result<String, PathError> {
+fn name(text: &str) -> Result<String, AttributePathError> {
     let is_part = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
-    if !text.is_empty() && text.len() <= 127 && text.bytes().all(is_part) { Ok(text.to_owned()) } else { Err(PathError) }
+    if !text.is_empty() && text.len() <= 127 && text.bytes().all(is_part) { Ok(text.to_owned()) } else { Err(AttributePathError) }
 }
 
 #[cfg(test)]
@@ -64,7 +64,7 @@ mod tests {
         }
         for bad in ["", "a.b", "a[", "a[]", "a[x].b", "a[01].b", "a[+1].b", "a[0]b", "a[0].", "[0].a", "A", "a[0].b[0].c", "a b"]
         {
-            assert_eq!(bad.parse::<AttributePath>(), Err(PathError), "{bad}");
+            assert_eq!(bad.parse::<AttributePath>(), Err(AttributePathError), "{bad}");
         }
     }
 }

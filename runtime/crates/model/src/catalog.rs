@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 use super::asset::AssetRef;
 use super::canonical::CanonicalJson;
 use super::digest::{AssetDigest, ComponentDigest};
-use super::expression::{Expression, Kind, SourceSpan};
+use super::expression::{Expression, ExpressionKind, SourceSpan};
 use super::health::Health;
 use super::ids::{OwnerName, ProviderName, ResourceId, SecretName, SecretSlot, TypeName};
 use super::key::Key;
@@ -50,12 +50,12 @@ pub struct Catalog {
     /// refuses the bundle.
     pub target_facts: BTreeMap<String, Json>,
     /// Module of each resource type in the catalog.
-    pub modules: BTreeMap<TypeName, Module>,
+    pub modules: BTreeMap<TypeName, CatalogModule>,
     /// Providers that a node may select from, for each resource type with providers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub providers: BTreeMap<TypeName, BTreeMap<ProviderName, Module>>,
+    pub providers: BTreeMap<TypeName, BTreeMap<ProviderName, CatalogModule>>,
     /// Assets that resources refer to.
-    pub assets: BTreeMap<AssetDigest, Asset>,
+    pub assets: BTreeMap<AssetDigest, CatalogAsset>,
     /// Slots of the sensitive values in the bundle's secrets layer, sorted.
     pub secrets: Vec<SecretSlot>,
     /// Names of the node secrets that expressions read, sorted.
@@ -71,8 +71,8 @@ pub struct Catalog {
 impl Catalog {
     /// Returns all modules under the names that policy uses: the resource type, or
     /// `TYPE_PROVIDER`.
-    pub fn components(&self) -> Vec<(TypeName, &Module)> {
-        let mut all: Vec<(TypeName, &Module)> = self.modules.iter().map(|(name, module)| (name.clone(), module)).collect();
+    pub fn components(&self) -> Vec<(TypeName, &CatalogModule)> {
+        let mut all: Vec<(TypeName, &CatalogModule)> = self.modules.iter().map(|(name, module)| (name.clone(), module)).collect();
         for (type_name, known) in &self.providers {
             // `bundle/read` rejects catalogs in which such a name is too long.
             let named = |(name, module)| Some((module_name(type_name, name).ok()?, module));
@@ -93,7 +93,7 @@ fn exact<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Res
 /// Component that implements a resource type or a provider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Module {
+pub struct CatalogModule {
     /// Digest of the component.
     pub component: ComponentDigest,
     /// Schema version of the desired state.
@@ -103,7 +103,7 @@ pub struct Module {
 /// Bytes that the bundle carries for resources.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Asset {
+pub struct CatalogAsset {
     /// Size in bytes.
     pub size: u64,
 }
@@ -115,7 +115,7 @@ pub struct Resource {
     /// Address, unique in the catalog.
     pub id: ResourceId,
     /// Position of the declaration in the manifest.
-    pub source: Source,
+    pub source: SourcePosition,
     /// Claims from effects and from the module, sorted.
     #[serde(deserialize_with = "exact")]
     pub claims: Vec<Claim>,
@@ -134,10 +134,10 @@ pub struct Resource {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub health: Vec<Health>,
     /// Desired state.
-    pub state: State,
+    pub state: CatalogState,
     /// Providers that a node may select, with their options. Only for types with providers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub providers: Option<Box<Providers>>,
+    pub providers: Option<Box<ProviderCandidates>>,
     /// Fate of the object once the resource is no longer declared.
     #[serde(default, skip_serializing_if = "Removed::is_keep")]
     pub removed: Removed,
@@ -221,7 +221,7 @@ impl Resource {
 /// Providers that a node may select for a resource, each with its options.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Providers {
+pub struct ProviderCandidates {
     /// Provider that the manifest requires. It is then the only candidate.
     pub forced: Option<ProviderName>,
     /// Providers that a node may select.
@@ -327,7 +327,7 @@ pub struct Footprint {
 /// Desired state, compiled or deferred to the node. Debug output does not show values.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum State {
+pub enum CatalogState {
     /// Compiled on the controller.
     Compiled {
         /// Desired state in the schema of the resource type.
@@ -349,7 +349,7 @@ pub enum State {
     Skipped,
 }
 
-impl fmt::Debug for State {
+impl fmt::Debug for CatalogState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Compiled { desired, semantics } => {
@@ -381,7 +381,7 @@ pub struct DeferredBlock {
 /// resource).
 pub type DeferredPart<'s> = (Option<&'s DeferredBlock>, &'s BTreeMap<String, Expression>);
 
-impl State {
+impl CatalogState {
     /// Returns the desired state, or `None` if the node compiles it.
     pub fn desired(&self) -> Option<&CanonicalJson> {
         match self {
@@ -425,13 +425,13 @@ pub struct Semantics {
     pub prerequisites: Vec<String>,
     /// Programs that the resource may run, as far as the state names them.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "exact")]
-    pub programs: Vec<Program>,
+    pub programs: Vec<DeclaredProgram>,
 }
 
 /// Program that a resource may run.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Program {
+pub struct DeclaredProgram {
     /// True if it may change the node.
     pub changes: bool,
     /// Absolute path, then the arguments. `None` is a sensitive argument.
@@ -474,14 +474,14 @@ impl Control {
 
     /// Returns true if all conditions are constants.
     pub fn is_constant(&self) -> bool {
-        self.if_.iter().chain(&self.unless).all(|condition| matches!(condition.kind, Kind::Literal(_)))
+        self.if_.iter().chain(&self.unless).all(|condition| matches!(condition.kind, ExpressionKind::Literal(_)))
     }
 }
 
 /// An object on the node, identified by the domain and key of its claims. Their qualifiers do not
 /// matter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Object {
+pub struct ClaimedObject {
     /// Domain, as in [`Claim`].
     pub domain: String,
     pub key: Key,
@@ -605,7 +605,7 @@ pub struct Edge {
     pub reason: EdgeReason,
     /// Position that causes the edge: the entry of `require` or `before`, the attribute that
     /// reads, or the declaration whose module derived it.
-    pub source: Source,
+    pub source: SourcePosition,
 }
 
 impl Edge {
@@ -672,7 +672,7 @@ impl fmt::Display for EdgeReason {
 /// Position in a manifest.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Source {
+pub struct SourcePosition {
     /// File path relative to the manifest's directory, separated by `/`.
     pub file: String,
     /// Line number, from 1.
@@ -681,14 +681,14 @@ pub struct Source {
     pub column: u32,
 }
 
-impl From<&SourceSpan> for Source {
+impl From<&SourceSpan> for SourcePosition {
     fn from(span: &SourceSpan) -> Self {
         Self { file: span.file.to_string(), line: span.line, column: span.column }
     }
 }
 
 /// Formats as `site.hcl:8:3`, with an escaped file name.
-impl fmt::Display for Source {
+impl fmt::Display for SourcePosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}:{}", escape(&self.file), self.line, self.column)
     }
@@ -714,11 +714,11 @@ mod tests {
             programs: Vec::new(),
         };
         let compiled =
-            State::Compiled { desired: CanonicalJson::new(&serde_json::json!({"content": "hush"})).unwrap(), semantics };
+            CatalogState::Compiled { desired: CanonicalJson::new(&serde_json::json!({"content": "hush"})).unwrap(), semantics };
         let literal: Expression = serde_json::from_value(serde_json::json!(["literal", "a:1:1+1", "hush"])).unwrap();
         let attributes = BTreeMap::from([("content".to_owned(), literal)]);
         let block = DeferredBlock { name: "part".into(), label: None, attributes: attributes.clone() };
-        let deferred = State::Deferred { attributes, sources: BTreeMap::new(), blocks: vec![block] };
+        let deferred = CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: vec![block] };
         let debug = format!("{compiled:?} {deferred:?}");
         assert!(!debug.contains("hush") && debug.contains("desired: CanonicalJson(18 bytes)"), "{debug}");
     }

@@ -10,7 +10,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-pub use self::attribute_type::{AttributeType, TypeError, holds_reserved_key, is_secret_slot};
+pub use self::attribute_type::{AttributeType, InvalidTypeError, holds_reserved_key, is_secret_slot};
 pub use self::text_form::TextForm;
 use super::ids::TypeName;
 use super::kind::Unshown;
@@ -213,7 +213,7 @@ pub struct Output {
 
 /// Error for a value that an attribute does not accept. It does not contain the value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Mismatch {
+pub enum AttributeMismatch {
     /// Null, where null is not allowed.
     #[error("`{attribute}` may not be null")]
     Null { attribute: String },
@@ -261,16 +261,20 @@ impl Attribute {
     ///
     /// # Errors
     /// If the value does not have the attribute's type. Values are never converted.
-    pub fn check(&self, value: Json) -> Result<Option<Json>, Mismatch> {
+    pub fn check(&self, value: Json) -> Result<Option<Json>, AttributeMismatch> {
         if value.is_null() && self.nullable {
             return Ok(None);
         }
         if value.is_null() && !self.attribute_type.accepts(&value) {
-            return Err(Mismatch::Null { attribute: self.name.clone() });
+            return Err(AttributeMismatch::Null { attribute: self.name.clone() });
         }
         if !self.attribute_type.accepts(&value) {
             let wanted = self.attribute_type.to_string();
-            return Err(Mismatch::Type { attribute: self.name.clone(), wanted, found: self.attribute_type.found(&value) });
+            return Err(AttributeMismatch::Type {
+                attribute: self.name.clone(),
+                wanted,
+                found: self.attribute_type.found(&value),
+            });
         }
         Ok(Some(value))
     }
@@ -362,7 +366,7 @@ mod tests {
         assert_eq!(attribute("string", true).check(Json::Null), Ok(None));
         assert_eq!(attribute("any", true).check(Json::Null), Ok(None));
         assert_eq!(attribute("any", false).check(Json::Null), Ok(Some(Json::Null)));
-        assert_eq!(attribute("string", false).check(Json::Null), Err(Mismatch::Null { attribute: "a".into() }));
+        assert_eq!(attribute("string", false).check(Json::Null), Err(AttributeMismatch::Null { attribute: "a".into() }));
     }
 
     #[test]

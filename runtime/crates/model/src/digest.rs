@@ -12,42 +12,42 @@ use sha2::{Digest as _, Sha256};
 /// Error for text that is not `sha256:` and 64 lower-case hex digits.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{}` is not a digest: it must be `sha256:` and 64 lower-case hex digits", found.escape_debug())]
-pub struct DigestError {
+pub struct TypedDigestError {
     /// The given text, cut to 80 characters.
     pub found: String,
 }
 
 /// SHA-256 digest of a `K`. Its text form is `sha256:` and 64 lower-case hex digits.
-pub struct Digest<K> {
+pub struct TypedDigest<K> {
     bytes: [u8; 32],
     kind: PhantomData<fn() -> K>,
 }
 
 /// Type parameter for digests of components.
-pub enum Component {}
+pub enum OfComponent {}
 
 /// Type parameter for digests of assets.
-pub enum Asset {}
+pub enum OfAsset {}
 
 /// Type parameter for digests of bundles.
-pub enum Bundle {}
+pub enum OfBundle {}
 
 /// Type parameter for digests of catalogs.
-pub enum Catalog {}
+pub enum OfCatalog {}
 
 /// Digest of a component's bytes.
-pub type ComponentDigest = Digest<Component>;
+pub type ComponentDigest = TypedDigest<OfComponent>;
 
 /// Digest of an asset's bytes.
-pub type AssetDigest = Digest<Asset>;
+pub type AssetDigest = TypedDigest<OfAsset>;
 
 /// Digest of a bundle's OCI manifest, which names everything else in the bundle.
-pub type BundleDigest = Digest<Bundle>;
+pub type BundleDigest = TypedDigest<OfBundle>;
 
 /// Digest of a catalog's canonical JSON.
-pub type CatalogDigest = Digest<Catalog>;
+pub type CatalogDigest = TypedDigest<OfCatalog>;
 
-impl<K> Digest<K> {
+impl<K> TypedDigest<K> {
     /// Computes the digest of `content`.
     pub fn of(content: &[u8]) -> Self {
         Self::from_bytes(Sha256::digest(content).into())
@@ -75,8 +75,8 @@ impl<K> Digest<K> {
     ///
     /// # Errors
     /// If `text` is anything else.
-    pub fn from_hex(text: &str) -> Result<Self, DigestError> {
-        let error = || DigestError { found: truncate(text, 80) };
+    pub fn from_hex(text: &str) -> Result<Self, TypedDigestError> {
+        let error = || TypedDigestError { found: truncate(text, 80) };
         if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
             return Err(error());
         }
@@ -86,68 +86,68 @@ impl<K> Digest<K> {
     }
 }
 
-impl<K> FromStr for Digest<K> {
-    type Err = DigestError;
+impl<K> FromStr for TypedDigest<K> {
+    type Err = TypedDigestError;
 
-    fn from_str(text: &str) -> Result<Self, DigestError> {
-        let hex = text.strip_prefix("sha256:").ok_or_else(|| DigestError { found: truncate(text, 80) })?;
-        Self::from_hex(hex).map_err(|_| DigestError { found: truncate(text, 80) })
+    fn from_str(text: &str) -> Result<Self, TypedDigestError> {
+        let hex = text.strip_prefix("sha256:").ok_or_else(|| TypedDigestError { found: truncate(text, 80) })?;
+        Self::from_hex(hex).map_err(|_| TypedDigestError { found: truncate(text, 80) })
     }
 }
 
-impl<K> fmt::Display for Digest<K> {
+impl<K> fmt::Display for TypedDigest<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "sha256:{}", self.hex())
     }
 }
 
-impl<K> fmt::Debug for Digest<K> {
+impl<K> fmt::Debug for TypedDigest<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-impl<K> Clone for Digest<K> {
+impl<K> Clone for TypedDigest<K> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<K> Copy for Digest<K> {}
+impl<K> Copy for TypedDigest<K> {}
 
-impl<K> PartialEq for Digest<K> {
+impl<K> PartialEq for TypedDigest<K> {
     fn eq(&self, other: &Self) -> bool {
         self.bytes == other.bytes
     }
 }
 
-impl<K> Eq for Digest<K> {}
+impl<K> Eq for TypedDigest<K> {}
 
-impl<K> PartialOrd for Digest<K> {
+impl<K> PartialOrd for TypedDigest<K> {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<K> Ord for Digest<K> {
+impl<K> Ord for TypedDigest<K> {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         self.bytes.cmp(&other.bytes)
     }
 }
 
-impl<K> std::hash::Hash for Digest<K> {
+impl<K> std::hash::Hash for TypedDigest<K> {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
         self.bytes.hash(state);
     }
 }
 
-impl<K> Serialize for Digest<K> {
+impl<K> Serialize for TypedDigest<K> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
-impl<'de, K> Deserialize<'de> for Digest<K> {
+impl<'de, K> Deserialize<'de> for TypedDigest<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
     }

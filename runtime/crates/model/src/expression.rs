@@ -24,7 +24,7 @@ pub const MAX_EXPRESSION_DEPTH: usize = 64;
 /// [`MAX_EXPRESSION_DEPTH`]. It also rejects variables and locals, which the controller evaluates.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Expression {
-    pub kind: Kind,
+    pub kind: ExpressionKind,
     pub span: SourceSpan,
 }
 
@@ -49,7 +49,7 @@ impl fmt::Display for SourceSpan {
 
 /// Node of an expression. Debug output shows its name and no value.
 #[derive(Clone, PartialEq)]
-pub enum Kind {
+pub enum ExpressionKind {
     /// A constant value.
     Literal(Json),
     /// Parts joined to one string. Numbers and booleans become text, anything else is an error.
@@ -116,7 +116,7 @@ pub enum Kind {
     Object(Vec<(Expression, Expression)>),
     /// `[for …]`, `{for …}` or `%{ for … }`.
     For(Box<For>),
-    /// Sensitive value that the controller knows. In a catalog it becomes [`Kind::Secret`].
+    /// Sensitive value that the controller knows. In a catalog it becomes [`ExpressionKind::Secret`].
     Hidden(SecretValue),
     /// Sensitive value in the bundle's secrets layer.
     Secret(SecretSlot),
@@ -128,7 +128,7 @@ pub enum Kind {
     Hole,
 }
 
-impl fmt::Debug for Kind {
+impl fmt::Debug for ExpressionKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Literal(json) => write!(f, "literal {}", kind_of(json)),
@@ -250,10 +250,10 @@ impl Expression {
     /// Returns the value of a condition, if its unknown parts cannot change it. They may still fail.
     pub fn truth(&self) -> Option<bool> {
         match &self.kind {
-            Kind::Literal(json) => json.as_bool(),
-            Kind::Not(of) => of.truth().map(|flag| !flag),
-            Kind::If { then, otherwise, .. } => then.truth().filter(|flag| otherwise.truth() == Some(*flag)),
-            Kind::Binary { operator: operator @ (Operator::And | Operator::Or), left, right } => {
+            ExpressionKind::Literal(json) => json.as_bool(),
+            ExpressionKind::Not(of) => of.truth().map(|flag| !flag),
+            ExpressionKind::If { then, otherwise, .. } => then.truth().filter(|flag| otherwise.truth() == Some(*flag)),
+            ExpressionKind::Binary { operator: operator @ (Operator::And | Operator::Or), left, right } => {
                 let (deciding, operands) = (Some(*operator == Operator::Or), [left.truth(), right.truth()]);
                 if operands.contains(&deciding) { deciding } else { operands[0].and(operands[1]) }
             }
@@ -261,26 +261,30 @@ impl Expression {
         }
     }
 
-    pub fn new(kind: Kind, span: &SourceSpan) -> Self {
+    pub fn new(kind: ExpressionKind, span: &SourceSpan) -> Self {
         Self { kind, span: span.clone() }
     }
 
     /// Returns the direct subexpressions.
     pub fn children(&self) -> Vec<&Expression> {
         match &self.kind {
-            Kind::Literal(_) | Kind::Variable(_) | Kind::Local(_) | Kind::Fact(_) | Kind::Export { .. } => Vec::new(),
-            Kind::Address(_) | Kind::Group(_) | Kind::Each(_) => Vec::new(),
-            Kind::Iterator(_) | Kind::Fail(_) | Kind::Hole => Vec::new(),
-            Kind::Hidden(_) | Kind::Secret(_) => Vec::new(),
-            Kind::Template(parts) | Kind::List(parts) => parts.iter().collect(),
-            Kind::Call { arguments, .. } => arguments.iter().collect(),
-            Kind::Get { of, .. } | Kind::Not(of) | Kind::Negate(of) => vec![of],
-            Kind::Index { of, key } => vec![of, key],
-            Kind::Splat { of, each, .. } => vec![of, each],
-            Kind::If { condition, then, otherwise } => vec![condition, then, otherwise],
-            Kind::Binary { left, right, .. } => vec![left, right],
-            Kind::Object(members) => members.iter().flat_map(|(key, value)| [key, value]).collect(),
-            Kind::For(each) => {
+            ExpressionKind::Literal(_)
+            | ExpressionKind::Variable(_)
+            | ExpressionKind::Local(_)
+            | ExpressionKind::Fact(_)
+            | ExpressionKind::Export { .. } => Vec::new(),
+            ExpressionKind::Address(_) | ExpressionKind::Group(_) | ExpressionKind::Each(_) => Vec::new(),
+            ExpressionKind::Iterator(_) | ExpressionKind::Fail(_) | ExpressionKind::Hole => Vec::new(),
+            ExpressionKind::Hidden(_) | ExpressionKind::Secret(_) => Vec::new(),
+            ExpressionKind::Template(parts) | ExpressionKind::List(parts) => parts.iter().collect(),
+            ExpressionKind::Call { arguments, .. } => arguments.iter().collect(),
+            ExpressionKind::Get { of, .. } | ExpressionKind::Not(of) | ExpressionKind::Negate(of) => vec![of],
+            ExpressionKind::Index { of, key } => vec![of, key],
+            ExpressionKind::Splat { of, each, .. } => vec![of, each],
+            ExpressionKind::If { condition, then, otherwise } => vec![condition, then, otherwise],
+            ExpressionKind::Binary { left, right, .. } => vec![left, right],
+            ExpressionKind::Object(members) => members.iter().flat_map(|(key, value)| [key, value]).collect(),
+            ExpressionKind::For(each) => {
                 let mut children = vec![&each.of];
                 children.extend(&each.condition);
                 if let ForForm::Object { key, .. } = &each.form {
@@ -294,27 +298,31 @@ impl Expression {
 
     /// Returns the expression with `change` applied to every node without subexpressions.
     #[must_use]
-    pub fn map_leaves(self, change: &mut dyn FnMut(Kind) -> Kind) -> Self {
+    pub fn map_leaves(self, change: &mut dyn FnMut(ExpressionKind) -> ExpressionKind) -> Self {
         let Self { kind, span } = self;
         let mut one = |part: Box<Expression>| Box::new(part.map_leaves(change));
         let kind = match kind {
-            Kind::Get { of, name } => Kind::Get { of: one(of), name },
-            Kind::Not(of) => Kind::Not(one(of)),
-            Kind::Negate(of) => Kind::Negate(one(of)),
-            Kind::Index { of, key } => Kind::Index { of: one(of), key: one(key) },
-            Kind::Splat { of, name, each } => Kind::Splat { of: one(of), name, each: one(each) },
-            Kind::If { condition, then, otherwise } => {
-                Kind::If { condition: one(condition), then: one(then), otherwise: one(otherwise) }
+            ExpressionKind::Get { of, name } => ExpressionKind::Get { of: one(of), name },
+            ExpressionKind::Not(of) => ExpressionKind::Not(one(of)),
+            ExpressionKind::Negate(of) => ExpressionKind::Negate(one(of)),
+            ExpressionKind::Index { of, key } => ExpressionKind::Index { of: one(of), key: one(key) },
+            ExpressionKind::Splat { of, name, each } => ExpressionKind::Splat { of: one(of), name, each: one(each) },
+            ExpressionKind::If { condition, then, otherwise } => {
+                ExpressionKind::If { condition: one(condition), then: one(then), otherwise: one(otherwise) }
             }
-            Kind::Binary { operator, left, right } => Kind::Binary { operator, left: one(left), right: one(right) },
-            Kind::Template(parts) => Kind::Template(map_all(parts, change)),
-            Kind::List(parts) => Kind::List(map_all(parts, change)),
-            Kind::Call { name, arguments, expand } => Kind::Call { name, arguments: map_all(arguments, change), expand },
-            Kind::Object(members) => {
+            ExpressionKind::Binary { operator, left, right } => {
+                ExpressionKind::Binary { operator, left: one(left), right: one(right) }
+            }
+            ExpressionKind::Template(parts) => ExpressionKind::Template(map_all(parts, change)),
+            ExpressionKind::List(parts) => ExpressionKind::List(map_all(parts, change)),
+            ExpressionKind::Call { name, arguments, expand } => {
+                ExpressionKind::Call { name, arguments: map_all(arguments, change), expand }
+            }
+            ExpressionKind::Object(members) => {
                 let mut member = |(key, value): (Self, Self)| (key.map_leaves(change), value.map_leaves(change));
-                Kind::Object(members.into_iter().map(&mut member).collect())
+                ExpressionKind::Object(members.into_iter().map(&mut member).collect())
             }
-            Kind::For(each) => Kind::For(Box::new(each.map_leaves(change))),
+            ExpressionKind::For(each) => ExpressionKind::For(Box::new(each.map_leaves(change))),
             leaf => change(leaf),
         };
         Self { kind, span }
@@ -323,8 +331,8 @@ impl Expression {
     /// Returns the longest path from here, in nodes.
     pub fn depth(&self) -> usize {
         let beneath = match &self.kind {
-            Kind::Literal(json) => json_depth(json),
-            Kind::Hidden(value) => json_depth(&value.json()),
+            ExpressionKind::Literal(json) => json_depth(json),
+            ExpressionKind::Hidden(value) => json_depth(&value.json()),
             _ => self.children().into_iter().map(Self::depth).max().unwrap_or(0),
         };
         beneath + 1
@@ -340,7 +348,7 @@ impl Expression {
 }
 
 impl For {
-    fn map_leaves(self, change: &mut dyn FnMut(Kind) -> Kind) -> Self {
+    fn map_leaves(self, change: &mut dyn FnMut(ExpressionKind) -> ExpressionKind) -> Self {
         let Self { key, value, of, condition, form, body } = self;
         let of = of.map_leaves(change);
         let condition = condition.map(|condition| condition.map_leaves(change));
@@ -352,7 +360,7 @@ impl For {
     }
 }
 
-fn map_all(parts: Vec<Expression>, change: &mut dyn FnMut(Kind) -> Kind) -> Vec<Expression> {
+fn map_all(parts: Vec<Expression>, change: &mut dyn FnMut(ExpressionKind) -> ExpressionKind) -> Vec<Expression> {
     parts.into_iter().map(|part| part.map_leaves(change)).collect()
 }
 

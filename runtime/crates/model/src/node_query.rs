@@ -6,7 +6,7 @@ use host_access::NodePath;
 use serde_json::Value as Json;
 
 use super::catalog::Catalog;
-use super::expression::{Expression, Kind};
+use super::expression::{Expression, ExpressionKind};
 use super::ids::ResourceId;
 
 /// Maximum length of the name of a user or package, in bytes.
@@ -50,7 +50,7 @@ impl NodeQuery {
     pub fn of_call<'e>(name: &str, arguments: &'e [Expression]) -> Option<(Self, Option<&'e str>)> {
         let query = Self::ALL.into_iter().find(|query| query.as_str() == name)?;
         let subject = match arguments {
-            [Expression { kind: Kind::Literal(Json::String(subject)), .. }] => Some(subject.as_str()),
+            [Expression { kind: ExpressionKind::Literal(Json::String(subject)), .. }] => Some(subject.as_str()),
             _ => None,
         };
         Some((query, subject.filter(|subject| query.check(subject).is_ok())))
@@ -61,7 +61,7 @@ impl NodeQuery {
 pub fn first_query(expression: &Expression) -> Option<NodeQuery> {
     let mut first = None;
     expression.walk(&mut |part| {
-        if let Kind::Call { name, arguments, .. } = &part.kind {
+        if let ExpressionKind::Call { name, arguments, .. } = &part.kind {
             first = first.or_else(|| Some(NodeQuery::of_call(name, arguments)?.0));
         }
     });
@@ -78,7 +78,7 @@ pub fn node_queries(catalog: &Catalog) -> NodeQueries<'_> {
         let gate = resource.control.iter().flat_map(|control| control.if_.iter().chain(&control.unless));
         for expression in resource.deferred().into_iter().map(|(_, expression)| expression).chain(gate) {
             expression.walk(&mut |part| {
-                if let Kind::Call { name, arguments, .. } = &part.kind
+                if let ExpressionKind::Call { name, arguments, .. } = &part.kind
                     && let Some((query, Some(subject))) = NodeQuery::of_call(name, arguments)
                 {
                     queries.entry((query, subject)).or_default().insert(&resource.id);

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 
-use super::catalog::{Claim, DIRECTORY, PERMISSIONS, REST, Resource, State};
+use super::catalog::{CatalogState, Claim, DIRECTORY, PERMISSIONS, REST, Resource};
 use super::description::ABSENT;
-use super::expression::{Expression, Kind};
+use super::expression::{Expression, ExpressionKind};
 
 /// Names of the attributes that each object has.
 pub const OWNERSHIP: [&str; 3] = ["owner", "group", "mode"];
@@ -27,20 +27,21 @@ pub struct Properties {
 
 impl Properties {
     pub fn of(resource: &Resource) -> Self {
-        let literal =
-            |expression: &Expression| if let Kind::Literal(json) = &expression.kind { Some(json.clone()) } else { None };
+        let literal = |expression: &Expression| {
+            if let ExpressionKind::Literal(json) = &expression.kind { Some(json.clone()) } else { None }
+        };
         match &resource.state {
-            State::Compiled { desired, .. } => Self::of_desired(&desired.json()),
-            State::Deferred { attributes, .. } => {
+            CatalogState::Compiled { desired, .. } => Self::of_desired(&desired.json()),
+            CatalogState::Deferred { attributes, .. } => {
                 let files = match attributes.get("files").map(|files| &files.kind) {
-                    Some(Kind::Object(members)) => {
+                    Some(ExpressionKind::Object(members)) => {
                         members.iter().map(|(name, _)| Some(literal(name)?.as_str()?.to_owned())).collect()
                     }
                     _ => None,
                 };
                 Self::new(attributes.iter().map(|(name, value)| (name.clone(), literal(value))).collect(), files)
             }
-            State::Skipped => Self::new(BTreeMap::new(), None),
+            CatalogState::Skipped => Self::new(BTreeMap::new(), None),
         }
     }
 

@@ -136,7 +136,7 @@ pub struct ResourceReport {
     /// Duration of the attempt, in microseconds.
     pub duration_us: u64,
     /// Limits and memory use of the attempt. `None` without an attempt.
-    pub limits: Option<Limits>,
+    pub limits: Option<ReportedLimits>,
 }
 
 impl ResourceReport {
@@ -216,7 +216,7 @@ fn edit_json(json: &mut Json, edit: &mut dyn FnMut(&mut String)) {
 /// Limits of one attempt, with its memory use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Limits {
+pub struct ReportedLimits {
     /// Deadline, in milliseconds.
     pub deadline_ms: u64,
     /// Maximum memory of a module instance, in bytes.
@@ -346,7 +346,7 @@ pub struct Failure {
     /// Module that failed.
     pub module: String,
     /// Phase of the attempt in which it failed.
-    pub phase: Phase,
+    pub phase: ReportedPhase,
     pub effect: EffectClass,
     /// Attribute that caused the error, if any.
     pub attribute: Option<String>,
@@ -360,7 +360,7 @@ pub struct Failure {
 /// Phase of an attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Phase {
+pub enum ReportedPhase {
     /// Evaluates `control` and deferred values, and compiles the resource from them.
     Resolve,
     /// Determines dynamic claims and conflicts.
@@ -379,7 +379,7 @@ pub enum Phase {
     Recover,
 }
 
-impl Phase {
+impl ReportedPhase {
     /// Returns the name in reports.
     pub fn as_str(self) -> &'static str {
         match self {

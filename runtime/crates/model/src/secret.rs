@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use zeroize::Zeroizing;
 
 use super::canonical::CanonicalJson;
-use super::expression::{Expression, Kind};
+use super::expression::{Expression, ExpressionKind};
 use super::ids::SecretSlot;
 
 /// Key of the object that replaces a sensitive value: `{"$secret":"SLOT"}`.
@@ -131,10 +131,10 @@ impl<'e> SecretReads<'e> {
     /// Adds the secrets that `expression` reads.
     pub fn add(&mut self, expression: &'e Expression) {
         expression.walk(&mut |part| match &part.kind {
-            Kind::Secret(slot) => {
+            ExpressionKind::Secret(slot) => {
                 self.slots.insert(slot);
             }
-            Kind::Call { name, arguments, .. } if name == SECRET_FUNCTION => {
+            ExpressionKind::Call { name, arguments, .. } if name == SECRET_FUNCTION => {
                 self.names.insert(constant(arguments));
             }
             _ => {}
@@ -151,7 +151,7 @@ pub const SECRET_FUNCTION: &str = "secret";
 
 fn constant(arguments: &[Expression]) -> Option<&str> {
     match arguments {
-        [Expression { kind: Kind::Literal(Json::String(name)), .. }] => Some(name),
+        [Expression { kind: ExpressionKind::Literal(Json::String(name)), .. }] => Some(name),
         _ => None,
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runtime_controller::manifest::{
-    Declaration, Evaluation, EvaluationStack, ExportError, Exported, Exports, Inputs, NoFiles, Part,
+    Declaration, Evaluation, EvaluationStack, ExportReadError, Exported, Exports, NoFiles, Part, VariableInputs,
 };
 use runtime_controller::{ControllerError, manifest, read_text};
 use runtime_engine::{Engine, EngineOptions};
@@ -13,7 +13,7 @@ use runtime_language::diagnostic::Diagnostic;
 use runtime_model::ids::{ResourceId, slot_text};
 use serde_json::Value as Json;
 
-use crate::{ChildBlock, DEADLINE, Elsewhere, Report, Sample, Transcript};
+use crate::{CheckReport, DEADLINE, Elsewhere, Sample, SampleBlock, Transcript};
 
 /// Request to check a component.
 #[derive(Debug, Clone)]
@@ -33,7 +33,7 @@ pub struct CheckRequest {
 ///
 /// # Errors
 /// If the component does not fit the contract at all, or a declaration cannot be read.
-pub fn check_module(request: &CheckRequest, elsewhere: Option<&(dyn Elsewhere + Sync)>) -> Result<Report, ControllerError> {
+pub fn check_module(request: &CheckRequest, elsewhere: Option<&(dyn Elsewhere + Sync)>) -> Result<CheckReport, ControllerError> {
     Ok(crate::check(&engine(request)?, &request.component, &samples(request)?, elsewhere)?)
 }
 
@@ -73,7 +73,8 @@ fn file_name(path: &Path) -> String {
 /// All errors of the manifest.
 pub fn read_samples(name: &str, text: String) -> Result<Vec<Sample>, ControllerError> {
     let manifest = Arc::new(manifest::read(name, text).map_err(ControllerError::Manifest)?);
-    let evaluation = Evaluation::new(manifest, &Inputs::default(), None, Arc::new(NoFiles)).map_err(ControllerError::Manifest)?;
+    let evaluation =
+        Evaluation::new(manifest, &VariableInputs::default(), None, Arc::new(NoFiles)).map_err(ControllerError::Manifest)?;
     let samples: Vec<Option<Sample>> =
         evaluation.manifest().resources.iter().map(|declaration| sample(&evaluation, declaration)).collect();
     let diagnostics = evaluation.diagnostics();
@@ -85,7 +86,7 @@ pub fn read_samples(name: &str, text: String) -> Result<Vec<Sample>, ControllerE
 
 /// Returns one declaration, or `None` if it has errors, which are already reported.
 fn sample(evaluation: &Evaluation, declaration: &Declaration) -> Option<Sample> {
-    let blocks: Vec<Option<ChildBlock>> =
+    let blocks: Vec<Option<SampleBlock>> =
         (0..declaration.blocks.len()).map(|index| child(evaluation, declaration, index)).collect();
     let attributes = attributes(evaluation, declaration, Part::Own);
     Some(Sample {
@@ -97,7 +98,7 @@ fn sample(evaluation: &Evaluation, declaration: &Declaration) -> Option<Sample> 
     })
 }
 
-fn child(evaluation: &Evaluation, declaration: &Declaration, index: usize) -> Option<ChildBlock> {
+fn child(evaluation: &Evaluation, declaration: &Declaration, index: usize) -> Option<SampleBlock> {
     let block = &declaration.blocks[index];
     let label = match block.labels.as_slice() {
         [] => None,
@@ -107,7 +108,7 @@ fn child(evaluation: &Evaluation, declaration: &Declaration, index: usize) -> Op
             return None;
         }
     };
-    Some(ChildBlock { name: block.name.clone(), label, attributes: attributes(evaluation, declaration, Part::Block(index))? })
+    Some(SampleBlock { name: block.name.clone(), label, attributes: attributes(evaluation, declaration, Part::Block(index))? })
 }
 
 /// Returns the values of all attributes of a part, or `None` if one has no value.
@@ -137,8 +138,8 @@ fn attributes(evaluation: &Evaluation, declaration: &Declaration, part: Part) ->
 struct Alone;
 
 impl Exports for Alone {
-    fn export(&self, _resource: &ResourceId, _attribute: &str, _stack: &EvaluationStack) -> Result<Exported, ExportError> {
-        Err(ExportError::Refused("declarations that check a module cannot read other resources".to_owned()))
+    fn export(&self, _resource: &ResourceId, _attribute: &str, _stack: &EvaluationStack) -> Result<Exported, ExportReadError> {
+        Err(ExportReadError::Refused("declarations that check a module cannot read other resources".to_owned()))
     }
 }
 
@@ -157,7 +158,7 @@ mod tests {
         assert_eq!((samples[0].name.as_str(), samples[0].is_given), ("a", true));
         let attributes: Json = samples[0].attributes.clone().into_iter().collect::<serde_json::Map<_, _>>().into();
         let part =
-            ChildBlock { name: "part".into(), label: Some("p".into()), attributes: BTreeMap::from([("x".into(), json!([1]))]) };
+            SampleBlock { name: "part".into(), label: Some("p".into()), attributes: BTreeMap::from([("x".into(), json!([1]))]) };
         assert_eq!(samples[0].blocks, [part]);
         assert_eq!(attributes, json!({"size": 4, "key": {"$secret": "a/key"}, "none": null}));
     }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use runtime_model::description::{Attribute, Block, BlockKind, Description};
 use serde_json::Value as Json;
 
-use super::sample::{ChildBlock, Sample};
+use super::sample::{Sample, SampleBlock};
 use super::values;
 
 /// Maximum number of declarations that are generated from one base.
@@ -47,8 +47,8 @@ fn choice(attribute: &Attribute, guess: usize) -> Option<Json> {
     values.get(guess).or_else(|| values.first()).cloned()
 }
 
-fn child(block: &Block, guess: usize) -> ChildBlock {
-    ChildBlock {
+fn child(block: &Block, guess: usize) -> SampleBlock {
+    SampleBlock {
         name: block.name.clone(),
         label: (block.kind == BlockKind::Labelled).then(|| "sample".to_owned()),
         attributes: required(&block.attributes, guess),

@@ -1,6 +1,6 @@
 //! Checks a component against the contract.
 //!
-//! [`check`] loads a component and checks each [`Rule`] with the author's declarations and with
+//! [`check`] loads a component and checks each [`ContractRule`] with the author's declarations and with
 //! generated ones. A rule that could not be checked is reported as such, and never counts as
 //! passed. Only definition functions are called, so nothing runs against a node. The caller reads
 //! the declarations from files and starts the second process whose results must be the same
@@ -31,12 +31,12 @@ use std::time::Duration;
 pub use declarations::{CheckRequest, check_module, read_samples, transcribe_module};
 use probe::Probe;
 use report::Ledger;
-pub use report::{Finding, Report, RuleReport, Severity, Verdict};
-pub use rule::Rule;
-use runtime_engine::{CallError, Engine, EngineError, Fault, Loaded, Module};
+pub use report::{CheckReport, Finding, FindingSeverity, RuleReport, RuleVerdict};
+pub use rule::ContractRule;
+use runtime_engine::{Engine, EngineError, Fault, GuestCallError, Loaded, Module};
 use runtime_model::digest::ComponentDigest;
 use sample::free_name;
-pub use sample::{ChildBlock, Sample, slot};
+pub use sample::{Sample, SampleBlock, slot};
 use transcript::Instances;
 pub use transcript::{Elsewhere, Transcript};
 
@@ -59,7 +59,7 @@ pub fn check(
     bytes: &[u8],
     samples: &[Sample],
     elsewhere: Option<&(dyn Elsewhere + Sync)>,
-) -> Result<Report, EngineError> {
+) -> Result<CheckReport, EngineError> {
     match engine.load_any(bytes) {
         Ok(Loaded::Type(module)) => Ok(runtime_engine::on_large_stack(|| checked(&module, samples, elsewhere))),
         Ok(Loaded::Provider(found)) => {
@@ -68,7 +68,7 @@ pub fn check(
         Err(EngineError::Describe { digest, source }) => {
             Ok(undescribed(digest, describe_rule(&source), source.fault.to_string()))
         }
-        Err(EngineError::Description { digest, reason }) => Ok(undescribed(digest, Rule::DescribeValid, reason)),
+        Err(EngineError::Description { digest, reason }) => Ok(undescribed(digest, ContractRule::DescribeValid, reason)),
         Err(error) => Err(error),
     }
 }
@@ -93,13 +93,13 @@ pub fn transcribe(engine: &Engine, bytes: &[u8], samples: &[Sample]) -> Result<T
     }))
 }
 
-fn checked(module: &Module, samples: &[Sample], elsewhere: Option<&(dyn Elsewhere + Sync)>) -> Report {
+fn checked(module: &Module, samples: &[Sample], elsewhere: Option<&(dyn Elsewhere + Sync)>) -> CheckReport {
     let ledger = Ledger::default();
-    ledger.tried(Rule::DescribeTotal);
-    ledger.tried(Rule::DescribeValid);
+    ledger.tried(ContractRule::DescribeTotal);
+    ledger.tried(ContractRule::DescribeValid);
     let samples = named_apart(samples);
     if samples.is_empty() {
-        ledger.not_tried(Rule::SamplesAccepted, "no declaration: pass a file with `--declaration`");
+        ledger.not_tried(ContractRule::SamplesAccepted, "no declaration: pass a file with `--declaration`");
     }
     let probe = Probe::new(module, &ledger);
     let subjects = subject::gather(&probe, &samples);
@@ -115,7 +115,7 @@ fn checked(module: &Module, samples: &[Sample], elsewhere: Option<&(dyn Elsewher
     checks::selectors::check(&probe, &subjects);
     checks::messages::check(&probe, &subjects);
     let given = subjects.iter().filter(|subject| subject.sample.is_given).count();
-    Report {
+    CheckReport {
         component: module.digest(),
         type_name: Some(module.type_name().clone()),
         given,
@@ -134,22 +134,22 @@ fn named_apart(samples: &[Sample]) -> Vec<Sample> {
     apart
 }
 
-fn describe_rule(error: &CallError) -> Rule {
+fn describe_rule(error: &GuestCallError) -> ContractRule {
     match error.fault {
-        Fault::Trap { .. } | Fault::Panic { .. } => Rule::DescribeTotal,
+        Fault::Trap { .. } | Fault::Panic { .. } => ContractRule::DescribeTotal,
         _ => probe::broken_rule(error),
     }
 }
 
 /// Returns the report on a component without a usable description.
-fn undescribed(component: ComponentDigest, rule: Rule, what: String) -> Report {
+fn undescribed(component: ComponentDigest, rule: ContractRule, what: String) -> CheckReport {
     let ledger = Ledger::default();
-    if rule == Rule::DescribeValid {
-        ledger.tried(Rule::DescribeTotal);
+    if rule == ContractRule::DescribeValid {
+        ledger.tried(ContractRule::DescribeTotal);
     }
-    ledger.find(rule, Finding { severity: Severity::Failure, what, sample: None, input: None });
+    ledger.find(rule, Finding { severity: FindingSeverity::Failure, what, sample: None, input: None });
     let rules = ledger.conclude("the component has no valid description");
-    Report { component, type_name: None, given: 0, generated: 0, rules }
+    CheckReport { component, type_name: None, given: 0, generated: 0, rules }
 }
 
 #[cfg(test)]

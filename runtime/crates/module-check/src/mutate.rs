@@ -13,7 +13,7 @@ const HUGE_BYTES: usize = 70_000;
 
 /// Kind of change to a state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum MutationKind {
     /// An unknown field was added.
     Unknown,
     /// A value was replaced by one of another JSON type.
@@ -27,7 +27,7 @@ pub(super) enum Kind {
 /// An altered state.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Mutation {
-    pub(super) kind: Kind,
+    pub(super) kind: MutationKind,
     /// Path of the change, such as `.a[0].b`, and its description. Quotes names, but no values.
     pub(super) what: String,
     pub(super) state: Json,
@@ -60,13 +60,13 @@ pub(super) fn all(state: &Json) -> Vec<Mutation> {
         {
             let mut more = map.clone();
             more.insert(NO_NAME.to_owned(), json!(1));
-            add(Kind::Unknown, "has an unknown field", put(state, &path, &Json::Object(more)));
+            add(MutationKind::Unknown, "has an unknown field", put(state, &path, &Json::Object(more)));
         }
         if !path.is_empty() {
-            add(Kind::Removed, "is removed", removed(state, &path));
+            add(MutationKind::Removed, "is removed", removed(state, &path));
         }
-        others(here).iter().for_each(|(done, value)| add(Kind::Type, done, put(state, &path, value)));
-        alike(here).iter().for_each(|(done, value)| add(Kind::Value, done, put(state, &path, value)));
+        others(here).iter().for_each(|(done, value)| add(MutationKind::Type, done, put(state, &path, value)));
+        alike(here).iter().for_each(|(done, value)| add(MutationKind::Value, done, put(state, &path, value)));
         places.extend(members(here).into_iter().rev().map(|step| path.iter().cloned().chain([step]).collect()));
     }
     made
@@ -172,13 +172,13 @@ mod tests {
         let made = all(&json!({"a": {"b": [1]}, "s": {"$secret": "x"}}));
         let states = |kind| made.iter().filter(move |m| m.kind == kind).map(|m| m.state.to_string()).collect::<Vec<_>>();
         assert_eq!(
-            states(Kind::Unknown),
+            states(MutationKind::Unknown),
             [
                 r#"{"a":{"b":[1]},"no_such_name":1,"s":{"$secret":"x"}}"#,
                 r#"{"a":{"b":[1],"no_such_name":1},"s":{"$secret":"x"}}"#
             ]
         );
-        let removed = states(Kind::Removed);
+        let removed = states(MutationKind::Removed);
         for wanted in [r#"{"s":{"$secret":"x"}}"#, r#"{"a":{},"s":{"$secret":"x"}}"#, r#"{"a":{"b":[]},"s":{"$secret":"x"}}"#] {
             assert!(removed.contains(&wanted.to_owned()), "{removed:?}");
         }

@@ -5,24 +5,27 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use runtime_engine::{CallError, Compiled, DefinitionError, Fault, Module, Parameters, TestedState, Validated};
+use runtime_engine::{
+    CompiledDeclaration, DefinitionError, Fault, GuestCallError, Module, Parameters, TestedState, ValidatedState,
+};
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::Footprint;
 use runtime_model::description::Description;
 use serde_json::Value as Json;
 
 use super::parameters::{Reads, SampleParameters};
-use super::report::{Finding, Ledger, Severity};
-use super::rule::Rule;
+use super::report::{Finding, FindingSeverity, Ledger};
+use super::rule::ContractRule;
 use super::sample::Sample;
 use super::values;
 
 /// Rules that apply to every call.
-const EVERY_CALL: [Rule; 4] = [Rule::ImportsNone, Rule::LimitsKept, Rule::NeverTraps, Rule::AnswersForm];
+const EVERY_CALL: [ContractRule; 4] =
+    [ContractRule::ImportsNone, ContractRule::LimitsKept, ContractRule::NeverTraps, ContractRule::AnswersForm];
 
 /// An error that a definition function returned. The call itself succeeded.
 #[derive(Debug, Clone)]
-pub(super) struct Refusal {
+pub(super) struct DefinitionRefusal {
     /// Attribute that the error refers to.
     pub(super) attribute: Option<String>,
     /// Error message.
@@ -40,7 +43,7 @@ pub(super) enum Case {
 }
 
 /// Result of a call. `None` if the call failed, which is then already recorded.
-pub(super) type Answer<T> = Option<Result<T, Refusal>>;
+pub(super) type ProbeResult<T> = Option<Result<T, DefinitionRefusal>>;
 
 /// The module under check.
 pub(super) struct Probe<'a> {
@@ -60,23 +63,23 @@ impl<'a> Probe<'a> {
         self.module.description()
     }
 
-    pub(super) fn identity(&self, sample: &Sample) -> Answer<Footprint> {
+    pub(super) fn identity(&self, sample: &Sample) -> ProbeResult<Footprint> {
         let (parameters, reads) = SampleParameters::new(sample, self.description(), &[]);
         let id = sample.id(self.description());
         let answer = self.call("identity", Some(sample), || self.module.footprint(&id, parameters as Rc<dyn Parameters>));
         self.check_reads("identity", sample, &reads);
         if answer.is_some() {
-            self.ledger.tried(Rule::IdentityReads);
+            self.ledger.tried(ContractRule::IdentityReads);
         }
         answer
     }
 
-    pub(super) fn compile(&self, sample: &Sample) -> Answer<Compiled> {
+    pub(super) fn compile(&self, sample: &Sample) -> ProbeResult<CompiledDeclaration> {
         self.compile_waiting(sample, &[]).0
     }
 
     /// Compiles with deferred attributes. Also returns the names that were read.
-    pub(super) fn compile_waiting(&self, sample: &Sample, waiting: &[&str]) -> (Answer<Compiled>, Rc<Reads>) {
+    pub(super) fn compile_waiting(&self, sample: &Sample, waiting: &[&str]) -> (ProbeResult<CompiledDeclaration>, Rc<Reads>) {
         let (parameters, reads) = SampleParameters::new(sample, self.description(), waiting);
         let id = sample.id(self.description());
         let answer = self.call("compile", Some(sample), || self.module.compile(&id, parameters as Rc<dyn Parameters>));
@@ -84,7 +87,7 @@ impl<'a> Probe<'a> {
         (answer, reads)
     }
 
-    pub(super) fn export(&self, sample: &Sample, attribute: &str) -> (Answer<Json>, Rc<Reads>) {
+    pub(super) fn export(&self, sample: &Sample, attribute: &str) -> (ProbeResult<Json>, Rc<Reads>) {
         let (parameters, reads) = SampleParameters::new(sample, self.description(), &[]);
         let id = sample.id(self.description());
         let answer = self.call("resolve-export", Some(sample), || {
@@ -94,19 +97,19 @@ impl<'a> Probe<'a> {
         (answer, reads)
     }
 
-    pub(super) fn assign(&self, sample: &Sample, desired: &Json, slot: &str, asset: &AssetRef) -> Answer<Json> {
+    pub(super) fn assign(&self, sample: &Sample, desired: &Json, slot: &str, asset: &AssetRef) -> ProbeResult<Json> {
         self.call("assign-asset", Some(sample), || self.module.assign_asset(desired, slot, asset))
     }
 
-    pub(super) fn validate(&self, sample: &Sample, desired: &Json) -> Answer<Validated> {
+    pub(super) fn validate(&self, sample: &Sample, desired: &Json) -> ProbeResult<ValidatedState> {
         let answer = self.call("validate", Some(sample), || self.module.validate(desired));
         if matches!(answer, Some(Ok(_))) {
-            self.ledger.tried(Rule::ValidateSemantics);
+            self.ledger.tried(ContractRule::ValidateSemantics);
         }
         answer
     }
 
-    pub(super) fn view(&self, sample: &Sample, desired: &Json) -> Answer<TestedState> {
+    pub(super) fn view(&self, sample: &Sample, desired: &Json) -> ProbeResult<TestedState> {
         self.call("test-view", Some(sample), || self.module.test_view(desired))
     }
 
@@ -116,7 +119,7 @@ impl<'a> Probe<'a> {
         function: &'static str,
         sample: Option<&Sample>,
         call: impl FnOnce() -> Result<T, DefinitionError>,
-    ) -> Answer<T> {
+    ) -> ProbeResult<T> {
         if self.exhausted.borrow().contains(function) {
             return None;
         }
@@ -133,52 +136,58 @@ impl<'a> Probe<'a> {
     }
 
     /// Records a failed call.
-    pub(super) fn broken(&self, error: &CallError, sample: Option<&Sample>) {
+    pub(super) fn broken(&self, error: &GuestCallError, sample: Option<&Sample>) {
         let rule = broken_rule(error);
-        if rule == Rule::LimitsKept {
+        if rule == ContractRule::LimitsKept {
             self.exhausted.borrow_mut().insert(error.function);
         }
         self.fail(rule, sample, format!("`{}`: {}", error.function, error.fault));
     }
 
-    fn refusal(&self, function: &'static str, sample: Option<&Sample>, error: DefinitionError) -> Refusal {
+    fn refusal(&self, function: &'static str, sample: Option<&Sample>, error: DefinitionError) -> DefinitionRefusal {
         let words = error.to_string();
         let refusal = match error {
             DefinitionError::Invalid(message) => {
                 let all = [message.attribute.as_deref(), Some(&message.message), message.hint.as_deref()];
                 if all.into_iter().flatten().any(values::quotes_mark) {
-                    self.fail(Rule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
+                    self.fail(ContractRule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
                 }
-                Refusal { attribute: message.attribute, words, case: Case::Invalid }
+                DefinitionRefusal { attribute: message.attribute, words, case: Case::Invalid }
             }
-            DefinitionError::Unsupported { .. } => Refusal { attribute: None, words, case: Case::Unsupported },
-            DefinitionError::Parameter => Refusal { attribute: None, words, case: Case::Parameter },
-            DefinitionError::Other(_) | DefinitionError::Call(_) => Refusal { attribute: None, words, case: Case::Other },
+            DefinitionError::Unsupported { .. } => DefinitionRefusal { attribute: None, words, case: Case::Unsupported },
+            DefinitionError::Parameter => DefinitionRefusal { attribute: None, words, case: Case::Parameter },
+            DefinitionError::Other(_) | DefinitionError::Call(_) => {
+                DefinitionRefusal { attribute: None, words, case: Case::Other }
+            }
         };
         if refusal.case != Case::Invalid && values::quotes_mark(&refusal.words) {
-            self.fail(Rule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
+            self.fail(ContractRule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
         }
-        self.ledger.tried(Rule::MessagesSilent);
+        self.ledger.tried(ContractRule::MessagesSilent);
         refusal
     }
 
     fn check_reads(&self, function: &str, sample: &Sample, reads: &Reads) {
-        self.ledger.tried(Rule::ReadsDescribed);
+        self.ledger.tried(ContractRule::ReadsDescribed);
         for name in reads.unknown.borrow().iter() {
-            self.fail(Rule::ReadsDescribed, Some(sample), format!("`{function}` reads `{name}`, which `describe` does not list"));
+            self.fail(
+                ContractRule::ReadsDescribed,
+                Some(sample),
+                format!("`{function}` reads `{name}`, which `describe` does not list"),
+            );
         }
     }
 
     /// Records that a rule is broken.
-    pub(super) fn fail(&self, rule: Rule, sample: Option<&Sample>, what: impl Into<String>) {
-        self.find(rule, Severity::Failure, sample, what, None);
+    pub(super) fn fail(&self, rule: ContractRule, sample: Option<&Sample>, what: impl Into<String>) {
+        self.find(rule, FindingSeverity::Failure, sample, what, None);
     }
 
     /// Records a finding of any severity.
     pub(super) fn find(
         &self,
-        rule: Rule,
-        severity: Severity,
+        rule: ContractRule,
+        severity: FindingSeverity,
         sample: Option<&Sample>,
         what: impl Into<String>,
         input: Option<Json>,
@@ -189,14 +198,14 @@ impl<'a> Probe<'a> {
 }
 
 /// Returns the rule that a failed call breaks.
-pub(super) fn broken_rule(error: &CallError) -> Rule {
+pub(super) fn broken_rule(error: &GuestCallError) -> ContractRule {
     match (&error.fault, error.function) {
-        (Fault::Impure { .. }, _) => Rule::ImportsNone,
-        (Fault::Deadline { .. } | Fault::Memory { .. } | Fault::Table { .. } | Fault::Stack, _) => Rule::LimitsKept,
-        (Fault::NotIdentity { .. }, _) => Rule::IdentityReads,
-        (Fault::Trap { .. } | Fault::Panic { .. }, _) => Rule::NeverTraps,
-        (Fault::Answer { .. }, "validate") => Rule::ValidateSemantics,
-        (Fault::Answer { .. }, "relationships") => Rule::RelationshipsOwn,
-        (Fault::Answer { .. }, _) => Rule::AnswersForm,
+        (Fault::Impure { .. }, _) => ContractRule::ImportsNone,
+        (Fault::Deadline { .. } | Fault::Memory { .. } | Fault::Table { .. } | Fault::Stack, _) => ContractRule::LimitsKept,
+        (Fault::NotIdentity { .. }, _) => ContractRule::IdentityReads,
+        (Fault::Trap { .. } | Fault::Panic { .. }, _) => ContractRule::NeverTraps,
+        (Fault::Answer { .. }, "validate") => ContractRule::ValidateSemantics,
+        (Fault::Answer { .. }, "relationships") => ContractRule::RelationshipsOwn,
+        (Fault::Answer { .. }, _) => ContractRule::AnswersForm,
     }
 }

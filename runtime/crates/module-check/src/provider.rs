@@ -8,20 +8,20 @@ use std::rc::Rc;
 
 use host_access::CapabilityRequest;
 use host_access::text::escape;
-use runtime_engine::{CallError, Compiled, DefinitionError, Parameters, Provider, Validated};
+use runtime_engine::{CompiledDeclaration, DefinitionError, GuestCallError, Parameters, Provider, ValidatedState};
 use runtime_model::catalog::{Footprint, OptionsSemantics};
 use runtime_model::description::Description;
 use serde_json::{Value as Json, json};
 use sha2::{Digest as _, Sha256};
 
-use super::mutate::Kind;
+use super::mutate::MutationKind;
 use super::parameters::{Reads, SampleParameters};
 use super::probe::broken_rule;
-use super::report::{Finding, Ledger, Report, Severity};
-use super::rule::Rule;
+use super::report::{CheckReport, Finding, FindingSeverity, Ledger};
+use super::rule::ContractRule;
 use super::sample::Sample;
 use super::subject::asset_for;
-use super::told::{Told as _, request};
+use super::told::{ToJson as _, request};
 use super::transcript::{Elsewhere, Transcript};
 use super::{generate, mutate};
 
@@ -29,30 +29,30 @@ use super::{generate, mutate};
 const MAX_MADE: usize = 32;
 
 /// Rules that do not apply to providers, or are checked for resource types only.
-const OF_TYPES: [Rule; 15] = [
-    Rule::DefaultOmitted,
-    Rule::DeferredPassedOn,
-    Rule::EnsureWords,
-    Rule::EnsureCanonical,
-    Rule::AssetsNamed,
-    Rule::ValidateSemantics,
-    Rule::ValidateTypes,
-    Rule::ValidateStrict,
-    Rule::ViewDeclared,
-    Rule::ExportEquals,
-    Rule::ExportReads,
-    Rule::RelationshipsOwn,
-    Rule::RelationshipsActions,
-    Rule::SelectorsTotal,
-    Rule::MessagesSilent,
+const OF_TYPES: [ContractRule; 15] = [
+    ContractRule::DefaultOmitted,
+    ContractRule::DeferredPassedOn,
+    ContractRule::EnsureWords,
+    ContractRule::EnsureCanonical,
+    ContractRule::AssetsNamed,
+    ContractRule::ValidateSemantics,
+    ContractRule::ValidateTypes,
+    ContractRule::ValidateStrict,
+    ContractRule::ViewDeclared,
+    ContractRule::ExportEquals,
+    ContractRule::ExportReads,
+    ContractRule::RelationshipsOwn,
+    ContractRule::RelationshipsActions,
+    ContractRule::SelectorsTotal,
+    ContractRule::MessagesSilent,
 ];
 
 /// Checks a provider with the author's declarations.
-pub(super) fn check(provider: &Provider, samples: &[Sample], elsewhere: Option<&(dyn Elsewhere + Sync)>) -> Report {
+pub(super) fn check(provider: &Provider, samples: &[Sample], elsewhere: Option<&(dyn Elsewhere + Sync)>) -> CheckReport {
     let ledger = Ledger::default();
     let probe = ProviderProbe { provider, ledger: &ledger, described: provider.description().options_as_type() };
-    ledger.tried(Rule::DescribeTotal);
-    ledger.tried(Rule::DescribeValid);
+    ledger.tried(ContractRule::DescribeTotal);
+    ledger.tried(ContractRule::DescribeValid);
     probe.description();
     let (given, made) = probe.samples(samples);
     let own: Vec<Sample> = given.iter().chain(&made).cloned().collect();
@@ -61,7 +61,7 @@ pub(super) fn check(provider: &Provider, samples: &[Sample], elsewhere: Option<&
     for rule in OF_TYPES {
         ledger.not_applicable(rule, "checked only for resource types");
     }
-    Report {
+    CheckReport {
         component: provider.digest(),
         type_name: Some(provider.module_name()),
         given: given.len(),
@@ -90,29 +90,31 @@ struct ProviderProbe<'a> {
 impl ProviderProbe<'_> {
     fn description(&self) {
         let said = self.provider.description();
-        self.ledger.tried(Rule::DescribeDocumented);
+        self.ledger.tried(ContractRule::DescribeDocumented);
         let options = said.options.iter().map(|option| (format!("the option `{}`", option.name), option.doc.as_str()));
         for (name, text) in std::iter::once(("the provider".to_owned(), said.summary.as_str())).chain(options) {
             if text.trim().is_empty() {
-                self.fail(Rule::DescribeDocumented, None, format!("{name} has no documentation"));
+                self.fail(ContractRule::DescribeDocumented, None, format!("{name} has no documentation"));
             }
         }
         if said.capabilities.is_empty() {
-            self.ledger.not_applicable(Rule::CapabilityAsks, "the provider requests no permissions");
+            self.ledger.not_applicable(ContractRule::CapabilityAsks, "the provider requests no permissions");
         }
         for capability in &said.capabilities {
-            self.ledger.tried(Rule::CapabilityAsks);
+            self.ledger.tried(ContractRule::CapabilityAsks);
             let shown = format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
             if let Err(error) = CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope) {
-                self.fail(Rule::CapabilityAsks, None, format!("{shown}: {}", escape(&error.to_string())));
+                self.fail(ContractRule::CapabilityAsks, None, format!("{shown}: {}", escape(&error.to_string())));
             }
             if capability.reason.trim().is_empty() {
-                self.fail(Rule::CapabilityAsks, None, format!("{shown} is requested without a reason"));
+                self.fail(ContractRule::CapabilityAsks, None, format!("{shown} is requested without a reason"));
             }
         }
         match self.provider.session("describe").and_then(|mut session| session.describe()) {
-            Ok(Ok(again)) if again == *said => self.ledger.tried(Rule::DescribeStable),
-            Ok(_) => self.fail(Rule::DescribeStable, None, "`describe` returns another result the second time".to_owned()),
+            Ok(Ok(again)) if again == *said => self.ledger.tried(ContractRule::DescribeStable),
+            Ok(_) => {
+                self.fail(ContractRule::DescribeStable, None, "`describe` returns another result the second time".to_owned())
+            }
             Err(error) => self.broken(&error, None),
         }
     }
@@ -123,11 +125,11 @@ impl ProviderProbe<'_> {
         for sample in samples {
             match self.options_of(sample).and_then(|options| options.canonical(&self.described)) {
                 Ok(options) => given.push(options),
-                Err(why) => self.fail(Rule::SamplesAccepted, Some(sample), why),
+                Err(why) => self.fail(ContractRule::SamplesAccepted, Some(sample), why),
             }
         }
         if given.is_empty() {
-            self.ledger.not_tried(Rule::SamplesAccepted, "no declaration: pass a file with `--declaration`");
+            self.ledger.not_tried(ContractRule::SamplesAccepted, "no declaration: pass a file with `--declaration`");
         }
         let mut made: Vec<Sample> = Vec::new();
         for base in given.iter().cloned().chain(generate::bases(&self.described)) {
@@ -160,36 +162,40 @@ impl ProviderProbe<'_> {
         let compiled = match answer {
             Ok(compiled) => compiled,
             Err(error) if sample.is_given => {
-                return self.fail(Rule::SamplesAccepted, Some(sample), format!("`compile-options` returns an error: {error}"));
+                return self.fail(
+                    ContractRule::SamplesAccepted,
+                    Some(sample),
+                    format!("`compile-options` returns an error: {error}"),
+                );
             }
             Err(_) => return,
         };
-        self.ledger.tried(Rule::SamplesAccepted);
+        self.ledger.tried(ContractRule::SamplesAccepted);
         let (parameters, reads) = self.given(sample);
         let id = sample.id(&self.described);
         let footprint = self.call(Some(sample), || self.provider.footprint(&id, &Footprint::default(), parameters));
         self.reads("identity", sample, &reads);
-        self.ledger.tried(Rule::IdentityReads);
+        self.ledger.tried(ContractRule::IdentityReads);
         let Some(options) = self.assigned(sample, &compiled) else { return };
         let Some(validated) = self.call(Some(sample), || self.provider.validate(&options, &Footprint::default(), None)) else {
             return;
         };
         let validated = match validated {
             Ok(validated) => validated,
-            Err(error) => return self.fail(Rule::ValidateAccepts, Some(sample), error.to_string()),
+            Err(error) => return self.fail(ContractRule::ValidateAccepts, Some(sample), error.to_string()),
         };
-        self.ledger.tried(Rule::ValidateAccepts);
+        self.ledger.tried(ContractRule::ValidateAccepts);
         match footprint {
             Some(Ok(footprint)) => {
-                self.ledger.tried(Rule::IdentityFootprint);
+                self.ledger.tried(ContractRule::IdentityFootprint);
                 if footprint != validated.footprint {
                     let what = "`identity` and `validate` return different claims, effects or paths";
-                    self.fail(Rule::IdentityFootprint, Some(sample), what.to_owned());
+                    self.fail(ContractRule::IdentityFootprint, Some(sample), what.to_owned());
                 }
             }
             Some(Err(error)) => {
                 let what = format!("`identity` rejects a declaration that `compile-options` accepts: {error}");
-                self.fail(Rule::IdentityFootprint, Some(sample), what);
+                self.fail(ContractRule::IdentityFootprint, Some(sample), what);
             }
             None => {}
         }
@@ -198,20 +204,24 @@ impl ProviderProbe<'_> {
 
     /// Checks that `validate` refuses unknown fields at each level.
     fn strict(&self, sample: &Sample, options: &Json) {
-        for mutation in mutate::all(options).into_iter().filter(|mutation| mutation.kind == Kind::Unknown) {
+        for mutation in mutate::all(options).into_iter().filter(|mutation| mutation.kind == MutationKind::Unknown) {
             let answer = self.call(Some(sample), || self.provider.validate(&mutation.state, &Footprint::default(), None));
             let Some(answer) = answer else { continue };
-            self.ledger.tried(Rule::ValidateUnknown);
+            self.ledger.tried(ContractRule::ValidateUnknown);
             if answer.is_ok() {
-                self.fail(Rule::ValidateUnknown, Some(sample), format!("`validate` accepts options in which {}", mutation.what));
+                self.fail(
+                    ContractRule::ValidateUnknown,
+                    Some(sample),
+                    format!("`validate` accepts options in which {}", mutation.what),
+                );
             }
         }
     }
 
-    fn assigned(&self, sample: &Sample, compiled: &Compiled) -> Option<Json> {
+    fn assigned(&self, sample: &Sample, compiled: &CompiledDeclaration) -> Option<Json> {
         let mut options = compiled.desired.clone();
         if compiled.assets.is_empty() {
-            self.ledger.not_applicable(Rule::AssignSlots, "no options request an asset");
+            self.ledger.not_applicable(ContractRule::AssignSlots, "no options request an asset");
         }
         for asset in &compiled.assets {
             let assigned =
@@ -220,11 +230,11 @@ impl ProviderProbe<'_> {
                 Ok(assigned) => options = assigned,
                 Err(error) => {
                     let what = format!("the slot `{}` is rejected: {error}", escape(&asset.slot));
-                    self.fail(Rule::AssignSlots, Some(sample), what);
+                    self.fail(ContractRule::AssignSlots, Some(sample), what);
                     return None;
                 }
             }
-            self.ledger.tried(Rule::AssignSlots);
+            self.ledger.tried(ContractRule::AssignSlots);
         }
         Some(options)
     }
@@ -238,15 +248,15 @@ impl ProviderProbe<'_> {
             let other = match other {
                 Ok(other) => other,
                 Err(why) => {
-                    self.ledger.not_tried(Rule::CompilePure, why.clone());
-                    self.ledger.not_tried(Rule::AnswersRepeat, why);
+                    self.ledger.not_tried(ContractRule::CompilePure, why.clone());
+                    self.ledger.not_tried(ContractRule::AnswersRepeat, why);
                     continue;
                 }
             };
-            self.ledger.tried(Rule::CompilePure);
-            self.ledger.tried(Rule::AnswersRepeat);
+            self.ledger.tried(ContractRule::CompilePure);
+            self.ledger.tried(ContractRule::AnswersRepeat);
             for (function, sample) in own.differences(&other) {
-                let rule = if function == "compile-options" { Rule::CompilePure } else { Rule::AnswersRepeat };
+                let rule = if function == "compile-options" { ContractRule::CompilePure } else { ContractRule::AnswersRepeat };
                 self.fail(rule, None, format!("`{function}` returns another result for `{}` {where_}", escape(&sample)));
             }
         }
@@ -270,7 +280,7 @@ impl ProviderProbe<'_> {
         transcript
     }
 
-    fn compiled(&self, sample: &Sample) -> Option<Result<Compiled, DefinitionError>> {
+    fn compiled(&self, sample: &Sample) -> Option<Result<CompiledDeclaration, DefinitionError>> {
         let (parameters, reads) = self.given(sample);
         let id = sample.id(&self.described);
         let answer = self.call(Some(sample), || self.provider.compile_options(&id, parameters));
@@ -284,9 +294,13 @@ impl ProviderProbe<'_> {
     }
 
     fn reads(&self, function: &str, sample: &Sample, reads: &Reads) {
-        self.ledger.tried(Rule::ReadsDescribed);
+        self.ledger.tried(ContractRule::ReadsDescribed);
         for name in reads.unknown.borrow().iter() {
-            self.fail(Rule::ReadsDescribed, Some(sample), format!("`{function}` reads `{name}`, which `describe` does not list"));
+            self.fail(
+                ContractRule::ReadsDescribed,
+                Some(sample),
+                format!("`{function}` reads `{name}`, which `describe` does not list"),
+            );
         }
     }
 
@@ -301,7 +315,9 @@ impl ProviderProbe<'_> {
                 None
             }
             answer => {
-                for rule in [Rule::ImportsNone, Rule::LimitsKept, Rule::NeverTraps, Rule::AnswersForm] {
+                for rule in
+                    [ContractRule::ImportsNone, ContractRule::LimitsKept, ContractRule::NeverTraps, ContractRule::AnswersForm]
+                {
                     self.ledger.tried(rule);
                 }
                 Some(answer)
@@ -309,21 +325,21 @@ impl ProviderProbe<'_> {
         }
     }
 
-    fn broken(&self, error: &CallError, sample: Option<&Sample>) {
+    fn broken(&self, error: &GuestCallError, sample: Option<&Sample>) {
         self.fail(broken_rule(error), sample, format!("`{}`: {}", error.function, error.fault));
     }
 
-    fn fail(&self, rule: Rule, sample: Option<&Sample>, what: String) {
+    fn fail(&self, rule: ContractRule, sample: Option<&Sample>, what: String) {
         let (name, input) = (sample.map(|sample| sample.name.clone()), sample.map(Sample::shown));
-        self.ledger.find(rule, Finding { severity: Severity::Failure, what, sample: name, input });
+        self.ledger.find(rule, Finding { severity: FindingSeverity::Failure, what, sample: name, input });
     }
 }
 
-fn options_told(compiled: &Compiled) -> Json {
+fn options_told(compiled: &CompiledDeclaration) -> Json {
     json!({ "options": compiled.desired, "assets": compiled.assets.iter().map(request).collect::<Vec<_>>() })
 }
 
-fn validated_told(validated: Validated<OptionsSemantics>) -> Json {
+fn validated_told(validated: ValidatedState<OptionsSemantics>) -> Json {
     json!([validated.footprint.told(), validated.semantics])
 }
 

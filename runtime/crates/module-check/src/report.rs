@@ -7,14 +7,14 @@ use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 use serde_json::Value as Json;
 
-use super::rule::Rule;
+use super::rule::ContractRule;
 
 /// Maximum number of findings that are kept for one rule. The others are counted.
 const MAX_FINDINGS: usize = 5;
 
 /// Result of checking one rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Verdict {
+pub enum RuleVerdict {
     /// The rule was checked, and the component always followed it.
     Passed,
     /// The component broke the rule.
@@ -26,7 +26,7 @@ pub enum Verdict {
     NotApplicable(String),
 }
 
-impl Verdict {
+impl RuleVerdict {
     /// Returns the name of the verdict in records.
     pub fn as_str(&self) -> &'static str {
         match self {
@@ -47,7 +47,7 @@ impl Verdict {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
+pub enum FindingSeverity {
     /// Information only.
     Note,
     /// Probably wrong, but the check cannot be certain.
@@ -56,7 +56,7 @@ pub enum Severity {
     Failure,
 }
 
-impl Severity {
+impl FindingSeverity {
     /// Returns the name of the severity in records.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -70,7 +70,7 @@ impl Severity {
 /// An observation about the component.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Finding {
-    pub severity: Severity,
+    pub severity: FindingSeverity,
     /// Description in one sentence. Text from the module is escaped and truncated.
     pub what: String,
     /// Name of the declaration that caused the finding.
@@ -82,8 +82,8 @@ pub struct Finding {
 /// Result for one rule.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RuleReport {
-    pub rule: Rule,
-    pub verdict: Verdict,
+    pub rule: ContractRule,
+    pub verdict: RuleVerdict,
     /// Number of times that the rule was checked.
     pub tried: u64,
     /// Findings, the most severe first. Only a few are kept.
@@ -94,7 +94,7 @@ pub struct RuleReport {
 
 /// Result of checking a component.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Report {
+pub struct CheckReport {
     pub component: ComponentDigest,
     /// Resource type of the component, if it describes itself.
     pub type_name: Option<TypeName>,
@@ -106,7 +106,7 @@ pub struct Report {
     pub rules: Vec<RuleReport>,
 }
 
-impl Report {
+impl CheckReport {
     /// Returns the number of rules with this verdict.
     pub fn count(&self, word: &str) -> usize {
         self.rules.iter().filter(|rule| rule.verdict.as_str() == word).count()
@@ -125,33 +125,33 @@ struct Entry {
 
 /// Collects the results of a check.
 #[derive(Default)]
-pub(super) struct Ledger(RefCell<BTreeMap<Rule, Entry>>);
+pub(super) struct Ledger(RefCell<BTreeMap<ContractRule, Entry>>);
 
 impl Ledger {
     /// Counts one check of the rule.
-    pub(super) fn tried(&self, rule: Rule) {
+    pub(super) fn tried(&self, rule: ContractRule) {
         self.with(rule, |entry| entry.tried += 1);
     }
 
     /// Records that a part of the rule could not be checked. Keeps the first reason.
-    pub(super) fn not_tried(&self, rule: Rule, reason: impl Into<String>) {
+    pub(super) fn not_tried(&self, rule: ContractRule, reason: impl Into<String>) {
         self.with(rule, |entry| entry.not_tried = entry.not_tried.take().or_else(|| Some(reason.into())));
     }
 
     /// Records that the rule does not apply. Keeps the first reason.
-    pub(super) fn not_applicable(&self, rule: Rule, reason: impl Into<String>) {
+    pub(super) fn not_applicable(&self, rule: ContractRule, reason: impl Into<String>) {
         self.with(rule, |entry| entry.not_applicable = entry.not_applicable.take().or_else(|| Some(reason.into())));
     }
 
     /// Returns true if the rule is broken.
-    pub(super) fn has_failed(&self, rule: Rule) -> bool {
+    pub(super) fn has_failed(&self, rule: ContractRule) -> bool {
         self.with(rule, |entry| entry.failed)
     }
 
     /// Records a finding.
-    pub(super) fn find(&self, rule: Rule, finding: Finding) {
+    pub(super) fn find(&self, rule: ContractRule, finding: Finding) {
         self.with(rule, |entry| {
-            entry.failed |= finding.severity == Severity::Failure;
+            entry.failed |= finding.severity == FindingSeverity::Failure;
             // The same finding with another declaration adds no information.
             if entry.findings.iter().any(|known| known.what == finding.what) {
                 entry.more += 1;
@@ -169,7 +169,7 @@ impl Ledger {
         });
     }
 
-    fn with<T>(&self, rule: Rule, change: impl FnOnce(&mut Entry) -> T) -> T {
+    fn with<T>(&self, rule: ContractRule, change: impl FnOnce(&mut Entry) -> T) -> T {
         change(self.0.borrow_mut().entry(rule).or_default())
     }
 
@@ -177,7 +177,7 @@ impl Ledger {
     /// reason `otherwise`.
     pub(super) fn conclude(self, otherwise: &str) -> Vec<RuleReport> {
         let mut entries = self.0.into_inner();
-        let conclude = |rule: &Rule| {
+        let conclude = |rule: &ContractRule| {
             let mut entry = entries.remove(rule).unwrap_or_default();
             entry.findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
             RuleReport {
@@ -188,17 +188,17 @@ impl Ledger {
                 more: entry.more,
             }
         };
-        Rule::ALL.iter().map(conclude).collect()
+        ContractRule::ALL.iter().map(conclude).collect()
     }
 }
 
-fn verdict(entry: &Entry, otherwise: &str) -> Verdict {
+fn verdict(entry: &Entry, otherwise: &str) -> RuleVerdict {
     match entry {
-        Entry { failed: true, .. } => Verdict::Failed,
-        Entry { not_tried: Some(reason), .. } => Verdict::NotTried(reason.clone()),
-        Entry { tried: 1.., .. } => Verdict::Passed,
-        Entry { not_applicable: Some(reason), .. } => Verdict::NotApplicable(reason.clone()),
-        _ => Verdict::NotTried(otherwise.to_owned()),
+        Entry { failed: true, .. } => RuleVerdict::Failed,
+        Entry { not_tried: Some(reason), .. } => RuleVerdict::NotTried(reason.clone()),
+        Entry { tried: 1.., .. } => RuleVerdict::Passed,
+        Entry { not_applicable: Some(reason), .. } => RuleVerdict::NotApplicable(reason.clone()),
+        _ => RuleVerdict::NotTried(otherwise.to_owned()),
     }
 }
 
@@ -206,39 +206,39 @@ fn verdict(entry: &Entry, otherwise: &str) -> Verdict {
 mod tests {
     use super::*;
 
-    fn finding(severity: Severity, what: &str) -> Finding {
+    fn finding(severity: FindingSeverity, what: &str) -> Finding {
         Finding { severity, what: what.into(), sample: None, input: None }
     }
 
     #[test]
     fn unchecked_rules_never_pass() {
         let ledger = Ledger::default();
-        ledger.tried(Rule::EnsureWords);
-        ledger.not_tried(Rule::EnsureWords, "no declaration with `link`");
-        ledger.tried(Rule::CompilePure);
-        ledger.not_applicable(Rule::AssignSlots, "no assets");
-        ledger.tried(Rule::ValidateTypes);
-        ledger.not_tried(Rule::ValidateTypes, "one");
-        ledger.find(Rule::ValidateTypes, finding(Severity::Failure, "accepted"));
+        ledger.tried(ContractRule::EnsureWords);
+        ledger.not_tried(ContractRule::EnsureWords, "no declaration with `link`");
+        ledger.tried(ContractRule::CompilePure);
+        ledger.not_applicable(ContractRule::AssignSlots, "no assets");
+        ledger.tried(ContractRule::ValidateTypes);
+        ledger.not_tried(ContractRule::ValidateTypes, "one");
+        ledger.find(ContractRule::ValidateTypes, finding(FindingSeverity::Failure, "accepted"));
         let report = ledger.conclude("nothing got that far");
-        let of = |rule: Rule| report.iter().find(|report| report.rule == rule).unwrap().verdict.clone();
-        assert_eq!(of(Rule::EnsureWords), Verdict::NotTried("no declaration with `link`".into()));
-        assert_eq!(of(Rule::CompilePure), Verdict::Passed);
-        assert_eq!(of(Rule::AssignSlots), Verdict::NotApplicable("no assets".into()));
-        assert_eq!(of(Rule::ValidateTypes), Verdict::Failed);
-        assert_eq!(of(Rule::NeverTraps), Verdict::NotTried("nothing got that far".into()));
-        assert_eq!(report.len(), Rule::ALL.len());
+        let of = |rule: ContractRule| report.iter().find(|report| report.rule == rule).unwrap().verdict.clone();
+        assert_eq!(of(ContractRule::EnsureWords), RuleVerdict::NotTried("no declaration with `link`".into()));
+        assert_eq!(of(ContractRule::CompilePure), RuleVerdict::Passed);
+        assert_eq!(of(ContractRule::AssignSlots), RuleVerdict::NotApplicable("no assets".into()));
+        assert_eq!(of(ContractRule::ValidateTypes), RuleVerdict::Failed);
+        assert_eq!(of(ContractRule::NeverTraps), RuleVerdict::NotTried("nothing got that far".into()));
+        assert_eq!(report.len(), ContractRule::ALL.len());
     }
 
     #[test]
     fn most_severe_findings_are_kept() {
         let ledger = Ledger::default();
         for number in 0..7 {
-            ledger.find(Rule::ValidateStrict, finding(Severity::Warning, &number.to_string()));
+            ledger.find(ContractRule::ValidateStrict, finding(FindingSeverity::Warning, &number.to_string()));
         }
-        ledger.find(Rule::ValidateStrict, finding(Severity::Failure, "grave"));
-        ledger.find(Rule::ValidateStrict, finding(Severity::Failure, "grave"));
-        let report = ledger.conclude("").into_iter().find(|report| report.rule == Rule::ValidateStrict).unwrap();
+        ledger.find(ContractRule::ValidateStrict, finding(FindingSeverity::Failure, "grave"));
+        ledger.find(ContractRule::ValidateStrict, finding(FindingSeverity::Failure, "grave"));
+        let report = ledger.conclude("").into_iter().find(|report| report.rule == ContractRule::ValidateStrict).unwrap();
         assert_eq!((report.findings.len(), report.more), (MAX_FINDINGS, 4));
         assert_eq!(report.findings[0].what, "grave");
     }

@@ -5,11 +5,11 @@ macro_rules! rules {
     ($($(#[$doc:meta])* $name:ident = $id:literal, $holds:literal;)*) => {
         /// A rule that every component must follow.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum Rule {
+        pub enum ContractRule {
             $(#[doc = $holds] $name,)*
         }
 
-        impl Rule {
+        impl ContractRule {
             /// All rules, in the order of reports.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
@@ -62,14 +62,14 @@ rules! {
     MessagesSilent = "messages-silent", "messages never quote values";
 }
 
-impl Rule {
+impl ContractRule {
     /// Returns the rule with this name.
     pub fn named(id: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|rule| rule.id() == id)
     }
 }
 
-impl std::fmt::Display for Rule {
+impl std::fmt::Display for ContractRule {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.id())
     }
@@ -83,16 +83,16 @@ mod tests {
 
     #[test]
     fn names_are_unique_and_found() {
-        let ids: BTreeSet<&str> = Rule::ALL.iter().map(|rule| rule.id()).collect();
-        assert_eq!(ids.len(), Rule::ALL.len());
-        assert!(Rule::ALL.iter().all(|rule| Rule::named(rule.id()) == Some(*rule)));
-        assert_eq!(Rule::named("no-such-rule"), None);
+        let ids: BTreeSet<&str> = ContractRule::ALL.iter().map(|rule| rule.id()).collect();
+        assert_eq!(ids.len(), ContractRule::ALL.len());
+        assert!(ContractRule::ALL.iter().all(|rule| ContractRule::named(rule.id()) == Some(*rule)));
+        assert_eq!(ContractRule::named("no-such-rule"), None);
     }
 
     #[test]
     fn reference_explains_every_rule() {
         let page = include_str!("../../../../docs/reference/conformance.md");
-        for rule in Rule::ALL {
+        for rule in ContractRule::ALL {
             assert!(page.contains(&format!("### `{rule}`\n")), "docs/reference/conformance.md lacks `{rule}`");
         }
     }

@@ -17,12 +17,12 @@ pub struct Sample {
     pub is_given: bool,
     pub attributes: BTreeMap<String, Json>,
     /// Child blocks, in order.
-    pub blocks: Vec<ChildBlock>,
+    pub blocks: Vec<SampleBlock>,
 }
 
 /// A child block of a declaration.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ChildBlock {
+pub struct SampleBlock {
     pub name: String,
     /// Label of the block, if its kind has labels.
     pub label: Option<String>,
@@ -49,7 +49,7 @@ impl Sample {
                 return Err(format!("the block `{}` has an unexpected label, or lacks a required one", child.name));
             }
             let attributes = canonical(&child.attributes, &block.attributes, &format!("{}.{}", self.name, child.name))?;
-            blocks.push(ChildBlock { attributes, ..child.clone() });
+            blocks.push(SampleBlock { attributes, ..child.clone() });
         }
         for block in &description.blocks {
             check_count(block, blocks.iter().filter(|child| child.name == block.name).count())?;

@@ -3,29 +3,29 @@
 
 use std::collections::BTreeSet;
 
-use runtime_engine::{AssetRequest, AssetSource, Compiled, TestedState, Validated};
+use runtime_engine::{AssetRequest, CompiledDeclaration, RequestedContent, TestedState, ValidatedState};
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::Footprint;
 use runtime_model::digest::AssetDigest;
 use serde_json::Value as Json;
 
 use super::generate;
-use super::probe::{Case, Probe, Refusal};
-use super::rule::Rule;
+use super::probe::{Case, DefinitionRefusal, Probe};
+use super::rule::ContractRule;
 use super::sample::{Sample, free_name};
 
 /// Maximum number of generated declarations that are checked.
 const MAX_MADE: usize = 32;
 
 /// A declaration that `compile` accepts.
-pub(super) struct Subject {
+pub(super) struct CompiledSample {
     pub(super) sample: Sample,
     /// Result of `compile`.
-    pub(super) compiled: Compiled,
+    pub(super) compiled: CompiledDeclaration,
     /// Desired state with all assets assigned. `None` if a slot refused its asset.
     pub(super) desired: Option<Json>,
     pub(super) footprint: Option<Footprint>,
-    pub(super) validated: Option<Validated>,
+    pub(super) validated: Option<ValidatedState>,
     pub(super) view: Option<TestedState>,
 }
 
@@ -35,7 +35,7 @@ pub(super) fn asset_for(slot: &str) -> AssetRef {
 }
 
 /// Collects the accepted declarations, from the author and from the description.
-pub(super) fn gather(probe: &Probe<'_>, samples: &[Sample]) -> Vec<Subject> {
+pub(super) fn gather(probe: &Probe<'_>, samples: &[Sample]) -> Vec<CompiledSample> {
     let mut gathered =
         Gathered { probe, subjects: samples.iter().filter_map(|sample| of_author(probe, sample)).collect(), made: 0 };
     let description = probe.description().clone();
@@ -53,7 +53,7 @@ pub(super) fn gather(probe: &Probe<'_>, samples: &[Sample]) -> Vec<Subject> {
 /// Declarations collected so far.
 struct Gathered<'a> {
     probe: &'a Probe<'a>,
-    subjects: Vec<Subject>,
+    subjects: Vec<CompiledSample>,
     made: usize,
 }
 
@@ -65,7 +65,7 @@ impl Gathered<'_> {
         let named = Sample { name, is_given: false, ..sample.clone() };
         let Ok(canonical) = named.canonical(self.probe.description()) else { return false };
         let is_known =
-            |known: &Subject| known.sample.attributes == canonical.attributes && known.sample.blocks == canonical.blocks;
+            |known: &CompiledSample| known.sample.attributes == canonical.attributes && known.sample.blocks == canonical.blocks;
         if self.made >= MAX_MADE || self.subjects.iter().any(is_known) {
             return false;
         }
@@ -76,28 +76,32 @@ impl Gathered<'_> {
     }
 }
 
-fn of_author(probe: &Probe<'_>, sample: &Sample) -> Option<Subject> {
+fn of_author(probe: &Probe<'_>, sample: &Sample) -> Option<CompiledSample> {
     let canonical = match sample.canonical(probe.description()) {
         Ok(canonical) => canonical,
         Err(why) => {
-            probe.fail(Rule::SamplesAccepted, Some(sample), why);
+            probe.fail(ContractRule::SamplesAccepted, Some(sample), why);
             return None;
         }
     };
     match probe.compile(&canonical)? {
         Ok(compiled) => {
-            probe.ledger.tried(Rule::SamplesAccepted);
+            probe.ledger.tried(ContractRule::SamplesAccepted);
             Some(look(probe, canonical, compiled))
         }
         Err(refusal) => {
-            probe.fail(Rule::SamplesAccepted, Some(&canonical), format!("`compile` returns an error: {}", words(&refusal)));
+            probe.fail(
+                ContractRule::SamplesAccepted,
+                Some(&canonical),
+                format!("`compile` returns an error: {}", words(&refusal)),
+            );
             None
         }
     }
 }
 
 /// Returns the message of a refusal, with the attribute that it refers to.
-pub(super) fn words(refusal: &Refusal) -> String {
+pub(super) fn words(refusal: &DefinitionRefusal) -> String {
     match (&refusal.attribute, refusal.case) {
         (Some(attribute), _) => format!("`{attribute}`: {}", refusal.words),
         (None, Case::Parameter) => "it reports an unreadable parameter, but all parameters are readable".to_owned(),
@@ -105,12 +109,12 @@ pub(super) fn words(refusal: &Refusal) -> String {
     }
 }
 
-fn look(probe: &Probe<'_>, sample: Sample, compiled: Compiled) -> Subject {
+fn look(probe: &Probe<'_>, sample: Sample, compiled: CompiledDeclaration) -> CompiledSample {
     let footprint = match probe.identity(&sample) {
         Some(Ok(footprint)) => Some(footprint),
         Some(Err(refusal)) => {
             let what = format!("`identity` rejects a declaration that `compile` accepts: {}", words(&refusal));
-            probe.fail(Rule::IdentityFootprint, Some(&sample), what);
+            probe.fail(ContractRule::IdentityFootprint, Some(&sample), what);
             None
         }
         None => None,
@@ -121,23 +125,27 @@ fn look(probe: &Probe<'_>, sample: Sample, compiled: Compiled) -> Subject {
         Some(Ok(view)) => Some(view),
         Some(Err(refusal)) => {
             let what = format!("`test-view` rejects a state that `validate` accepts: {}", words(&refusal));
-            probe.fail(Rule::ViewDeclared, Some(&sample), what);
+            probe.fail(ContractRule::ViewDeclared, Some(&sample), what);
             None
         }
         None => None,
     };
-    Subject { sample, compiled, desired, footprint, validated, view }
+    CompiledSample { sample, compiled, desired, footprint, validated, view }
 }
 
 /// Returns the desired state with all assets assigned.
-pub(super) fn assign_all(probe: &Probe<'_>, sample: &Sample, compiled: &Compiled) -> Option<Json> {
+pub(super) fn assign_all(probe: &Probe<'_>, sample: &Sample, compiled: &CompiledDeclaration) -> Option<Json> {
     let mut desired = compiled.desired.clone();
     for request in &compiled.assets {
         match probe.assign(sample, &desired, &request.slot, &asset_for(&request.slot))? {
             Ok(assigned) => desired = assigned,
             Err(refusal) => {
                 let slot = host_access::text::escape(&request.slot);
-                probe.fail(Rule::AssignSlots, Some(sample), format!("the slot `{slot}` is rejected: {}", words(&refusal)));
+                probe.fail(
+                    ContractRule::AssignSlots,
+                    Some(sample),
+                    format!("the slot `{slot}` is rejected: {}", words(&refusal)),
+                );
                 return None;
             }
         }
@@ -145,14 +153,14 @@ pub(super) fn assign_all(probe: &Probe<'_>, sample: &Sample, compiled: &Compiled
     Some(desired)
 }
 
-fn validate(probe: &Probe<'_>, sample: &Sample, desired: &Json) -> Option<Validated> {
+fn validate(probe: &Probe<'_>, sample: &Sample, desired: &Json) -> Option<ValidatedState> {
     match probe.validate(sample, desired)? {
         Ok(validated) => {
-            probe.ledger.tried(Rule::ValidateAccepts);
+            probe.ledger.tried(ContractRule::ValidateAccepts);
             Some(validated)
         }
         Err(refusal) => {
-            probe.fail(Rule::ValidateAccepts, Some(sample), words(&refusal));
+            probe.fail(ContractRule::ValidateAccepts, Some(sample), words(&refusal));
             None
         }
     }
@@ -161,14 +169,14 @@ fn validate(probe: &Probe<'_>, sample: &Sample, desired: &Json) -> Option<Valida
 /// Returns the attribute that provides the content of an asset, as far as the request names it.
 fn origin(request: &AssetRequest) -> &str {
     match &request.source {
-        AssetSource::Parameter(name) => name,
-        AssetSource::Inline(_) | AssetSource::Local(_) | AssetSource::Url(_) => &request.attribute,
+        RequestedContent::Parameter(name) => name,
+        RequestedContent::Inline(_) | RequestedContent::Local(_) | RequestedContent::Url(_) => &request.attribute,
     }
 }
 
 /// Returns the attributes that provide the content of assets or name its source. A test view has
 /// no values for them.
-pub(super) fn asset_attributes(probe: &Probe<'_>, subjects: &[Subject]) -> BTreeSet<String> {
+pub(super) fn asset_attributes(probe: &Probe<'_>, subjects: &[CompiledSample]) -> BTreeSet<String> {
     let sources = probe.description().attributes.iter().filter(|a| a.source || a.checksum_of.is_some()).map(|a| a.name.clone());
     let requests = subjects.iter().flat_map(|subject| &subject.compiled.assets);
     sources.chain(requests.map(|request| origin(request).to_owned())).collect()

@@ -1,18 +1,20 @@
 //! Converts complete results to JSON. They are only compared, and never shown.
 
-use runtime_engine::{AssetRequest, AssetSource, Compiled, DefinitionError, DerivedEdge, TestedState, Validated};
+use runtime_engine::{
+    AssetRequest, CompiledDeclaration, DefinitionError, DerivedEdge, RequestedContent, TestedState, ValidatedState,
+};
 use runtime_model::catalog::Footprint;
 use runtime_model::description::Description;
 use serde_json::{Value as Json, json};
 
 /// Result of a definition function.
-pub(super) trait Told {
+pub(super) trait ToJson {
     /// Returns the complete result.
     fn told(&self) -> Json;
 }
 
 /// Converts a result or an error.
-pub(super) fn told<T: Told>(answer: &Result<T, DefinitionError>) -> Json {
+pub(super) fn told<T: ToJson>(answer: &Result<T, DefinitionError>) -> Json {
     match answer {
         Ok(answer) => json!({ "answer": answer.told() }),
         Err(DefinitionError::Invalid(message)) => {
@@ -22,25 +24,25 @@ pub(super) fn told<T: Told>(answer: &Result<T, DefinitionError>) -> Json {
     }
 }
 
-impl Told for Result<Description, String> {
+impl ToJson for Result<Description, String> {
     fn told(&self) -> Json {
         json!(self.as_ref().map_err(|why| json!({ "bad": why })).map_or_else(|bad| bad, |description| json!(description)))
     }
 }
 
-impl Told for Json {
+impl ToJson for Json {
     fn told(&self) -> Json {
         self.clone()
     }
 }
 
-impl Told for Footprint {
+impl ToJson for Footprint {
     fn told(&self) -> Json {
         json!([self.claims, self.effects, self.affected_paths])
     }
 }
 
-impl Told for Compiled {
+impl ToJson for CompiledDeclaration {
     fn told(&self) -> Json {
         json!({ "desired": self.desired, "assets": self.assets.iter().map(request).collect::<Vec<_>>() })
     }
@@ -48,27 +50,27 @@ impl Told for Compiled {
 
 pub(super) fn request(request: &AssetRequest) -> Json {
     let (kind, text) = match &request.source {
-        AssetSource::Parameter(text) => ("parameter", text),
-        AssetSource::Inline(text) => ("inline", text),
-        AssetSource::Local(text) => ("local", text),
-        AssetSource::Url(text) => ("url", text),
+        RequestedContent::Parameter(text) => ("parameter", text),
+        RequestedContent::Inline(text) => ("inline", text),
+        RequestedContent::Local(text) => ("local", text),
+        RequestedContent::Url(text) => ("url", text),
     };
     json!([request.slot, kind, text, request.checksum, request.checksum_error, request.attribute])
 }
 
-impl Told for TestedState {
+impl ToJson for TestedState {
     fn told(&self) -> Json {
         json!([self.attributes, self.content])
     }
 }
 
-impl Told for Validated {
+impl ToJson for ValidatedState {
     fn told(&self) -> Json {
         json!([self.footprint.told(), self.semantics, self.only_refreshed])
     }
 }
 
-impl Told for Vec<DerivedEdge> {
+impl ToJson for Vec<DerivedEdge> {
     fn told(&self) -> Json {
         self.iter().map(|edge| json!([edge.prerequisite, edge.dependent, edge.reason, edge.way_out])).collect()
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use runtime_engine::{CallError, DefinitionError, Module, Parameters, Peer, Peers, TypeSession, canonical_json};
+use runtime_engine::{DefinitionError, GuestCallError, Module, Parameters, Peer, Peers, TypeSession, canonical_json};
 use runtime_model::digest::ComponentDigest;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use super::parameters::SampleParameters;
 use super::sample::Sample;
 use super::subject::asset_for;
-use super::told::{Told, told};
+use super::told::{ToJson, told};
 
 /// Another process that makes the same calls to the same component.
 pub trait Elsewhere {
@@ -135,7 +135,7 @@ impl Scribe<'_> {
 
     /// Calls one function and stores the digest of its result. Returns `None` if there is no
     /// result.
-    fn ask<T: Told>(
+    fn ask<T: ToJson>(
         &mut self,
         function: &'static str,
         key: &str,
@@ -164,7 +164,7 @@ impl Scribe<'_> {
         answer.ok()
     }
 
-    fn take_session(&mut self, function: &'static str) -> Result<TypeSession, CallError> {
+    fn take_session(&mut self, function: &'static str) -> Result<TypeSession, GuestCallError> {
         self.session.take().map_or_else(|| self.module.session(function), Ok)
     }
 }

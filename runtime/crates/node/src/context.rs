@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use host_access::digest::Digest;
 use host_functions::Node;
-use host_functions::error::CallError;
+use host_functions::error::HostCallError;
 use host_functions::files::{self, Inspected, KnownContent};
 use host_functions::packages::MAX_WAITING;
 use host_functions::processes::native::Runner;
@@ -14,7 +14,7 @@ use runtime_bundle::{Bundle, BundleFile};
 use runtime_engine::{Engine, EngineOptions};
 use runtime_model::report::RunMode;
 use runtime_policy::Policy;
-use runtime_state::{RunRecord, StoreError, View, secret_files};
+use runtime_state::{RunRecord, StateView, StoreError, secret_files};
 
 use crate::admission::Admitted;
 use crate::error::NodeError;
@@ -46,7 +46,7 @@ impl RunContext {
     }
 
     /// Returns an object of the node for the operator. Refuses what no module may read, and files that hold a secret.
-    pub(crate) fn inspect(&self, request: &NodeRequest, path: &[u8]) -> Result<Option<Inspected>, CallError> {
+    pub(crate) fn inspect(&self, request: &NodeRequest, path: &[u8]) -> Result<Option<Inspected>, HostCallError> {
         self.node.known_secrets().add(secrets::texts(&request.secrets_dir));
         files::inspect(&self.node, self.policy.denied_files(), path)
     }
@@ -116,7 +116,7 @@ pub(crate) struct Opened {
 
 impl Opened {
     /// Drops the context if another run has had the lock since. Its facts and caches are then outdated.
-    pub(crate) fn drop_outdated_context(&mut self, view: &View) -> Result<(), StoreError> {
+    pub(crate) fn drop_outdated_context(&mut self, view: &StateView) -> Result<(), StoreError> {
         if self.context.is_some() && view.runs(None, 1)? != self.newest {
             self.context = None;
         }

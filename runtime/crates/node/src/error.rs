@@ -4,15 +4,15 @@ use std::path::PathBuf;
 use std::{fmt, io};
 
 use host_access::text::escape;
-use runtime_engine::Conflict;
+use runtime_engine::CompositionConflict;
 use runtime_language::suggest;
-use runtime_model::catalog::{Claim, Object};
+use runtime_model::catalog::{Claim, ClaimedObject};
 use runtime_model::error_kind::ErrorKind;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::REPORT_VERSION;
 use runtime_policy::PolicyError;
 use runtime_state::journal::JournalError;
-use runtime_state::{Conflicts, Holding, StoreError};
+use runtime_state::{ClaimConflicts, Holding, StoreError};
 
 use crate::admission::AdmissionError;
 use crate::queries::export::ExportError;
@@ -61,7 +61,7 @@ pub enum NodeError {
     #[error(transparent)]
     Secret(#[from] SecretError),
     #[error(transparent)]
-    Open(#[from] host_functions::node::NodeError),
+    Open(#[from] host_functions::node::OpenNodeError),
     #[error(transparent)]
     Store(StoreError),
     #[error(transparent)]
@@ -98,10 +98,10 @@ pub enum NodeError {
     OtherAudience { audience: Vec<String>, names: Vec<String> },
     /// Another manifest or resource holds some of the objects.
     #[error("{0}")]
-    Claims(Conflicts),
+    Claims(ClaimConflicts),
     /// Resources of one type cannot be managed together on this node.
     #[error("{}", conflicts(.0))]
-    Conflicts(Vec<Conflict>),
+    Conflicts(Vec<CompositionConflict>),
     #[error("no run id starts with `{wanted}`")]
     NoRun {
         /// Requested beginning of the run's id.
@@ -139,7 +139,7 @@ pub enum NodeError {
     UnknownObject {
         owner: OwnerName,
         /// Object that was to be released.
-        object: Object,
+        object: ClaimedObject,
         /// Claims of the owner.
         holds: Vec<Claim>,
         /// Other holders of the object.
@@ -158,7 +158,7 @@ impl From<StoreError> for NodeError {
     }
 }
 
-fn conflicts(found: &[Conflict]) -> String {
+fn conflicts(found: &[CompositionConflict]) -> String {
     let told = found.iter().map(|conflict| {
         let names: Vec<String> = conflict.resources.iter().map(|id| format!("`{id}`")).collect();
         format!("{} cannot be managed together: {}", names.join(" and "), conflict.message)

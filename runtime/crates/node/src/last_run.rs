@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use runtime_model::ids::RunId;
 use runtime_model::report::{Note, Severity};
-use runtime_state::{StoreError, View};
+use runtime_state::{StateView, StoreError};
 
 use crate::request::NodeRequest;
 
@@ -17,7 +17,7 @@ use crate::request::NodeRequest;
 ///
 /// # Errors
 /// If the state cannot be read.
-pub(crate) fn check(view: &View, request: &NodeRequest) -> Result<Option<Note>, StoreError> {
+pub(crate) fn check(view: &StateView, request: &NodeRequest) -> Result<Option<Note>, StoreError> {
     let Some(run) = file(view, request)?.and_then(|file| read(&file)) else { return Ok(None) };
     if !view.runs_called(run.as_str(), 1)?.is_empty() {
         return Ok(None);
@@ -33,7 +33,7 @@ pub(crate) fn check(view: &View, request: &NodeRequest) -> Result<Option<Note>, 
 ///
 /// # Errors
 /// If the state cannot be read.
-pub(crate) fn mark(view: &View, request: &NodeRequest, run: &RunId) -> Result<(), StoreError> {
+pub(crate) fn mark(view: &StateView, request: &NodeRequest, run: &RunId) -> Result<(), StoreError> {
     if let Some(file) = file(view, request)?
         && let Err(error) = write(&file, run)
     {
@@ -43,7 +43,7 @@ pub(crate) fn mark(view: &View, request: &NodeRequest, run: &RunId) -> Result<()
 }
 
 /// Returns the file of the mark. Each state has its own.
-fn file(view: &View, request: &NodeRequest) -> Result<Option<PathBuf>, StoreError> {
+fn file(view: &StateView, request: &NodeRequest) -> Result<Option<PathBuf>, StoreError> {
     let cache = request.cache.as_deref().and_then(|cache| private_directory::existing(cache).ok()?);
     let Some((cache, id)) = cache.zip(view.id()?) else { return Ok(None) };
     Ok(Some(cache.join(format!("last-run-{id}"))))

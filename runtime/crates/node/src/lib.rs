@@ -31,11 +31,11 @@ use std::sync::Arc;
 
 pub use error::NodeError;
 use host_functions::facts::Facts;
-pub use queries::accept::{Observed, observe};
+pub use queries::accept::{ObservedResource, observe};
 pub use queries::export::{ExportRequest, ExportedObject, export};
 pub use queries::on_record::{History, ReleaseRequest, ReleaseSummary, RunOnRecord, StateRequest, history, release, show};
 pub use queries::policy_needs::PolicyNeeds;
-pub use queries::why::{Managed, why};
+pub use queries::why::{ManagedObject, why};
 pub use recovery::Recovery;
 pub use request::NodeRequest;
 use runtime_model::report::{Report, RunMode};
@@ -45,7 +45,7 @@ pub use time::of_milliseconds;
 pub use undo::confirm::{confirm_run, undo_unconfirmed};
 pub use undo::{UndoRequest, forget_old_contents, undo_run};
 
-pub use crate::apply::{Observer, Unresolved};
+pub use crate::apply::{RunObserver, Unresolved};
 
 /// Applies a bundle. With [`RunMode::Noop`], only plans it and writes nothing.
 ///
@@ -57,8 +57,8 @@ pub use crate::apply::{Observer, Unresolved};
 /// can no longer be written.
 pub fn apply(
     request: &NodeRequest,
-    observer: &dyn Observer,
-    mut journal_observer: Option<runtime_state::journal::Observer>,
+    observer: &dyn RunObserver,
+    mut journal_observer: Option<runtime_state::journal::JournalObserver>,
 ) -> Result<Report, NodeError> {
     let mut opened = context::Opened::default();
     if let Some(report) = repeat::last_run(request, &mut opened, observer, &mut journal_observer)? {

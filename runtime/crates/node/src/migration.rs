@@ -6,7 +6,7 @@ use runtime_engine::{DefinitionError, Module, RecordedState, canonical_json, on_
 use runtime_model::description::Selectors;
 use runtime_model::desired_state::DesiredState;
 use runtime_model::ids::ResourceId;
-use runtime_state::View;
+use runtime_state::StateView;
 use runtime_state::journal::Recorded;
 
 use crate::admission::Admitted;
@@ -24,7 +24,7 @@ pub(crate) struct Records {
 ///
 /// # Errors
 /// If the state cannot be read.
-pub(crate) fn records(view: &View, admitted: &Admitted) -> Result<Records, NodeError> {
+pub(crate) fn records(view: &StateView, admitted: &Admitted) -> Result<Records, NodeError> {
     let mut recorded = view.recorded_of(&admitted.catalog.owner)?;
     let mut incompatible = BTreeMap::new();
     for (id, record) in &mut recorded {

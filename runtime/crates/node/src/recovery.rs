@@ -63,13 +63,13 @@ pub(crate) fn settle_open(
     owner: Option<&OwnerName>,
     admitted: Option<&Admitted>,
     context: &RunContext,
-) -> Result<(Store, apply::Recovery), NodeError> {
+) -> Result<(Store, apply::SettledIntents), NodeError> {
     let open = store.view().open_intents(owner)?;
     if open.is_empty() {
-        return Ok((store, apply::Recovery::default()));
+        return Ok((store, apply::SettledIntents::default()));
     }
     let known = modules_for(&open, admitted, context).map_err(|error| end_early(&mut store, id, error))?;
-    let modules = apply::Modules { types: &known.modules, providers: &known.providers };
+    let modules = apply::RecoveryModules { types: &known.modules, providers: &known.providers };
     let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
     let recovery = context.runtime.block_on(apply::recover(&open, &modules, &context.node, &journal.handle()));
     let mut store = journal.finish()?;

@@ -8,15 +8,15 @@ use std::thread;
 use host_functions::files::KnownContent;
 use runtime_model::report::{REPORT_VERSION, Report, RunMode};
 use runtime_state::journal::random_run_id;
-use runtime_state::{Receipt, RunEnding, RunKind, RunRecord, RunStart, Snapshot, Store, View, journal};
+use runtime_state::{Receipt, RunEnding, RunKind, RunRecord, RunStart, Snapshot, StateView, Store, journal};
 
-use crate::apply::Observer;
+use crate::apply::RunObserver;
 use crate::context::{Opened, RunContext, VerifiedBundle};
 use crate::error::NodeError;
 use crate::request::NodeRequest;
 use crate::run::location;
 use crate::time::{milliseconds, now};
-use crate::traces::{Repeated, Repetition, TraceFile};
+use crate::traces::{ReplayResult, TraceFile, TraceReplay};
 use crate::{last_run, stored_report};
 
 /// Maximum number of resources for which verification and host calls overlap. Their memory adds up.
@@ -26,7 +26,7 @@ const MAX_OVERLAPPED: usize = 50_000;
 struct Unchanged {
     receipt: Receipt,
     traces: TraceFile,
-    repeated: Repeated,
+    repeated: ReplayResult,
     bundle: Option<KnownContent>,
     files_read: usize,
 }
@@ -38,8 +38,8 @@ struct Unchanged {
 pub(crate) fn last_run(
     request: &NodeRequest,
     opened: &mut Opened,
-    observer: &dyn Observer,
-    journal_observer: &mut Option<journal::Observer>,
+    observer: &dyn RunObserver,
+    journal_observer: &mut Option<journal::JournalObserver>,
 ) -> Result<Option<Report>, NodeError> {
     let (started, at) = (now(), milliseconds());
     let Some(Unchanged { receipt, traces, mut repeated, bundle, files_read }) = unchanged(request, opened) else {
@@ -106,7 +106,7 @@ fn unchanged(request: &NodeRequest, opened: &mut Opened) -> Option<Unchanged> {
     node.audit().name_run(receipt.owner.as_str(), None);
     let full = request.full || policy.reads_all_files();
     let known = known.filter(|known| !full && is_same_file(request, known));
-    let repetition = Repetition { receipt: &receipt, policy, node, mode: request.mode, parallelism: request.parallelism, full };
+    let repetition = TraceReplay { receipt: &receipt, policy, node, mode: request.mode, parallelism: request.parallelism, full };
     // The calls use nothing from the bundle, so it is verified meanwhile.
     let repeated = thread::scope(|scope| {
         if known.is_none() {
@@ -125,7 +125,7 @@ fn unchanged(request: &NodeRequest, opened: &mut Opened) -> Option<Unchanged> {
 }
 
 /// Returns the receipt for the digest that the bundle states, which is not verified yet.
-fn receipt(request: &NodeRequest, view: &View) -> Option<Receipt> {
+fn receipt(request: &NodeRequest, view: &StateView) -> Option<Receipt> {
     let digest = request.bundle.as_ref()?.stated_digest()?;
     let mut receipts = view.owners().ok()?.into_iter().filter_map(|owner| view.newest_receipt(&owner).ok()?);
     receipts.find(|receipt| receipt.bundle == digest)
@@ -138,7 +138,7 @@ fn is_same_file(request: &NodeRequest, known: &KnownContent) -> bool {
 }
 
 /// Returns true if the last run of the manifest was an apply that left no work.
-fn is_converged(view: &View, Receipt { owner, .. }: &Receipt) -> bool {
+fn is_converged(view: &StateView, Receipt { owner, .. }: &Receipt) -> bool {
     let has_converged = |run: &RunRecord| run.kind == RunKind::Apply && run.ending == Some(RunEnding::Converged);
     view.runs(Some(owner), 1).is_ok_and(|runs| runs.first().is_some_and(has_converged))
         && view.open_intents(Some(owner)).is_ok_and(|open| open.is_empty())

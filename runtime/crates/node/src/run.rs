@@ -15,19 +15,20 @@ use runtime_model::saved_plan::Premises;
 use runtime_state::journal::{IntendedState, Journal, JournalHandle, OpenObligation, random_run_id};
 use runtime_state::undo_logs::LogHeader;
 use runtime_state::{
-    Admission, FingerprintKey, Location, Origin, Receipt, RunEnding, RunKind, RunStart, Snapshot, Store, View, journal,
-    secret_files,
+    Admission, FingerprintKey, Receipt, RunEnding, RunKind, RunStart, Snapshot, StateLocation, StateOrigin, StateView, Store,
+    journal, secret_files,
 };
 
 use crate::admission::Admitted;
 use crate::apply::{
-    Approval, Observer, Pace, Preview, Recovery, Run, SecretFingerprints, SharedActions, Subscriptions, Unresolved, walk,
+    Approval, Pace, Preview, RunObserver, SecretFingerprints, SettledIntents, SharedActions, Subscriptions, Unresolved,
+    WalkState, walk,
 };
 use crate::claims::Claims;
 use crate::context::{Opened, RunContext, VerifiedBundle};
 use crate::error::NodeError;
 use crate::migration::Records;
-use crate::removals::{Kept, stored_modules, undeclared};
+use crate::removals::{KeptObjects, stored_modules, undeclared};
 use crate::request::NodeRequest;
 use crate::resolve::{ResolvedCatalog, RunSecrets, resolve};
 use crate::time::{milliseconds, now};
@@ -39,7 +40,7 @@ use crate::{last_run, migration, recovery, removals, saved_plans, secrets, store
 /// An admitted bundle and its node.
 struct NodeRun<'r> {
     request: &'r NodeRequest,
-    observer: &'r dyn Observer,
+    observer: &'r dyn RunObserver,
     context: RunContext,
     admitted: Admitted,
     started: String,
@@ -65,7 +66,7 @@ struct EarlierRuns {
 }
 
 /// Checks every resource, and writes nothing.
-pub(crate) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Observer) -> Result<Report, NodeError> {
+pub(crate) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn RunObserver) -> Result<Report, NodeError> {
     let bundle = opened.bundle.take().unwrap_or_else(|| VerifiedBundle::open(request))?;
     let snapshot = Snapshot::open(&location(request), &request.scratch)?;
     let view = snapshot.view();
@@ -129,8 +130,8 @@ pub(crate) fn plan(request: &NodeRequest, mut opened: Opened, observer: &dyn Obs
 pub(crate) fn apply(
     request: &NodeRequest,
     mut opened: Opened,
-    observer: &dyn Observer,
-    journal_observer: Option<journal::Observer>,
+    observer: &dyn RunObserver,
+    journal_observer: Option<journal::JournalObserver>,
 ) -> Result<Report, NodeError> {
     let bundle = opened.bundle.take().unwrap_or_else(|| VerifiedBundle::open(request))?;
     let mut store = Store::open(&location(request))?;
@@ -219,7 +220,7 @@ fn undo_note(message: &str, undo: &Report) -> Note {
 impl<'r> NodeRun<'r> {
     fn admit(
         request: &'r NodeRequest,
-        observer: &'r dyn Observer,
+        observer: &'r dyn RunObserver,
         verified: VerifiedBundle,
         context: RunContext,
     ) -> Result<Self, NodeError> {
@@ -244,7 +245,7 @@ impl<'r> NodeRun<'r> {
     }
 
     /// Fails if the manifest is for other nodes, or older than a release that the node has accepted.
-    fn check_release(&self, view: &View) -> Result<(), NodeError> {
+    fn check_release(&self, view: &StateView) -> Result<(), NodeError> {
         let catalog = &self.admitted.catalog;
         let fact = |name: &str| Some(self.context.node.facts().get([name])?.as_str()?.to_owned());
         let names: Vec<String> = ["hostname", "fqdn"].into_iter().filter_map(fact).collect();
@@ -260,8 +261,8 @@ impl<'r> NodeRun<'r> {
 
     /// Fails if the policy file of earlier runs is missing. Adds notes about the state and the first
     /// run.
-    fn check_origin(&mut self, view: &View) -> Result<(), NodeError> {
-        let Origin { is_copied, .. } = view.origin(&self.request.root)?;
+    fn check_origin(&mut self, view: &StateView) -> Result<(), NodeError> {
+        let StateOrigin { is_copied, .. } = view.origin(&self.request.root)?;
         require_policy(view, self.request)?;
         if is_copied {
             self.admitted.notes.push(Note {
@@ -284,14 +285,14 @@ impl<'r> NodeRun<'r> {
         Ok(())
     }
 
-    fn claims_of_others(&self, view: &View) -> Result<Vec<Claim>, NodeError> {
+    fn claims_of_others(&self, view: &StateView) -> Result<Vec<Claim>, NodeError> {
         let replaces = self.admitted.modules.values().any(|admitted| admitted.module.description().selectors.can_replace());
         let holdings = if replaces { view.holdings(None, None)? } else { Vec::new() };
         Ok(holdings.into_iter().filter(|holding| holding.owner != *self.owner()).map(|holding| holding.held.claim).collect())
     }
 
     /// Notes the files of systemd that the last apply may have written without a reload, because it was killed or has failed.
-    fn note_unread_files(&self, view: &View) -> Result<(), NodeError> {
+    fn note_unread_files(&self, view: &StateView) -> Result<(), NodeError> {
         let last = view.runs(Some(self.owner()), 1)?.pop();
         if last.is_some_and(|last| {
             last.kind == RunKind::Apply && !matches!(last.ending, Some(RunEnding::Converged | RunEnding::Incomplete))
@@ -330,9 +331,9 @@ impl<'r> NodeRun<'r> {
     /// Adds notes about resources that are no longer declared, except those that `kept` has noted.
     fn note_undeclared(
         &mut self,
-        view: &View,
+        view: &StateView,
         unresolved: &BTreeMap<ResourceId, Unresolved>,
-        kept: &Kept,
+        kept: &KeptObjects,
     ) -> Result<(), NodeError> {
         self.undeletable.clone_from(&kept.undeletable);
         let notes = undeclared::notes(view, &self.admitted, unresolved, &kept.noted)?;
@@ -352,8 +353,8 @@ impl<'r> NodeRun<'r> {
         store: &mut Store,
         id: &RunId,
         secrets: RunSecrets,
-        recovery: Recovery,
-        kept: Kept,
+        recovery: SettledIntents,
+        kept: KeptObjects,
     ) -> Result<(ResolvedCatalog, EarlierRuns, Option<RunTrace>), NodeError> {
         let resolved = self.resolve(secrets)?;
         let state_dir = &self.request.state_dir;
@@ -381,7 +382,7 @@ impl<'r> NodeRun<'r> {
         let created_parts = records.recorded.values().flat_map(|recorded| &recorded.removal.created_parts).cloned().collect();
         undeclared::forget(store, &self.admitted, &mut records.recorded, &kept.denied)?;
         let obligations = undeclared::open_obligations(store, &self.admitted)?;
-        let Recovery { unresolved, spent, .. } = recovery;
+        let SettledIntents { unresolved, spent, .. } = recovery;
         let mut interrupted_creations = store.view().interrupted_creations(self.owner())?;
         removals::rename(&mut interrupted_creations, &renamed);
         let earlier = EarlierRuns {
@@ -408,7 +409,7 @@ impl<'r> NodeRun<'r> {
     ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), NodeError> {
         let confirmation = Arc::clone(&self.confirmation);
         let (request, catalog, runtime) = (self.request, &self.admitted.catalog, self.context.runtime.handle());
-        let mut run = Run {
+        let mut run = WalkState {
             mode: request.mode,
             health_only: request.health_only,
             owner: catalog.owner.clone(),
@@ -479,7 +480,7 @@ impl<'r> NodeRun<'r> {
 
 /// Fails if this run has no policy file, but earlier ones had. An image never had one: its policy is
 /// that of the machine that builds it.
-pub(crate) fn require_policy(view: &View, request: &NodeRequest) -> Result<(), NodeError> {
+pub(crate) fn require_policy(view: &StateView, request: &NodeRequest) -> Result<(), NodeError> {
     let is_missing = request.policy.is_none() && !request.without_policy && is_system(request);
     if is_missing && view.origin(&request.root)?.had_policy { Err(NodeError::PolicyMissing) } else { Ok(()) }
 }
@@ -514,6 +515,6 @@ pub(crate) fn ending(report: &Report) -> RunEnding {
     }
 }
 
-pub(crate) fn location(request: &NodeRequest) -> Location {
-    Location { directory: request.state_dir.clone(), root: request.root.clone() }
+pub(crate) fn location(request: &NodeRequest) -> StateLocation {
+    StateLocation { directory: request.state_dir.clone(), root: request.root.clone() }
 }

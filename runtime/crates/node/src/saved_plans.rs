@@ -9,7 +9,7 @@ use std::sync::Arc;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::Report;
 use runtime_model::saved_plan::{PLAN_VERSION, Premises, SavedPlan};
-use runtime_state::{RUNS_KEPT, RunKind, View, machine};
+use runtime_state::{RUNS_KEPT, RunKind, StateView, machine};
 
 use crate::error::NodeError;
 use crate::request::NodeRequest;
@@ -24,7 +24,7 @@ const MAX_PLAN: u64 = 256 << 20;
 #[expect(clippy::disallowed_methods, reason = "writes the file that the user named")]
 pub(crate) fn write(
     request: &NodeRequest,
-    view: &View,
+    view: &StateView,
     report: &Report,
     release: String,
     mut premises: BTreeMap<ResourceId, Premises>,
@@ -56,7 +56,7 @@ pub(crate) fn write(
     written.map_err(|source| NodeError::SavePlan { path: path.clone(), source })
 }
 
-fn last_undo(view: &View, owner: &OwnerName) -> Result<Option<RunId>, NodeError> {
+fn last_undo(view: &StateView, owner: &OwnerName) -> Result<Option<RunId>, NodeError> {
     Ok(view.runs(Some(owner), RUNS_KEPT)?.into_iter().find(|run| run.kind == RunKind::Undo).map(|run| run.run))
 }
 
@@ -85,7 +85,7 @@ pub fn read(path: &Path) -> Result<Arc<SavedPlan>, NodeError> {
 ///
 /// # Errors
 /// [`NodeError::StalePlan`] if not. Also if the state cannot be read.
-pub(crate) fn check(request: &NodeRequest, view: &View, release: &str) -> Result<(), NodeError> {
+pub(crate) fn check(request: &NodeRequest, view: &StateView, release: &str) -> Result<(), NodeError> {
     let Some(plan) = &request.approved else { return Ok(()) };
     let stale = |reason: &str| Err(NodeError::StalePlan { reason: reason.to_owned() });
     // A node that has never had a secret has no key for their fingerprint, which comes last.

@@ -3,10 +3,10 @@ use std::collections::BTreeSet;
 
 use host_access::text::{escape, truncate};
 use host_access::{
-    Access, Domain, FILE_FLAGS, FileGrant, Grant, Inputs, Interface, JOIN, Limits, MAKE_DIRECTORY, NEVER, ObjectGrant, PATH,
-    PathPattern, Variable, is_read_only, needs_code,
+    Access, Domain, EnvironmentVariable, FILE_FLAGS, FileGrant, Grant, GrantedLimits, HostInterface, JOIN, MAKE_DIRECTORY, NEVER,
+    ObjectGrant, PATH, PathPattern, ProgramInputs, is_read_only, needs_code,
 };
-use runtime_model::catalog::{Claim, Effect, Program, Semantics};
+use runtime_model::catalog::{Claim, DeclaredProgram, Effect, Semantics};
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
@@ -50,12 +50,12 @@ pub enum RequiredAccess {
         verb: &'static str,
         /// Path, then the arguments. `None` is a sensitive argument.
         line: Vec<Option<String>>,
-        inputs: Inputs,
+        inputs: ProgramInputs,
     },
     /// A flag of `files`, such as `chown`.
     Flag(&'static str),
     /// A shared action, such as `daemon-reload`.
-    Maintenance { interface: Interface, verb: &'static str },
+    Maintenance { interface: HostInterface, verb: &'static str },
     /// Joining the group that has the name of a new user.
     OwnGroup(String),
 }
@@ -99,20 +99,21 @@ impl RequiredAccess {
         // The key of a shared action has the form `systemd.daemon_reload.v1`.
         let is_requested =
             |verb: &str| semantics.prerequisites.iter().any(|key| key.split('.').nth(1) == Some(&verb.replace('-', "_")));
-        let actions =
-            Interface::ALL.into_iter().flat_map(|interface| interface.maintenance().iter().map(move |verb| (interface, *verb)));
+        let actions = HostInterface::ALL
+            .into_iter()
+            .flat_map(|interface| interface.maintenance().iter().map(move |verb| (interface, *verb)));
         let actions =
             actions.filter(move |(_, verb)| is_requested(verb)).map(|(interface, verb)| Self::Maintenance { interface, verb });
         semantics.programs.iter().map(Self::of_program).chain(flags).chain(actions)
     }
 
-    fn of_program(program: &Program) -> Self {
-        let Program { changes, line, environment, directory, user, group, stdin, open_umask } = program;
-        let variables = environment.iter().cloned().map(|(name, value)| Variable { name, value });
+    fn of_program(program: &DeclaredProgram) -> Self {
+        let DeclaredProgram { changes, line, environment, directory, user, group, stdin, open_umask } = program;
+        let variables = environment.iter().cloned().map(|(name, value)| EnvironmentVariable { name, value });
         // The run usually belongs to root.
         let is_other = |account: &String| !matches!(account.as_str(), "root" | "0");
         let user = user.clone().filter(is_other);
-        let inputs = Inputs {
+        let inputs = ProgramInputs {
             environment: variables.filter(|variable| !variable.is_harmless()).collect(),
             directory: directory.clone().filter(|path| path != "/"),
             group: group.clone().filter(|group| is_other(group) || user.is_some()),
@@ -314,8 +315,8 @@ impl Policy {
     fn objects(&self, is_open: bool, rows: &[&ModuleRow]) -> ObjectGrant {
         let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
         if is_open {
-            let unsaid = |interface: &Interface| !rows.iter().any(|row| row.objects.said.contains(interface));
-            grant.everything = Interface::ALL.into_iter().filter(unsaid).collect();
+            let unsaid = |interface: &HostInterface| !rows.iter().any(|row| row.objects.said.contains(interface));
+            grant.everything = HostInterface::ALL.into_iter().filter(unsaid).collect();
         }
         for row in rows.iter().map(|row| &row.objects) {
             grant.rows.extend(row.rows.iter().cloned());
@@ -423,8 +424,8 @@ fn other_version(module: &ModuleIdentity<'_>, ours: ComponentDigest) -> Refusal 
 }
 
 /// Returns the lowest limits of all rows.
-fn limits(rows: &[&ModuleRow]) -> Limits {
-    Limits {
+fn limits(rows: &[&ModuleRow]) -> GrantedLimits {
+    GrantedLimits {
         memory: rows.iter().filter_map(|row| row.limits.memory).min(),
         deadline: rows.iter().filter_map(|row| row.limits.deadline).min(),
     }

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 pub use decide::{BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, Unused, is_denied, outside};
 pub use error::PolicyError;
-use host_access::{ArgumentsPattern, Domain, Interface, NamePattern, ObjectRow, PathPattern};
+use host_access::{ArgumentsPattern, Domain, HostInterface, NamePattern, ObjectRow, PathPattern};
 pub use load::MAX_POLICY;
 pub use parse::parse;
 pub use row::row_that_would_allow;
@@ -154,12 +154,12 @@ struct FileRow {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct ObjectRows {
     rows: Vec<ObjectRow>,
-    maintenance: BTreeSet<(Interface, &'static str)>,
+    maintenance: BTreeSet<(HostInterface, &'static str)>,
     /// Command lines by verb.
     commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
     unconfined_queries: Option<bool>,
     /// Interfaces that a row mentions. For these, even a type in `builtins { allow }` gets only what the rows grant.
-    said: BTreeSet<Interface>,
+    said: BTreeSet<HostInterface>,
 }
 
 /// `limits { … }`.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_access::{ANY, Access, CONNECT, Domain, Inputs, JOIN, NamePattern, Variable};
+use host_access::{ANY, Access, CONNECT, Domain, EnvironmentVariable, JOIN, NamePattern, ProgramInputs};
 use runtime_language::edit::quoted;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
@@ -123,7 +123,7 @@ fn programs(verbs: &BTreeSet<&str>, names: &BTreeSet<&str>) -> String {
 
 /// Returns a `processes` block for each set of inputs, with the exact command lines.
 fn commands(required: &BTreeSet<RequiredAccess>) -> String {
-    let mut blocks: BTreeMap<&Inputs, BTreeMap<&str, BTreeSet<String>>> = BTreeMap::new();
+    let mut blocks: BTreeMap<&ProgramInputs, BTreeMap<&str, BTreeSet<String>>> = BTreeMap::new();
     for access in required {
         if let RequiredAccess::Program { verb, line, inputs } = access {
             blocks.entry(inputs).or_default().entry(verb).or_default().insert(command_line(line));
@@ -132,7 +132,7 @@ fn commands(required: &BTreeSet<RequiredAccess>) -> String {
     blocks.iter().map(|(inputs, verbs)| command_block(inputs, verbs)).collect()
 }
 
-fn command_block(inputs: &Inputs, verbs: &BTreeMap<&str, BTreeSet<String>>) -> String {
+fn command_block(inputs: &ProgramInputs, verbs: &BTreeMap<&str, BTreeSet<String>>) -> String {
     let mut settings: Vec<(&str, String)> = Vec::new();
     for (verb, lines) in verbs {
         let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
@@ -144,7 +144,7 @@ fn command_block(inputs: &Inputs, verbs: &BTreeMap<&str, BTreeSet<String>>) -> S
     }
     let exactly = |name: &Option<String>| name.iter().map(|name| NamePattern::exactly(name)).collect();
     let lists: [(&str, Vec<String>); 4] = [
-        ("environment", inputs.environment.iter().map(Variable::pattern).collect()),
+        ("environment", inputs.environment.iter().map(EnvironmentVariable::pattern).collect()),
         ("directories", inputs.directory.iter().map(|path| exact_pattern(path.as_bytes())).collect()),
         ("users", exactly(&inputs.user)),
         ("groups", exactly(&inputs.group)),

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::{Access, Domain, PATH, SecretLimit};
-use runtime_model::catalog::{Catalog, Resource, State};
+use runtime_model::catalog::{Catalog, CatalogState, Resource};
 use runtime_model::digest::BundleDigest;
-use runtime_model::expression::Kind;
+use runtime_model::expression::ExpressionKind;
 use runtime_model::ids::{OwnerName, ResourceId, SecretName};
 use serde_json::Value as Json;
 
@@ -142,13 +142,13 @@ fn limit_lines(resource: &Resource, compiled: &FileAttributes) -> String {
 
 /// Returns an attribute that the manifest has as a literal.
 fn literal<'r>(resource: &'r Resource, name: &str) -> Option<&'r Json> {
-    let State::Deferred { attributes, .. } = &resource.state else { return None };
-    if let Kind::Literal(value) = &attributes.get(name)?.kind { Some(value) } else { None }
+    let CatalogState::Deferred { attributes, .. } = &resource.state else { return None };
+    if let ExpressionKind::Literal(value) = &attributes.get(name)?.kind { Some(value) } else { None }
 }
 
 #[cfg(test)]
 mod tests {
-    use runtime_model::catalog::{Effect, Removed, Source, State};
+    use runtime_model::catalog::{CatalogState, Effect, Removed, SourcePosition};
 
     use super::*;
     use crate::parse;
@@ -161,7 +161,7 @@ mod tests {
         let effect = Effect { domain: PATH.into(), key: path.into(), actions: vec!["write".into()], qualifier: None };
         Resource {
             id: id.parse().unwrap(),
-            source: Source { file: "site.hcl".into(), line: 1, column: 1 },
+            source: SourcePosition { file: "site.hcl".into(), line: 1, column: 1 },
             claims: Vec::new(),
             effects: vec![effect],
             affected_paths: Vec::new(),
@@ -170,7 +170,7 @@ mod tests {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
-            state: State::Skipped,
+            state: CatalogState::Skipped,
             providers: None,
             removed: Removed::Keep,
             is_removal: false,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use host_access::{Access, Domain, Grant, Interface};
+use host_access::{Access, Domain, Grant, HostInterface};
 use proptest::prelude::*;
 use runtime_language::diagnostic::Problem;
 use runtime_model::builtins::{Builtin, Builtins};
@@ -335,10 +335,10 @@ fn row_replaces_builtin_interface_defaults() {
     ));
     let grant = granted(decide(&Policy { modules: limited.modules, ..Policy::default() }, "file", DIGEST, builtin, &[]));
     let objects = &grant.objects;
-    assert_eq!(objects.everything, [Interface::Packages, Interface::Accounts, Interface::Kernel].into());
+    assert_eq!(objects.everything, [HostInterface::Packages, HostInterface::Accounts, HostInterface::Kernel].into());
     assert!(objects.grants(Domain::Unit, "reload", "web1.service") && !objects.grants(Domain::Unit, "restart", "web1.service"));
-    assert!(objects.grants_maintenance(Interface::Systemd, "daemon-reload"));
-    assert!(objects.grants_maintenance(Interface::Packages, "refresh-index"), "packages are not spoken of");
+    assert!(objects.grants_maintenance(HostInterface::Systemd, "daemon-reload"));
+    assert!(objects.grants_maintenance(HostInterface::Packages, "refresh-index"), "packages are not spoken of");
     assert!(objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t")]));
     assert!(!objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t"), Some("-c")]));
     assert!(!grant.accounts, "`read` is for looking up");

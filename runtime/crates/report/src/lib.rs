@@ -1,7 +1,7 @@
 //! Formats the report of a run, as text or as JSON.
 //!
 //! The functions convert a [`Report`](runtime_model::report::Report) or a part of it, and have no
-//! side effects. The caller selects colours and details with a [`View`].
+//! side effects. The caller selects colours and details with a [`ReportStyle`].
 //!
 //! Text from a module, a manifest or the node is escaped when it enters the program. As a second
 //! defence, it passes through [`host_access::terminal`] here, which leaves escaped text unchanged.
@@ -10,7 +10,7 @@ pub use amounts::{duration, size};
 pub use cause::{Cause, cause};
 pub use json::{conclusion, resource_record};
 pub use palette::Palette;
-pub use text::{View, body, counts, render, summary};
+pub use text::{ReportStyle, body, counts, render, summary};
 pub use values::value;
 
 mod amounts;

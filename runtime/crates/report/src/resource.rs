@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 
 use super::amounts::{duration, size};
 use super::palette::{Palette, paint};
-use super::text::View;
+use super::text::ReportStyle;
 use super::values::{short_digest, value};
 
 /// Maximum number of diff lines without `-v`.
@@ -22,7 +22,12 @@ const MAX_DIFF_LINES: usize = 20;
 const MAX_TRIGGERS: usize = 5;
 
 /// Returns the lines of one resource. `module` is the component of its type.
-pub(super) fn render(resource: &ResourceReport, module: Option<&ComponentDigest>, mode: RunMode, view: &View) -> Vec<String> {
+pub(super) fn render(
+    resource: &ResourceReport,
+    module: Option<&ComponentDigest>,
+    mode: RunMode,
+    view: &ReportStyle,
+) -> Vec<String> {
     let palette = &view.palette;
     let mut lines = vec![title(resource, palette)];
     lines.extend(change_lines(resource, view));
@@ -84,7 +89,7 @@ fn module_words(resource: &ResourceReport, module: Option<&ComponentDigest>) -> 
     format!("{}{digest}{provider}", resource.id.type_name)
 }
 
-fn refresh_words(refresh: &Refresh, view: &View) -> String {
+fn refresh_words(refresh: &Refresh, view: &ReportStyle) -> String {
     let limit = if view.details { usize::MAX } else { MAX_TRIGGERS };
     let named: Vec<String> = refresh.because_of.iter().take(limit).map(ToString::to_string).collect();
     let changed = match refresh.because_of.len() - named.len() {
@@ -119,9 +124,9 @@ fn symbol(resource: &ResourceReport, palette: &Palette) -> (&'static str, Style)
 }
 
 /// Verb for a change: infinitive and past participle.
-pub(super) type Verb = (&'static str, &'static str);
+pub(super) type ChangeVerb = (&'static str, &'static str);
 
-pub(super) const VERBS: [Verb; 6] = [
+pub(super) const VERBS: [ChangeVerb; 6] = [
     ("create", "created"),
     ("update", "updated"),
     ("replace", "replaced"),
@@ -130,7 +135,7 @@ pub(super) const VERBS: [Verb; 6] = [
     ("change", "changed"),
 ];
 
-pub(super) fn verb(resource: &ResourceReport) -> Verb {
+pub(super) fn verb(resource: &ResourceReport) -> ChangeVerb {
     match resource.action {
         Action::Create => VERBS[0],
         Action::Update => VERBS[1],
@@ -173,7 +178,7 @@ fn health_words(health: &HealthReport) -> String {
 const MAX_COLUMN: usize = 80;
 
 /// Returns the changed attributes with aligned values, followed by the diffs.
-fn change_lines(resource: &ResourceReport, view: &View) -> Vec<String> {
+fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
     let shown: Vec<&Change> =
         resource.changes.iter().filter(|change| view.details || !is_implied(change, resource.action)).collect();
     let (diffs, values): (Vec<&Change>, Vec<&Change>) = shown.into_iter().partition(|change| change.diff.is_some());
@@ -209,14 +214,14 @@ fn change_words(change: &Change, action: Action) -> String {
     }
 }
 
-fn reason(change: &Change, is_needed: bool, view: &View) -> String {
+fn reason(change: &Change, is_needed: bool, view: &ReportStyle) -> String {
     if !(view.details || is_needed) || change.reason.is_empty() {
         return String::new();
     }
     paint(view.palette.dim, &format!(" ({})", line(&change.reason)))
 }
 
-fn diff_lines(change: &Change, view: &View) -> Vec<String> {
+fn diff_lines(change: &Change, view: &ReportStyle) -> Vec<String> {
     let mut lines = vec![format!("      {}:{}", line(&change.attribute), reason(change, false, view))];
     let mut diff = block(change.diff.as_deref().unwrap_or_default());
     // The position says nothing for a new file.
@@ -241,7 +246,7 @@ fn diff_style(text: &str, palette: &Palette) -> Style {
     }
 }
 
-fn failure_lines(failure: &Failure, mode: RunMode, view: &View) -> Vec<String> {
+fn failure_lines(failure: &Failure, mode: RunMode, view: &ReportStyle) -> Vec<String> {
     let palette = &view.palette;
     let labelled_paragraph = |style, label, text: &str| paragraph(&format!("      {}", paint(style, label)), text, "        ");
     let attribute = failure.attribute.as_ref().map(|attribute| format!("{attribute}: ")).unwrap_or_default();

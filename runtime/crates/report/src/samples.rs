@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::report::{
-    Action, Change, EffectClass, Failure, Limits, Outcome, Phase, REPORT_VERSION, Report, ResourceReport, RunMode,
+    Action, Change, EffectClass, Failure, Outcome, REPORT_VERSION, Report, ReportedLimits, ReportedPhase, ResourceReport, RunMode,
 };
 use serde_json::json;
 
@@ -96,7 +96,7 @@ pub fn drifted() -> ResourceReport {
 pub fn failure() -> Failure {
     Failure {
         module: "file".to_owned(),
-        phase: Phase::Apply,
+        phase: ReportedPhase::Apply,
         effect: EffectClass::UnknownOutcome,
         attribute: Some("content".to_owned()),
         message: "exceeded the deadline of 30000 ms".to_owned(),
@@ -105,8 +105,8 @@ pub fn failure() -> Failure {
     }
 }
 
-pub fn limits() -> Limits {
-    Limits { deadline_ms: 30_000, memory_bytes: 64 << 20, memory_used_bytes: 1_245_184 }
+pub fn limits() -> ReportedLimits {
+    ReportedLimits { deadline_ms: 30_000, memory_bytes: 64 << 20, memory_used_bytes: 1_245_184 }
 }
 
 pub fn failed() -> ResourceReport {
@@ -120,7 +120,7 @@ pub fn failed() -> ResourceReport {
 
 pub fn refused() -> ResourceReport {
     let denial = Failure {
-        phase: Phase::Check,
+        phase: ReportedPhase::Check,
         effect: EffectClass::BeforeChange,
         attribute: None,
         message: "`files.write` of `/etc/shadow` is denied: the phase `check` allows no changes".to_owned(),

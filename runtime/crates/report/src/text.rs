@@ -10,19 +10,19 @@ use super::resource;
 
 /// Display options of a report.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct View {
+pub struct ReportStyle {
     pub palette: Palette,
     /// Adds unchanged resources, reasons, modules, whole diffs and the time and memory used (`-v`).
     pub details: bool,
 }
 
 /// Returns the report as text. The last line is the summary.
-pub fn render(report: &Report, view: &View) -> String {
+pub fn render(report: &Report, view: &ReportStyle) -> String {
     format!("{}\n{}", heading(report, view), body(report, view))
 }
 
 /// Returns the report without its heading.
-pub fn body(report: &Report, view: &View) -> String {
+pub fn body(report: &Report, view: &ReportStyle) -> String {
     let mut lines = Vec::new();
     for note in &report.notes {
         lines.extend(note_lines(note, &view.palette));
@@ -57,7 +57,7 @@ pub fn body(report: &Report, view: &View) -> String {
     lines.join("\n") + "\n"
 }
 
-fn heading(report: &Report, view: &View) -> String {
+fn heading(report: &Report, view: &ReportStyle) -> String {
     let name = format!("{} of {}", command(report), report.owner);
     let heading = paint(view.palette.strong, &name);
     if !view.details || report.is_undo {

@@ -6,12 +6,12 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::key::Key;
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
-use super::claims::{ClaimIndex, Conflicts, Held};
+use super::claims::{ClaimConflicts, ClaimIndex, Held};
 use super::error::StoreError;
 use super::recorded::DroppedPart;
 use super::rows::{kept_or_null, parsed};
 use super::runs::Receipt;
-use super::store::{Store, View};
+use super::store::{StateView, Store};
 use crate::journal::entry::Event;
 
 /// Claims and receipt of an accepted bundle, recorded before anything changes.
@@ -57,7 +57,7 @@ impl Claimed {
     }
 }
 
-impl View {
+impl StateView {
     /// Returns the conflicts that would prevent an admission. Takes no claims.
     ///
     /// `resources` may conflict with each other, and with resources of other owners if they cannot
@@ -66,7 +66,7 @@ impl View {
     ///
     /// # Errors
     /// If the database cannot be read.
-    pub fn conflicts(&self, owner: &OwnerName, resources: &[Claimed], kept: &[ResourceId]) -> Result<Conflicts, StoreError> {
+    pub fn conflicts(&self, owner: &OwnerName, resources: &[Claimed], kept: &[ResourceId]) -> Result<ClaimConflicts, StoreError> {
         conflicts(&self.connection, owner, resources, kept).map_err(self.failed("read claims"))
     }
 }
@@ -77,7 +77,7 @@ impl Store {
     /// interrupted change keep theirs.
     ///
     /// # Errors
-    /// - [`StoreError::Conflicts`] if claims conflict. Nothing is then changed.
+    /// - [`StoreError::ClaimConflicts`] if claims conflict. Nothing is then changed.
     /// - If the run is not recorded, or has ended.
     /// - If the database cannot be written.
     pub fn admit(&mut self, admission: &Admission) -> Result<(), StoreError> {
@@ -116,7 +116,7 @@ impl Store {
         owner: &OwnerName,
         resource: &ResourceId,
         claims: Vec<Claim>,
-    ) -> Result<Conflicts, StoreError> {
+    ) -> Result<ClaimConflicts, StoreError> {
         let batch = self.batch()?;
         let failed = batch.failed("record claims");
         let connection = batch.connection();
@@ -147,7 +147,7 @@ fn conflicts(
     owner: &OwnerName,
     resources: &[Claimed],
     kept: &[ResourceId],
-) -> rusqlite::Result<Conflicts> {
+) -> rusqlite::Result<ClaimConflicts> {
     conflicts_with(connection, owner, resources, &keepers(connection, owner, kept)?)
 }
 
@@ -158,7 +158,7 @@ fn conflicts_with(
     owner: &OwnerName,
     resources: &[Claimed],
     kept: &BTreeSet<ResourceId>,
-) -> rusqlite::Result<Conflicts> {
+) -> rusqlite::Result<ClaimConflicts> {
     let mut index = ClaimIndex::default();
     let mut of_others = connection.prepare(&format!("{HELD} WHERE owner <> ?1"))?;
     for held in of_others.query_map([owner.as_str()], held)? {
@@ -170,7 +170,7 @@ fn conflicts_with(
             index.insert(held?);
         }
     }
-    let mut found = Conflicts::default();
+    let mut found = ClaimConflicts::default();
     for wanted in resources.iter().flat_map(|claimed| claimed.held_by(owner)) {
         index.check(&wanted, &mut found);
         if found.more {

@@ -11,23 +11,23 @@ use rusqlite::{OptionalExtension as _, Params, Row, Transaction, TransactionBeha
 
 use super::error::{StoreError, database};
 use super::rows::{canonical, parsed, word};
-use super::store::View;
-use crate::journal::entry::{Entry, Event, Intention, Moment, Observer, Operation, Recorded, Settlement};
+use super::store::StateView;
+use crate::journal::entry::{Event, IntentOperation, Intention, JournalEntry, JournalObserver, Moment, Recorded, Settlement};
 use crate::journal::obligation::{Closing, ObligationEvent, ObligationStatus, next_obligation};
-use crate::journal::staging::StagingName;
+use crate::journal::staging::RecordedStagingName;
 use crate::journal::status::{IntentEvent, IntentId, Resolution, Status, next};
 
 /// A write transaction with its new journal entries.
 pub(crate) struct Batch<'s> {
     transaction: Transaction<'s>,
     path: &'s Path,
-    observer: Option<&'s Observer>,
+    observer: Option<&'s JournalObserver>,
     commits: &'s mut u64,
-    entries: Vec<Entry>,
+    entries: Vec<JournalEntry>,
 }
 
 /// Status of an intent, with the run and the resource that it belongs to.
-struct Standing {
+struct IntentRow {
     run: RunId,
     owner: OwnerName,
     resource: ResourceId,
@@ -35,7 +35,11 @@ struct Standing {
 }
 
 impl<'s> Batch<'s> {
-    pub(super) fn begin(view: &'s View, observer: Option<&'s Observer>, commits: &'s mut u64) -> Result<Self, StoreError> {
+    pub(super) fn begin(
+        view: &'s StateView,
+        observer: Option<&'s JournalObserver>,
+        commits: &'s mut u64,
+    ) -> Result<Self, StoreError> {
         let transaction = Transaction::new_unchecked(&view.connection, TransactionBehavior::Immediate)
             .map_err(view.failed("begin a transaction"))?;
         Ok(Self { transaction, path: &view.path, observer, commits, entries: Vec::new() })
@@ -88,7 +92,7 @@ impl<'s> Batch<'s> {
             params![run.as_str(), subject.map(|(intent, _)| intent.0), event.as_str(), detail],
         )
         .map_err(self.failed("write to the journal"))?;
-        self.entries.push(Entry {
+        self.entries.push(JournalEntry {
             sequence: self.transaction.last_insert_rowid(),
             run: run.clone(),
             resource: subject.map(|(_, resource)| resource.clone()),
@@ -100,15 +104,15 @@ impl<'s> Batch<'s> {
 
     /// Writes an intent with its staging name and its pending refresh obligations. The recorded
     /// state of the resource no longer counts as converged.
-    pub(crate) fn intend(&mut self, run: &RunId, intention: &Intention) -> Result<(IntentId, StagingName), StoreError> {
+    pub(crate) fn intend(&mut self, run: &RunId, intention: &Intention) -> Result<(IntentId, RecordedStagingName), StoreError> {
         let Intention { owner, resource, component, schema_version, desired, operation, subscribers, cgroup } = intention;
         self.refuse_blocked(owner, resource)?;
         let failed = self.failed("write an intent");
-        let staging_name = StagingName::random();
+        let staging_name = RecordedStagingName::random();
         let (reason, action, shared) = match operation {
-            Operation::Converge(action) => ("converge", Some(action.as_str()), None),
-            Operation::Refresh => ("refresh", None, None),
-            Operation::Perform(key) => ("perform", None, Some(key.as_str())),
+            IntentOperation::Converge(action) => ("converge", Some(action.as_str()), None),
+            IntentOperation::Refresh => ("refresh", None, None),
+            IntentOperation::Perform(key) => ("perform", None, Some(key.as_str())),
         };
         self.execute(
             "INSERT INTO intents (run, owner, resource, staging_name, component, schema_version, desired, reason, action, \
@@ -137,7 +141,7 @@ impl<'s> Batch<'s> {
             )
             .map_err(&failed)?;
         }
-        if matches!(operation, Operation::Perform(_)) {
+        if matches!(operation, IntentOperation::Perform(_)) {
             // A shared action does not change the object, so the recorded state stays valid.
             self.log(run, Some((intent, resource)), Event::Intent(IntentEvent::Intended), None)?;
             return Ok((intent, staging_name));
@@ -193,9 +197,9 @@ impl<'s> Batch<'s> {
         self.advance(run, intent, &standing, IntentEvent::Resolved(resolution), detail)
     }
 
-    fn standing(&self, intent: IntentId) -> Result<Standing, StoreError> {
+    fn standing(&self, intent: IntentId) -> Result<IntentRow, StoreError> {
         self.query_row("SELECT run, owner, resource, status FROM intents WHERE intent = ?1", [intent.0], |row| {
-            Ok(Standing {
+            Ok(IntentRow {
                 run: parsed(row, "run")?,
                 owner: parsed(row, "owner")?,
                 resource: parsed(row, "resource")?,
@@ -211,7 +215,7 @@ impl<'s> Batch<'s> {
         &mut self,
         run: &RunId,
         intent: IntentId,
-        standing: &Standing,
+        standing: &IntentRow,
         event: IntentEvent,
         detail: Option<&str>,
     ) -> Result<(), StoreError> {

@@ -48,7 +48,7 @@ impl Held {
 
 /// Two claims that cannot be held at the same time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Conflict {
+pub struct ClaimConflict {
     /// Owner that requests the claim.
     pub owner: OwnerName,
     /// Resource that requests the claim.
@@ -66,7 +66,7 @@ pub struct Conflict {
     pub attribute: Option<String>,
 }
 
-impl fmt::Display for Conflict {
+impl fmt::Display for ClaimConflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { owner, resource, claim, holder, held_for, held, attribute } = self;
         write!(f, "`{resource}` of `{owner}` cannot claim {}: already claimed by `{held_for}` of `{holder}`", describe(claim))?;
@@ -87,22 +87,22 @@ fn describe(claim: &Claim) -> String {
 
 /// All conflicts of the claims that a run requests, or the first [`MAX_CONFLICTS`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Conflicts {
+pub struct ClaimConflicts {
     /// Conflicts in the order of the requesting resources.
-    pub list: Vec<Conflict>,
+    pub list: Vec<ClaimConflict>,
     /// True if there are more.
     pub more: bool,
 }
 
-impl Conflicts {
+impl ClaimConflicts {
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }
 }
 
-impl std::error::Error for Conflicts {}
+impl std::error::Error for ClaimConflicts {}
 
-impl fmt::Display for Conflicts {
+impl fmt::Display for ClaimConflicts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, conflict) in self.list.iter().enumerate() {
             write!(f, "{}{conflict}", if index == 0 { "" } else { "\n" })?;
@@ -137,7 +137,7 @@ impl ClaimIndex {
 
     /// Adds the conflicts of `wanted` with existing claims to `conflicts`. Claims of the same
     /// resource never conflict, and those of the same owner can leave room for each other.
-    pub(super) fn check(&self, wanted: &Held, conflicts: &mut Conflicts) {
+    pub(super) fn check(&self, wanted: &Held, conflicts: &mut ClaimConflicts) {
         for index in self.overlapping(&wanted.claim) {
             let held = &self.held[index];
             let can_share = held.resource == wanted.resource
@@ -151,7 +151,7 @@ impl ClaimIndex {
                 conflicts.more = true;
                 return;
             }
-            conflicts.list.push(Conflict {
+            conflicts.list.push(ClaimConflict {
                 owner: wanted.owner.clone(),
                 resource: wanted.resource.clone(),
                 claim: wanted.claim.clone(),
@@ -243,7 +243,7 @@ mod tests {
         let mut index = ClaimIndex::default();
         index.insert(held("one", "file.a", "path", "/x", "", Some(r#"{"mode":"0644","owner":1}"#)));
         let conflicts = |owner: &str, resource: &str, declared: Option<&str>| {
-            let mut found = Conflicts::default();
+            let mut found = ClaimConflicts::default();
             index.check(&held(owner, resource, "path", "/x", "", declared), &mut found);
             found.list.pop().map(|conflict| conflict.attribute)
         };
@@ -261,7 +261,7 @@ mod tests {
         let mut index = ClaimIndex::default();
         index.insert(held("one", "archive.a", "path", "/srv/**", REST, None));
         let conflicts = |owner: &str| {
-            let mut found = Conflicts::default();
+            let mut found = ClaimConflicts::default();
             index.check(&held(owner, "file.b", "path", "/srv/x", "", None), &mut found);
             found.list.len()
         };
@@ -272,7 +272,7 @@ mod tests {
     fn conflict_names_both_owners() {
         let mut index = ClaimIndex::default();
         index.insert(held("other", "tree.a", "path", "/srv/**", "", None));
-        let mut found = Conflicts::default();
+        let mut found = ClaimConflicts::default();
         index.check(&held("site", "file.x", "path", "/srv/\u{1b}x", "", None), &mut found);
         assert_eq!(
             found.to_string(),
@@ -288,7 +288,7 @@ mod tests {
             // of them all.
             index.insert(held("one", "file.a", "path", &format!("/srv/d/{number}"), "theirs", None));
         }
-        let mut found = Conflicts::default();
+        let mut found = ClaimConflicts::default();
         for number in 0..100_000 {
             index.check(&held("two", "file.b", "path", "/srv/**", &format!("mine{number}"), None), &mut found);
             index.check(&held("two", "file.b", "path", &format!("/srv/e/{number}"), "theirs", None), &mut found);

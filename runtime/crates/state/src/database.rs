@@ -21,7 +21,7 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
 use super::error::{StoreError, database, failed};
-use super::schema::{Content, RootIdentity, check_pages, create, identify, verify};
+use super::schema::{DatabaseContent, RootIdentity, check_pages, create, identify, verify};
 
 pub(super) const FILE_NAME: &str = "state.db";
 
@@ -48,7 +48,7 @@ pub(super) fn open_exclusive(directory: &Path, path: &Path, root: &RootIdentity)
     // Write only from here on, so that a rejected database stays unchanged.
     write_again(&log_of(path))?;
     set_durable(&connection).map_err(&failed)?;
-    if let Content::New = content {
+    if let DatabaseContent::New = content {
         create(&mut connection, root).map_err(database(path.into(), "create the tables"))?;
     }
     check_pages(&connection, path)?;
@@ -135,8 +135,8 @@ pub(super) fn open_to_read(
         _ => open_copy(directory, path, root, scratch)?,
     };
     match identify(&connection, directory, path)? {
-        Content::New => Ok(None),
-        Content::Ours => verify(&connection, directory, path, root).map(|()| Some(connection)),
+        DatabaseContent::New => Ok(None),
+        DatabaseContent::Ours => verify(&connection, directory, path, root).map(|()| Some(connection)),
     }
 }
 

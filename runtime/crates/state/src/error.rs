@@ -6,7 +6,7 @@ use private_directory::{DirectoryError, show};
 use runtime_model::ids::ResourceId;
 use rusqlite::{ErrorCode, ffi};
 
-use super::claims::Conflicts;
+use super::claims::ClaimConflicts;
 use crate::journal::status::{IllegalOrder, IntentId};
 
 /// Errors of opening, reading or writing the state.
@@ -88,7 +88,7 @@ pub enum StoreError {
     },
     /// Other resources hold conflicting claims. The run is refused with exit code 4.
     #[error("conflicting claims")]
-    Conflicts(#[source] Conflicts),
+    Conflicts(#[source] ClaimConflicts),
     #[error("`{resource}` has an unresolved change (intent {intent})")]
     Blocked { resource: ResourceId, intent: IntentId },
     /// The event is not allowed in the current status: a bug in this program.

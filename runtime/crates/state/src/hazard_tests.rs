@@ -15,7 +15,7 @@ use rusqlite::config::DbConfig;
 
 use super::tests::{begin, location, name};
 use super::*;
-use crate::journal::entry::{Action, Intention, Operation, Settlement};
+use crate::journal::entry::{Action, IntentOperation, Intention, Settlement};
 use crate::journal::status::Ending;
 use crate::journal::{Journal, JournalError};
 
@@ -120,7 +120,7 @@ fn snapshot_of_missing_state_creates_nothing() {
 #[test]
 fn snapshot_leaves_directory_unchanged() {
     let base = tempfile::tempdir().unwrap();
-    let location = Location { directory: base.path().join("state ?#%41"), ..location(base.path()) };
+    let location = StateLocation { directory: base.path().join("state ?#%41"), ..location(base.path()) };
     let scratch = scratch();
     for is_lost in [false, true] {
         let mut store = Store::open(&location).unwrap();
@@ -161,14 +161,14 @@ fn open_rejects_other_root() {
     let base = tempfile::tempdir().unwrap();
     let location = location(base.path());
     drop(Store::open(&location).unwrap());
-    let other = Location { root: base.path().join("other"), ..location.clone() };
+    let other = StateLocation { root: base.path().join("other"), ..location.clone() };
     std::fs::create_dir(&other.root).unwrap();
     let error = refused(Store::open(&other));
     assert!(matches!(error, StoreError::OtherRoot { .. }), "{error}");
     assert!(error.to_string().contains(location.root.to_str().unwrap()), "it names the recorded root: {error}");
     assert!(matches!(refused(Snapshot::open(&other, scratch().path())), StoreError::OtherRoot { .. }));
 
-    let through_link = Location { root: base.path().join("link"), ..location.clone() };
+    let through_link = StateLocation { root: base.path().join("link"), ..location.clone() };
     symlink(&location.root, &through_link.root).unwrap();
     Store::open(&through_link).expect("the same root by another name");
 
@@ -176,7 +176,7 @@ fn open_rejects_other_root() {
     std::fs::rename(&location.root, base.path().join("aside")).unwrap();
     std::fs::create_dir(&location.root).unwrap();
     assert!(matches!(refused(Store::open(&location)), StoreError::OtherRoot { .. }));
-    let missing = Location { root: base.path().join("missing"), ..location };
+    let missing = StateLocation { root: base.path().join("missing"), ..location };
     assert!(matches!(refused(Store::open(&missing)), StoreError::Directory(DirectoryError::File { .. })));
 }
 
@@ -290,14 +290,14 @@ fn missing_files_are_reported() {
 #[test]
 fn open_requires_private_directory() {
     let base = tempfile::tempdir().unwrap();
-    let deep = Location { directory: base.path().join("a/b/state"), ..location(base.path()) };
+    let deep = StateLocation { directory: base.path().join("a/b/state"), ..location(base.path()) };
     drop(Store::open(&deep).unwrap());
     let mode = |path: &Path| std::fs::metadata(path).unwrap().mode() & 0o777;
     assert_eq!((mode(&base.path().join("a")), mode(&deep.directory)), (0o700, 0o700));
     assert_eq!((mode(&deep.directory.join("state.db")), mode(&deep.directory.join("lock"))), (0o600, 0o600));
 
     let set = |path: &Path, mode| std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
-    let problem = |location: &Location| match refused(Store::open(location)) {
+    let problem = |location: &StateLocation| match refused(Store::open(location)) {
         StoreError::Directory(DirectoryError::Unsafe { path, problem, .. }) => (path, problem),
         other => panic!("it must be unsafe, not {other}"),
     };
@@ -323,7 +323,7 @@ fn open_rejects_paths_of_other_users() {
     let theirs = base.path().join("theirs");
     std::fs::create_dir(&theirs).unwrap();
     std::os::unix::fs::chown(&theirs, Some(12345), None).expect("this test must be run as root");
-    let location = Location { directory: theirs.join("state"), ..location(base.path()) };
+    let location = StateLocation { directory: theirs.join("state"), ..location(base.path()) };
     let error = refused(Store::open(&location));
     assert!(
         matches!(&error, StoreError::Directory(DirectoryError::Unsafe { path, problem, .. }) if *path == theirs && problem == "belongs to user id 12345"),
@@ -333,7 +333,7 @@ fn open_rejects_paths_of_other_users() {
 
     let link = base.path().join("link");
     symlink(base.path(), &link).unwrap();
-    let through = Location { directory: link.join("state"), ..location.clone() };
+    let through = StateLocation { directory: link.join("state"), ..location.clone() };
     drop(Store::open(&through).expect("a link of our own is followed"));
     assert!(base.path().join("state/state.db").exists());
     std::os::unix::fs::lchown(&link, Some(12345), None).unwrap();
@@ -380,8 +380,8 @@ impl Drop for Mount {
 #[test]
 fn read_only_state_allows_only_snapshots() {
     let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("4m"));
-    let location = Location { directory: mount.path().join("state"), ..location(base.path()) };
-    let absent = Location { directory: mount.path().join("absent"), ..location.clone() };
+    let location = StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
+    let absent = StateLocation { directory: mount.path().join("absent"), ..location.clone() };
     let scratch = scratch();
     for is_lost in [false, true] {
         let mut store = Store::open(&location).unwrap();
@@ -415,7 +415,7 @@ pub(super) fn intention(resource: &str, size: usize) -> Intention {
         component: ComponentDigest::of(b"c"),
         schema_version: 1,
         desired: "x".repeat(size),
-        operation: Operation::Converge(Action::Update),
+        operation: IntentOperation::Converge(Action::Update),
         subscribers: Vec::new(),
         cgroup: None,
     }
@@ -424,7 +424,7 @@ pub(super) fn intention(resource: &str, size: usize) -> Intention {
 #[test]
 fn full_disk_loses_no_settlement() {
     let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("2m"));
-    let location = Location { directory: mount.path().join("state"), ..location(base.path()) };
+    let location = StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
     let mut store = Store::open(&location).unwrap();
     let run = begin(&mut store, "site");
     let journal = Journal::start(store, run).unwrap();
@@ -453,7 +453,7 @@ fn full_disk_loses_no_settlement() {
 #[test]
 fn open_reports_full_disk() {
     let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("64k"));
-    let location = Location { directory: mount.path().join("state"), ..location(base.path()) };
+    let location = StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
     let ballast = fill(mount.path());
     let error = refused(Store::open(&location));
     let text = format!("{error} {:?}", std::error::Error::source(&error));

@@ -6,11 +6,11 @@ use rusqlite::Row;
 
 use super::error::StoreError;
 use super::rows::{digest, parsed, word};
-use super::store::{Store, View};
+use super::store::{StateView, Store};
 use crate::journal::IntendedState;
-use crate::journal::entry::{Action, Entry, Event, OpenObligation, Operation};
+use crate::journal::entry::{Action, Event, IntentOperation, JournalEntry, OpenObligation};
 use crate::journal::obligation::{Closing, ObligationStatus};
-use crate::journal::staging::StagingName;
+use crate::journal::staging::RecordedStagingName;
 use crate::journal::status::{IntentId, Resolution, Status};
 
 /// An intent that is not settled. It blocks its resource until recovery.
@@ -22,14 +22,14 @@ pub struct OpenIntent {
     pub owner: OwnerName,
     pub resource: ResourceId,
     /// Name under which the change staged its object.
-    pub staging_name: StagingName,
+    pub staging_name: RecordedStagingName,
     /// Component that makes the change.
     pub component: ComponentDigest,
     /// Schema version of `desired`.
     pub schema_version: u32,
     /// Desired state, as canonical JSON.
     pub desired: String,
-    pub operation: Operation,
+    pub operation: IntentOperation,
     /// Control group of its processes, if any.
     pub cgroup: Option<String>,
     pub status: Status,
@@ -53,7 +53,7 @@ pub struct OpenWork {
     pub obligations: u64,
 }
 
-impl View {
+impl StateView {
     /// Returns the open intents of `owner`, or of all owners, oldest first.
     ///
     /// # Errors
@@ -150,7 +150,7 @@ impl View {
     ///
     /// # Errors
     /// If the database cannot be read.
-    pub fn entries(&self, run: &RunId) -> Result<Vec<Entry>, StoreError> {
+    pub fn entries(&self, run: &RunId) -> Result<Vec<JournalEntry>, StoreError> {
         let failed = self.failed("read the journal");
         let mut statement = self
             .connection
@@ -161,7 +161,7 @@ impl View {
             .map_err(&failed)?;
         let rows = statement
             .query_map([run.as_str()], |row| {
-                Ok(Entry {
+                Ok(JournalEntry {
                     sequence: row.get("sequence")?,
                     run: parsed(row, "run")?,
                     resource: super::rows::parsed_or_null(row, "resource")?,
@@ -205,9 +205,9 @@ impl Store {
 
 fn open_intent(row: &Row<'_>) -> rusqlite::Result<OpenIntent> {
     let operation = match (row.get::<_, Option<String>>("action")?, row.get("shared")?) {
-        (Some(_), _) => Operation::Converge(word(row, "action", Action::parse)?),
-        (None, Some(key)) => Operation::Perform(key),
-        (None, None) => Operation::Refresh,
+        (Some(_), _) => IntentOperation::Converge(word(row, "action", Action::parse)?),
+        (None, Some(key)) => IntentOperation::Perform(key),
+        (None, None) => IntentOperation::Refresh,
     };
     Ok(OpenIntent {
         intent: IntentId(row.get("intent")?),
@@ -232,7 +232,7 @@ pub(super) const PRUNE_RUNS: &str = "DELETE FROM runs WHERE owner IS ?1 \
              OR EXISTS (SELECT 1 FROM obligations WHERE obligations.intent = intents.intent AND obligations.status IN ('pending', 'owed'))))";
 
 #[cfg(test)]
-impl View {
+impl StateView {
     /// Runs any SQL statement, to test the constraints of the database.
     pub(crate) fn raw(&self, sql: &str) -> rusqlite::Result<usize> {
         self.connection.execute(sql, [])
@@ -249,7 +249,7 @@ impl View {
     }
 
     /// Returns every intent with its status and staging name. For tests.
-    pub(crate) fn all_intents(&self) -> Vec<(IntentId, Status, StagingName)> {
+    pub(crate) fn all_intents(&self) -> Vec<(IntentId, Status, RecordedStagingName)> {
         let mut statement = self.connection.prepare("SELECT * FROM intents ORDER BY intent").unwrap();
         let rows = statement.query_map([], |row| {
             Ok((IntentId(row.get("intent")?), word(row, "status", Status::parse)?, parsed(row, "staging_name")?))

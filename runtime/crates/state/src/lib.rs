@@ -2,7 +2,7 @@
 //!
 //! The state is one SQLite file in one directory, bound to one root. [`Store`] is the exclusive
 //! access of a run that may change something. [`Snapshot`] is the shared access of a run that only
-//! reads. It writes nothing, not even where SQLite normally would. Both provide a [`View`], which
+//! reads. It writes nothing, not even where SQLite normally would. Both provide a [`StateView`], which
 //! has all queries. docs/formats/state.md describes the tables.
 //!
 //! The store does not order anything by a clock, and does not decide which events are legal (see
@@ -59,14 +59,14 @@ mod tests;
 
 pub use admission::{Admission, Claimed, OldObjects};
 pub(crate) use batch::Batch;
-pub use claims::{Conflict, Conflicts, MAX_CONFLICTS};
+pub use claims::{ClaimConflict, ClaimConflicts, MAX_CONFLICTS};
 pub use error::StoreError;
 pub use intents::{OpenIntent, OpenWork};
-pub use origin::{Origin, machine};
+pub use origin::{StateOrigin, machine};
 pub use recorded::DroppedPart;
 pub use release::{HeldClaim, Holding, Release, Released};
 pub use runs::{RUNS_KEPT, Receipt, RunEnding, RunKind, RunRecord, RunStart};
 pub use schema::FORMAT_VERSION;
-pub use store::{Location, Snapshot, Store, View};
+pub use store::{Snapshot, StateLocation, StateView, Store};
 
 pub use crate::fingerprint_key::FingerprintKey;

@@ -13,7 +13,7 @@ use rustix::io::Errno;
 
 use super::database::{FILE_NAME, log_of};
 use super::error::{StoreError, failed};
-use super::store::View;
+use super::store::StateView;
 
 /// File that exists while the log belongs to the database. It names the last run that has taken claims.
 const RUNNING: &str = "running";
@@ -33,7 +33,7 @@ pub(super) fn check(directory: &Path, lock: BorrowedFd<'_>) -> Result<(), StoreE
 }
 
 /// Fails if the database has forgotten the claims of the run that the mark names.
-pub(super) fn check_run(directory: &Path, view: &View) -> Result<(), StoreError> {
+pub(super) fn check_run(directory: &Path, view: &StateView) -> Result<(), StoreError> {
     let mut bytes = [0; 128];
     let opened = rustix::fs::open(directory.join(RUNNING), OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty());
     let length = opened.and_then(|file| rustix::io::read(file, &mut bytes)).unwrap_or(0);
@@ -47,9 +47,9 @@ pub(super) fn check_run(directory: &Path, view: &View) -> Result<(), StoreError>
 
 /// Mark for the time of a run. It must end before SQLite closes the database and removes the log.
 #[derive(Debug)]
-pub(super) struct Running(PathBuf);
+pub(super) struct RunningMark(PathBuf);
 
-impl Running {
+impl RunningMark {
     /// Records that the database and its log exist.
     pub(super) fn begin(directory: &Path, lock: BorrowedFd<'_>) -> Result<Self, StoreError> {
         let path = directory.join(RUNNING);

@@ -7,11 +7,11 @@ use rusqlite::{OptionalExtension as _, params};
 
 use super::error::StoreError;
 use super::schema::RootIdentity;
-use super::store::{Store, View};
+use super::store::{StateView, Store};
 
 /// Differences between this run and earlier ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Origin {
+pub struct StateOrigin {
     /// True if the state was written on another machine, and then copied.
     pub is_copied: bool,
     /// True if the last run had a policy file.
@@ -26,19 +26,19 @@ pub fn machine(root: &Path) -> Result<Option<String>, StoreError> {
     Ok(RootIdentity::of(root)?.machine)
 }
 
-impl View {
+impl StateView {
     /// Compares the recorded node with the one at `root`.
     ///
     /// # Errors
     /// If the root or the state cannot be read.
-    pub fn origin(&self, root: &Path) -> Result<Origin, StoreError> {
+    pub fn origin(&self, root: &Path) -> Result<StateOrigin, StoreError> {
         let sql = "SELECT machine, policy FROM binding";
         let recorded = self.connection.query_row(sql, [], |row| Ok((row.get::<_, Option<String>>(0)?, row.get(1)?)));
         let Some((machine, had_policy)) = recorded.optional().map_err(self.failed("read the origin of the state"))? else {
-            return Ok(Origin::default());
+            return Ok(StateOrigin::default());
         };
         let here = RootIdentity::of(root)?.machine;
-        Ok(Origin { is_copied: machine.is_some() && here.is_some() && machine != here, had_policy })
+        Ok(StateOrigin { is_copied: machine.is_some() && here.is_some() && machine != here, had_policy })
     }
 
     /// Returns the random name of the state. `None` if there is no state yet.

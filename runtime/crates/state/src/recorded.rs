@@ -10,7 +10,7 @@ use rusqlite::{OptionalExtension as _, Row, params};
 use super::batch::Batch;
 use super::error::StoreError;
 use super::rows::{digest, json_or_null, kept, kept_or_null, parsed, read_or_null};
-use super::store::{Store, View};
+use super::store::{StateView, Store};
 use crate::journal::entry::Recorded;
 
 const COLUMNS: &str = "resource, component, schema_version, inputs, outputs, observed, secrets, removal, converged";
@@ -27,7 +27,7 @@ pub struct DroppedPart {
     pub claims: Vec<Claim>,
 }
 
-impl View {
+impl StateView {
     /// Returns the recorded state of one resource.
     ///
     /// # Errors
@@ -68,7 +68,7 @@ impl View {
     }
 }
 
-impl View {
+impl StateView {
     /// Returns the end of the last apply of `owner`, in Unix milliseconds.
     ///
     /// # Errors
@@ -148,7 +148,7 @@ impl Batch<'_> {
     }
 }
 
-impl View {
+impl StateView {
     /// Returns the resources of `owner` that have a record of a command and no claim, each with its desired state.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 //!
 //! A release does not touch the object: it stays on the node as it is, without an owner.
 
-use runtime_model::catalog::{Claim, Object};
+use runtime_model::catalog::{Claim, ClaimedObject};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::key::Key;
 use rusqlite::{Row, params};
@@ -14,7 +14,7 @@ use super::intents::OpenIntent;
 use super::rows::{canonical, parsed};
 use super::runs;
 use super::runs::{RunEnding, RunKind, RunStart};
-use super::store::{Store, View};
+use super::store::{StateView, Store};
 use crate::journal::entry::{Event, OpenObligation};
 use crate::journal::obligation::{Closing, ObligationStatus};
 use crate::journal::status::Resolution;
@@ -42,7 +42,7 @@ pub struct Release {
     /// Owner of the claims.
     pub owner: OwnerName,
     /// Object to release; `None` releases all objects of the owner.
-    pub object: Option<Object>,
+    pub object: Option<ClaimedObject>,
     /// Resources whose objects should have gone. If one of them holds `object`, all other holders keep it.
     pub undeleted: Vec<ResourceId>,
     /// Unix time in milliseconds, for display only.
@@ -67,13 +67,13 @@ impl Released {
     }
 }
 
-impl View {
+impl StateView {
     /// Returns the claims of `owner` on `object`, sorted by owner and resource. `None` means all
     /// owners or all objects.
     ///
     /// # Errors
     /// If the database cannot be read.
-    pub fn holdings(&self, owner: Option<&OwnerName>, object: Option<&Object>) -> Result<Vec<Holding>, StoreError> {
+    pub fn holdings(&self, owner: Option<&OwnerName>, object: Option<&ClaimedObject>) -> Result<Vec<Holding>, StoreError> {
         let failed = self.failed("read claims");
         let sql = "SELECT owner, resource, domain, key, qualifier FROM claims \
                    WHERE (?1 IS NULL OR owner = ?1) AND (?2 IS NULL OR (domain = ?2 AND key = ?3)) \
@@ -88,7 +88,7 @@ impl View {
     ///
     /// # Errors
     /// If the database cannot be read.
-    pub fn has_released(&self, owner: &OwnerName, object: &Object) -> Result<bool, StoreError> {
+    pub fn has_released(&self, owner: &OwnerName, object: &ClaimedObject) -> Result<bool, StoreError> {
         let failed = self.failed("read the journal");
         let sql = "SELECT detail FROM events JOIN runs USING (run) WHERE runs.owner = ?1 AND event = ?2 AND detail IS NOT NULL";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
@@ -134,7 +134,7 @@ impl Store {
     /// refreshes that the owner owes are dropped. Records nothing if there is nothing to release.
     ///
     /// # Errors
-    /// Same as [`View::releasable`], and if the database cannot be written.
+    /// Same as [`StateView::releasable`], and if the database cannot be written.
     pub fn release(&mut self, release: &Release) -> Result<Released, StoreError> {
         let Release { run, owner, object, at, .. } = release;
         let released = self.view().releasable(release)?;

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use runtime_model::canonical;
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::digest::Digest;
+use runtime_model::digest::TypedDigest;
 use rusqlite::Row;
 use rusqlite::types::Type;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -30,8 +30,8 @@ where
 }
 
 /// Reads a digest from its 32 bytes.
-pub(super) fn digest<K>(row: &Row<'_>, column: &str) -> rusqlite::Result<Digest<K>> {
-    row.get(column).map(Digest::from_bytes)
+pub(super) fn digest<K>(row: &Row<'_>, column: &str) -> rusqlite::Result<TypedDigest<K>> {
+    row.get(column).map(TypedDigest::from_bytes)
 }
 
 /// Reads an enum value from its name.

@@ -9,7 +9,7 @@ use super::batch::Batch;
 use super::error::StoreError;
 use super::intents::PRUNE_RUNS;
 use super::rows::{digest, parsed, parsed_or_null, read_or_null, word};
-use super::store::{Store, View};
+use super::store::{StateView, Store};
 use crate::journal::entry::Event;
 use crate::journal::status::words;
 
@@ -99,7 +99,7 @@ pub struct RunRecord {
 const RUN_RECORDS: &str = "SELECT run, kind, runs.owner AS owner, bundle, began_at, ended_at, ending, summary \
      FROM runs LEFT JOIN receipts USING (receipt) LEFT JOIN reports USING (run)";
 
-impl View {
+impl StateView {
     /// Returns the receipt of the newest accepted bundle of `owner`.
     ///
     /// # Errors

@@ -81,7 +81,7 @@ fn machine_id(root: &Path) -> Option<String> {
 }
 
 /// Content of a database file.
-pub(super) enum Content {
+pub(super) enum DatabaseContent {
     /// An empty database, without any commit.
     New,
     /// A state database of the supported format.
@@ -89,14 +89,14 @@ pub(super) enum Content {
 }
 
 /// Identifies a database by its header and its number of tables.
-pub(super) fn identify(connection: &Connection, directory: &Path, path: &Path) -> Result<Content, StoreError> {
+pub(super) fn identify(connection: &Connection, directory: &Path, path: &Path) -> Result<DatabaseContent, StoreError> {
     let failed = database(path.into(), "read the format version");
     let number = |pragma| connection.pragma_query_value(None, pragma, |row| row.get::<_, i64>(0)).map_err(&failed);
     let (application, version) = (number("application_id")?, number("user_version")?);
     let tables: i64 = connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0)).map_err(&failed)?;
     match (application, version, tables) {
-        (0, 0, 0) => Ok(Content::New),
-        (APPLICATION_ID, version, _) if version == i64::from(FORMAT_VERSION) => Ok(Content::Ours),
+        (0, 0, 0) => Ok(DatabaseContent::New),
+        (APPLICATION_ID, version, _) if version == i64::from(FORMAT_VERSION) => Ok(DatabaseContent::Ours),
         (APPLICATION_ID, found, _) => Err(StoreError::OtherVersion {
             directory: directory.into(),
             found,

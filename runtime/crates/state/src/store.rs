@@ -8,11 +8,11 @@ use rusqlite::config::DbConfig;
 use super::batch::Batch;
 use super::error::StoreError;
 use super::{database, error, lock, marks, schema};
-use crate::journal::entry::Observer;
+use crate::journal::entry::JournalObserver;
 
 /// Location of the state, and the root that it describes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Location {
+pub struct StateLocation {
     /// State directory, which need not exist yet.
     pub directory: PathBuf,
     /// Root of the managed tree: `/`, or the value of `--root`. It must exist.
@@ -22,12 +22,12 @@ pub struct Location {
 /// All queries of the state. An empty or missing state directory gives the same results as a new
 /// one.
 #[derive(Debug)]
-pub struct View {
+pub struct StateView {
     pub(super) connection: Connection,
     pub(super) path: PathBuf,
 }
 
-impl View {
+impl StateView {
     /// Returns a function that converts errors of SQLite and adds the path of the database.
     pub(crate) fn failed(&self, doing: &'static str) -> impl Fn(rusqlite::Error) -> StoreError {
         error::database(self.path.clone(), doing)
@@ -37,9 +37,9 @@ impl View {
 /// Exclusive access to the state, for a run that may change something. Every commit is on disk
 /// before it returns.
 pub struct Store {
-    pub(super) running: marks::Running,
-    pub(super) view: View,
-    observer: Option<Observer>,
+    pub(super) running: marks::RunningMark,
+    pub(super) view: StateView,
+    observer: Option<JournalObserver>,
     commits: u64,
     // Declared after the connection, so that the database is closed before another run can open
     // it.
@@ -54,7 +54,7 @@ impl Store {
     /// unsafe, belongs to another root, has another format, is damaged, or cannot be read or
     /// written. An existing state is then unchanged, but missing directories may have been
     /// created.
-    pub fn open(location: &Location) -> Result<Self, StoreError> {
+    pub fn open(location: &StateLocation) -> Result<Self, StoreError> {
         let root = schema::RootIdentity::of(&location.root)?;
         let directory = private_directory::create_private(&location.directory)?;
         let root = root.with_state(&directory);
@@ -62,13 +62,13 @@ impl Store {
         let path = directory.join(database::FILE_NAME);
         marks::check(&directory, lock.file())?;
         let connection = database::open_exclusive(&directory, &path, &root)?;
-        let view = View { connection, path };
+        let view = StateView { connection, path };
         if let Err(error) = marks::check_run(&directory, &view) {
             // The log stays as it is, for whoever repairs the state.
             let _ = view.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true);
             return Err(error);
         }
-        let running = marks::Running::begin(&directory, lock.file())?;
+        let running = marks::RunningMark::begin(&directory, lock.file())?;
         Ok(Self { running, view, observer: None, commits: 0, _lock: lock })
     }
 
@@ -76,7 +76,7 @@ impl Store {
     ///
     /// # Errors
     /// Same as [`Store::open`].
-    pub fn open_existing(location: &Location) -> Result<Option<Self>, StoreError> {
+    pub fn open_existing(location: &StateLocation) -> Result<Option<Self>, StoreError> {
         match private_directory::existing(&location.directory)? {
             Some(_) => Self::open(location).map(Some),
             None => Ok(None),
@@ -84,11 +84,11 @@ impl Store {
     }
 
     /// Calls `observer` for every journal entry from now on.
-    pub fn observe(&mut self, observer: Observer) {
+    pub fn observe(&mut self, observer: JournalObserver) {
         self.observer = Some(observer);
     }
 
-    pub fn view(&self) -> &View {
+    pub fn view(&self) -> &StateView {
         &self.view
     }
 
@@ -122,7 +122,7 @@ impl fmt::Debug for Store {
 /// directory.
 #[derive(Debug)]
 pub struct Snapshot {
-    view: View,
+    view: StateView,
     _lock: Option<lock::RunLock>,
 }
 
@@ -136,7 +136,7 @@ impl Snapshot {
     ///
     /// # Errors
     /// Same as [`Store::open`].
-    pub fn open(location: &Location, scratch: &Path) -> Result<Self, StoreError> {
+    pub fn open(location: &StateLocation, scratch: &Path) -> Result<Self, StoreError> {
         let snapshot = Self::read(location, scratch, lock::MAX_WAIT)?;
         schema::check_pages(&snapshot.view.connection, &snapshot.view.path)?;
         Ok(snapshot)
@@ -144,12 +144,12 @@ impl Snapshot {
 
     /// Opens the state for a caller that needs few rows. Damage is found only in the pages that it
     /// reads. Returns `None` after a lost run, and for any error. Does not wait for the lock.
-    pub fn open_unchecked(location: &Location, scratch: &Path) -> Option<Self> {
+    pub fn open_unchecked(location: &StateLocation, scratch: &Path) -> Option<Self> {
         let log = database::log_of(&location.directory.join(database::FILE_NAME));
         rustix::fs::lstat(log).is_err().then(|| Self::read(location, scratch, Duration::ZERO).ok())?
     }
 
-    fn read(location: &Location, scratch: &Path, wait: Duration) -> Result<Self, StoreError> {
+    fn read(location: &StateLocation, scratch: &Path, wait: Duration) -> Result<Self, StoreError> {
         let root = schema::RootIdentity::of(&location.root)?;
         let Some(directory) = private_directory::existing(&location.directory)? else {
             return Self::empty(&location.directory);
@@ -161,7 +161,7 @@ impl Snapshot {
         marks::check(&directory, lock.file())?;
         let path = directory.join(database::FILE_NAME);
         let snapshot = match database::open_to_read(&directory, &path, &root, scratch)? {
-            Some(connection) => Self { view: View { connection, path }, _lock: Some(lock) },
+            Some(connection) => Self { view: StateView { connection, path }, _lock: Some(lock) },
             None => Self::empty(&directory)?,
         };
         marks::check_run(&directory, &snapshot.view).map(|()| snapshot)
@@ -170,10 +170,10 @@ impl Snapshot {
     fn empty(directory: &Path) -> Result<Self, StoreError> {
         let path = directory.join(database::FILE_NAME);
         let connection = schema::in_memory().map_err(error::database(path.clone(), "prepare an empty state"))?;
-        Ok(Self { view: View { connection, path }, _lock: None })
+        Ok(Self { view: StateView { connection, path }, _lock: None })
     }
 
-    pub fn view(&self) -> &View {
+    pub fn view(&self) -> &StateView {
         &self.view
     }
 }

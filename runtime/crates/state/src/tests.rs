@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Claim, Object};
+use runtime_model::catalog::{Claim, ClaimedObject};
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::key::Key;
@@ -20,10 +20,10 @@ pub(super) fn id(text: &str) -> ResourceId {
     text.parse().unwrap()
 }
 
-pub(super) fn location(base: &Path) -> Location {
+pub(super) fn location(base: &Path) -> StateLocation {
     let root = base.join("root");
     std::fs::create_dir_all(&root).unwrap();
-    Location { directory: base.join("state"), root }
+    StateLocation { directory: base.join("state"), root }
 }
 
 pub(super) fn begin(store: &mut Store, owner: &str) -> RunId {
@@ -61,7 +61,7 @@ pub(super) fn admit(store: &mut Store, owner: &str, resources: Vec<Claimed>, kep
 
 /// Returns the release of everything that `owner` holds, or of one path.
 pub(super) fn release(owner: &str, path: Option<&str>) -> Release {
-    let object = path.map(|path| Object { domain: "path".into(), key: Key::from(path) });
+    let object = path.map(|path| ClaimedObject { domain: "path".into(), key: Key::from(path) });
     Release { run: random_run_id(), owner: name(owner), object, undeleted: Vec::new(), at: 7 }
 }
 

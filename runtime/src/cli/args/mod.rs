@@ -42,14 +42,14 @@ mod record;
 #[derive(Debug, Parser)]
 #[command(name = "runtime", version, max_term_width = 100, disable_help_subcommand = true, propagate_version = false)]
 #[command(after_help = "See `runtime COMMAND --help` for examples of each command.")]
-pub struct Arguments {
+pub struct CommandLine {
     #[command(subcommand)]
-    pub command: Command,
+    pub command: CliCommand,
     #[command(flatten)]
     pub everywhere: Everywhere,
 }
 
-impl Arguments {
+impl CommandLine {
     /// Returns the command line, with the table of exit codes in its help.
     pub fn described() -> clap::Command {
         let codes: String = Exit::ALL.iter().map(|exit| format!("\n  {:>2}  {}", exit.code(), exit.meaning())).collect();
@@ -95,7 +95,7 @@ pub enum Color {
 
 #[derive(Debug, Subcommand)]
 #[cfg_attr(windows, expect(clippy::large_enum_variant, reason = "a run has one value of it"))]
-pub enum Command {
+pub enum CliCommand {
     Compile(CompileArgs),
     Validate(ValidateArgs),
     Test(TestArgs),
@@ -208,7 +208,7 @@ impl NodeCommand {
     }
 }
 
-impl Command {
+impl CliCommand {
     /// Returns the command as it is typed, such as `module new`.
     pub fn name(&self) -> &'static str {
         match self {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use runtime_model::ids::TypeName;
-use runtime_module_check::Rule;
+use runtime_module_check::ContractRule;
 
 use super::parse;
 
@@ -100,7 +100,7 @@ pub struct ModuleCheckArgs {
     ///
     /// Can be repeated. The exit code then depends only on the reported rules.
     #[arg(long = "rule", value_name = "RULE", value_parser = parse::rule)]
-    pub rules: Vec<Rule>,
+    pub rules: Vec<ContractRule>,
     /// Directory for compiled code
     ///
     /// The default is the same as for `runtime compile`.

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use runtime_language::suggest;
-use runtime_model::catalog::Object;
+use runtime_model::catalog::ClaimedObject;
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
 use runtime_model::units;
-use runtime_module_check::Rule;
+use runtime_module_check::ContractRule;
 
 /// Parses `KEY=VALUE`. The value can be empty or contain another `=`.
 pub(super) fn variable(text: &str) -> Result<(String, String), String> {
@@ -30,9 +30,9 @@ pub(super) fn module(text: &str) -> Result<(String, PathBuf), String> {
 }
 
 /// Parses the name of a rule of `module check`.
-pub(super) fn rule(text: &str) -> Result<Rule, String> {
-    let hint = || suggest::one_of(text, Rule::ALL.iter().map(|rule| rule.id())).unwrap_or_default();
-    Rule::named(text).ok_or_else(|| format!("unknown rule; {}", hint()))
+pub(super) fn rule(text: &str) -> Result<ContractRule, String> {
+    let hint = || suggest::one_of(text, ContractRule::ALL.iter().map(|rule| rule.id())).unwrap_or_default();
+    ContractRule::named(text).ok_or_else(|| format!("unknown rule; {}", hint()))
 }
 
 /// Parses the id of a run, or the beginning of one.
@@ -42,13 +42,13 @@ pub(super) fn run(text: &str) -> Result<String, String> {
 }
 
 /// Returns a parser for `DOMAIN:KEY`. The key can contain any bytes, because file names can.
-pub(super) fn object() -> impl TypedValueParser<Value = Object> {
+pub(super) fn object() -> impl TypedValueParser<Value = ClaimedObject> {
     OsStringValueParser::new().try_map(|text| {
         let bytes = text.into_encoded_bytes();
         let colon = bytes.iter().position(|byte| *byte == b':').filter(|at| *at > 0 && *at + 1 < bytes.len());
         let at = colon.ok_or("expected DOMAIN:KEY, such as `path:/etc/motd`")?;
         let domain = std::str::from_utf8(&bytes[..at]).map_err(|_| "the domain is not valid UTF-8")?;
-        Ok::<_, &'static str>(Object { domain: domain.to_owned(), key: Key(bytes[at + 1..].to_vec()) })
+        Ok::<_, &'static str>(ClaimedObject { domain: domain.to_owned(), key: Key(bytes[at + 1..].to_vec()) })
     })
 }
 
@@ -108,9 +108,9 @@ mod tests {
         let command = clap::Command::new("x").arg(clap::Arg::new("object").value_parser(object()));
         let read = |bytes: &[u8]| {
             let typed = [std::ffi::OsStr::new("x"), std::ffi::OsStr::from_bytes(bytes)];
-            command.clone().try_get_matches_from(typed).ok().and_then(|mut found| found.remove_one::<Object>("object"))
+            command.clone().try_get_matches_from(typed).ok().and_then(|mut found| found.remove_one::<ClaimedObject>("object"))
         };
-        let one = |domain: &str, key: &[u8]| Some(Object { domain: domain.to_owned(), key: Key(key.to_vec()) });
+        let one = |domain: &str, key: &[u8]| Some(ClaimedObject { domain: domain.to_owned(), key: Key(key.to_vec()) });
         assert_eq!(read(b"path:/a:b"), one("path", b"/a:b"));
         assert_eq!(read(b"thing/port:\xff"), one("thing/port", b"\xff"));
         assert_eq!((read(b"path:"), read(b":/a"), read(b"/a"), read(b"\xff:/a")), (None, None, None, None));

@@ -1,7 +1,7 @@
 //! Arguments of the commands for the recorded runs and claims of a node.
 
 use clap::Args;
-use runtime_model::catalog::Object;
+use runtime_model::catalog::ClaimedObject;
 use runtime_model::ids::OwnerName;
 
 use super::node::{QueryOptions, StateOptions};
@@ -102,7 +102,7 @@ pub struct ReleaseArgs {
     /// Release only this object, such as `path:/etc/motd`, `package:nginx` or `unit:nginx.service`
     /// [default: all]
     #[arg(value_name = "DOMAIN:KEY", value_parser = parse::object())]
-    pub object: Option<Object>,
+    pub object: Option<ClaimedObject>,
     /// Show the claims without releasing them
     #[arg(long)]
     pub noop: bool,

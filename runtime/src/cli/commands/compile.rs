@@ -11,17 +11,17 @@ use crate::cli::args::CompileArgs;
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::observe::Downloads;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
-pub(super) fn run(args: &CompileArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn run(args: &CompileArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     let request = context::compile_request(args, environment)?;
     let summary = runtime_controller::compile(&request, Arc::new(Downloads::new(output.speech())))?;
     let output = line(&args.output.display().to_string());
     let remark = format!("compiled `{}` to `{output}`: {}\n{}", summary.owner, contents(&summary), of_nothing(&summary));
     let mut data = fields(&summary);
     data["output"] = json!(args.output.display().to_string());
-    Ok(Answer { remark, ..Answer::data(format!("{}\n", summary.bundle), data) })
+    Ok(CommandResult { remark, ..CommandResult::data(format!("{}\n", summary.bundle), data) })
 }
 
 /// Returns a summary of the bundle's contents on one line.

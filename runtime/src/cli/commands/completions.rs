@@ -3,14 +3,14 @@
 use clap_complete::generate;
 use serde_json::json;
 
-use crate::cli::args::{Arguments, CompletionsArgs};
-use crate::cli::output::Answer;
+use crate::cli::args::{CommandLine, CompletionsArgs};
+use crate::cli::output::CommandResult;
 
-pub(super) fn run(args: &CompletionsArgs) -> Answer {
+pub(super) fn run(args: &CompletionsArgs) -> CommandResult {
     let mut script = Vec::new();
-    generate(args.shell, &mut Arguments::described(), "runtime", &mut script);
+    generate(args.shell, &mut CommandLine::described(), "runtime", &mut script);
     let text = String::from_utf8_lossy(&script).into_owned();
-    Answer::data(text.clone(), json!({ "script": text }))
+    CommandResult::data(text.clone(), json!({ "script": text }))
 }
 
 #[cfg(test)]

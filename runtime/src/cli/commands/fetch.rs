@@ -9,12 +9,12 @@ use crate::cli::args::FetchArgs;
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::observe::Downloads;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 
 /// Maximum number of files that are listed for a repository.
 const MAX_LISTED: usize = 10;
 
-pub(super) fn run(args: &FetchArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn run(args: &FetchArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     let request = context::validate_request(&args.manifest, &args.options, environment)?;
     let fetched = runtime_controller::fetch(&request, args.update)?;
     let (mut text, mut roles) = (String::new(), Vec::new());
@@ -39,5 +39,5 @@ pub(super) fn run(args: &FetchArgs, environment: &Environment, output: &Output) 
     if text.is_empty() {
         text = "the manifest has no roles from git, and no downloads without a checksum\n".to_owned();
     }
-    Ok(Answer::data(text, json!({ "roles": roles, "downloads": downloads })))
+    Ok(CommandResult::data(text, json!({ "roles": roles, "downloads": downloads })))
 }

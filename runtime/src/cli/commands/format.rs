@@ -10,7 +10,7 @@ use runtime_controller::ControllerError;
 use runtime_language::diagnostic::Diagnostics;
 use runtime_language::format::format;
 use runtime_language::parse;
-use runtime_language::source::{Source, Sources};
+use runtime_language::source::{SourceText, SourceTexts};
 use serde_json::json;
 use similar::TextDiff;
 
@@ -18,7 +18,7 @@ use super::files;
 use crate::cli::args::FormatArgs;
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 
 /// Path that stands for standard input.
 const STANDARD_INPUT: &str = "-";
@@ -26,7 +26,7 @@ const STANDARD_INPUT: &str = "-";
 /// Maximum depth of directories.
 const MAX_DEPTH: usize = 32;
 
-pub(super) fn run(args: &FormatArgs) -> Result<Answer, CliError> {
+pub(super) fn run(args: &FormatArgs) -> Result<CommandResult, CliError> {
     if args.paths.len() > 1 && args.paths.iter().any(|path| is_standard_input(path)) {
         let hint = "format the standard input alone: `runtime fmt -`".to_owned();
         return Err(CliError::Usage { message: "`-` cannot be combined with files".to_owned(), hint });
@@ -35,10 +35,10 @@ pub(super) fn run(args: &FormatArgs) -> Result<Answer, CliError> {
     for path in &args.paths {
         add(path, 0, &mut paths)?;
     }
-    let (mut changed, mut errors, mut sources) = (Vec::new(), Vec::new(), Sources::default());
+    let (mut changed, mut errors, mut sources) = (Vec::new(), Vec::new(), SourceTexts::default());
     for path in paths {
         let text = read(&path)?;
-        let source = Arc::new(Source::new(&path.display().to_string(), text.clone()));
+        let source = Arc::new(SourceText::new(&path.display().to_string(), text.clone()));
         match parse::file(&source) {
             Ok(_) => changed.push((path, format(&text), text)),
             Err(invalid) => {
@@ -54,21 +54,21 @@ pub(super) fn run(args: &FormatArgs) -> Result<Answer, CliError> {
         && is_standard_input(path)
         && !args.check
     {
-        return Ok(Answer::data(formatted.clone(), json!({ "changed": formatted != before })));
+        return Ok(CommandResult::data(formatted.clone(), json!({ "changed": formatted != before })));
     }
     changed.retain(|(_, formatted, before)| formatted != before);
     let names: Vec<String> = changed.iter().map(|(path, ..)| path.display().to_string()).collect();
     if !args.check {
         changed.iter().try_for_each(|(path, formatted, _)| files::replace(path, formatted))?;
         let text = names.iter().map(|name| format!("{}\n", line(name))).collect();
-        return Ok(Answer::data(text, json!({ "files": names })));
+        return Ok(CommandResult::data(text, json!({ "files": names })));
     }
     let diff = |(path, formatted, before): &(PathBuf, String, String)| {
         let name = line(&path.display().to_string());
         TextDiff::from_lines(before, formatted).unified_diff().header(&name, &name).to_string()
     };
     let exit = if changed.is_empty() { Exit::Done } else { Exit::Failed };
-    Ok(Answer { exit, ..Answer::data(changed.iter().map(diff).collect(), json!({ "files": names })) })
+    Ok(CommandResult { exit, ..CommandResult::data(changed.iter().map(diff).collect(), json!({ "files": names })) })
 }
 
 fn is_standard_input(path: &Path) -> bool {

@@ -6,11 +6,11 @@ use serde_json::json;
 
 use crate::cli::args::{GraphArgs, GraphFormat};
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 use crate::cli::render::count;
 use crate::cli::render::graph::Graph;
 
-pub(super) fn run(args: &GraphArgs) -> Result<Answer, CliError> {
+pub(super) fn run(args: &GraphArgs) -> Result<CommandResult, CliError> {
     let (digest, catalog) = runtime_controller::inspect_bundle(&args.bundle).map_err(CliError::with_bundle(&args.bundle))?;
     let graph = Graph::of(&catalog, args.around.as_ref()).ok_or_else(|| {
         let wanted = args.around.as_ref().map(ToString::to_string).unwrap_or_default();
@@ -26,7 +26,7 @@ pub(super) fn run(args: &GraphArgs) -> Result<Answer, CliError> {
             hint: "draw a part of it with `--around ADDRESS`, or use `--format dot` with Graphviz".to_owned(),
         }
     })?;
-    Ok(Answer::data(
+    Ok(CommandResult::data(
         text.clone(),
         json!({ "bundle": digest, "owner": catalog.owner, "format": word(args.format), "graph": text }),
     ))

@@ -14,13 +14,13 @@ use std::time::Duration;
 use host_access::terminal::{line, paragraph};
 use runtime_bundle::Bundle;
 use runtime_controller::manifest::{Host, select};
-use runtime_controller::remote::{Program, Remote, RemoteError, RemoteRun};
+use runtime_controller::remote::{OwnProgram, Remote, RemoteError, RemoteRun};
 use runtime_controller::{ControllerError, Preparation};
 use runtime_language::evaluate::may_drop_secret;
-use runtime_model::catalog::{Resource, State};
+use runtime_model::catalog::{CatalogState, Resource};
 use runtime_model::ids::SecretSlot;
 use runtime_model::report::{Note, RunMode, Severity};
-use runtime_report::View;
+use runtime_report::ReportStyle;
 use serde_json::{Value as Json, json};
 use zeroize::Zeroizing;
 
@@ -29,7 +29,7 @@ use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::observe::Downloads;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
 
 /// Result of one host.
@@ -49,7 +49,7 @@ struct Shared<'a> {
     confirm_within: Option<Duration>,
     /// True to ask before a host deletes or replaces something.
     asks: bool,
-    output: &'a Output,
+    output: &'a CommandOutput,
     connection: Connection,
     subject: Subject,
 }
@@ -68,7 +68,7 @@ impl Subject {
         let catalog = Bundle::open(path).and_then(|bundle| bundle.catalog()).map_err(ControllerError::from)?;
         let holders: BTreeSet<_> = catalog.secrets.iter().filter_map(SecretSlot::resource).collect();
         let is_exposed = |resource: &&Resource| {
-            let is_sensitive = matches!(&resource.state, State::Compiled { semantics, .. } if semantics.sensitive);
+            let is_sensitive = matches!(&resource.state, CatalogState::Compiled { semantics, .. } if semantics.sensitive);
             let is_conditional = resource.control.as_ref().is_some_and(|control| !control.is_constant());
             let mut attributes = resource.state.deferred_parts().into_iter().flat_map(|(_, attributes)| attributes.values());
             (is_conditional && (is_sensitive || holders.contains(&resource.id))) || attributes.any(may_drop_secret)
@@ -85,7 +85,7 @@ impl Subject {
 
 /// Settings for the connection to all hosts.
 struct Connection {
-    program: Program,
+    program: OwnProgram,
     ssh: Vec<String>,
     sudo_password: Option<Zeroizing<String>>,
 }
@@ -96,7 +96,7 @@ impl Connection {
         let program = options.program.as_deref().or(environment.program.as_deref()).unwrap_or(Path::new("runtime"));
         let ask = || rpassword::prompt_password("Password for sudo on the hosts: ").map(Zeroizing::new);
         Ok(Self {
-            program: Program::open(program)?,
+            program: OwnProgram::open(program)?,
             ssh: environment.ssh(),
             sudo_password: options.ask_sudo_password.then(ask).transpose().map_err(CliError::Password)?,
         })
@@ -114,8 +114,8 @@ pub(super) fn run(
     command: &str,
     apply: Option<&ApplyArgs>,
     environment: &Environment,
-    output: &Output,
-) -> Result<Answer, CliError> {
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let subject = if context::is_manifest(&args.subject) {
         Subject::Manifest(Box::new(Preparation::new(&context::run_inputs_request(args, environment)?)?))
     } else if (InputOptions { hosts: None, ..args.inputs.clone() }).has_any() {
@@ -166,8 +166,8 @@ pub(super) fn query(
     options: &QueryOptions,
     mut arguments: Vec<String>,
     environment: &Environment,
-    output: &Output,
-) -> Result<Answer, CliError> {
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let is_json = output.speech().json;
     if is_json {
         arguments.insert(0, "--json".to_owned());
@@ -202,7 +202,7 @@ pub(super) fn query(
         exits.push((&host.name, exit));
     }
     let (exit, data) = conclusion(&exits, &VecDeque::new());
-    Ok(Answer { exit, ..Answer::remark(remarks, data) })
+    Ok(CommandResult { exit, ..CommandResult::remark(remarks, data) })
 }
 
 /// Returns an error with its causes, without the `error:` of diagnostics.
@@ -251,7 +251,7 @@ impl Shared<'_> {
         let plan = host.run("plan", bundle.try_clone().map_err(failed)?, &forwarded(self.args))?;
         bundle.seek(std::io::SeekFrom::Start(start)).map_err(failed)?;
         let Some(plan) = plan.report.ok().filter(question::destroys) else { return Ok(()) };
-        let view = View { palette: self.output.palette(), details: false };
+        let view = ReportStyle { palette: self.output.palette(), details: false };
         question::ask(
             &runtime_report::render(&plan, &view),
             &format!("This deletes or replaces something on {}. Apply it?", line(name)),
@@ -278,7 +278,7 @@ impl Shared<'_> {
             Err(error @ CliError::Remote(_)) => (Exit::Failed, Err(message(&error))),
             Err(error) => (error.exit(), Err(message(&error))),
         };
-        let view = View { palette: self.output.palette(), details: self.output.speech().verbosity > 0 };
+        let view = ReportStyle { palette: self.output.palette(), details: self.output.speech().verbosity > 0 };
         let text = match &report {
             Ok(report) => runtime_report::render(report, &view),
             Err(why) => error_text(why),
@@ -359,7 +359,7 @@ impl Shared<'_> {
 }
 
 /// Returns the table of all hosts.
-fn answer(ended: &[Ended], left: &VecDeque<&Host>) -> Answer {
+fn answer(ended: &[Ended], left: &VecDeque<&Host>) -> CommandResult {
     let names = ended.iter().map(|ended| &ended.host).chain(left.iter().map(|host| &host.name));
     let width = names.map(String::len).max().unwrap_or_default();
     let row = |host: &str, words: &str| format!("{:width$}  {}\n", line(host), line(words));
@@ -367,7 +367,7 @@ fn answer(ended: &[Ended], left: &VecDeque<&Host>) -> Answer {
     let not_run = left.iter().map(|host| row(&host.name, "not run, because another host failed"));
     let exits: Vec<(&String, Exit)> = ended.iter().map(|ended| (&ended.host, ended.exit)).collect();
     let (exit, data) = conclusion(&exits, left);
-    Answer { exit, ..Answer::data(done.chain(not_run).collect(), data) }
+    CommandResult { exit, ..CommandResult::data(done.chain(not_run).collect(), data) }
 }
 
 /// Returns the worst exit code, and the data of the `result` record.

@@ -9,10 +9,10 @@ use serde_json::Value as Json;
 use crate::cli::args::{CompileOptions, LanguageServerArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 use crate::language_server::serve;
 
-pub(super) fn run(args: &LanguageServerArgs, environment: &Environment) -> Result<Answer, CliError> {
+pub(super) fn run(args: &LanguageServerArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
     let drafts = Drafts::new(context::validate_request(Path::new(""), &options, environment)?)?;
     let (connection, threads) = Connection::stdio();
@@ -21,5 +21,5 @@ pub(super) fn run(args: &LanguageServerArgs, environment: &Environment) -> Resul
     drop(connection);
     served.map_err(|error| CliError::Usage { message: error.to_string(), hint: "an editor starts this command".to_owned() })?;
     threads.join().map_err(|source| CliError::Read { path: "standard input".into(), source })?;
-    Ok(Answer::data(String::new(), Json::Null))
+    Ok(CommandResult::data(String::new(), Json::Null))
 }

@@ -4,16 +4,16 @@ use host_access::terminal::line;
 use serde_json::json;
 
 use super::files;
-use crate::cli::args::{Arguments, ManArgs};
+use crate::cli::args::{CommandLine, ManArgs};
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 
-pub(super) fn run(args: &ManArgs) -> Result<Answer, CliError> {
+pub(super) fn run(args: &ManArgs) -> Result<CommandResult, CliError> {
     files::make_directory(&args.directory)?;
-    clap_mangen::generate_to(Arguments::described(), &args.directory)
+    clap_mangen::generate_to(CommandLine::described(), &args.directory)
         .map_err(|source| CliError::Write { path: args.directory.clone(), source })?;
     let directory = line(&args.directory.display().to_string());
-    Ok(Answer::remark(format!("wrote the man pages to `{directory}`\n"), json!({ "directory": directory })))
+    Ok(CommandResult::remark(format!("wrote the man pages to `{directory}`\n"), json!({ "directory": directory })))
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! The commands. Each has a file that turns its arguments into an answer.
 
-use super::args::{Command, ModuleCommand, NodeCommand};
+use super::args::{CliCommand, ModuleCommand, NodeCommand};
 use super::context::Environment;
 use super::error::CliError;
-use super::output::{Answer, Output};
+use super::output::{CommandOutput, CommandResult};
 
 mod compile;
 mod completions;
@@ -23,29 +23,29 @@ mod validate;
 ///
 /// # Errors
 /// If the command cannot return an answer.
-pub fn run(command: &Command, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub fn run(command: &CliCommand, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     match command {
-        Command::Compile(args) => compile::run(args, environment, output),
-        Command::Validate(args) => validate::run(args, environment, output),
-        Command::Test(args) => test::run(args, environment, output),
-        Command::Format(args) => format::run(args),
-        Command::LanguageServer(args) => language_server::run(args, environment),
-        Command::Fetch(args) => fetch::run(args, environment, output),
-        Command::Inspect(args) => inspect::run(args),
-        Command::Graph(args) => graph::run(args),
-        Command::Node(command) => run_on_node(command, environment, output),
-        Command::Module(ModuleCommand::New(args)) => module::new::run(args),
-        Command::Module(ModuleCommand::Build(args)) => module::build::run(args, environment),
-        Command::Module(ModuleCommand::Inspect(args)) => module::inspect::run(args, environment),
-        Command::Module(ModuleCommand::Check(args)) => module::check::run(args, environment, output),
-        Command::Module(ModuleCommand::Schema(args)) => module::schema::run(args, environment),
-        Command::Module(ModuleCommand::List(_)) => module::list::run(environment),
-        Command::Completions(args) => Ok(completions::run(args)),
-        Command::Man(args) => man::run(args),
+        CliCommand::Compile(args) => compile::run(args, environment, output),
+        CliCommand::Validate(args) => validate::run(args, environment, output),
+        CliCommand::Test(args) => test::run(args, environment, output),
+        CliCommand::Format(args) => format::run(args),
+        CliCommand::LanguageServer(args) => language_server::run(args, environment),
+        CliCommand::Fetch(args) => fetch::run(args, environment, output),
+        CliCommand::Inspect(args) => inspect::run(args),
+        CliCommand::Graph(args) => graph::run(args),
+        CliCommand::Node(command) => run_on_node(command, environment, output),
+        CliCommand::Module(ModuleCommand::New(args)) => module::new::run(args),
+        CliCommand::Module(ModuleCommand::Build(args)) => module::build::run(args, environment),
+        CliCommand::Module(ModuleCommand::Inspect(args)) => module::inspect::run(args, environment),
+        CliCommand::Module(ModuleCommand::Check(args)) => module::check::run(args, environment, output),
+        CliCommand::Module(ModuleCommand::Schema(args)) => module::schema::run(args, environment),
+        CliCommand::Module(ModuleCommand::List(_)) => module::list::run(environment),
+        CliCommand::Completions(args) => Ok(completions::run(args)),
+        CliCommand::Man(args) => man::run(args),
     }
 }
 
-fn run_on_node(command: &NodeCommand, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+fn run_on_node(command: &NodeCommand, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     if let Some((hosts, arguments)) = command.query() {
         if let NodeCommand::Undo(args) = command
             && !(args.noop || args.yes || args.forget)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use host_access::terminal::line;
 use runtime_controller::TestResult;
-use runtime_controller::sources::Progress;
+use runtime_controller::sources::DownloadProgress;
 use serde_json::json;
 
 use super::files;
@@ -15,14 +15,14 @@ use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::observe::Downloads;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
 /// End of the names of test files.
 const ENDING: &str = ".test.hcl";
 
-pub(super) fn run(args: &TestArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
-    let progress: Arc<dyn Progress> = Arc::new(Downloads::new(output.speech()));
+pub(super) fn run(args: &TestArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+    let progress: Arc<dyn DownloadProgress> = Arc::new(Downloads::new(output.speech()));
     let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
     let (mut text, mut tests, mut failed) = (String::new(), Vec::new(), 0);
     for (manifest, file) in test_files(&args.subject)? {
@@ -48,7 +48,7 @@ pub(super) fn run(args: &TestArgs, environment: &Environment, output: &Output) -
     }
     text += &format!("\n{}: {} passed, {failed} failed\n", count(tests.len(), "test"), tests.len() - failed);
     let exit = if failed == 0 { Exit::Done } else { Exit::Failed };
-    Ok(Answer { exit, ..Answer::data(text, json!({ "tests": tests })) })
+    Ok(CommandResult { exit, ..CommandResult::data(text, json!({ "tests": tests })) })
 }
 
 fn rendered(result: &TestResult) -> String {

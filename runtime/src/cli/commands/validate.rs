@@ -11,10 +11,10 @@ use crate::cli::args::{CompileOptions, ValidateArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::observe::Downloads;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
-pub(super) fn run(args: &ValidateArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn run(args: &ValidateArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     if context::is_manifest(&args.subject) {
         manifest(&args.subject, &args.options, environment, output)
     } else {
@@ -22,15 +22,20 @@ pub(super) fn run(args: &ValidateArgs, environment: &Environment, output: &Outpu
     }
 }
 
-fn manifest(path: &Path, options: &CompileOptions, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+fn manifest(
+    path: &Path,
+    options: &CompileOptions,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let request = context::validate_request(path, options, environment)?;
     let summary = runtime_controller::validate(&request, Arc::new(Downloads::new(output.speech())))?;
     let text = format!("`{}` is valid: {}\n", line(&path.display().to_string()), compile::contents(&summary))
         + &compile::of_nothing(&summary);
-    Ok(Answer::remark(text, json!({ "manifest": compile::fields(&summary) })))
+    Ok(CommandResult::remark(text, json!({ "manifest": compile::fields(&summary) })))
 }
 
-fn bundle(path: &Path, options: &CompileOptions) -> Result<Answer, CliError> {
+fn bundle(path: &Path, options: &CompileOptions) -> Result<CommandResult, CliError> {
     if options.inputs.has_any() || options.target.is_some() {
         return Err(context::unused_inputs(path));
     }
@@ -39,19 +44,19 @@ fn bundle(path: &Path, options: &CompileOptions) -> Result<Answer, CliError> {
     let text = format!("`{}` is a valid bundle: {contents}\n", line(&path.display().to_string()));
     let fields =
         json!({ "digest": digest, "owner": catalog.owner, "serial": catalog.serial, "resources": catalog.resources.len() });
-    Ok(Answer::remark(text, json!({ "bundle": fields })))
+    Ok(CommandResult::remark(text, json!({ "bundle": fields })))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::context::Speech;
+    use crate::cli::context::OutputOptions;
 
     #[test]
     fn bundle_with_variables_is_rejected() {
         let options = CompileOptions { target: Some("facts.json".into()), ..CompileOptions::default() };
         let args = ValidateArgs { subject: "site.wasm.tar".into(), options };
-        let output = Output::of_process(Speech::default());
+        let output = CommandOutput::of_process(OutputOptions::default());
         let error = run(&args, &Environment::default(), &output).unwrap_err();
         assert_eq!(error.exit().code(), 64);
         assert!(error.to_string().contains("site.wasm.tar"), "{error}");

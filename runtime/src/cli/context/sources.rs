@@ -8,8 +8,8 @@ use super::super::args::SourceOptions;
 use super::super::error::CliError;
 use super::{Environment, absolute};
 
-pub(super) fn settings(options: &SourceOptions, environment: &Environment) -> Result<sources::Settings, CliError> {
-    Ok(sources::Settings {
+pub(super) fn settings(options: &SourceOptions, environment: &Environment) -> Result<sources::SourceSettings, CliError> {
+    Ok(sources::SourceSettings {
         pins: Default::default(),
         directories: options.allowed_directories.iter().map(|directory| absolute(directory)).collect::<Result<_, _>>()?,
         addresses: options.allowed_addresses.clone(),

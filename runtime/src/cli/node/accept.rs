@@ -5,7 +5,7 @@ use std::path::Path;
 use host_access::terminal::line;
 use runtime_language::edit::{EditError, set_attribute};
 use runtime_model::report::{Action, Outcome, RunMode};
-use runtime_node::Observed;
+use runtime_node::ObservedResource;
 use serde_json::json;
 use similar::TextDiff;
 
@@ -14,9 +14,9 @@ use crate::cli::args::{AcceptArgs, RunArgs};
 use crate::cli::commands::files;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 
-pub(super) fn run(args: &AcceptArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn run(args: &AcceptArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     let AcceptArgs { manifest, resource, write, inputs, node } = args;
     let run = RunArgs { subject: manifest.clone(), inputs: inputs.clone(), node: node.clone(), ..RunArgs::default() };
     let request = apply::request(&run, RunMode::Noop, environment, output)?;
@@ -24,7 +24,7 @@ pub(super) fn run(args: &AcceptArgs, environment: &Environment, output: &Output)
         return Err(refused(format!("the manifest has no resource `{resource}`"), "`runtime plan -v` lists all resources"));
     };
     if observed.outcome == Outcome::Unchanged {
-        return Ok(Answer::remark(format!("`{resource}` is as declared\n"), json!({ "diff": null, "written": false })));
+        return Ok(CommandResult::remark(format!("`{resource}` is as declared\n"), json!({ "diff": null, "written": false })));
     }
     let before = files::read_manifest(manifest)?;
     let after = edited(args, &before, &observed)?;
@@ -35,11 +35,11 @@ pub(super) fn run(args: &AcceptArgs, environment: &Environment, output: &Output)
         files::replace(manifest, &after)?;
     }
     let data = json!({ "diff": diff, "written": write });
-    Ok(Answer { remark: hint.to_owned(), ..Answer::data(diff, data) })
+    Ok(CommandResult { remark: hint.to_owned(), ..CommandResult::data(diff, data) })
 }
 
 /// Returns the text of the manifest with the values of the node.
-fn edited(args: &AcceptArgs, text: &str, observed: &Observed) -> Result<String, CliError> {
+fn edited(args: &AcceptArgs, text: &str, observed: &ObservedResource) -> Result<String, CliError> {
     let AcceptArgs { manifest, resource, .. } = args;
     if observed.outcome != Outcome::WouldChange {
         return Err(refused(format!("`{resource}` cannot be compared with the node"), "`runtime plan` shows the reason"));

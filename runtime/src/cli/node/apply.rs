@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use runtime_model::report::RunMode;
 use runtime_node::{NodeError, NodeRequest};
-use runtime_report::View;
+use runtime_report::ReportStyle;
 
 use super::context;
-use super::progress::Progress;
+use super::progress::RunProgress;
 use super::signals::Interruptions;
 use crate::cli::args::{ApplyArgs, RunArgs};
 use crate::cli::context::{Environment, is_manifest, unused_inputs};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::observe::Downloads;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
 
-pub(super) fn run(args: &ApplyArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn run(args: &ApplyArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     let mode = if args.noop || args.health_only { RunMode::Noop } else { RunMode::Apply };
     let mut request = request(&args.run, mode, environment, output)?;
     request.fail_fast = args.fail_fast;
@@ -27,9 +27,9 @@ pub(super) fn run(args: &ApplyArgs, environment: &Environment, output: &Output) 
     if mode == RunMode::Apply && !args.yes && args.plan.is_none() && question::can_ask(environment, output) {
         // If the plan fails, the apply reports why, or recovers first.
         let plan =
-            runtime_node::apply(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &Progress::new(output, "plan"), None);
+            runtime_node::apply(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &RunProgress::new(output, "plan"), None);
         if let Some(plan) = plan.ok().filter(question::destroys) {
-            let view = View { palette: output.palette(), details: false };
+            let view = ReportStyle { palette: output.palette(), details: false };
             question::ask(&runtime_report::render(&plan, &view), "This deletes or replaces something. Apply it?")?;
         }
     }
@@ -41,7 +41,7 @@ pub(super) fn request(
     args: &RunArgs,
     mode: RunMode,
     environment: &Environment,
-    output: &Output,
+    output: &CommandOutput,
 ) -> Result<NodeRequest, CliError> {
     let mut request = context::run_request(args, mode, environment)?;
     if is_manifest(&args.subject) {
@@ -54,15 +54,20 @@ pub(super) fn request(
 }
 
 /// Runs `request` and returns its report as the answer.
-pub(super) fn report(args: &RunArgs, request: &NodeRequest, command: &str, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn report(
+    args: &RunArgs,
+    request: &NodeRequest,
+    command: &str,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let signals = match request.mode {
         RunMode::Apply => Some(Interruptions::forward_to(&request.interrupt).map_err(NodeError::Thread)?),
         RunMode::Noop => None,
     };
     let report =
-        runtime_node::apply(request, &Progress::new(output, command), None).map_err(CliError::with_bundle(&args.subject))?;
-    let view = View { palette: output.palette(), details: output.speech().verbosity > 0 };
+        runtime_node::apply(request, &RunProgress::new(output, command), None).map_err(CliError::with_bundle(&args.subject))?;
+    let view = ReportStyle { palette: output.palette(), details: output.speech().verbosity > 0 };
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));
-    Ok(Answer { exit, ..Answer::data(runtime_report::render(&report, &view), runtime_report::conclusion(&report)) })
+    Ok(CommandResult { exit, ..CommandResult::data(runtime_report::render(&report, &view), runtime_report::conclusion(&report)) })
 }

@@ -8,9 +8,9 @@ use super::context;
 use crate::cli::args::ExportArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 
-pub(super) fn run(args: &ExportArgs, environment: &Environment) -> Result<Answer, CliError> {
+pub(super) fn run(args: &ExportArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let hint = "run `runtime export --help` for examples";
     let usage = |message: String| CliError::Usage { message, hint: hint.to_owned() };
     let objects = args
@@ -25,5 +25,5 @@ pub(super) fn run(args: &ExportArgs, environment: &Environment) -> Result<Answer
     };
     let manifest = runtime_node::export(&request)?;
     let data = json!({ "manifest": manifest });
-    Ok(Answer::data(manifest, data))
+    Ok(CommandResult::data(manifest, data))
 }

@@ -8,14 +8,14 @@ use serde_json::{Value as Json, json};
 use super::context;
 use crate::cli::args::FactsArgs;
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 
-pub(super) fn run(args: &FactsArgs) -> Result<Answer, CliError> {
+pub(super) fn run(args: &FactsArgs) -> Result<CommandResult, CliError> {
     let facts = runtime_node::facts(&context::root(args.root.as_deref()))?;
     match &args.query {
         None => {
             let all = facts.all();
-            Ok(Answer::data(format!("{all:#}\n"), json!({ "facts": all })))
+            Ok(CommandResult::data(format!("{all:#}\n"), json!({ "facts": all })))
         }
         Some(query) => answer(&asked(&facts, query), query),
     }
@@ -31,13 +31,13 @@ fn asked(facts: &Facts, query: &str) -> Json {
     }
 }
 
-fn answer(facts: &Json, query: &str) -> Result<Answer, CliError> {
+fn answer(facts: &Json, query: &str) -> Result<CommandResult, CliError> {
     let value = lookup(facts, query)?;
     let text = match value {
         Json::String(text) => line(text),
         other => format!("{other:#}"),
     };
-    Ok(Answer::data(format!("{text}\n"), json!({ "query": query, "value": value })))
+    Ok(CommandResult::data(format!("{text}\n"), json!({ "query": query, "value": value })))
 }
 
 fn lookup<'a>(facts: &'a Json, query: &str) -> Result<&'a Json, CliError> {

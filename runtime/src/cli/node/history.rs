@@ -6,10 +6,10 @@ use super::context;
 use crate::cli::args::HistoryArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::history;
 
-pub(super) fn run(args: &HistoryArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn run(args: &HistoryArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     let request = context::state_request(&args.state, environment)?;
     let found = runtime_node::history(&request, args.owner.as_ref(), args.limit)?;
     for record in &found.runs {
@@ -18,8 +18,8 @@ pub(super) fn run(args: &HistoryArgs, environment: &Environment, output: &Output
     let data = json!({ "runs": found.runs.len(), "has_older": found.has_older });
     if found.runs.is_empty() {
         let of = args.owner.as_ref().map(|owner| format!(" of `{owner}`")).unwrap_or_default();
-        return Ok(Answer::remark(format!("no runs{of} are recorded on this node\n"), data));
+        return Ok(CommandResult::remark(format!("no runs{of} are recorded on this node\n"), data));
     }
     let remark = if found.has_older { "older runs are not shown; list more with `--limit`\n" } else { "" };
-    Ok(Answer { remark: remark.to_owned(), ..Answer::data(history::render(&found.runs, &output.palette()), data) })
+    Ok(CommandResult { remark: remark.to_owned(), ..CommandResult::data(history::render(&found.runs, &output.palette()), data) })
 }

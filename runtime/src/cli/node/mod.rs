@@ -3,7 +3,7 @@
 use super::args::{NodeCommand, PolicyCommand};
 use super::context::Environment;
 use super::error::CliError;
-use super::output::{Answer, Output};
+use super::output::{CommandOutput, CommandResult};
 
 mod accept;
 mod apply;
@@ -25,7 +25,7 @@ mod why;
 ///
 /// # Errors
 /// If the command cannot return an answer.
-pub(super) fn run(command: &NodeCommand, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn run(command: &NodeCommand, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     match command {
         NodeCommand::Plan(args) => plan::run(args, environment, output),
         NodeCommand::Apply(args) => apply::run(args, environment, output),

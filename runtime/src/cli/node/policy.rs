@@ -8,19 +8,23 @@ use super::apply;
 use crate::cli::args::{PolicyCheckArgs, PolicySuggestArgs, RunArgs};
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 
-pub(super) fn suggest(args: &PolicySuggestArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn suggest(
+    args: &PolicySuggestArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let PolicySuggestArgs { subject, inputs, node } = args;
     let args = RunArgs { subject: subject.clone(), inputs: inputs.clone(), node: node.clone(), ..RunArgs::default() };
     let request = apply::request(&args, RunMode::Noop, environment, output)?;
     let policy = runtime_node::suggest_policy(&request).map_err(CliError::with_bundle(subject))?;
     let data = json!({ "policy": policy });
-    Ok(Answer::data(policy, data))
+    Ok(CommandResult::data(policy, data))
 }
 
-pub(super) fn check(args: &PolicyCheckArgs) -> Result<Answer, CliError> {
+pub(super) fn check(args: &PolicyCheckArgs) -> Result<CommandResult, CliError> {
     let explained = runtime_node::explain_policy(&args.policy, crate::builtins::ALL)?;
     let text = format!("`{}` is valid.\n\n{explained}", line(&args.policy.display().to_string()));
-    Ok(Answer::data(text, json!({ "explained": explained })))
+    Ok(CommandResult::data(text, json!({ "explained": explained })))
 }

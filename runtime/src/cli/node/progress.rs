@@ -7,11 +7,11 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::ResourceReport;
-use runtime_node::Observer;
+use runtime_node::RunObserver;
 use serde_json::json;
 
 use crate::cli::observe::bar;
-use crate::cli::output::Output;
+use crate::cli::output::CommandOutput;
 
 /// Interval at which the bar updates the elapsed time.
 const TICK: Duration = Duration::from_millis(250);
@@ -20,16 +20,16 @@ const TICK: Duration = Duration::from_millis(250);
 const NAMED: usize = 3;
 
 /// Reports the progress of one run.
-pub struct Progress<'a> {
-    output: &'a Output,
+pub struct RunProgress<'a> {
+    output: &'a CommandOutput,
     command: &'a str,
     bar: ProgressBar,
     /// Active resources, in the order in which they started.
     at_work: Mutex<Vec<ResourceId>>,
 }
 
-impl<'a> Progress<'a> {
-    pub fn new(output: &'a Output, command: &'a str) -> Self {
+impl<'a> RunProgress<'a> {
+    pub fn new(output: &'a CommandOutput, command: &'a str) -> Self {
         Self { output, command, bar: bar(output.speech()), at_work: Mutex::default() }
     }
 
@@ -53,13 +53,13 @@ fn named(at_work: &[ResourceId]) -> String {
     }
 }
 
-impl Drop for Progress<'_> {
+impl Drop for RunProgress<'_> {
     fn drop(&mut self) {
         self.bar.finish_and_clear();
     }
 }
 
-impl Observer for Progress<'_> {
+impl RunObserver for RunProgress<'_> {
     fn begun(&self, total: usize) {
         self.output.record("begun", || [("command", json!(self.command)), ("total", json!(total))]);
         if let Ok(style) = ProgressStyle::with_template("{prefix} [{bar:24}] {pos}/{len} {elapsed} {wide_msg}") {

@@ -10,9 +10,9 @@ use crate::cli::args::RecoverArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 
-pub(super) fn run(args: &RecoverArgs, environment: &Environment) -> Result<Answer, CliError> {
+pub(super) fn run(args: &RecoverArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let request = context::node_request(args.bundle.as_deref(), &args.node, RunMode::Apply, environment)?;
     let recovery = runtime_node::recover(&request, &args.accept);
     let recovery = match &args.bundle {
@@ -22,7 +22,7 @@ pub(super) fn run(args: &RecoverArgs, environment: &Environment) -> Result<Answe
     Ok(answer(&recovery))
 }
 
-fn answer(recovery: &Recovery) -> Answer {
+fn answer(recovery: &Recovery) -> CommandResult {
     let mut lines: Vec<String> = recovery.recovered.iter().map(|id| format!("{id}: recovered")).collect();
     for (id, open) in &recovery.unresolved {
         lines.push(format!("{id}: unresolved: {}", line(&open.reason)));
@@ -33,7 +33,7 @@ fn answer(recovery: &Recovery) -> Answer {
     let unresolved: Vec<Json> = recovery.unresolved.iter().map(unresolved).collect();
     let exit = if unresolved.is_empty() { Exit::Done } else { Exit::Unresolved };
     let data = json!({ "recovered": recovery.recovered, "unresolved": unresolved });
-    Answer { exit, ..Answer::data(lines.join("\n") + "\n", data) }
+    CommandResult { exit, ..CommandResult::data(lines.join("\n") + "\n", data) }
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! `runtime release`.
 
 use host_access::terminal::line;
-use runtime_model::catalog::Object;
+use runtime_model::catalog::ClaimedObject;
 use runtime_node::{ReleaseRequest, ReleaseSummary};
 use runtime_state::Holding;
 use runtime_state::journal::OpenObligation;
@@ -11,10 +11,10 @@ use super::context;
 use crate::cli::args::ReleaseArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 use crate::cli::render::{count, run as render};
 
-pub(super) fn run(args: &ReleaseArgs, environment: &Environment) -> Result<Answer, CliError> {
+pub(super) fn run(args: &ReleaseArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let request = ReleaseRequest {
         state: context::state_request(&args.state, environment)?,
         owner: args.owner.clone(),
@@ -24,7 +24,7 @@ pub(super) fn run(args: &ReleaseArgs, environment: &Environment) -> Result<Answe
     Ok(answer(&request, &runtime_node::release(&request)?))
 }
 
-fn answer(request: &ReleaseRequest, summary: &ReleaseSummary) -> Answer {
+fn answer(request: &ReleaseRequest, summary: &ReleaseSummary) -> CommandResult {
     let (owner, released) = (&request.owner, &summary.released);
     let lapsed = |owed: &OpenObligation| json!({ "subscriber": owed.subscriber, "because_of": owed.because_of });
     let data = json!({
@@ -36,7 +36,7 @@ fn answer(request: &ReleaseRequest, summary: &ReleaseSummary) -> Answer {
         "lapsed": released.lapsed.iter().map(lapsed).collect::<Vec<Json>>(),
     });
     if released.is_empty() {
-        return Answer::remark(nothing(request, &summary.held_by), data);
+        return CommandResult::remark(nothing(request, &summary.held_by), data);
     }
     let mut lines: Vec<String> = released.claims.iter().map(render::claim).collect();
     let would = if request.noop { "would be " } else { "" };
@@ -47,14 +47,14 @@ fn answer(request: &ReleaseRequest, summary: &ReleaseSummary) -> Answer {
         1 => lines.push(format!("  1 pending refresh {dropped}")),
         many => lines.push(format!("  {many} pending refreshes {dropped}")),
     }
-    Answer::data(lines.join("\n") + "\n", data)
+    CommandResult::data(lines.join("\n") + "\n", data)
 }
 
 /// Returns the message for a release without claims. Names the other owners of the object, if
 /// there are any.
 fn nothing(request: &ReleaseRequest, held_by: &[Holding]) -> String {
     let owner = &request.owner;
-    let Some(Object { domain, key }) = &request.object else {
+    let Some(ClaimedObject { domain, key }) = &request.object else {
         return format!("`{owner}` has no claims on this node\n");
     };
     let mut text = format!("`{owner}` has no claim on the {} `{key}`\n", line(domain));

@@ -2,18 +2,18 @@
 
 use runtime_model::report::Report;
 use runtime_node::NodeError;
-use runtime_report::View;
+use runtime_report::ReportStyle;
 use serde_json::json;
 
 use super::context;
 use crate::cli::args::ShowArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::run as render;
 
-pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
-    let view = View { palette: output.palette(), details: true };
+pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
+    let view = ReportStyle { palette: output.palette(), details: true };
     let record_resources = |report: &Report| {
         report
             .resources
@@ -29,16 +29,16 @@ pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &Output) -
             error => error.into(),
         })?;
         record_resources(&plan.report);
-        let view = View { details: output.speech().verbosity > 0, ..view };
-        return Ok(Answer::data(
+        let view = ReportStyle { details: output.speech().verbosity > 0, ..view };
+        return Ok(CommandResult::data(
             runtime_report::render(&plan.report, &view),
             json!({ "run": null, "plan": runtime_report::conclusion(&plan.report) }),
         ));
     }
     let request = context::state_request(&args.state, environment)?;
     let Some(found) = runtime_node::show(&request, args.run.as_deref())? else {
-        return Ok(Answer::remark("no runs are recorded on this node\n".to_owned(), json!({ "run": null })));
+        return Ok(CommandResult::remark("no runs are recorded on this node\n".to_owned(), json!({ "run": null })));
     };
     found.report.iter().for_each(record_resources);
-    Ok(Answer::data(render::render(&found, &view), render::fields(&found)))
+    Ok(CommandResult::data(render::render(&found, &view), render::fields(&found)))
 }

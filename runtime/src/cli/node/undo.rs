@@ -2,7 +2,7 @@
 
 use runtime_model::report::{Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
-use runtime_report::View;
+use runtime_report::ReportStyle;
 use serde_json::json;
 
 use super::context;
@@ -11,31 +11,32 @@ use crate::cli::args::{ConfirmArgs, UndoArgs};
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
 
-pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     let mode = if args.noop { RunMode::Noop } else { RunMode::Apply };
     let request = context::node_request(None, &args.node, mode, environment)?;
     if args.forget {
         let runs = runtime_node::forget_old_contents(&request)?;
-        return Ok(Answer::data(format!("undo: erased the old contents of {runs} runs\n"), json!({ "runs": runs })));
+        return Ok(CommandResult::data(format!("undo: erased the old contents of {runs} runs\n"), json!({ "runs": runs })));
     }
-    let view = View { palette: output.palette(), details: output.speech().verbosity > 0 };
+    let view = ReportStyle { palette: output.palette(), details: output.speech().verbosity > 0 };
     let answer = |report: &Report| {
         report
             .resources
             .iter()
             .for_each(|resource| output.record("resource", || [("resource", runtime_report::resource_record(resource))]));
-        Answer {
+        CommandResult {
             exit: Exit::of_report(report, false),
-            ..Answer::data(runtime_report::render(report, &view), runtime_report::conclusion(report))
+            ..CommandResult::data(runtime_report::render(report, &view), runtime_report::conclusion(report))
         }
     };
     if args.unconfirmed {
         // With another exit code, its unit would start it again.
-        let undone = runtime_node::undo_unconfirmed(&request)?.map(|report| Answer { exit: Exit::Done, ..answer(&report) });
-        return Ok(undone.unwrap_or_else(|| Answer::data(String::new(), json!({}))));
+        let undone =
+            runtime_node::undo_unconfirmed(&request)?.map(|report| CommandResult { exit: Exit::Done, ..answer(&report) });
+        return Ok(undone.unwrap_or_else(|| CommandResult::data(String::new(), json!({}))));
     }
     let mut what = UndoRequest { run: args.run.clone(), packages: args.packages };
     if !args.noop && !args.yes && question::can_ask(environment, output) {
@@ -48,8 +49,8 @@ pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &Output) -
     Ok(answer(&runtime_node::undo_run(&request, &what)?.1))
 }
 
-pub(super) fn confirm(args: &ConfirmArgs, environment: &Environment) -> Result<Answer, CliError> {
+pub(super) fn confirm(args: &ConfirmArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let confirmed = runtime_node::confirm_run(&context::node_request(None, &args.node, RunMode::Apply, environment)?, &args.run)?;
     let text = confirmed.as_ref().map_or("no run awaits a confirmation\n".to_owned(), |run| format!("run {run} is confirmed\n"));
-    Ok(Answer::data(text, json!({ "confirmed": confirmed })))
+    Ok(CommandResult::data(text, json!({ "confirmed": confirmed })))
 }

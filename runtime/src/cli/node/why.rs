@@ -1,29 +1,29 @@
 //! `runtime why`.
 
 use host_access::terminal::line;
-use runtime_node::Managed;
-use runtime_report::View;
+use runtime_node::ManagedObject;
+use runtime_report::ReportStyle;
 use serde_json::{Value as Json, json};
 
 use super::context;
 use crate::cli::args::WhyArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 
-pub(super) fn run(args: &WhyArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(super) fn run(args: &WhyArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     let found = runtime_node::why(&context::state_request(&args.state, environment)?, &args.object)?;
     let data = json!({ "managed": found.iter().map(fields).collect::<Vec<_>>() });
     if found.is_empty() {
-        return Ok(Answer::remark(format!("no manifest manages `{}` on this node\n", line(&args.object)), data));
+        return Ok(CommandResult::remark(format!("no manifest manages `{}` on this node\n", line(&args.object)), data));
     }
-    let view = View { palette: output.palette(), details: false };
+    let view = ReportStyle { palette: output.palette(), details: false };
     let parts: Vec<String> = found.iter().map(|managed| text(managed, &view)).collect();
-    Ok(Answer::data(parts.join("\n"), data))
+    Ok(CommandResult::data(parts.join("\n"), data))
 }
 
-fn text(managed: &Managed, view: &View) -> String {
-    let Managed { object, owner, resource, source, changed } = managed;
+fn text(managed: &ManagedObject, view: &ReportStyle) -> String {
+    let ManagedObject { object, owner, resource, source, changed } = managed;
     let place = source.as_ref().map(|source| format!(", {}", line(source))).unwrap_or_default();
     let head = format!("{} {}: `{resource}` of the manifest `{owner}`{place}\n", line(&object.domain), object.key);
     match changed {
@@ -35,8 +35,8 @@ fn text(managed: &Managed, view: &View) -> String {
     }
 }
 
-fn fields(managed: &Managed) -> Json {
-    let Managed { object, owner, resource, source, changed } = managed;
+fn fields(managed: &ManagedObject) -> Json {
+    let ManagedObject { object, owner, resource, source, changed } = managed;
     let run = changed.as_ref().and_then(|report| report.run.clone());
     let change = changed.iter().flat_map(|report| &report.resources).map(runtime_report::resource_record).next();
     json!({ "object": object, "owner": owner, "resource": resource, "source": source, "run": run, "change": change })

@@ -36,17 +36,17 @@ impl Write for Broken {
     }
 }
 
-fn output(json: bool) -> (Output, Buffer, Buffer) {
+fn output(json: bool) -> (CommandOutput, Buffer, Buffer) {
     let (stdout, stderr) = (Buffer::default(), Buffer::default());
-    let speech = Speech { json, ..Speech::default() };
-    (Output::new(speech, Box::new(stdout.clone()), Box::new(stderr.clone())), stdout, stderr)
+    let speech = OutputOptions { json, ..OutputOptions::default() };
+    (CommandOutput::new(speech, Box::new(stdout.clone()), Box::new(stderr.clone())), stdout, stderr)
 }
 
-fn answer(exit: Exit) -> Result<Answer, CliError> {
-    Ok(Answer { exit, text: "data\n".to_owned(), remark: "done\n".to_owned(), data: json!({ "a": 1 }) })
+fn answer(exit: Exit) -> Result<CommandResult, CliError> {
+    Ok(CommandResult { exit, text: "data\n".to_owned(), remark: "done\n".to_owned(), data: json!({ "a": 1 }) })
 }
 
-fn usage_error() -> Result<Answer, CliError> {
+fn usage_error() -> Result<CommandResult, CliError> {
     Err(CliError::Usage { message: "no\u{9b}".to_owned(), hint: "yes".to_owned() })
 }
 
@@ -95,7 +95,7 @@ fn json_records_escape_control_characters() {
 
 #[test]
 fn closed_pipe_is_no_error() {
-    let broken = |kind| Output::new(Speech::default(), Box::new(Broken(kind)), Box::new(Buffer::default()));
+    let broken = |kind| CommandOutput::new(OutputOptions::default(), Box::new(Broken(kind)), Box::new(Buffer::default()));
     let exit = |kind, exit| broken(kind).finish("plan", answer(exit));
     assert_eq!(exit(io::ErrorKind::StorageFull, Exit::Done), Exit::Io);
     assert_eq!(exit(io::ErrorKind::StorageFull, Exit::Failed), Exit::Failed, "what happened to the node counts more");

@@ -1,7 +1,9 @@
 //! Formats the contents of a bundle, for `inspect`.
 
 use host_access::terminal::line;
-use runtime_model::catalog::{Catalog, Claim, Control, DeferredPart, Edge, Effect, ProviderOptions, Providers, Resource, State};
+use runtime_model::catalog::{
+    Catalog, CatalogState, Claim, Control, DeferredPart, Edge, Effect, ProviderCandidates, ProviderOptions, Resource,
+};
 use runtime_model::digest::BundleDigest;
 use runtime_model::health::Health;
 use runtime_model::ids::ProviderName;
@@ -14,7 +16,7 @@ pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String
     let mut lines = table(&head(bundle, catalog), "");
     lines.push(String::new());
     lines.push("modules".to_owned());
-    let module = |(name, module): (&_, &runtime_model::catalog::Module)| {
+    let module = |(name, module): (&_, &runtime_model::catalog::CatalogModule)| {
         vec![format!("{name}"), format!("{}", module.component), format!("schema {}", module.schema_version)]
     };
     lines.extend(table(&catalog.modules.iter().map(module).collect::<Vec<_>>(), "  "));
@@ -73,7 +75,7 @@ fn provider_rows(catalog: &Catalog) -> Vec<Vec<String>> {
     of_type.collect()
 }
 
-fn provider_row(providers: &Providers) -> Vec<String> {
+fn provider_row(providers: &ProviderCandidates) -> Vec<String> {
     let told = |(name, candidate): (&ProviderName, &ProviderOptions)| match candidate {
         ProviderOptions::Compiled { .. } => name.to_string(),
         ProviderOptions::Deferred { .. } => format!("{name} (options evaluated on the node)"),
@@ -101,9 +103,9 @@ fn row(name: &str, text: String) -> Vec<String> {
     vec![name.to_owned(), text]
 }
 
-fn state_rows(state: &State) -> Vec<Vec<String>> {
+fn state_rows(state: &CatalogState) -> Vec<Vec<String>> {
     match state {
-        State::Compiled { desired, semantics } => {
+        CatalogState::Compiled { desired, semantics } => {
             let desired = desired.json();
             let mut rows = match desired.as_object() {
                 Some(map) => {
@@ -116,8 +118,8 @@ fn state_rows(state: &State) -> Vec<Vec<String>> {
             }
             rows
         }
-        State::Skipped => vec![row("skipped", "the bundle has nothing of it".to_owned())],
-        State::Deferred { .. } => {
+        CatalogState::Skipped => vec![row("skipped", "the bundle has nothing of it".to_owned())],
+        CatalogState::Deferred { .. } => {
             let of_part = |(block, attributes): DeferredPart<'_>| -> Vec<String> {
                 let within = block.map_or_else(String::new, |block| match &block.label {
                     Some(label) => format!("{} \"{label}\" ", block.name),

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use host_access::terminal::{line, shortened};
-use runtime_module_check::{Finding, Report, RuleReport, Severity, Verdict};
+use runtime_module_check::{CheckReport, Finding, FindingSeverity, RuleReport, RuleVerdict};
 use runtime_report::Palette;
 use serde_json::{Value as Json, json};
 
@@ -40,15 +40,15 @@ fn word(path: &Path) -> String {
 }
 
 /// Returns the whole report as text.
-pub(in crate::cli) fn render(report: &Report, retry: &Retry<'_>, palette: &Palette) -> String {
+pub(in crate::cli) fn render(report: &CheckReport, retry: &Retry<'_>, palette: &Palette) -> String {
     let mut text = format!("{}\n\n", heading(report));
     let rows: Vec<Vec<String>> = report.rules.iter().map(row).collect();
     for (rule, row) in report.rules.iter().zip(table(&rows, "  ")) {
         let style = match rule.verdict {
-            Verdict::Passed => palette.create,
-            Verdict::Failed => palette.error,
-            Verdict::NotTried(_) => palette.warning,
-            Verdict::NotApplicable(_) => palette.dim,
+            RuleVerdict::Passed => palette.create,
+            RuleVerdict::Failed => palette.error,
+            RuleVerdict::NotTried(_) => palette.warning,
+            RuleVerdict::NotApplicable(_) => palette.dim,
         };
         let _ = writeln!(text, "{style}{row}{style:#}");
         findings(rule, retry, &mut text);
@@ -56,7 +56,7 @@ pub(in crate::cli) fn render(report: &Report, retry: &Retry<'_>, palette: &Palet
     text + "\n" + &totals(report) + "\n"
 }
 
-fn heading(report: &Report) -> String {
+fn heading(report: &CheckReport) -> String {
     let what = report.type_name.as_ref().map_or("a component without a valid description".to_owned(), |name| format!("`{name}`"));
     let samples = format!("{} given, {} generated", count(report.given, "declaration"), report.generated);
     format!("{what}, {}: {samples}", report.component)
@@ -64,10 +64,10 @@ fn heading(report: &Report) -> String {
 
 fn row(rule: &RuleReport) -> Vec<String> {
     let verdict = match rule.verdict {
-        Verdict::Passed => "passed",
-        Verdict::Failed => "FAILED",
-        Verdict::NotTried(_) => "not tried",
-        Verdict::NotApplicable(_) => "-",
+        RuleVerdict::Passed => "passed",
+        RuleVerdict::Failed => "FAILED",
+        RuleVerdict::NotTried(_) => "not tried",
+        RuleVerdict::NotApplicable(_) => "-",
     };
     let said = rule.verdict.reason().map_or_else(|| rule.rule.holds().to_owned(), line);
     vec![verdict.to_owned(), rule.rule.id().to_owned(), said]
@@ -84,7 +84,7 @@ fn findings(rule: &RuleReport, retry: &Retry<'_>, text: &mut String) {
     if rule.more > 0 {
         let _ = writeln!(text, "      and {} more", rule.more);
     }
-    if rule.findings.iter().any(|finding| finding.severity > Severity::Note) {
+    if rule.findings.iter().any(|finding| finding.severity > FindingSeverity::Note) {
         let _ = writeln!(text, "      reproduce with: {}", retry.command(rule));
     }
 }
@@ -94,7 +94,7 @@ fn shown(finding: &Finding) -> Option<String> {
     Some(shortened(&line(&input.to_string()), MAX_INPUT))
 }
 
-fn totals(report: &Report) -> String {
+fn totals(report: &CheckReport) -> String {
     let counted = |verdict: &str, words: &str| (report.count(verdict), words.to_owned());
     let parts = [counted("passed", "passed"), counted("failed", "failed"), counted("not-tried", "not tried")];
     let parts: Vec<String> = parts.iter().map(|(count, words)| format!("{count} {words}")).collect();
@@ -124,7 +124,7 @@ pub(in crate::cli) fn record(rule: &RuleReport, retry: &Retry<'_>) -> Vec<(&'sta
 }
 
 /// Returns the data for the `result` record.
-pub(in crate::cli) fn summary(report: &Report) -> Json {
+pub(in crate::cli) fn summary(report: &CheckReport) -> Json {
     json!({
         "component": report.component,
         "type": report.type_name,
@@ -139,31 +139,37 @@ pub(in crate::cli) fn summary(report: &Report) -> Json {
 #[cfg(test)]
 mod tests {
     use runtime_model::digest::ComponentDigest;
-    use runtime_module_check::Rule;
+    use runtime_module_check::ContractRule;
 
     use super::*;
 
     #[test]
     fn failure_shows_input_and_command() {
         let finding = Finding {
-            severity: Severity::Failure,
+            severity: FindingSeverity::Failure,
             what: "`validate` accepts\u{1b} a state".into(),
             sample: Some("motd".into()),
             input: Some(json!({"a": "x".repeat(500)})),
         };
         let rules = vec![
-            RuleReport { rule: Rule::DescribeTotal, verdict: Verdict::Passed, tried: 1, findings: vec![], more: 0 },
-            RuleReport { rule: Rule::ValidateTypes, verdict: Verdict::Failed, tried: 9, findings: vec![finding], more: 2 },
+            RuleReport { rule: ContractRule::DescribeTotal, verdict: RuleVerdict::Passed, tried: 1, findings: vec![], more: 0 },
             RuleReport {
-                rule: Rule::EnsureWords,
-                verdict: Verdict::NotTried("no declaration".into()),
+                rule: ContractRule::ValidateTypes,
+                verdict: RuleVerdict::Failed,
+                tried: 9,
+                findings: vec![finding],
+                more: 2,
+            },
+            RuleReport {
+                rule: ContractRule::EnsureWords,
+                verdict: RuleVerdict::NotTried("no declaration".into()),
                 tried: 0,
                 findings: vec![],
                 more: 0,
             },
         ];
         let component = ComponentDigest::from_bytes([7; 32]);
-        let report = Report { component, type_name: Some("thing".parse().unwrap()), given: 1, generated: 4, rules };
+        let report = CheckReport { component, type_name: Some("thing".parse().unwrap()), given: 1, generated: 4, rules };
         let retry = Retry { subject: Path::new("my thing.wasm"), declarations: &[PathBuf::from("samples.hcl")] };
         let text = render(&report, &retry, &Palette::plain());
         let text = text.replace(&component.to_string(), "[digest]").replace(&"x".repeat(294), "[xs]");

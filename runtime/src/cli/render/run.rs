@@ -2,8 +2,8 @@
 
 use host_access::terminal::{block, line, paragraph, shortened};
 use runtime_node::RunOnRecord;
-use runtime_report::{Palette, View, duration};
-use runtime_state::journal::{Entry, Event};
+use runtime_report::{Palette, ReportStyle, duration};
+use runtime_state::journal::{Event, JournalEntry};
 use runtime_state::{HeldClaim, RunEnding};
 use serde_json::{Value as Json, json};
 
@@ -21,7 +21,7 @@ struct Cause {
 
 /// Returns the run as text. If it did not succeed, the cause is on the second line and a hint
 /// follows.
-pub(in crate::cli) fn render(run: &RunOnRecord, view: &View) -> String {
+pub(in crate::cli) fn render(run: &RunOnRecord, view: &ReportStyle) -> String {
     let mut lines = vec![heading(run, &view.palette)];
     if let Some(cause) = cause(run) {
         let style = view.palette.error;
@@ -95,7 +95,7 @@ fn lost(run: &RunOnRecord) -> Cause {
 }
 
 /// Returns the journal as text, for a run without a report.
-fn journal(entries: &[Entry]) -> String {
+fn journal(entries: &[JournalEntry]) -> String {
     let told: Vec<String> = entries.iter().filter_map(entry).collect();
     let released = entries.iter().filter(|entry| entry.event == Event::Released).count();
     let mut lines = vec![String::new()];
@@ -108,7 +108,7 @@ fn journal(entries: &[Entry]) -> String {
 }
 
 /// Returns an entry as text. `None` if the heading already contains its information.
-fn entry(entry: &Entry) -> Option<String> {
+fn entry(entry: &JournalEntry) -> Option<String> {
     match (&entry.event, &entry.resource) {
         (Event::Released, _) => Some(format!("  {}", held(entry.detail.as_deref().unwrap_or_default()))),
         (Event::Intent(event), Some(resource)) => {
@@ -135,7 +135,7 @@ pub(in crate::cli) fn claim(held: &HeldClaim) -> String {
 /// `apply`.
 pub(in crate::cli) fn fields(run: &RunOnRecord) -> Json {
     let cause = cause(run).map(|cause| json!({ "message": cause.message, "hint": cause.hint }));
-    let entry = |entry: &Entry| {
+    let entry = |entry: &JournalEntry| {
         let detail = match entry.event {
             Event::Released => entry.detail.as_deref().and_then(|detail| serde_json::from_str::<Json>(detail).ok()),
             _ => entry.detail.as_deref().map(Json::from),

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use runtime_bundle::{AssetContent, AssetSource, Bundle, SALT_BYTES, SecretLayer, write};
+use runtime_bundle::{AssetContent, Bundle, BundleAsset, SALT_BYTES, SecretLayer, write};
 use runtime_model::digest::{AssetDigest, ComponentDigest};
 use runtime_model::secret::{SecretValue, Secrets};
 use serde_json::json;
@@ -45,7 +45,7 @@ fn run(input: &[u8]) {
     let Ok(bundle) = Bundle::from_bytes(input.to_vec()) else { return };
     let components: Vec<(ComponentDigest, Vec<u8>)> =
         bundle.components().map(|digest| (digest, bundle.component(digest).expect("what was hashed can be read"))).collect();
-    let assets: Vec<AssetSource> = bundle.assets().map(|(digest, size)| asset(digest, size, &read(&bundle, digest))).collect();
+    let assets: Vec<BundleAsset> = bundle.assets().map(|(digest, size)| asset(digest, size, &read(&bundle, digest))).collect();
     let _ = bundle.catalog();
     let components: Vec<(ComponentDigest, &[u8])> =
         components.iter().map(|(digest, bytes)| (*digest, bytes.as_slice())).collect();
@@ -79,14 +79,14 @@ fn salts(input: &[u8]) -> impl Iterator<Item = [u8; SALT_BYTES]> {
     })
 }
 
-fn asset(digest: AssetDigest, size: u64, content: &[u8]) -> AssetSource {
-    AssetSource { digest, size, content: AssetContent::Bytes(content.to_vec()) }
+fn asset(digest: AssetDigest, size: u64, content: &[u8]) -> BundleAsset {
+    BundleAsset { digest, size, content: AssetContent::Bytes(content.to_vec()) }
 }
 
 fn written(
     catalog: &[u8],
     components: &[(ComponentDigest, &[u8])],
-    assets: &[AssetSource],
+    assets: &[BundleAsset],
     secrets: Option<&SecretLayer>,
 ) -> (String, Vec<u8>) {
     let path = scratch().join("a.wasm.tar");

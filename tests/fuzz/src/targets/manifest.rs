@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use runtime_controller::manifest::{
-    Evaluation, EvaluationStack, ExportError, Exported, Exports, FileError, Files, Inputs, Part, read,
+    Evaluation, EvaluationStack, ExportReadError, Exported, Exports, FileError, Files, Part, VariableInputs, read,
 };
 use runtime_language::check_travelled;
 use runtime_language::value::Value;
@@ -112,7 +112,9 @@ pub(super) fn evaluate(input: &[u8]) -> Vec<Json> {
     let target = json!({"os": {"id": "debian", "family": "debian", "version_id": "12"}, "hostname": "web1", "cpus": [1, 2, 3]});
     let mut left = Vec::new();
     for facts in [None, Some(&target)] {
-        let Ok(evaluation) = Evaluation::new(manifest.clone(), &Inputs::default(), facts, Arc::new(Beside)) else { continue };
+        let Ok(evaluation) = Evaluation::new(manifest.clone(), &VariableInputs::default(), facts, Arc::new(Beside)) else {
+            continue;
+        };
         let exports = AsGiven(&evaluation);
         evaluation.check_locals(&exports);
         for declaration in &evaluation.manifest().resources {
@@ -149,12 +151,12 @@ fn travelled(value: &Value, given: &Expression) -> Option<Json> {
 struct AsGiven<'e>(&'e Evaluation);
 
 impl Exports for AsGiven<'_> {
-    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportError> {
+    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportReadError> {
         match self.0.attribute(resource, Part::Own, attribute, stack, self) {
             Ok(Some(value)) if value.is_known() => Ok(Exported::Known(value)),
             Ok(Some(value)) => Ok(Exported::Deferred(value.marks())),
-            Ok(None) => Err(ExportError::NotExported { exported: Vec::new() }),
-            Err(_) => Err(ExportError::Reported),
+            Ok(None) => Err(ExportReadError::NotExported { exported: Vec::new() }),
+            Err(_) => Err(ExportReadError::Reported),
         }
     }
 }

@@ -11,7 +11,7 @@ use seccompiler::{
     apply_filter, sock_filter,
 };
 
-use super::super::order::Failure;
+use super::super::order::HelperError;
 use super::super::view::Network;
 
 /// Number of a system call that the `libc` crate lacks for some architectures. It is the same on
@@ -111,7 +111,7 @@ const NEW_NAMESPACES: libc::c_int = libc::CLONE_NEWNS
 
 /// Denies the listed calls to this process and everything that it starts. If `reaches_nobody` is
 /// false, also denies sending to an address.
-pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), Failure> {
+pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), HelperError> {
     let mut denied = always_denied();
     match network {
         // The listener or `deny_connections` refuses the sockets.
@@ -129,12 +129,12 @@ pub(super) fn restrict(network: Network, reaches_nobody: bool) -> Result<(), Fai
 }
 
 /// Denies every connection, and the sockets that the program does not need in this network.
-pub(super) fn deny_connections(network: Network) -> Result<(), Failure> {
+pub(super) fn deny_connections(network: Network) -> Result<(), HelperError> {
     apply(BTreeMap::from([(libc::SYS_connect, vec![]), (libc::SYS_socket, other_domains(network))]), libc::EACCES)
 }
 
-fn apply(rules: BTreeMap<c_long, Vec<SeccompRule>>, errno: libc::c_int) -> Result<(), Failure> {
-    let failed = |error: &dyn std::error::Error| Failure::confine("installing the seccomp filter", error);
+fn apply(rules: BTreeMap<c_long, Vec<SeccompRule>>, errno: libc::c_int) -> Result<(), HelperError> {
+    let failed = |error: &dyn std::error::Error| HelperError::confine("installing the seccomp filter", error);
     let program = filter(rules, errno).map_err(|error| failed(&error))?;
     apply_filter(&program).map_err(|error| failed(&error))
 }

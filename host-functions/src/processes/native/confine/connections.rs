@@ -72,7 +72,7 @@ pub(super) fn open_loopback() -> Result<(), Errno> {
 }
 
 /// Program's end of the channel that hands over its seccomp listener.
-pub(in super::super) struct Offer {
+pub(in super::super) struct ListenerSender {
     number: OwnedFd,
     taken: OwnedFd,
 }
@@ -84,13 +84,13 @@ pub(in super::super) struct Listener {
 }
 
 /// Creates both ends of the channel.
-pub(in super::super) fn pair() -> Result<(Offer, Listener), Errno> {
+pub(in super::super) fn pair() -> Result<(ListenerSender, Listener), Errno> {
     let (number, number_end) = rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC)?;
     let (taken, taken_end) = rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC)?;
-    Ok((Offer { number: number_end, taken }, Listener { number, taken: taken_end }))
+    Ok((ListenerSender { number: number_end, taken }, Listener { number, taken: taken_end }))
 }
 
-impl Offer {
+impl ListenerSender {
     /// Makes each `connect` of this process, and of everything that it starts, wait for the
     /// listener. Returns false if the kernel refuses, as it does beneath another filter of this
     /// kind.

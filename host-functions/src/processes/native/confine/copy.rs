@@ -14,8 +14,8 @@ use rustix::mount::{
     fsconfig_create, fsmount, fsopen, mount, mount_change, move_mount, open_tree, unmount,
 };
 
-use super::super::order::Failure;
-use super::super::view::{Network, View};
+use super::super::order::HelperError;
+use super::super::view::{Network, PrivateCopy};
 use super::aliases::with_aliases;
 use super::{FileWatch, OpenWatch, connections, planned};
 
@@ -66,12 +66,12 @@ pub(in super::super) struct Enclosure {
 
 impl Enclosure {
     /// Returns true if the program can connect only to the sockets that the view names.
-    pub(super) fn reaches_nobody(self, view: &View) -> bool {
+    pub(super) fn reaches_nobody(self, view: &PrivateCopy) -> bool {
         self.hides_sockets && view.network == Network::Own
     }
 
     /// Returns the connections that a program in this copy may make.
-    pub(in super::super) fn open_sockets(self, view: &View) -> connections::OpenSockets {
+    pub(in super::super) fn open_sockets(self, view: &PrivateCopy) -> connections::OpenSockets {
         connections::OpenSockets { named: view.sockets.clone(), reaches_nobody: self.reaches_nobody(view) }
     }
 }
@@ -81,35 +81,35 @@ impl Enclosure {
 #[allow(clippy::disallowed_methods, reason = "reads the kernel's list of mounts")]
 pub(in super::super) fn enclose(
     root: Option<&Path>,
-    view: &View,
+    view: &PrivateCopy,
     watch: Option<&FileWatch>,
     opens: Option<&OpenWatch<'_>>,
-) -> Result<Enclosure, Failure> {
+) -> Result<Enclosure, HelperError> {
     let network = match view.network {
         Network::Node => CloneFlags::empty(),
         Network::Own => CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWIPC,
     };
     nix::sched::unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS | network)
-        .map_err(|errno| Failure::confine("creating namespaces", errno))?;
+        .map_err(|errno| HelperError::confine("creating namespaces", errno))?;
     mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)
-        .map_err(|errno| Failure::confine("making the mounts private", errno))?;
+        .map_err(|errno| HelperError::confine("making the mounts private", errno))?;
     if view.network == Network::Own {
-        connections::open_loopback().map_err(|errno| Failure::confine("starting the loopback interface", errno))?;
+        connections::open_loopback().map_err(|errno| HelperError::confine("starting the loopback interface", errno))?;
     }
     let root = root.unwrap_or(Path::new("/"));
     let devices = DEVICES.map(|name| (name, clone_mount(Path::new("/dev").join(name).as_path())));
     let sockets =
         view.sockets.iter().filter_map(|path| Some((path, clone_mount(&beneath(root, path)).ok()?))).collect::<Vec<_>>();
-    let mountinfo = std::fs::read("/proc/self/mountinfo").map_err(|error| Failure::confine("listing the mounts", error))?;
+    let mountinfo = std::fs::read("/proc/self/mountinfo").map_err(|error| HelperError::confine("listing the mounts", error))?;
     let [hidden, watched] = [&view.hidden, &view.watched].map(|paths| with_aliases(paths, root, &mountinfo));
     // In a user namespace, the kernel mounts `/proc` only while another one is visible.
-    let proc = new_proc().map_err(|errno| Failure::confine("creating `/proc`", errno))?;
-    let hides_sockets = build(root, &mountinfo).map_err(|errno| Failure::confine("copying the node's mounts", errno))?;
-    enter().map_err(|errno| Failure::confine("entering the copy of the node's mounts", errno))?;
-    furnish(&proc, devices).map_err(|errno| Failure::confine("mounting `/dev` and `/proc`", errno))?;
-    planned::make(view).map_err(|error| Failure::confine("showing the planned files", error))?;
+    let proc = new_proc().map_err(|errno| HelperError::confine("creating `/proc`", errno))?;
+    let hides_sockets = build(root, &mountinfo).map_err(|errno| HelperError::confine("copying the node's mounts", errno))?;
+    enter().map_err(|errno| HelperError::confine("entering the copy of the node's mounts", errno))?;
+    furnish(&proc, devices).map_err(|errno| HelperError::confine("mounting `/dev` and `/proc`", errno))?;
+    planned::make(view).map_err(|error| HelperError::confine("showing the planned files", error))?;
     for (watch, path) in watch.into_iter().flat_map(|watch| watched.iter().map(move |path| (watch, path))) {
-        watch.add(path).map_err(|errno| Failure::other(format!("watching `{}`", path.display()), errno))?;
+        watch.add(path).map_err(|errno| HelperError::other(format!("watching `{}`", path.display()), errno))?;
     }
     if let Some(opens) = opens {
         for Mounted { path, .. } in mounts(&mountinfo, root).into_iter().filter(|mounted| !mounted.is_read_only_type) {
@@ -117,10 +117,10 @@ pub(in super::super) fn enclose(
         }
     }
     for path in &hidden {
-        hide(path).map_err(|errno| Failure::confine(format!("hiding `{}`", path.display()), errno))?;
+        hide(path).map_err(|errno| HelperError::confine(format!("hiding `{}`", path.display()), errno))?;
     }
     for (path, socket) in sockets {
-        let failed = |errno| Failure::confine(format!("mounting the socket `{}`", path.display()), errno);
+        let failed = |errno| HelperError::confine(format!("mounting the socket `{}`", path.display()), errno);
         make_read_only(&socket).map_err(failed)?;
         move_mount(&socket, "", CWD, path, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH).map_err(failed)?;
     }

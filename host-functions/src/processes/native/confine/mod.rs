@@ -5,13 +5,13 @@
 //!   writes are discarded. Mounts that cannot have an overlay (`/sys`, a mounted file) are
 //!   read-only. Sockets and FIFOs in an overlay lead nowhere.
 //! - **Namespaces.** The program has its own processes, mounts and host name, with a matching
-//!   `/proc` and `/dev`. [`View::network`] selects its network.
+//!   `/proc` and `/dev`. [`PrivateCopy::network`] selects its network.
 //! - **Capabilities.** Programs such as `nginx -t` need root's power over files. They get it in a
 //!   user namespace with all ids of the node, where it has no effect outside the copy.
 //! - **System calls.** seccomp denies calls that trace, mount or load. In the node's network, it
 //!   also denies every call that reaches others through a socket or a queue.
 //!
-//! [`View::network`]: super::view::View::network
+//! [`PrivateCopy::network`]: super::view::View::network
 
 mod aliases;
 mod calls;
@@ -21,17 +21,22 @@ mod planned;
 mod rights;
 mod watch;
 
-pub(super) use connections::{Offer, pair};
+pub(super) use connections::{ListenerSender, pair};
 pub(super) use copy::{Enclosure, enclose};
 pub(super) use rights::{UserNamespace, enter};
 pub(super) use watch::{FileWatch, OpenWatch, ProcessListWatch};
 
-use super::order::Failure;
-use super::view::View;
+use super::order::HelperError;
+use super::view::PrivateCopy;
 
 /// Drops every right outside the copy, in the process that becomes the program. Call it after all
 /// steps that need such rights.
-pub(super) fn restrict(view: &View, enclosure: Enclosure, users: Option<&UserNamespace>, offer: Offer) -> Result<(), Failure> {
+pub(super) fn restrict(
+    view: &PrivateCopy,
+    enclosure: Enclosure,
+    users: Option<&UserNamespace>,
+    offer: ListenerSender,
+) -> Result<(), HelperError> {
     rights::restrict(users)?;
     let reaches_nobody = enclosure.reaches_nobody(view);
     calls::restrict(view.network, reaches_nobody)?;

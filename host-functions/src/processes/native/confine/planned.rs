@@ -4,7 +4,7 @@ use std::os::unix::fs::{PermissionsExt as _, lchown, symlink};
 use std::path::Path;
 use std::{fs, io};
 
-use super::super::view::{PlannedKind, PlannedObject, View};
+use super::super::view::{PlannedKind, PlannedObject, PrivateCopy};
 
 /// Directories of systemd unit files. A service has its runtime directory only while it runs, but
 /// programs such as `sshd -t` need it.
@@ -16,7 +16,7 @@ const UNITS: [&str; 3] = ["/usr/lib/systemd/system", "/lib/systemd/system", "/et
 /// # Errors
 /// If the copy is read-only, because the kernel has put no overlay on it. The program would judge the old files.
 #[allow(clippy::disallowed_methods, reason = "this process is in a private copy of the node")]
-pub(super) fn make(view: &View) -> io::Result<()> {
+pub(super) fn make(view: &PrivateCopy) -> io::Result<()> {
     if view.objects.is_empty() {
         return Ok(());
     }

@@ -10,7 +10,7 @@ use rustix::thread::{
     move_into_link_name_space, set_capabilities, set_capabilities_secure_bits, set_no_new_privs,
 };
 
-use super::super::order::Failure;
+use super::super::order::HelperError;
 use super::super::own_root::drop_all_but;
 
 /// Capabilities over files, ids and own processes. They apply only in the user namespace of the
@@ -63,9 +63,9 @@ impl UserNamespace {
         }
     }
 
-    fn enter(&self) -> Result<(), Failure> {
+    fn enter(&self) -> Result<(), HelperError> {
         move_into_link_name_space(self.0.as_fd(), Some(LinkNameSpaceType::User))
-            .map_err(|errno| Failure::confine("entering a user namespace", errno))
+            .map_err(|errno| HelperError::confine("entering a user namespace", errno))
     }
 }
 
@@ -86,8 +86,8 @@ fn map_all(pid: i32) -> io::Result<OwnedFd> {
 
 /// Enters the user namespace, and ensures that this process and everything that it starts never
 /// gets a right outside the copy. The process may still switch to another user.
-pub(in super::super) fn enter(users: Option<&UserNamespace>) -> Result<(), Failure> {
-    let failed = |errno| Failure::confine("dropping capabilities", errno);
+pub(in super::super) fn enter(users: Option<&UserNamespace>) -> Result<(), HelperError> {
+    let failed = |errno| HelperError::confine("dropping capabilities", errno);
     if let Some(users) = users {
         users.enter()?;
     }
@@ -104,8 +104,8 @@ pub(in super::super) fn enter(users: Option<&UserNamespace>) -> Result<(), Failu
 }
 
 /// Drops the capabilities that only [`enter`] and the change of user needed.
-pub(in super::super) fn restrict(users: Option<&UserNamespace>) -> Result<(), Failure> {
-    let failed = |errno| Failure::confine("dropping capabilities", errno);
+pub(in super::super) fn restrict(users: Option<&UserNamespace>) -> Result<(), HelperError> {
+    let failed = |errno| HelperError::confine("dropping capabilities", errno);
     clear_ambient_capability_set().map_err(failed)?;
     let held = capabilities(None).map_err(failed)?.permitted.intersection(kept(users));
     let sets = CapabilitySets { effective: held, permitted: held, inheritable: CapabilitySet::empty() };

@@ -9,18 +9,18 @@ use nix::sys::fanotify::{EventFFlags, Fanotify, FanotifyEvent, InitFlags, MarkFl
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::io::Errno;
 
-use super::super::order::Failure;
+use super::super::order::HelperError;
 use crate::files::labels::Label;
-use crate::tree::identity::Identity;
+use crate::tree::identity::FileIdentity;
 
 /// Queue of inotify events. The helper creates it, its child in the copy adds the files, and the helper reads it once
 /// all processes of the program have ended.
 pub(in super::super) struct FileWatch(OwnedFd);
 
 impl FileWatch {
-    pub(in super::super) fn new() -> Result<Self, Failure> {
+    pub(in super::super) fn new() -> Result<Self, HelperError> {
         let queue = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK);
-        queue.map(Self).map_err(|errno| Failure::other("watching the files that hold secrets", errno))
+        queue.map(Self).map_err(|errno| HelperError::other("watching the files that hold secrets", errno))
     }
 
     /// Watches the file at `path`. Ignores a missing one.
@@ -75,9 +75,10 @@ impl<'a> OpenWatch<'a> {
     pub(in super::super) fn finish(&self) -> Option<bool> {
         let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(-1), nix::sys::signal::SIGKILL);
         let known = self.known_secret_files.iter().filter_map(|path| rustix::fs::stat(path).ok());
-        let known: Vec<Identity> = known.map(|stat| Identity::of(&stat)).collect();
-        let is_moved =
-            |file: BorrowedFd<'_>| Label::Secret.is_on(file) && !Identity::of_fd(file).is_ok_and(|found| known.contains(&found));
+        let known: Vec<FileIdentity> = known.map(|stat| FileIdentity::of(&stat)).collect();
+        let is_moved = |file: BorrowedFd<'_>| {
+            Label::Secret.is_on(file) && !FileIdentity::of_fd(file).is_ok_and(|found| known.contains(&found))
+        };
         loop {
             match self.queue.read_events() {
                 Ok(events) if events.iter().filter_map(FanotifyEvent::fd).any(is_moved) => return Some(true),

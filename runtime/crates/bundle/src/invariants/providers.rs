@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use host_access::text::truncate;
-use runtime_model::catalog::{Catalog, Footprint, Module, ProviderOptions, Providers, Resource, State};
+use runtime_model::catalog::{Catalog, CatalogModule, CatalogState, Footprint, ProviderCandidates, ProviderOptions, Resource};
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::provider::module_name;
 
@@ -22,7 +22,7 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
         let type_name = &resource.id.type_name;
         let known = catalog.providers.get(type_name);
         let Some(providers) = &resource.providers else {
-            if known.is_some() && resource.state != State::Skipped {
+            if known.is_some() && resource.state != CatalogState::Skipped {
                 return Err(refuse(resource, "`providers` is missing, although its type has providers"));
             }
             continue;
@@ -49,7 +49,7 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
 }
 
 /// Returns the modules of providers, each under its name in policy.
-pub(super) fn modules(catalog: &Catalog) -> Result<Vec<(TypeName, &Module)>, CatalogError> {
+pub(super) fn modules(catalog: &Catalog) -> Result<Vec<(TypeName, &CatalogModule)>, CatalogError> {
     let mut modules = Vec::new();
     let mut names: BTreeSet<TypeName> = catalog.modules.keys().cloned().collect();
     for (type_name, known) in &catalog.providers {
@@ -65,7 +65,7 @@ pub(super) fn modules(catalog: &Catalog) -> Result<Vec<(TypeName, &Module)>, Cat
     Ok(modules)
 }
 
-fn check_provider_options(resource: &Resource, providers: &Providers) -> Result<(), CatalogError> {
+fn check_provider_options(resource: &Resource, providers: &ProviderCandidates) -> Result<(), CatalogError> {
     if let Some(forced) = &providers.forced
         && (providers.candidates.len() != 1 || !providers.candidates.contains_key(forced))
     {

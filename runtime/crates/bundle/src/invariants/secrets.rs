@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use runtime_model::asset::AssetRef;
-use runtime_model::catalog::{Catalog, ProviderOptions, Resource, State};
+use runtime_model::catalog::{Catalog, CatalogState, ProviderOptions, Resource};
 use runtime_model::ids::{SecretName, SecretSlot};
 use runtime_model::secret;
 use runtime_model::secret::SecretReads;
@@ -53,11 +53,11 @@ impl Named {
     fn of(resource: &Resource) -> Result<Self, CatalogError> {
         let mut named = Self::default();
         match &resource.state {
-            State::Compiled { desired, semantics } => {
+            CatalogState::Compiled { desired, semantics } => {
                 secret::add_slots_of_text(desired, &mut named.slots).map_err(|error| refuse(resource, &error.to_string()))?;
                 named.slots.extend(semantics.assets.iter().filter_map(AssetRef::slot).cloned());
             }
-            State::Deferred { .. } | State::Skipped => {}
+            CatalogState::Deferred { .. } | CatalogState::Skipped => {}
         }
         for candidate in resource.providers.iter().flat_map(|providers| providers.candidates.values()) {
             if let ProviderOptions::Compiled { options, semantics, .. } = candidate {

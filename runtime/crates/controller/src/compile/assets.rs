@@ -11,25 +11,25 @@ use runtime_model::expression::SourceSpan;
 use runtime_model::ids::SecretSlot;
 
 use super::Compiler;
-use crate::sources::{AcquireError, Stored};
+use crate::sources::{AcquireError, StoredSource};
 
 /// Content of an asset, with its properties.
 #[derive(Debug, Clone)]
-pub struct Asset {
+pub struct CompiledAsset {
     /// Size in bytes.
     pub size: u64,
     /// True if a resource that needs it is sensitive.
     pub sensitive: bool,
-    pub content: Content,
+    pub content: AssetLocation,
 }
 
 /// Location of an asset's bytes.
 #[derive(Debug, Clone)]
-pub enum Content {
+pub enum AssetLocation {
     /// In memory.
     Bytes(Arc<[u8]>),
     /// In a file.
-    Stored(Stored),
+    Stored(StoredSource),
 }
 
 /// Asset that a draft needs.
@@ -37,7 +37,7 @@ pub enum Content {
 pub(super) struct Pending {
     /// Slot of the request. For a deferred resource, the attribute flagged `source`.
     pub(super) name: String,
-    pub(super) origin: Origin,
+    pub(super) origin: AssetOrigin,
     /// Expected digest.
     pub(super) checksum: Option<AssetDigest>,
     /// Error message of the module for a wrong checksum.
@@ -50,21 +50,21 @@ impl Pending {
     /// Returns the reference to use until the asset is acquired. For text it is final.
     pub(super) fn placeholder(&self) -> AssetRef {
         match &self.origin {
-            Origin::Secret(slot) => AssetRef::Secret(slot.clone()),
-            Origin::Text(bytes) => AssetRef::Plain(AssetDigest::of(bytes)),
-            Origin::Local(_) | Origin::Directory(_) | Origin::Url(_) => AssetRef::placeholder(&self.name),
+            AssetOrigin::Secret(slot) => AssetRef::Secret(slot.clone()),
+            AssetOrigin::Text(bytes) => AssetRef::Plain(AssetDigest::of(bytes)),
+            AssetOrigin::Local(_) | AssetOrigin::Directory(_) | AssetOrigin::Url(_) => AssetRef::placeholder(&self.name),
         }
     }
 
     /// Returns true if the asset is read later, so that the draft has a placeholder for it.
     pub(super) fn is_open(&self) -> bool {
-        matches!(self.origin, Origin::Local(_) | Origin::Directory(_) | Origin::Url(_))
+        matches!(self.origin, AssetOrigin::Local(_) | AssetOrigin::Directory(_) | AssetOrigin::Url(_))
     }
 }
 
 /// Source of an asset's bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Origin {
+pub(super) enum AssetOrigin {
     /// Text in the manifest.
     Text(Arc<[u8]>),
     /// File, relative to the manifest's directory.
@@ -79,16 +79,16 @@ pub(super) enum Origin {
 
 /// Assets collected so far, without duplicates.
 #[derive(Debug, Default)]
-pub(super) struct Assets(Mutex<BTreeMap<AssetDigest, Asset>>);
+pub(super) struct Assets(Mutex<BTreeMap<AssetDigest, CompiledAsset>>);
 
 impl Assets {
     /// Adds an asset. It is sensitive if any of its uses is.
-    fn add(&self, digest: AssetDigest, asset: Asset) {
+    fn add(&self, digest: AssetDigest, asset: CompiledAsset) {
         let sensitive = asset.sensitive;
         self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(digest).or_insert(asset).sensitive |= sensitive;
     }
 
-    pub(super) fn into_map(self) -> BTreeMap<AssetDigest, Asset> {
+    pub(super) fn into_map(self) -> BTreeMap<AssetDigest, CompiledAsset> {
         self.0.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -100,33 +100,37 @@ impl Compiler {
         let acquired: Vec<Option<(String, AssetRef)>> = pending
             .iter()
             .map(|pending| {
-                if let Origin::Secret(slot) = &pending.origin {
+                if let AssetOrigin::Secret(slot) = &pending.origin {
                     return Some((pending.name.clone(), AssetRef::Secret(slot.clone())));
                 }
                 let (digest, size, content) = self.acquire_one(pending)?;
-                assets.add(digest, Asset { size, sensitive, content });
+                assets.add(digest, CompiledAsset { size, sensitive, content });
                 Some((pending.name.clone(), AssetRef::Plain(digest)))
             })
             .collect();
         acquired.into_iter().collect()
     }
 
-    fn acquire_one(&self, pending: &Pending) -> Option<(AssetDigest, u64, Content)> {
+    fn acquire_one(&self, pending: &Pending) -> Option<(AssetDigest, u64, AssetLocation)> {
         let acquired = match (&pending.origin, self.checksum_of(pending)) {
-            (Origin::Directory(path), _) => {
-                self.acquire.directory(path).map(|got| (got.digest, got.size, Content::Stored(got.stored)))
+            (AssetOrigin::Directory(path), _) => {
+                self.acquire.directory(path).map(|got| (got.digest, got.size, AssetLocation::Stored(got.stored)))
             }
-            (Origin::Text(bytes), _) => Ok((AssetDigest::of(bytes), bytes.len() as u64, Content::Bytes(Arc::clone(bytes)))),
-            (Origin::Local(path), _) => self.acquire.local(path).map(|got| (got.digest, got.size, Content::Stored(got.stored))),
-            (Origin::Url(address), Some(checksum)) => {
-                self.acquire.fetch(address, checksum).map(|got| (got.digest, got.size, Content::Stored(got.stored)))
+            (AssetOrigin::Text(bytes), _) => {
+                Ok((AssetDigest::of(bytes), bytes.len() as u64, AssetLocation::Bytes(Arc::clone(bytes))))
             }
-            (Origin::Url(_), None) => {
+            (AssetOrigin::Local(path), _) => {
+                self.acquire.local(path).map(|got| (got.digest, got.size, AssetLocation::Stored(got.stored)))
+            }
+            (AssetOrigin::Url(address), Some(checksum)) => {
+                self.acquire.fetch(address, checksum).map(|got| (got.digest, got.size, AssetLocation::Stored(got.stored)))
+            }
+            (AssetOrigin::Url(_), None) => {
                 self.evaluation.add(without_checksum(&pending.span));
                 return None;
             }
             // Sensitive text is stored in the secrets layer instead.
-            (Origin::Secret(_), _) => return None,
+            (AssetOrigin::Secret(_), _) => return None,
         };
         let acquired = acquired.and_then(|(found, size, content)| match pending.checksum {
             Some(wanted) if wanted != found => Err(AcquireError::Mismatch { found }),
@@ -143,13 +147,15 @@ impl Compiler {
 
     /// Returns the checksum from the manifest, or else from the lock file.
     fn checksum_of(&self, pending: &Pending) -> Option<AssetDigest> {
-        pending.checksum.or_else(|| if let Origin::Url(address) = &pending.origin { self.acquire.pinned(address) } else { None })
+        pending
+            .checksum
+            .or_else(|| if let AssetOrigin::Url(address) = &pending.origin { self.acquire.pinned(address) } else { None })
     }
 
     /// Checks a source before anything is acquired: the address must be allowed and have a
     /// checksum.
     pub(super) fn check_pending(&self, pending: &Pending) -> Option<()> {
-        let Origin::Url(address) = &pending.origin else { return Some(()) };
+        let AssetOrigin::Url(address) = &pending.origin else { return Some(()) };
         let checksum = self.checksum_of(pending);
         let refusal = match self.acquire.permits(address) {
             Err(error) => refused(pending, &error),
@@ -176,10 +182,10 @@ fn refused(pending: &Pending, error: &AcquireError) -> Diagnostic {
         return Diagnostic::error(span, summary).note(format!("the actual checksum is {found}")).hint(hint);
     }
     let summary = match &pending.origin {
-        Origin::Text(_) | Origin::Secret(_) => "cannot read the content".to_owned(),
-        Origin::Local(path) | Origin::Directory(path) => format!("cannot read the file `{path}`"),
+        AssetOrigin::Text(_) | AssetOrigin::Secret(_) => "cannot read the content".to_owned(),
+        AssetOrigin::Local(path) | AssetOrigin::Directory(path) => format!("cannot read the file `{path}`"),
         // Omit the query, which may contain a token.
-        Origin::Url(address) => format!("cannot download `{}`", address.split(['?', '#']).next().unwrap_or_default()),
+        AssetOrigin::Url(address) => format!("cannot download `{}`", address.split(['?', '#']).next().unwrap_or_default()),
     };
     Diagnostic::error(span, summary).label(error.to_string()).hint(error.hint())
 }
@@ -188,8 +194,8 @@ fn refused(pending: &Pending, error: &AcquireError) -> Diagnostic {
 mod tests {
     use super::*;
 
-    fn asset(sensitive: bool) -> Asset {
-        Asset { size: 1, sensitive, content: Content::Bytes(Arc::from(*b"x")) }
+    fn asset(sensitive: bool) -> CompiledAsset {
+        CompiledAsset { size: 1, sensitive, content: AssetLocation::Bytes(Arc::from(*b"x")) }
     }
 
     #[test]

@@ -13,13 +13,13 @@ use runtime_language::value::{Data, FileUse, Marks, Taint, Value, ValueError};
 use runtime_language::{address_hint, slots};
 use runtime_model::attribute_path::AttributePath;
 use runtime_model::description::{Attribute, AttributeType, BlockKind, holds_reserved_key};
-use runtime_model::expression::{Expression, Kind, MAX_EXPRESSION_DEPTH, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, MAX_EXPRESSION_DEPTH, SourceSpan};
 use runtime_model::ids::{ResourceId, SecretSlot};
 use runtime_model::secret::{SecretValue, Secrets};
 use serde_json::Value as Json;
 
 use super::Compiler;
-use super::exports::Scope;
+use super::exports::ExportScope;
 use super::origins::Origins;
 use crate::manifest::{Declaration, EvaluationStack, Part};
 
@@ -28,7 +28,7 @@ const SENSITIVE: &str = "sensitive";
 
 /// Attributes of a declaration or of one of its child blocks. Each is evaluated when it is read.
 pub(super) struct DeclaredAttributes {
-    scope: Scope,
+    scope: ExportScope,
     id: ResourceId,
     part: Part,
     stack: EvaluationStack,
@@ -50,7 +50,7 @@ struct Reads {
 
 impl DeclaredAttributes {
     /// Creates a reader for the declaration's own attributes.
-    pub(super) fn new(scope: Scope, id: ResourceId, stack: EvaluationStack) -> Rc<Self> {
+    pub(super) fn new(scope: ExportScope, id: ResourceId, stack: EvaluationStack) -> Rc<Self> {
         Rc::new(Self { scope, id, part: Part::Own, stack, reads: Rc::default() })
     }
 
@@ -167,7 +167,7 @@ impl DeclaredAttributes {
         let deferred = value.to_expression(&span);
         let mut found = None;
         deferred.walk(&mut |part| match &part.kind {
-            Kind::Export { resource, attribute } if found.is_none() && self.is_output(resource, attribute) => {
+            ExpressionKind::Export { resource, attribute } if found.is_none() && self.is_output(resource, attribute) => {
                 found = Some(format!("{resource}.{attribute}"));
             }
             _ => {}
@@ -345,7 +345,7 @@ impl Parameters for Outlined {
 
 impl Compiler {
     pub(super) fn attributes(self: &Arc<Self>, declaration: &Declaration) -> Rc<DeclaredAttributes> {
-        DeclaredAttributes::new(Scope(Arc::clone(self)), declaration.id.clone(), EvaluationStack::default())
+        DeclaredAttributes::new(ExportScope(Arc::clone(self)), declaration.id.clone(), EvaluationStack::default())
     }
 
     /// Returns the position of an attribute's value by canonical name, or of the whole part if it

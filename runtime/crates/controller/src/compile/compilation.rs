@@ -8,8 +8,8 @@ use std::sync::Arc;
 use runtime_engine::declaration::compile::{AssetNames, CompileContext, CompiledState, Definition, HasAssets, assign, compile};
 use runtime_engine::declaration::providers::NoOptions;
 use runtime_engine::{
-    AssetRequest, AssetSource, Compiled, DefinitionError, Diagnostic as ModuleDiagnostic, ParameterError, Parameters, Provider,
-    Validated,
+    AssetRequest, CompiledDeclaration, DefinitionError, ModuleDiagnostic, ParameterError, Parameters, Provider, RequestedContent,
+    ValidatedState,
 };
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::value::Taint;
@@ -23,7 +23,7 @@ use runtime_model::secret;
 use serde_json::Value as Json;
 
 use super::Compiler;
-use super::assets::{Origin, Pending};
+use super::assets::{AssetOrigin, Pending};
 use super::attributes::DeclaredAttributes;
 use crate::manifest::{Declaration, Part};
 
@@ -107,7 +107,7 @@ impl<'c> Compilation<'c> {
         definition: &D,
         unassigned: &Json,
         names: &AssetNames,
-        mut draft: Validated<D::Semantics>,
+        mut draft: ValidatedState<D::Semantics>,
     ) -> Result<(Json, D::Semantics), NotCompiled> {
         let (desired, validated) = assign(definition, unassigned, names).map_err(|error| self.failed(error))?;
         let assets: BTreeSet<&AssetRef> = names.iter().map(|(_, asset)| asset).collect();
@@ -140,10 +140,10 @@ impl<'c> Compilation<'c> {
     fn pending_asset(&self, request: &AssetRequest) -> Result<Pending, NotCompiled> {
         let span = self.compiler.span_at(self.declaration, &self.path(&request.attribute));
         let origin = match &request.source {
-            AssetSource::Inline(text) => Origin::Text(Arc::from(text.as_bytes())),
-            AssetSource::Parameter(path) => self.content(&self.path(path), request.checksum)?,
-            AssetSource::Local(path) => self.local(path, &span)?,
-            AssetSource::Url(address) => Origin::Url(address.clone()),
+            RequestedContent::Inline(text) => AssetOrigin::Text(Arc::from(text.as_bytes())),
+            RequestedContent::Parameter(path) => self.content(&self.path(path), request.checksum)?,
+            RequestedContent::Local(path) => self.local(path, &span)?,
+            RequestedContent::Url(address) => AssetOrigin::Url(address.clone()),
         };
         let pending = Pending {
             name: request.slot.clone(),
@@ -157,22 +157,22 @@ impl<'c> Compilation<'c> {
     }
 
     /// Returns a file that is named at `span`.
-    pub(super) fn local(&self, path: &str, span: &SourceSpan) -> Result<Origin, NotCompiled> {
+    pub(super) fn local(&self, path: &str, span: &SourceSpan) -> Result<AssetOrigin, NotCompiled> {
         let located = self.compiler.manifest().located(path, span);
         // A directory may contain any file, so no fact selects one.
         let is_constant =
             || matches!(self.attributes.value("source"), Ok(Some((value, _))) if value.marks().taint() == Taint::None);
-        located.map(if self.fills_directory && is_constant() { Origin::Directory } else { Origin::Local }).or_else(|error| {
-            self.report(Diagnostic::error(span, format!("cannot read the file `{path}`")).label(error.describe()))
-        })
+        located.map(if self.fills_directory && is_constant() { AssetOrigin::Directory } else { AssetOrigin::Local }).or_else(
+            |error| self.report(Diagnostic::error(span, format!("cannot read the file `{path}`")).label(error.describe())),
+        )
     }
 
     /// Returns the text of an attribute as content. An error about sensitive text omits its
     /// digest.
-    fn content(&self, path: &str, checksum: Option<AssetDigest>) -> Result<Origin, NotCompiled> {
+    fn content(&self, path: &str, checksum: Option<AssetDigest>) -> Result<AssetOrigin, NotCompiled> {
         let not_text = || self.broken(format!("requests `{path}` as content, which is not text"));
         let value = match self.attributes.read_path(path) {
-            Ok(Some(Json::String(text))) => return Ok(Origin::Text(Arc::from(text.into_bytes()))),
+            Ok(Some(Json::String(text))) => return Ok(AssetOrigin::Text(Arc::from(text.into_bytes()))),
             Ok(Some(value)) if is_secret_slot(&value) => value,
             Err(ParameterError::Deferred) => return Err(NotCompiled::Deferred),
             Err(ParameterError::Failed) => return Err(NotCompiled::Reported),
@@ -184,7 +184,7 @@ impl<'c> Compilation<'c> {
             let span = self.compiler.span_at(self.declaration, path);
             return self.report(Diagnostic::error(&span, "checksum mismatch"));
         }
-        Ok(Origin::Secret(slot))
+        Ok(AssetOrigin::Secret(slot))
     }
 }
 
@@ -199,7 +199,7 @@ impl CompileContext for Compilation<'_> {
         }
     }
 
-    fn check_reads(&self, answer: Result<Compiled, DefinitionError>) -> Result<Compiled, NotCompiled> {
+    fn check_reads(&self, answer: Result<CompiledDeclaration, DefinitionError>) -> Result<CompiledDeclaration, NotCompiled> {
         match answer {
             Ok(_) if self.attributes.has_failed() => Err(NotCompiled::Reported),
             Ok(_) | Err(DefinitionError::Parameter) if self.attributes.deferred().is_some() => Err(NotCompiled::Deferred),

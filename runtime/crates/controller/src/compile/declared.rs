@@ -11,15 +11,15 @@ use runtime_language::diagnostic::Diagnostic;
 use runtime_language::{address_hint, suggest};
 use runtime_model::description;
 use runtime_model::description::{Attribute as Descriptor, Description};
-use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{ProviderName, ResourceId, TypeName};
 
-use super::Providers;
+use super::ProvidersByType;
 use crate::manifest::{AttributeMap, Declaration, Evaluation, Part};
 
 /// Attributes of one declaration, with the names that the manifest uses for them.
 #[derive(Debug, Default)]
-pub(super) struct Declared {
+pub(super) struct SpelledAttributes {
     /// Part, canonical name and name in the manifest, sorted. Attributes that are set under two names are
     /// missing.
     spellings: Vec<(Part, String, String)>,
@@ -27,7 +27,7 @@ pub(super) struct Declared {
     pub(super) sound: bool,
 }
 
-impl Declared {
+impl SpelledAttributes {
     /// Returns the name that the manifest uses for an attribute. `None` if it is not set.
     pub(super) fn spelling(&self, part: Part, name: &str) -> Option<&str> {
         let index = self.spellings.binary_search_by_key(&(part, name), |(part, name, _)| (*part, name)).ok()?;
@@ -45,21 +45,21 @@ impl Declared {
 pub(super) fn all(
     evaluation: &Evaluation,
     described: &BTreeMap<TypeName, Description>,
-    providers: &Providers,
-) -> HashMap<ResourceId, Arc<Declared>> {
+    providers: &ProvidersByType,
+) -> HashMap<ResourceId, Arc<SpelledAttributes>> {
     let declare = |declaration: &Declaration| {
         let type_name = &declaration.id.type_name;
         Arc::new(match described.get(type_name) {
             Some(description) => against(evaluation, declaration, description, providers.get(type_name)),
             None => {
                 evaluation.add(unknown_type(declaration, described));
-                Declared::default()
+                SpelledAttributes::default()
             }
         })
     };
     let manifest = evaluation.manifest();
     let groups = manifest.groups.iter().filter(|group| !group.repeats_blocks());
-    let groups: BTreeMap<&ResourceId, Arc<Declared>> = groups.map(|group| (&group.id, declare(group))).collect();
+    let groups: BTreeMap<&ResourceId, Arc<SpelledAttributes>> = groups.map(|group| (&group.id, declare(group))).collect();
     let of_group = |id: &ResourceId| groups.get(&id.split_key()?.0).cloned();
     let resources = manifest.resources.iter();
     resources.map(|one| (one.id.clone(), of_group(&one.id).unwrap_or_else(|| declare(one)))).collect()
@@ -80,8 +80,13 @@ fn against(
     declaration: &Declaration,
     description: &Description,
     providers: Option<&BTreeMap<ProviderName, Provider>>,
-) -> Declared {
-    let mut check = Check { evaluation, declaration, description, declared: Declared { sound: true, ..Declared::default() } };
+) -> SpelledAttributes {
+    let mut check = Check {
+        evaluation,
+        declaration,
+        description,
+        declared: SpelledAttributes { sound: true, ..SpelledAttributes::default() },
+    };
     let own = Space {
         part: Part::Own,
         span: &declaration.span,
@@ -102,7 +107,7 @@ struct Check<'c> {
     evaluation: &'c Evaluation,
     declaration: &'c Declaration,
     description: &'c Description,
-    declared: Declared,
+    declared: SpelledAttributes,
 }
 
 /// Attributes of one namespace: the declaration's own, or those of one child block.
@@ -201,7 +206,7 @@ impl Check<'_> {
         }
         let mut found = Vec::new();
         value.walk(&mut |part| {
-            if let Kind::Address(id) = &part.kind {
+            if let ExpressionKind::Address(id) = &part.kind {
                 found.push((part.span.clone(), id.clone()));
             }
         });

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 
 use runtime_engine::{Module, Parameters as _};
 use runtime_language::diagnostic::Diagnostic;
-use runtime_model::catalog::{DeferredBlock, State};
+use runtime_model::catalog::{CatalogState, DeferredBlock};
 use runtime_model::description::{Attribute, BlockKind};
 use runtime_model::digest::AssetDigest;
 use runtime_model::expression::{Expression, SourceSpan};
 use serde_json::Value as Json;
 
-use super::assets::{Origin, Pending};
+use super::assets::{AssetOrigin, Pending};
 use super::attributes::DeclaredAttributes;
 use super::compilation::{Compilation, NotCompiled};
 use crate::manifest::Part;
@@ -19,7 +19,7 @@ use crate::sources::is_address;
 
 impl Compilation<'_> {
     /// Returns the declaration as expressions for the node.
-    pub(super) fn deferred_state(&mut self, module: &Module) -> Result<State, NotCompiled> {
+    pub(super) fn deferred_state(&mut self, module: &Module) -> Result<CatalogState, NotCompiled> {
         let attributes = self.deferred_attributes(Part::Own)?;
         let mut blocks = Vec::new();
         for (index, block) in self.declaration.blocks.iter().enumerate() {
@@ -29,7 +29,7 @@ impl Compilation<'_> {
             let attributes = self.deferred_attributes(Part::Block(index))?;
             blocks.push(DeferredBlock { name: block.name.clone(), label, attributes });
         }
-        Ok(State::Deferred { attributes, sources: BTreeMap::new(), blocks })
+        Ok(CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks })
     }
 
     /// Returns the attributes of one part as expressions for the node. Adds their files to the
@@ -102,7 +102,7 @@ impl Compilation<'_> {
             Some(_) => name.to_owned(),
             None => self.declaration.path(part, name).to_string(),
         };
-        let origin = if is_address(&text) { Origin::Url(text) } else { self.local(&text, &span)? };
+        let origin = if is_address(&text) { AssetOrigin::Url(text) } else { self.local(&text, &span)? };
         let pending = Pending { name, origin, checksum, checksum_error: None, span };
         self.compiler.check_pending(&pending).ok_or(NotCompiled::Reported)?;
         Ok(pending)

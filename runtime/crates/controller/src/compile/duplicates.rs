@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use runtime_model::catalog::{Control, Edge, EdgeReason, ProviderOptions, Resource, State};
-use runtime_model::expression::{Expression, Kind};
+use runtime_model::catalog::{CatalogState, Control, Edge, EdgeReason, ProviderOptions, Resource};
+use runtime_model::expression::{Expression, ExpressionKind};
 use runtime_model::ids::ResourceId;
 
 use super::resource::CompiledResource;
@@ -29,7 +29,7 @@ impl Duplicates {
         if !duplicates.is_empty() {
             for expression in built.iter().flat_map(|one| expressions(&one.resource)) {
                 expression.walk(&mut |part| {
-                    if let Kind::Export { resource, .. } = &part.kind {
+                    if let ExpressionKind::Export { resource, .. } = &part.kind {
                         duplicates.remove(resource);
                     }
                 });
@@ -95,7 +95,7 @@ fn is_equal(first: &CompiledResource, second: &CompiledResource) -> bool {
 fn expressions(resource: &Resource) -> Vec<&Expression> {
     let mut all: Vec<&Expression> =
         resource.control.iter().flat_map(|control| control.if_.iter().chain(&control.unless)).collect();
-    if let State::Deferred { attributes, blocks, .. } = &resource.state {
+    if let CatalogState::Deferred { attributes, blocks, .. } = &resource.state {
         all.extend(attributes.values().chain(blocks.iter().flat_map(|block| block.attributes.values())));
     }
     let options = resource.providers.iter().flat_map(|providers| providers.candidates.values());

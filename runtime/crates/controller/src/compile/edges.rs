@@ -6,7 +6,7 @@ use host_access::PATH;
 use host_access::text::escape;
 use runtime_engine::declaration::relations::{Edges, RelationError, Relations, WaysOut};
 use runtime_language::diagnostic::Diagnostic;
-use runtime_model::catalog::{Claim, Edge, EdgeReason, Source, State};
+use runtime_model::catalog::{CatalogState, Claim, Edge, EdgeReason, SourcePosition};
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::ResourceId;
 use runtime_model::properties::Properties;
@@ -30,7 +30,7 @@ impl Compiler {
         let (mut edges, deaf) = (Vec::new(), without_refresh(built));
         let mut add = |prerequisite: &ResourceId, dependent: &ResourceId, reason, span| {
             let (prerequisite, dependent) = (prerequisite.clone(), dependent.clone());
-            edges.push(Edge { prerequisite, dependent, reason, source: Source::from(span) });
+            edges.push(Edge { prerequisite, dependent, reason, source: SourcePosition::from(span) });
         };
         for (built, declaration) in built.iter().zip(&self.manifest().resources) {
             let id = &built.resource.id;
@@ -182,7 +182,7 @@ impl Compiler {
 
 /// Returns the resources that do not support refresh. Deferred ones may support it.
 fn without_refresh(built: &[CompiledResource]) -> BTreeSet<&ResourceId> {
-    let is_deaf = |state: &State| matches!(state, State::Compiled { semantics, .. } if !semantics.accepts_refresh);
+    let is_deaf = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
     built.iter().map(|built| &built.resource).filter(|resource| is_deaf(&resource.state)).map(|resource| &resource.id).collect()
 }
 

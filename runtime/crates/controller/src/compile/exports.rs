@@ -11,28 +11,28 @@ use runtime_model::ids::ResourceId;
 
 use super::Compiler;
 use super::attributes::DeclaredAttributes;
-use crate::manifest::{EvaluationStack, ExportError, Exported, Exports};
+use crate::manifest::{EvaluationStack, ExportReadError, Exported, Exports};
 
 /// Access to the exports of all resources.
 #[derive(Clone)]
-pub(super) struct Scope(pub(super) Arc<Compiler>);
+pub(super) struct ExportScope(pub(super) Arc<Compiler>);
 
-impl Exports for Scope {
+impl Exports for ExportScope {
     fn canonical(&self, resource: &ResourceId, attribute: &str) -> Option<String> {
         let module = self.0.modules.get(&resource.type_name)?;
         module.description().attribute(attribute).map(|found| found.name.clone())
     }
 
-    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportError> {
+    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportReadError> {
         let compiler = &self.0;
-        let module = compiler.modules.get(&resource.type_name).ok_or(ExportError::Reported)?;
+        let module = compiler.modules.get(&resource.type_name).ok_or(ExportReadError::Reported)?;
         let exported = module.description().attribute(attribute).filter(|found| found.exported);
         let output = module.description().output(attribute);
         if exported.is_none() && output.is_none() {
-            return Err(ExportError::NotExported { exported: readable_names(module) });
+            return Err(ExportReadError::NotExported { exported: readable_names(module) });
         }
         if !compiler.declared.get(resource).is_some_and(|declared| declared.sound) {
-            return Err(ExportError::Reported);
+            return Err(ExportReadError::Reported);
         }
         let Some(canonical) = exported.map(|found| &found.name) else {
             let mut marks = marks_of(resource, output);
@@ -45,7 +45,7 @@ impl Exports for Scope {
         marks.join(&attributes.marks());
         match resolved {
             Err(error @ DefinitionError::Call(_)) => Err(refused(resource, canonical, &error)),
-            _ if attributes.has_failed() => Err(ExportError::Reported),
+            _ if attributes.has_failed() => Err(ExportReadError::Reported),
             Ok(_) | Err(DefinitionError::Parameter) if attributes.deferred().is_some() => Ok(Exported::Deferred(marks)),
             Ok(json) => {
                 let value = attributes.reveal(&json).map_err(|error| refused(resource, canonical, &error))?;
@@ -56,8 +56,8 @@ impl Exports for Scope {
     }
 }
 
-fn refused(resource: &ResourceId, attribute: &str, error: &dyn std::error::Error) -> ExportError {
-    ExportError::Refused(format!("cannot read `{resource}.{attribute}`: {error}"))
+fn refused(resource: &ResourceId, attribute: &str, error: &dyn std::error::Error) -> ExportReadError {
+    ExportReadError::Refused(format!("cannot read `{resource}.{attribute}`: {error}"))
 }
 
 /// Returns the marks of an output, whose value only the node knows.

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use runtime_engine::declaration::compile::{AssetNames, Options};
-use runtime_engine::{OneInstance, Validated};
+use runtime_engine::{OneInstance, ValidatedState};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Footprint, ProviderOptions, State};
+use runtime_model::catalog::{CatalogState, Footprint, ProviderOptions};
 use runtime_model::digest::AssetDigest;
 use serde_json::Value as Json;
 
@@ -49,14 +49,17 @@ impl Compiler {
         let CompiledResource { resource, only_refreshed, draft: Draft { unassigned, pending }, .. } = &mut draft;
         let mut is_changed = false;
         match &mut resource.state {
-            State::Skipped => {}
-            State::Deferred { sources, .. } => *sources = digests(self.acquire(pending, false, assets)?),
-            State::Compiled { desired, semantics } => {
+            CatalogState::Skipped => {}
+            CatalogState::Deferred { sources, .. } => *sources = digests(self.acquire(pending, false, assets)?),
+            CatalogState::Compiled { desired, semantics } => {
                 let names = self.acquire(pending, semantics.sensitive, assets)?;
                 if let Some(unassigned) = unassigned.take().filter(|_| is_open) {
                     let (declaration, module) = (self.declaration(&resource.id), &self.modules[&resource.id.type_name]);
-                    let validated =
-                        Validated { footprint: footprint.clone(), semantics: semantics.clone(), only_refreshed: *only_refreshed };
+                    let validated = ValidatedState {
+                        footprint: footprint.clone(),
+                        semantics: semantics.clone(),
+                        only_refreshed: *only_refreshed,
+                    };
                     let compilation = Compilation::new(self, declaration, None);
                     let (state, meaning) =
                         compilation.finish(&OneInstance::new(module), &unassigned.json(), &names, validated).ok()?;
@@ -101,7 +104,8 @@ impl Compiler {
                     let compilation = Compilation::new(self, declaration, Some(OptionsBlock { provider, part, is_named: true }));
                     let definition = Options { provider, footprint, desired: desired.as_ref() };
                     let unassigned = unassigned.as_ref().map_or_else(|| options.clone(), CanonicalJson::json);
-                    let validated = Validated { footprint: added.clone(), semantics: semantics.clone(), only_refreshed: false };
+                    let validated =
+                        ValidatedState { footprint: added.clone(), semantics: semantics.clone(), only_refreshed: false };
                     (*options, *semantics) = compilation.finish(&definition, &unassigned, &names, validated).ok()?;
                 }
             }

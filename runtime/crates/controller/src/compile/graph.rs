@@ -85,7 +85,7 @@ impl Cycle {
 
 #[cfg(test)]
 mod tests {
-    use runtime_model::catalog::{EdgeReason, Source};
+    use runtime_model::catalog::{EdgeReason, SourcePosition};
 
     use super::*;
 
@@ -98,7 +98,7 @@ mod tests {
     }
 
     fn edges(pairs: &[(&str, &str)]) -> Vec<Edge> {
-        let source = Source { file: "m".into(), line: 1, column: 1 };
+        let source = SourcePosition { file: "m".into(), line: 1, column: 1 };
         let edge = |(a, b): &(&str, &str)| Edge {
             prerequisite: id(a),
             dependent: id(b),

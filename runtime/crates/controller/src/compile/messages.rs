@@ -1,6 +1,6 @@
 //! Reports errors of components, at their positions in the manifest.
 
-use runtime_engine::{DefinitionError, Diagnostic as ModuleDiagnostic};
+use runtime_engine::{DefinitionError, ModuleDiagnostic};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::slots;
 use runtime_model::ids::TypeName;

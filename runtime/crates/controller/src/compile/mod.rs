@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub use assets::{Asset, Content};
+pub use assets::{AssetLocation, CompiledAsset};
 use resource::CompiledResource;
 use runtime_engine::{Module, Provider, of_each_on_large_stacks};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
@@ -40,13 +40,13 @@ use runtime_model::ids::{ProviderName, ResourceId, TypeName};
 use runtime_model::secret::Secrets;
 use serde_json::Value as Json;
 
-use super::manifest::{Declaration, Evaluation, Files, Inputs, Manifest};
+use super::manifest::{Declaration, Evaluation, Files, Manifest, VariableInputs};
 use super::sources::Acquire;
 
 /// Inputs of a compilation.
-pub struct Sources<'a> {
+pub struct CompileInputs<'a> {
     /// Values of variables.
-    pub inputs: &'a Inputs,
+    pub inputs: &'a VariableInputs,
     /// Facts of the target node. Without them, everything that reads facts is deferred to the
     /// node.
     pub facts: Option<&'a Json>,
@@ -57,16 +57,16 @@ pub struct Sources<'a> {
     /// Available modules by resource type.
     pub modules: &'a BTreeMap<TypeName, Module>,
     /// Available providers by resource type.
-    pub providers: &'a Providers,
+    pub providers: &'a ProvidersByType,
 }
 
-pub type Providers = BTreeMap<TypeName, BTreeMap<ProviderName, Provider>>;
+pub type ProvidersByType = BTreeMap<TypeName, BTreeMap<ProviderName, Provider>>;
 
 /// Result of a compilation.
-pub struct Compiled {
+pub struct CompiledManifest {
     pub catalog: Catalog,
     /// Content of the assets.
-    pub assets: BTreeMap<AssetDigest, Asset>,
+    pub assets: BTreeMap<AssetDigest, CompiledAsset>,
     /// Sensitive values that the catalog refers to.
     pub secrets: Secrets,
     pub warnings: Vec<Diagnostic>,
@@ -76,14 +76,14 @@ pub struct Compiled {
 ///
 /// # Errors
 /// Returns all errors in the manifest.
-pub fn compile(manifest: Arc<Manifest>, sources: &Sources<'_>) -> Result<Compiled, Diagnostics> {
+pub fn compile(manifest: Arc<Manifest>, sources: &CompileInputs<'_>) -> Result<CompiledManifest, Diagnostics> {
     runtime_engine::on_large_stack(|| {
         let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
         let compiler = Arc::new(Compiler::new(evaluation, sources));
         let compiled = compiler.run();
         let diagnostics = compiler.evaluation.diagnostics();
         match compiled {
-            Some(compiled) if !diagnostics.has_errors() => Ok(Compiled { warnings: diagnostics.list, ..compiled }),
+            Some(compiled) if !diagnostics.has_errors() => Ok(CompiledManifest { warnings: diagnostics.list, ..compiled }),
             _ => Err(diagnostics),
         }
     })
@@ -93,7 +93,7 @@ pub fn compile(manifest: Arc<Manifest>, sources: &Sources<'_>) -> Result<Compile
 ///
 /// # Errors
 /// Same as [`compile`], for inputs that prevent all checks.
-pub fn check(manifest: Arc<Manifest>, sources: &Sources<'_>) -> Result<Diagnostics, Diagnostics> {
+pub fn check(manifest: Arc<Manifest>, sources: &CompileInputs<'_>) -> Result<Diagnostics, Diagnostics> {
     runtime_engine::on_large_stack(|| {
         let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
         let compiler = Arc::new(Compiler::new(evaluation, sources));
@@ -115,16 +115,16 @@ struct Compiler {
     evaluation: Evaluation,
     acquire: Arc<dyn Acquire>,
     modules: BTreeMap<TypeName, Module>,
-    providers: Providers,
+    providers: ProvidersByType,
     /// Description of each type, including the options blocks of its providers.
     described: BTreeMap<TypeName, Description>,
-    declared: HashMap<ResourceId, Arc<declared::Declared>>,
+    declared: HashMap<ResourceId, Arc<declared::SpelledAttributes>>,
     /// Sensitive values that compiled resources refer to, collected so far.
     secrets: Mutex<Secrets>,
 }
 
 impl Compiler {
-    fn new(evaluation: Evaluation, sources: &Sources<'_>) -> Self {
+    fn new(evaluation: Evaluation, sources: &CompileInputs<'_>) -> Self {
         let modules = sources.modules.clone();
         let providers = sources.providers.clone();
         let described = modules.iter().map(|(name, module)| (name.clone(), with_options(module, providers.get(name)))).collect();
@@ -136,7 +136,7 @@ impl Compiler {
     /// Compiles all resources to drafts, and orders them. Returns `None` after errors that make further
     /// checks useless. They are reported.
     fn ordered(self: &Arc<Self>) -> Option<Ordered> {
-        let scope = exports::Scope(Arc::clone(self));
+        let scope = exports::ExportScope(Arc::clone(self));
         self.evaluation.check_locals(&scope);
         let declarations = &self.manifest().resources;
         let mut built: Vec<Option<CompiledResource>> = declarations.iter().map(|_| None).collect();
@@ -162,13 +162,13 @@ impl Compiler {
     }
 
     /// Compiles the catalog. Returns `None` after errors, which are reported.
-    fn run(self: &Arc<Self>) -> Option<Compiled> {
+    fn run(self: &Arc<Self>) -> Option<CompiledManifest> {
         let Ordered { drafts, edges, order } = self.ordered()?;
         let (built, assets) = self.settle(drafts, &edges)?;
         let mut built: Vec<Option<CompiledResource>> = built.into_iter().map(Some).collect();
         let resources = order.into_iter().map(|index| built[index].take().expect("each index occurs once").resource).collect();
         let catalog = self.catalog(resources, edges, &assets);
-        Some(Compiled { catalog, assets, secrets: std::mem::take(&mut self.secrets()), warnings: Vec::new() })
+        Some(CompiledManifest { catalog, assets, secrets: std::mem::take(&mut self.secrets()), warnings: Vec::new() })
     }
 
     /// Acquires assets and converts drafts to final states. Does nothing if there are errors.
@@ -176,7 +176,7 @@ impl Compiler {
         self: &Arc<Self>,
         drafts: Vec<CompiledResource>,
         edges: &[catalog::Edge],
-    ) -> Option<(Vec<CompiledResource>, BTreeMap<AssetDigest, Asset>)> {
+    ) -> Option<(Vec<CompiledResource>, BTreeMap<AssetDigest, CompiledAsset>)> {
         if self.evaluation.diagnostics().has_errors() {
             return None;
         }
@@ -202,12 +202,12 @@ impl Compiler {
         &self,
         resources: Vec<catalog::Resource>,
         edges: Vec<catalog::Edge>,
-        assets: &BTreeMap<AssetDigest, Asset>,
+        assets: &BTreeMap<AssetDigest, CompiledAsset>,
     ) -> Catalog {
         let manifest = self.manifest();
         let module = |name: &TypeName| {
             let module = &self.modules[name];
-            catalog::Module { component: module.digest(), schema_version: module.description().schema_version }
+            catalog::CatalogModule { component: module.digest(), schema_version: module.description().schema_version }
         };
         Catalog {
             catalog_version: CATALOG_VERSION,
@@ -219,7 +219,7 @@ impl Compiler {
             target_facts: self.evaluation.facts_read(),
             modules: resources.iter().map(|r| (r.id.type_name.clone(), module(&r.id.type_name))).collect(),
             providers: self.candidates(&resources),
-            assets: assets.iter().map(|(digest, asset)| (*digest, catalog::Asset { size: asset.size })).collect(),
+            assets: assets.iter().map(|(digest, asset)| (*digest, catalog::CatalogAsset { size: asset.size })).collect(),
             secrets: self.secrets().keys().cloned().collect(),
             node_secrets: secrets::node_secrets(&resources),
             resources,
@@ -228,15 +228,15 @@ impl Compiler {
     }
 
     /// Returns the modules of all providers that a node may select for `resources`.
-    fn candidates(&self, resources: &[catalog::Resource]) -> BTreeMap<TypeName, BTreeMap<ProviderName, catalog::Module>> {
-        let mut candidates: BTreeMap<TypeName, BTreeMap<ProviderName, catalog::Module>> = BTreeMap::new();
+    fn candidates(&self, resources: &[catalog::Resource]) -> BTreeMap<TypeName, BTreeMap<ProviderName, catalog::CatalogModule>> {
+        let mut candidates: BTreeMap<TypeName, BTreeMap<ProviderName, catalog::CatalogModule>> = BTreeMap::new();
         for resource in resources {
             let Some(providers) = &resource.providers else { continue };
             let known = &self.providers[&resource.id.type_name];
             for name in providers.candidates.keys() {
                 let (component, schema_version) = (known[name].digest(), known[name].description().schema_version);
                 let of_type = candidates.entry(resource.id.type_name.clone()).or_default();
-                of_type.insert(name.clone(), catalog::Module { component, schema_version });
+                of_type.insert(name.clone(), catalog::CatalogModule { component, schema_version });
             }
         }
         candidates

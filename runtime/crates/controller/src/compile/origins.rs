@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use runtime_language::value::Marks;
-use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::ResourceId;
 
 /// Resources that values came from, each with the first position in the text that reads it.
@@ -20,7 +20,7 @@ impl Origins {
     /// an edge in the catalog.
     pub(super) fn note_deferred(&mut self, expression: &Expression, span: &SourceSpan) {
         expression.walk(&mut |part| {
-            if let Kind::Export { resource, .. } = &part.kind {
+            if let ExpressionKind::Export { resource, .. } = &part.kind {
                 self.one(resource, span);
             }
         });

@@ -11,7 +11,7 @@ use runtime_engine::DefinitionError;
 use runtime_engine::declaration::compile::{CompileContext as _, Options};
 use runtime_engine::declaration::providers::missing_option;
 use runtime_language::diagnostic::Diagnostic;
-use runtime_model::catalog::{ProviderOptions, Providers};
+use runtime_model::catalog::{ProviderCandidates, ProviderOptions};
 
 use super::Compiler;
 use super::compilation::{Compilation, NotCompiled, OptionsBlock};
@@ -55,7 +55,7 @@ impl Compiler {
                 compiled.options.insert(name.clone(), draft);
             }
         }
-        compiled.resource.providers = Some(Box::new(Providers { forced, candidates }));
+        compiled.resource.providers = Some(Box::new(ProviderCandidates { forced, candidates }));
         is_sound.then_some(compiled)
     }
 }

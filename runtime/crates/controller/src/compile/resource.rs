@@ -5,20 +5,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use runtime_engine::{Module, OneInstance};
-use runtime_language::diagnostic::{Diagnostic, Severity};
+use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
 use runtime_language::names::host_member;
 use runtime_language::slots;
 use runtime_language::value::{Data, Taint, Value};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Control, Footprint, REST, Resource, Source, State};
-use runtime_model::expression::{Expression, Kind, Operator};
+use runtime_model::catalog::{CatalogState, Control, Footprint, REST, Resource, SourcePosition};
+use runtime_model::expression::{Expression, ExpressionKind, Operator};
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
 
 use super::Compiler;
-use super::assets::{Origin, Pending};
+use super::assets::{AssetOrigin, Pending};
 use super::attributes::{Outlined, no_value};
 use super::compilation::{Compilation, NotCompiled};
-use super::exports::Scope;
+use super::exports::ExportScope;
 use super::finish::canonical;
 use super::origins::Origins;
 use crate::manifest::{Declaration, Repetition};
@@ -53,7 +53,7 @@ impl CompiledResource {
     }
 
     pub(super) fn downloads(&self) -> bool {
-        self.pending().any(|pending| matches!(pending.origin, Origin::Url(_)))
+        self.pending().any(|pending| matches!(pending.origin, AssetOrigin::Url(_)))
     }
 
     pub(super) fn pending(&self) -> impl Iterator<Item = &Pending> {
@@ -64,7 +64,9 @@ impl CompiledResource {
 /// Returns the operands of a chain of `operator`, such as `a && b && c`.
 fn operands(expression: &Expression, chain: Operator) -> Vec<&Expression> {
     match &expression.kind {
-        Kind::Binary { operator, left, right } if *operator == chain => [operands(left, chain), operands(right, chain)].concat(),
+        ExpressionKind::Binary { operator, left, right } if *operator == chain => {
+            [operands(left, chain), operands(right, chain)].concat()
+        }
         _ => vec![expression],
     }
 }
@@ -85,7 +87,9 @@ impl Compiler {
         let compiled = match &control {
             _ if !is_sound => None,
             // Its attributes may have no value for this host, and must not reach it.
-            Some(Some(control)) if control.always_skips() => Some(self.bare(declaration, Footprint::default(), State::Skipped)),
+            Some(Some(control)) if control.always_skips() => {
+                Some(self.bare(declaration, Footprint::default(), CatalogState::Skipped))
+            }
             _ => self.compiled(declaration, module),
         };
         let Some(mut compiled) = compiled else {
@@ -106,7 +110,7 @@ impl Compiler {
         let forbidden = gate.unless.iter().flat_map(|condition| operands(condition, Operator::Or));
         let mut has_host_test = false;
         for condition in required.chain(forbidden) {
-            let Ok(value) = self.evaluation.expression(declaration, condition, &Scope(Arc::clone(self))) else { continue };
+            let Ok(value) = self.evaluation.expression(declaration, condition, &ExportScope(Arc::clone(self))) else { continue };
             match value.marks().taint() {
                 Taint::None => has_host_test |= self.reads_host(condition),
                 Taint::Host if value.is_known() => return false,
@@ -121,8 +125,8 @@ impl Compiler {
         let (mut pending, mut seen, mut is_found) = (vec![expression], BTreeSet::new(), false);
         while let Some(expression) = pending.pop() {
             expression.walk(&mut |part| match &part.kind {
-                Kind::Variable(name) => is_found |= name.starts_with(&host_member("")),
-                Kind::Local(name) if seen.insert(name.clone()) => pending.extend(self.manifest().locals.get(name)),
+                ExpressionKind::Variable(name) => is_found |= name.starts_with(&host_member("")),
+                ExpressionKind::Local(name) if seen.insert(name.clone()) => pending.extend(self.manifest().locals.get(name)),
                 _ => {}
             });
         }
@@ -130,17 +134,17 @@ impl Compiler {
     }
 
     /// Returns a resource without assets, providers and `control`.
-    fn bare(&self, declaration: &Declaration, footprint: Footprint, state: State) -> CompiledResource {
+    fn bare(&self, declaration: &Declaration, footprint: Footprint, state: CatalogState) -> CompiledResource {
         let Footprint { claims, effects, affected_paths } = footprint;
         let resource = Resource {
             id: declaration.id.clone(),
-            source: Source::from(&declaration.span),
+            source: SourcePosition::from(&declaration.span),
             claims,
             effects,
             affected_paths,
             timeout_ms: declaration.meta.timeout_ms,
             control: None,
-            health: if state == State::Skipped { Vec::new() } else { declaration.meta.health.clone() },
+            health: if state == CatalogState::Skipped { Vec::new() } else { declaration.meta.health.clone() },
             forbids_replacement: declaration.meta.replace == Some(false),
             adopts: declaration.meta.adopt == Some(true),
             state,
@@ -156,13 +160,13 @@ impl Compiler {
     pub(super) fn check_guards(&self, built: &[CompiledResource]) {
         let holders: BTreeSet<ResourceId> = self.secrets().keys().filter_map(SecretSlot::resource).collect();
         for CompiledResource { resource, .. } in built.iter().filter(|built| built.is_guarded_by_facts) {
-            let is_sensitive = matches!(&resource.state, State::Compiled { semantics, .. } if semantics.sensitive);
+            let is_sensitive = matches!(&resource.state, CatalogState::Compiled { semantics, .. } if semantics.sensitive);
             if is_sensitive || holders.contains(&resource.id) {
                 let guard = if resource.control.is_some() { "control" } else { "for_each" };
                 let summary = format!("only a `{guard}` on facts keeps the secret of `{}` from other hosts", resource.id);
                 let hint = "a host can lie about its facts: test `host.name` or `host.labels` in their place".to_owned();
                 let message = Diagnostic::error(&self.declaration(&resource.id).span, summary).hint(hint);
-                self.evaluation.add(Diagnostic { severity: Severity::Warning, ..message });
+                self.evaluation.add(Diagnostic { severity: DiagnosticSeverity::Warning, ..message });
             }
         }
     }
@@ -176,7 +180,8 @@ impl Compiler {
         compilation.fills_directory = footprint.claims.iter().any(|claim| claim.qualifier == REST);
         let (state, unassigned, only_refreshed) = match compilation.compile(&instance, &footprint) {
             Ok(compiled) => {
-                let state = State::Compiled { desired: canonical(&compiled.desired), semantics: compiled.validated.semantics };
+                let state =
+                    CatalogState::Compiled { desired: canonical(&compiled.desired), semantics: compiled.validated.semantics };
                 (state, Some(compiled.unassigned), compiled.validated.only_refreshed)
             }
             Err(NotCompiled::Deferred) => (compilation.deferred_state(module).ok()?, None, false),
@@ -207,7 +212,7 @@ impl Compiler {
         origins: &mut Origins,
         taint: &mut Taint,
     ) -> Option<Expression> {
-        let value: Value = self.evaluation.expression(declaration, expression, &Scope(Arc::clone(self))).ok()?;
+        let value: Value = self.evaluation.expression(declaration, expression, &ExportScope(Arc::clone(self))).ok()?;
         *taint = value.marks().taint().max(*taint);
         let message = if value.marks().is_sensitive() {
             value.marks().explain(Diagnostic::error(&expression.span, "a condition in `control` cannot be sensitive"))

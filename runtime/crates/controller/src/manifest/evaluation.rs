@@ -18,20 +18,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
-use runtime_language::evaluate::{Budget, Evaluated, Failure, Scope as _, evaluate};
+use runtime_language::evaluate::{Budget, Evaluated, EvaluationError, EvaluationScope as _, evaluate};
 use runtime_language::names::parameter;
-use runtime_language::source::Sources;
+use runtime_language::source::SourceTexts;
 use runtime_language::value::{Marks, Taint, Value, ValueError};
-use runtime_model::expression::{EachPart, Expression, Kind, MAX_EXPRESSION_DEPTH};
+use runtime_model::expression::{EachPart, Expression, ExpressionKind, MAX_EXPRESSION_DEPTH};
 use runtime_model::ids::ResourceId;
 use runtime_model::node_query::NodeState;
 use serde_json::Value as Json;
 
+use super::evaluation::evaluation_stack::EvaluationFrame;
 pub use super::evaluation::evaluation_stack::EvaluationStack;
-use super::evaluation::evaluation_stack::Step;
-use super::evaluation::instances::Group;
-use super::evaluation::scope::Reader;
-use super::{Declaration, Files, Inputs, Manifest, Part, Repetition};
+use super::evaluation::instances::InstanceGroup;
+use super::evaluation::scope::ExpressionScope;
+use super::{Declaration, Files, Manifest, Part, Repetition, VariableInputs};
 
 /// Access to the exports of other resources.
 pub trait Exports {
@@ -46,7 +46,7 @@ pub trait Exports {
     ///
     /// # Errors
     /// If there is no such export, or it cannot be computed.
-    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportError>;
+    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportReadError>;
 }
 
 /// An exported value.
@@ -60,7 +60,7 @@ pub enum Exported {
 
 /// Error for an export.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ExportError {
+pub enum ExportReadError {
     /// The resource type does not export this attribute.
     #[error("the resource type does not export this attribute")]
     NotExported {
@@ -100,7 +100,7 @@ pub struct Evaluation {
 struct State {
     locals: BTreeMap<String, Evaluated>,
     /// `None` if the `for_each` has an error.
-    groups: BTreeMap<ResourceId, Option<Group>>,
+    groups: BTreeMap<ResourceId, Option<InstanceGroup>>,
     attributes: BTreeMap<(ResourceId, Part, String), Result<Value, Failed>>,
     templates: BTreeMap<String, Arc<Expression>>,
     files: BTreeMap<String, Arc<str>>,
@@ -113,7 +113,7 @@ struct State {
     jinja_time: Duration,
     diagnostics: Vec<Diagnostic>,
     /// Texts of other files that messages refer to: templates and variable files.
-    texts: Sources,
+    texts: SourceTexts,
 }
 
 impl Evaluation {
@@ -126,14 +126,14 @@ impl Evaluation {
     /// If the facts cannot be represented in the manifest language.
     pub fn new(
         manifest: Arc<Manifest>,
-        inputs: &Inputs,
+        inputs: &VariableInputs,
         facts: Option<&Json>,
         files: Arc<dyn Files>,
     ) -> Result<Self, Diagnostics> {
         let (variables, wrong) = inputs.values(&manifest);
         let facts = facts.map(Value::from_json).transpose().map_err(|error| Diagnostics {
             list: vec![Diagnostic::general(format!("invalid facts of the target: {error}"))],
-            sources: Sources::default(),
+            sources: SourceTexts::default(),
         })?;
         let diagnostics = manifest.errors.iter().cloned().chain(wrong.list).collect();
         let state = Mutex::new(State { diagnostics, texts: wrong.sources, ..State::default() });
@@ -167,7 +167,7 @@ impl Evaluation {
         if let Some(known) = self.state().attributes.get(&key) {
             return known.clone().map(Some);
         }
-        let step = Step::Attribute(resource.clone(), declaration.path(part, name).to_string());
+        let step = EvaluationFrame::Attribute(resource.clone(), declaration.path(part, name).to_string());
         let stack = stack.within(step, stack.depth());
         let value = self.settle(&attribute.value, &declaration.repetition, &stack, exports);
         // Each resource gets a copy, and the host chooses both their number and its size.
@@ -187,13 +187,14 @@ impl Evaluation {
     /// # Errors
     /// If evaluation fails. The message is in [`Evaluation::diagnostics`].
     pub fn expression(&self, declaration: &Declaration, expression: &Expression, exports: &dyn Exports) -> Result<Value, Failed> {
-        let stack = EvaluationStack::default().within(Step::Attribute(declaration.id.clone(), "meta".to_owned()), 0);
+        let stack = EvaluationStack::default().within(EvaluationFrame::Attribute(declaration.id.clone(), "meta".to_owned()), 0);
         self.settle(expression, &declaration.repetition, &stack, exports)
     }
 
     /// Evaluates all locals, to find errors in unused ones too.
     pub fn check_locals(&self, exports: &dyn Exports) {
-        let reader = Reader { evaluation: self, exports, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
+        let reader =
+            ExpressionScope { evaluation: self, exports, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
         let is_replaced = |name: &str| name.strip_prefix(&parameter("")).is_some_and(|name| self.variables.contains_key(name));
         for (name, expression) in self.manifest.locals.iter().filter(|(name, _)| !is_replaced(name)) {
             match reader.local(name, &expression.span, 0) {
@@ -207,13 +208,15 @@ impl Evaluation {
     /// [`Evaluation::check_locals`] first.
     pub fn may_read_exports(&self, declaration: &Declaration) -> bool {
         let local_may_read = |name: &str| !matches!(self.state().locals.get(name), Some(Ok(value)) if !value.has_resources());
-        let may_read = |kind: &Kind| match (kind, &declaration.repetition) {
-            (Kind::Export { .. } | Kind::Address(_) | Kind::Group(_), _) => true,
-            (Kind::Local(name), _) => local_may_read(name),
-            (Kind::Variable(name), _) if self.manifest.variables.contains_key(name) => {
+        let may_read = |kind: &ExpressionKind| match (kind, &declaration.repetition) {
+            (ExpressionKind::Export { .. } | ExpressionKind::Address(_) | ExpressionKind::Group(_), _) => true,
+            (ExpressionKind::Local(name), _) => local_may_read(name),
+            (ExpressionKind::Variable(name), _) if self.manifest.variables.contains_key(name) => {
                 !self.variables.contains_key(name) && local_may_read(&parameter(name))
             }
-            (Kind::Each(EachPart::Value), Repetition::Instance { value, .. }) => !value.is_known() || value.has_resources(),
+            (ExpressionKind::Each(EachPart::Value), Repetition::Instance { value, .. }) => {
+                !value.is_known() || value.has_resources()
+            }
             _ => false,
         };
         let in_blocks = declaration.blocks.iter().flat_map(|block| block.attributes.values());
@@ -260,10 +263,14 @@ impl Evaluation {
         stack: &EvaluationStack,
         exports: &dyn Exports,
     ) -> Result<Value, Failed> {
-        let reader = Reader { evaluation: self, exports, stack, repetition };
+        let reader = ExpressionScope { evaluation: self, exports, stack, repetition };
         let value = evaluate(expression, &reader, stack.depth()).and_then(|value| {
             let deep = !value.is_known() && value.to_expression(&expression.span).depth() > MAX_EXPRESSION_DEPTH;
-            if deep { Err(Failure::fatal(&expression.span, ValueError::ExpressionTooDeep.to_string())) } else { Ok(value) }
+            if deep {
+                Err(EvaluationError::fatal(&expression.span, ValueError::ExpressionTooDeep.to_string()))
+            } else {
+                Ok(value)
+            }
         });
         match value {
             Ok(value) if value.failures().is_empty() => Ok(value),
@@ -278,8 +285,8 @@ impl Evaluation {
         }
     }
 
-    fn report(&self, failure: Failure) {
-        if let Failure::Wrong(message) | Failure::Fatal(message) = failure {
+    fn report(&self, failure: EvaluationError) {
+        if let EvaluationError::Wrong(message) | EvaluationError::Fatal(message) = failure {
             self.add(*message);
         }
     }

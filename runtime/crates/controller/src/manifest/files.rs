@@ -121,7 +121,7 @@ impl Files for NoFiles {
 
 /// Directory of a manifest. It stays open, so that renaming it has no effect.
 #[derive(Debug)]
-pub struct Directory {
+pub struct ManifestDirectory {
     own: Dir,
     /// Directories beside it that contain a role, by name.
     siblings: RwLock<BTreeMap<String, Dir>>,
@@ -133,7 +133,7 @@ pub(super) fn split_sibling(path: &str) -> Option<(&str, &str)> {
     Some(path.split_once('/').unwrap_or((path, "."))).filter(|(name, _)| !name.starts_with('.') && !name.contains('\\'))
 }
 
-impl Directory {
+impl ManifestDirectory {
     pub fn open(path: &Path) -> io::Result<Self> {
         Dir::open_ambient_dir(path, ambient_authority()).map(|own| Self { own, siblings: RwLock::default() })
     }
@@ -225,7 +225,7 @@ impl Directory {
     }
 }
 
-impl Files for Directory {
+impl Files for ManifestDirectory {
     fn add_role(&self, directory: &str) -> Result<(), FileError> {
         let Some((name, _)) = split_sibling(directory) else { return Ok(()) };
         let sibling = self.own.open_parent_dir(ambient_authority()).and_then(|parent| parent.open_dir(name)).map_err(from_io)?;
@@ -295,7 +295,7 @@ fn from_io(error: io::Error) -> FileError {
 mod tests {
     use super::*;
 
-    fn directory() -> (tempfile::TempDir, Directory) {
+    fn directory() -> (tempfile::TempDir, ManifestDirectory) {
         let temp = tempfile::tempdir().unwrap();
         let dir = Dir::open_ambient_dir(temp.path(), ambient_authority()).unwrap();
         dir.write("secret", b"outside").unwrap();
@@ -304,7 +304,7 @@ mod tests {
         dir.write("site/large", vec![b'x'; (MAX_FILE + 1) as usize]).unwrap();
         dir.symlink("files/motd", "site/inner").unwrap();
         dir.symlink("../secret", "site/outer").unwrap();
-        let directory = Directory::open(&temp.path().join("site")).unwrap();
+        let directory = ManifestDirectory::open(&temp.path().join("site")).unwrap();
         (temp, directory)
     }
 

@@ -3,14 +3,14 @@
 
 use hcl_edit::Span;
 use hcl_edit::structure::Block;
-use runtime_language::blocks::{Allowed, Found};
+use runtime_language::blocks::{AllowedNames, Found};
 use runtime_model::health::{Health, HealthFormat};
 use runtime_model::units;
 use serde_json::Value as Json;
 
 use super::reader::ManifestReader;
 
-pub(super) const HEALTH: Allowed = Allowed {
+pub(super) const HEALTH: AllowedNames = AllowedNames {
     block: "a `health` block",
     attributes: &["command", "format", "tries", "sleep", "timeout"],
     blocks: &[],

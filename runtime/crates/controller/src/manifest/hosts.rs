@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use runtime_language::blocks::{Allowed, Reader};
+use runtime_language::blocks::{AllowedNames, BlockReader};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::parse;
-use runtime_language::source::Source;
+use runtime_language::source::SourceText;
 use runtime_language::value::Value;
 use serde_json::Value as Json;
 
-const TOP: Allowed = Allowed { block: "a file of hosts", attributes: &[], blocks: &["host"], later: &[] };
+const TOP: AllowedNames = AllowedNames { block: "a file of hosts", attributes: &[], blocks: &["host"], later: &[] };
 
-const HOST: Allowed =
-    Allowed { block: "a `host` block", attributes: &["address", "labels", "variables"], blocks: &[], later: &[] };
+const HOST: AllowedNames =
+    AllowedNames { block: "a `host` block", attributes: &["address", "labels", "variables"], blocks: &[], later: &[] };
 
 /// A machine that a run can reach.
 #[derive(Clone, PartialEq)]
@@ -69,9 +69,9 @@ impl Host {
 /// # Errors
 /// Returns all errors in the file.
 pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
-    let source = Arc::new(Source::private(file, text));
+    let source = Arc::new(SourceText::private(file, text));
     let (body, sources) = parse::file(&source)?;
-    let mut reader = Reader { source: &source, errors: Vec::new() };
+    let mut reader = BlockReader { source: &source, errors: Vec::new() };
     for attribute in body.attributes() {
         let span = reader.span(hcl_edit::Span::span(&attribute.key));
         reader.unknown(&span, attribute.key.as_str(), "attribute", &TOP);
@@ -124,7 +124,7 @@ pub fn select(hosts: &[Host], wanted: &[String]) -> Vec<Host> {
 
 #[cfg(test)]
 mod tests {
-    use runtime_model::expression::Kind;
+    use runtime_model::expression::ExpressionKind;
     use serde_json::json;
 
     use super::*;
@@ -172,7 +172,8 @@ host "web2" { labels = ["web", "new"] }
         let read = |text: &str| read_with_hosts("site.hcl", text.to_owned(), &hosts).unwrap();
         let entry = |text: &str| read(text).locals["host"].clone();
         let host = |variable: &str| format!("locals {{ host = hosts[\"web1\"] }}\nvariable \"role\" {{ {variable} }}");
-        let literal = |role: Json| Kind::Literal(json!({ "address": "10.0.0.5", "labels": ["web"], "variables": role }));
+        let literal =
+            |role: Json| ExpressionKind::Literal(json!({ "address": "10.0.0.5", "labels": ["web"], "variables": role }));
         assert_eq!(entry(&host("")).kind, literal(json!({ "role": "front" })));
         assert_eq!(entry(&host("sensitive = true")).kind, literal(json!({})));
         assert!(read("locals { host = hosts[\"web3\"] }").errors[0].summary.contains("unknown host `web3`"));

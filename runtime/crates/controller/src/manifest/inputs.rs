@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use hcl_edit::Span;
 use hcl_edit::expr::Expression as Hcl;
-use runtime_language::blocks::Reader;
+use runtime_language::blocks::BlockReader;
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::names::host_member;
 use runtime_language::notation::Decoded;
-use runtime_language::source::{Source, Sources};
+use runtime_language::source::{SourceText, SourceTexts};
 use runtime_language::value::{Data, Marks, Value, ValueError};
 use runtime_language::{parse, suggest};
 use runtime_model::expression::SourceSpan;
 use runtime_model::node_query::NodeState;
 use serde_json::{Map, Value as Json, json};
 
-use super::{Host, Manifest, Type, Variable};
+use super::{Host, Manifest, ManifestVariable, Type};
 
 /// Value for a variable. Debug output does not show it.
 #[derive(Clone)]
@@ -39,11 +39,11 @@ impl fmt::Debug for Given {
 
 /// Values for variables, in the given order. Later values override earlier ones.
 #[derive(Debug, Clone, Default)]
-pub struct Inputs {
+pub struct VariableInputs {
     given: Vec<(String, String, Given)>,
     /// Variables with a value from an encrypted file.
     sensitive: BTreeSet<String>,
-    sources: Sources,
+    sources: SourceTexts,
     /// State of the node in a test. Without it, the node answers questions such as `path_exists`.
     pub(super) node_state: Option<NodeState>,
     /// True if variables may have no value, while somebody edits the manifest.
@@ -54,7 +54,7 @@ pub struct Inputs {
     pub(super) private_files: Option<BTreeSet<String>>,
 }
 
-impl Inputs {
+impl VariableInputs {
     /// Allows variables without a value. What reads them is not checked.
     pub fn draft(&mut self) {
         self.is_draft = true;
@@ -85,13 +85,13 @@ impl Inputs {
     /// Returns all errors in the file.
     pub fn file(&mut self, name: &str, text: String) -> Result<(), Diagnostics> {
         // Any value in the file may belong to a sensitive variable.
-        let source = Arc::new(Source::private(name, text));
+        let source = Arc::new(SourceText::private(name, text));
         self.sources.add(source.clone());
         let errors = if name.ends_with(".json") { self.json(&source) } else { self.hcl(&source) };
         if errors.is_empty() { Ok(()) } else { Err(Diagnostics { list: errors, sources: self.sources.clone() }) }
     }
 
-    /// Adds a variable file like [`Inputs::file`]. All of its values are sensitive.
+    /// Adds a variable file like [`VariableInputs::file`]. All of its values are sensitive.
     ///
     /// # Errors
     /// Returns all errors in the file.
@@ -126,7 +126,7 @@ impl Inputs {
         self.given.extend(declared.map(given));
     }
 
-    fn json(&mut self, source: &Source) -> Vec<Diagnostic> {
+    fn json(&mut self, source: &SourceText) -> Vec<Diagnostic> {
         if source.text().len() > parse::MAX_SOURCE {
             return vec![Diagnostic::general(format!("`{}` is larger than {} MiB", source.name(), parse::MAX_SOURCE >> 20))];
         }
@@ -147,12 +147,12 @@ impl Inputs {
         }
     }
 
-    fn hcl(&mut self, source: &Source) -> Vec<Diagnostic> {
+    fn hcl(&mut self, source: &SourceText) -> Vec<Diagnostic> {
         let body = match parse::body(source) {
             Ok(body) => body,
             Err(error) => return vec![*error],
         };
-        let mut reader = Reader { source, errors: Vec::new() };
+        let mut reader = BlockReader { source, errors: Vec::new() };
         for block in body.blocks() {
             let span = reader.header(block);
             let error = reader.error(&span, "a variable file cannot contain blocks");
@@ -179,7 +179,7 @@ impl Inputs {
                 Some(variable) if variable.is_hole => {}
                 Some(variable) => {
                     let variable =
-                        Variable { sensitive: variable.sensitive || self.sensitive.contains(name), ..variable.clone() };
+                        ManifestVariable { sensitive: variable.sensitive || self.sensitive.contains(name), ..variable.clone() };
                     match take(name, &variable, origin, given) {
                         Ok(value) => drop(marked.insert(name.clone(), value)),
                         Err(error) => errors.push(*error),
@@ -216,7 +216,7 @@ fn host_values(host: &Host, manifest: &Manifest) -> Result<[(&'static str, Value
     ])
 }
 
-fn missing(name: &str, variable: &Variable) -> Diagnostic {
+fn missing(name: &str, variable: &ManifestVariable) -> Diagnostic {
     Diagnostic::error(&variable.span, format!("no value for the variable `{name}`"))
         .label("no default")
         .hint(format!("pass `--var {name}=…` or a `--var-file`"))
@@ -231,7 +231,7 @@ fn unknown(manifest: &Manifest, name: &str, origin: &str, given: &Given) -> Diag
     message.hint(suggest::one_of(name, manifest.variables.keys().map(String::as_str)))
 }
 
-fn take(name: &str, variable: &Variable, origin: &str, given: &Given) -> Result<Value, Box<Diagnostic>> {
+fn take(name: &str, variable: &ManifestVariable, origin: &str, given: &Given) -> Result<Value, Box<Diagnostic>> {
     let (value, span) = match given {
         Given::Text(text) => {
             (read_text(text, &variable.type_).ok_or_else(|| "cannot parse the text as this type".to_owned()), None)
@@ -253,11 +253,11 @@ fn read_text(text: &str, type_: &Type) -> Option<Value> {
     if text.len() > parse::MAX_SOURCE {
         return None;
     }
-    let source = Source::new("--var", format!("v = {text}\n"));
+    let source = SourceText::new("--var", format!("v = {text}\n"));
     let body = parse::body(&source).ok()?;
     let mut attributes = body.attributes();
     let attribute = attributes.next().filter(|attribute| !matches!(attribute.value, Hcl::Variable(_)))?;
-    let mut reader = Reader { source: &source, errors: Vec::new() };
+    let mut reader = BlockReader { source: &source, errors: Vec::new() };
     let (value, _) = reader.constant_value(attribute)?;
     (attributes.next().is_none() && body.blocks().next().is_none() && reader.errors.is_empty()).then_some(value)
 }
@@ -289,12 +289,12 @@ mod tests {
     }
 
     fn values(variables: &[&str]) -> Result<BTreeMap<String, Value>, String> {
-        let mut inputs = Inputs::default();
+        let mut inputs = VariableInputs::default();
         variables.iter().for_each(|text| inputs.variable(text).unwrap());
         settled(&inputs)
     }
 
-    fn settled(inputs: &Inputs) -> Result<BTreeMap<String, Value>, String> {
+    fn settled(inputs: &VariableInputs) -> Result<BTreeMap<String, Value>, String> {
         let (values, errors) = inputs.values(&manifest());
         if errors.list.is_empty() { Ok(values) } else { Err(errors.to_string()) }
     }
@@ -317,17 +317,17 @@ mod tests {
         assert!(
             values(&["name=x", "ports=[\"hush\"]"]).unwrap_err().contains("expected a whole number at `[0]`, found a string")
         );
-        let mut given = Inputs::default();
+        let mut given = VariableInputs::default();
         given.variable("token=hush").unwrap();
         given.file("a.json", "{\"token\": \"hush\"}".to_owned()).unwrap();
         assert!(!format!("{given:?} {:?}", settled(&given)).contains("hush"));
-        let error = Inputs::default().variable("hush").unwrap_err();
+        let error = VariableInputs::default().variable("hush").unwrap_err();
         assert!(!error.summary.contains("hush"));
     }
 
     #[test]
     fn variable_files_are_hcl_or_json() {
-        let mut inputs = Inputs::default();
+        let mut inputs = VariableInputs::default();
         inputs.file("a.hcl", "name = \"x\"\nports = [1]\n".to_owned()).unwrap();
         inputs.file("b.json", "{\"ports\": [9]}".to_owned()).unwrap();
         assert_eq!(settled(&inputs).unwrap()["ports"].json(), Some(json!([9])));

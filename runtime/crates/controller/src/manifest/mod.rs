@@ -24,23 +24,23 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 pub use ansible::hosts_of_inventory;
-pub use evaluation::{Evaluation, EvaluationStack, ExportError, Exported, Exports};
-pub use files::{Directory, FileError, Files, MAX_FILE, NoFiles};
+pub use evaluation::{Evaluation, EvaluationStack, ExportReadError, Exported, Exports};
+pub use files::{FileError, Files, MAX_FILE, ManifestDirectory, NoFiles};
 pub use git::{COPIES, LOCK, Lock, Locked, Repository, digest};
 pub use hosts::{Host, read_hosts, select};
-pub use inputs::Inputs;
+pub use inputs::VariableInputs;
 pub use read::{names_in, read, read_texts, read_with_hosts};
 pub use roles::{SOURCE, add_roles, repositories, texts_of};
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::names::Names;
-use runtime_language::source::Sources;
+use runtime_language::names::DeclaredNames;
+use runtime_language::source::SourceTexts;
 use runtime_language::value::{Data, Marks, Value};
 use runtime_model::attribute_path::AttributePath;
 use runtime_model::catalog::Removed;
 use runtime_model::expression::{Expression, SourceSpan};
 use runtime_model::health::Health;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId, TypeName};
-pub use types::{Type, TypeError};
+pub use types::{Type, TypeMismatch};
 
 /// Hint for a fact that must be known when the manifest is compiled.
 pub const TARGET_HINT: &str =
@@ -60,7 +60,7 @@ pub struct Manifest {
     /// Default of `removed` for the resources.
     pub removed: Removed,
     /// `variable` blocks by name.
-    pub variables: BTreeMap<String, Variable>,
+    pub variables: BTreeMap<String, ManifestVariable>,
     /// Members of `locals` blocks.
     pub locals: BTreeMap<String, Expression>,
     /// `resource` blocks in the order of the text. An [`Evaluation`] replaces those with
@@ -74,13 +74,13 @@ pub struct Manifest {
     /// Content of the roles that the manifest and its roles use, by directory.
     pub bodies: BTreeMap<String, Arc<Manifest>>,
     /// Variables of roles, by the name of the local with their value.
-    pub(super) parameters: BTreeMap<String, Variable>,
+    pub(super) parameters: BTreeMap<String, ManifestVariable>,
     /// Index of each resource in `resources`.
     indices: HashMap<ResourceId, usize>,
     /// Texts that source positions refer to.
-    pub sources: Sources,
+    pub sources: SourceTexts,
     /// Names that expressions can refer to.
-    pub names: Names,
+    pub names: DeclaredNames,
 }
 
 impl Manifest {
@@ -98,7 +98,7 @@ impl Manifest {
 
 /// A `variable` block. Debug output does not show the default value.
 #[derive(Debug, Clone)]
-pub struct Variable {
+pub struct ManifestVariable {
     pub type_: Type,
     /// True if the variable has a default. Its expression is the local `var.NAME`.
     pub has_default: bool,
@@ -114,7 +114,7 @@ pub struct Variable {
     pub is_hole: bool,
 }
 
-impl Variable {
+impl ManifestVariable {
     /// Returns the value that the variable has if it is given `value`: with defaults and marks.
     ///
     /// # Errors
@@ -141,7 +141,7 @@ pub struct Declaration {
     /// Attributes by the name in the text, which may be an alias.
     pub attributes: Arc<AttributeMap>,
     /// Child blocks, in the order of the text.
-    pub blocks: Arc<Vec<ChildBlock>>,
+    pub blocks: Arc<Vec<ManifestBlock>>,
     pub meta: Meta,
 }
 
@@ -163,7 +163,7 @@ pub enum Repetition {
 
 /// A child block of a resource.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ChildBlock {
+pub struct ManifestBlock {
     /// Name as written in the text.
     pub name: String,
     /// Labels with their positions.
@@ -204,7 +204,7 @@ impl Declaration {
     }
 
     /// Returns the child blocks with this name.
-    pub fn blocks_named<'d>(&'d self, name: &'d str) -> impl Iterator<Item = (Part, &'d ChildBlock)> {
+    pub fn blocks_named<'d>(&'d self, name: &'d str) -> impl Iterator<Item = (Part, &'d ManifestBlock)> {
         self.blocks
             .iter()
             .enumerate()
@@ -239,11 +239,11 @@ impl Declaration {
 }
 
 /// Attributes by name. They are boxed because even the smallest map reserves space for eleven.
-pub type AttributeMap = BTreeMap<String, Box<Attribute>>;
+pub type AttributeMap = BTreeMap<String, Box<ManifestAttribute>>;
 
 /// An attribute of a resource.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Attribute {
+pub struct ManifestAttribute {
     /// Position of the name.
     pub name_span: SourceSpan,
     pub value: Expression,

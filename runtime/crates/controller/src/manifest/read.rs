@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use hcl_edit::Span;
 use hcl_edit::structure::{Attribute, Block, BlockLabel, Structure};
-use runtime_language::blocks::{Allowed, Found, Reader};
+use runtime_language::blocks::{AllowedNames, BlockReader, Found};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
-use runtime_language::names::{Names, RESERVED, output, parameter};
-use runtime_language::source::{Source, Sources};
+use runtime_language::names::{DeclaredNames, RESERVED, output, parameter};
+use runtime_language::source::{SourceText, SourceTexts};
 use runtime_language::{Lowering, parse, suggest};
 use runtime_model::catalog::Removed;
 use runtime_model::description::CONFIGURATION;
-use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{NameError, OwnerName, ResourceId, ResourceName, TypeName};
 use runtime_model::instance_key::FOR_EACH;
 use serde_json::{Map, Value as Json, json};
@@ -21,35 +21,35 @@ use serde_json::{Map, Value as Json, json};
 use super::health::HEALTH;
 use super::reader::ManifestReader;
 use super::resource::{CONTROL, META};
-use super::{ChildBlock, Declaration, Host, Manifest, Type, Variable};
+use super::{Declaration, Host, Manifest, ManifestBlock, ManifestVariable, Type};
 
 /// `query "NAME"` is short for `resource "query" "NAME"`.
 const QUERY: &str = "query";
 
-const TOP: Allowed = Allowed {
+const TOP: AllowedNames = AllowedNames {
     block: "a manifest",
     attributes: &[],
     blocks: &["manifest", "variable", "locals", "resource", QUERY, "role", "output", CONFIGURATION],
     later: &[],
 };
 
-const MANIFEST: Allowed =
-    Allowed { block: "a `manifest` block", attributes: &["name", "serial", "audience", "removed"], blocks: &[], later: &[] };
+const MANIFEST: AllowedNames =
+    AllowedNames { block: "a `manifest` block", attributes: &["name", "serial", "audience", "removed"], blocks: &[], later: &[] };
 
-const VARIABLE: Allowed = Allowed {
+const VARIABLE: AllowedNames = AllowedNames {
     block: "a `variable` block",
     attributes: &["type", "default", "sensitive", "description"],
     blocks: &["validation"],
     later: &["nullable"],
 };
 
-const VALIDATION: Allowed =
-    Allowed { block: "a `validation` block", attributes: &["condition", "error_message"], blocks: &[], later: &[] };
+const VALIDATION: AllowedNames =
+    AllowedNames { block: "a `validation` block", attributes: &["condition", "error_message"], blocks: &[], later: &[] };
 
-const PRECONDITION: Allowed = Allowed { block: "a `precondition` block", ..VALIDATION };
+const PRECONDITION: AllowedNames = AllowedNames { block: "a `precondition` block", ..VALIDATION };
 
-const OUTPUT: Allowed =
-    Allowed { block: "an `output` block", attributes: &["value", "description"], blocks: &[], later: &["sensitive"] };
+const OUTPUT: AllowedNames =
+    AllowedNames { block: "an `output` block", attributes: &["value", "description"], blocks: &[], later: &["sensitive"] };
 
 /// Returns the names of all attributes and blocks in a kind of block that is the same for all resource types.
 /// The empty name stands for the manifest itself.
@@ -69,7 +69,7 @@ pub fn names_in(block: &str) -> Option<impl Iterator<Item = &'static str>> {
 }
 
 /// A block or attribute with the text that contains it.
-type In<'s, T> = (&'s Source, &'s T);
+type In<'s, T> = (&'s SourceText, &'s T);
 
 /// Blocks of a manifest by type.
 #[derive(Default)]
@@ -109,25 +109,31 @@ pub fn read_with_hosts(file: &str, text: String, hosts: &[Host]) -> Result<Manif
 /// # Errors
 /// For a syntax error, after which nothing can be checked.
 pub fn read_texts(name: &str, texts: Vec<(String, String)>, hosts: &[Host]) -> Result<Manifest, Diagnostics> {
-    read_with_names(name, texts, Names::default(), hosts)
+    read_with_names(name, texts, DeclaredNames::default(), hosts)
 }
 
 /// Parses a role. `hosts` is what the top manifest can read about them, and `None` for a role from git.
 pub(super) fn read_role(texts: Vec<(String, String)>, hosts: Option<&Map<String, Json>>) -> Result<Manifest, Diagnostics> {
-    let names = Names { hosts: hosts.cloned().unwrap_or_default(), is_from_git: hosts.is_none(), ..Names::default() };
+    let names =
+        DeclaredNames { hosts: hosts.cloned().unwrap_or_default(), is_from_git: hosts.is_none(), ..DeclaredNames::default() };
     read_with_names("role", texts, names, &[])
 }
 
-fn read_with_names(name: &str, texts: Vec<(String, String)>, mut names: Names, hosts: &[Host]) -> Result<Manifest, Diagnostics> {
-    let texts: Vec<Arc<Source>> = texts.into_iter().map(|(file, text)| Arc::new(Source::new(&file, text))).collect();
-    let (mut bodies, mut sources) = (Vec::new(), Sources::default());
+fn read_with_names(
+    name: &str,
+    texts: Vec<(String, String)>,
+    mut names: DeclaredNames,
+    hosts: &[Host],
+) -> Result<Manifest, Diagnostics> {
+    let texts: Vec<Arc<SourceText>> = texts.into_iter().map(|(file, text)| Arc::new(SourceText::new(&file, text))).collect();
+    let (mut bodies, mut sources) = (Vec::new(), SourceTexts::default());
     for source in &texts {
         let (body, parsed) = parse::file(source)?;
         sources = sources.joined(&parsed);
         bodies.push(body);
     }
-    let empty = Source::new(name, String::new());
-    let mut reader = ManifestReader(Reader { source: texts.first().map_or(&empty, AsRef::as_ref), errors: Vec::new() });
+    let empty = SourceText::new(name, String::new());
+    let mut reader = ManifestReader(BlockReader { source: texts.first().map_or(&empty, AsRef::as_ref), errors: Vec::new() });
     let mut blocks = Blocks::default();
     for (source, body) in texts.iter().zip(&bodies) {
         reader.source = source;
@@ -140,7 +146,7 @@ fn read_with_names(name: &str, texts: Vec<(String, String)>, mut names: Names, h
 
 /// Returns what a manifest can read about a host. That excludes values of sensitive variables, and of
 /// those that only other manifests declare.
-fn entry(host: &Host, declared: &BTreeMap<String, Variable>) -> Json {
+fn entry(host: &Host, declared: &BTreeMap<String, ManifestVariable>) -> Json {
     let is_readable = |name: &str| declared.get(name).is_some_and(|variable| !variable.sensitive);
     let variables: Map<String, Json> = host
         .variables
@@ -153,7 +159,7 @@ fn entry(host: &Host, declared: &BTreeMap<String, Variable>) -> Json {
 
 impl<'s> ManifestReader<'s> {
     /// Sorts a block by type, and collects the names that it declares.
-    fn sort(&mut self, structure: &'s Structure, blocks: &mut Blocks<'s>, names: &mut Names) {
+    fn sort(&mut self, structure: &'s Structure, blocks: &mut Blocks<'s>, names: &mut DeclaredNames) {
         match structure {
             Structure::Attribute(attribute) => {
                 let span = self.span(attribute.key.span());
@@ -195,11 +201,11 @@ impl<'s> ManifestReader<'s> {
     }
 
     fn twice(&mut self, second: &Block, (source, first): In<'_, Block>, summary: &str) {
-        let (second, first) = (self.header(second), Reader { source, errors: Vec::new() }.header(first));
+        let (second, first) = (self.header(second), BlockReader { source, errors: Vec::new() }.header(first));
         self.errors.push(Diagnostic::error(&second, summary).related(&first, "first defined here"));
     }
 
-    fn sort_variable(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut Names) {
+    fn sort_variable(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut DeclaredNames) {
         let Some([label]) = self.labels::<1>(block) else { return };
         let name = label.as_str();
         if !self.is_name(label, "variable") {
@@ -232,7 +238,7 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn sort_role(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut Names) {
+    fn sort_role(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut DeclaredNames) {
         let Some([label]) = self.labels::<1>(block) else { return };
         let id = ResourceId::of_role(label.as_str()).ok().filter(|_| self.is_name(label, "role"));
         let Some(id) = id else { return };
@@ -246,7 +252,7 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn sort_locals(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut Names) {
+    fn sort_locals(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut DeclaredNames) {
         self.labels::<0>(block);
         for structure in block.body.iter() {
             match structure {
@@ -291,7 +297,7 @@ impl<'s> ManifestReader<'s> {
         (type_label, type_span): (&str, SourceSpan),
         name_label: &BlockLabel,
         blocks: &mut Blocks<'s>,
-        names: &mut Names,
+        names: &mut DeclaredNames,
     ) {
         let name_span = self.span(name_label.span());
         let type_name: Result<TypeName, _> = type_label.parse();
@@ -335,7 +341,14 @@ impl<'s> ManifestReader<'s> {
     }
 
     /// Parses the content of all blocks, once all names are known.
-    fn manifest(&mut self, file: &str, blocks: &Blocks<'s>, mut names: Names, sources: Sources, hosts: &[Host]) -> Manifest {
+    fn manifest(
+        &mut self,
+        file: &str,
+        blocks: &Blocks<'s>,
+        mut names: DeclaredNames,
+        sources: SourceTexts,
+        hosts: &[Host],
+    ) -> Manifest {
         let header = blocks.manifest.map(|block| self.enter(block));
         let (name, serial, audience) = self.header_block(file, header);
         let removed = self.removed_by_default(header);
@@ -415,7 +428,7 @@ impl<'s> ManifestReader<'s> {
     }
 
     /// Adds a `configuration` block to the resources of its type that have none of their own.
-    fn configure(&mut self, type_name: &TypeName, block: &Block, resources: &mut [Declaration], names: &Names) {
+    fn configure(&mut self, type_name: &TypeName, block: &Block, resources: &mut [Declaration], names: &DeclaredNames) {
         let of_type = resources.iter_mut().filter(|resource| resource.id.type_name == *type_name);
         let mut of_type = of_type.filter(|resource| resource.blocks.iter().all(|block| block.name != CONFIGURATION)).peekable();
         if of_type.peek().is_none() {
@@ -426,7 +439,7 @@ impl<'s> ManifestReader<'s> {
                 Some("remove it: a node deletes undeclared objects with the configuration that it has recorded".to_owned());
         }
         for resource in of_type {
-            let configuration = ChildBlock { labels: Vec::new(), ..self.child_block(block, &resource.id, names) };
+            let configuration = ManifestBlock { labels: Vec::new(), ..self.child_block(block, &resource.id, names) };
             Arc::make_mut(&mut resource.blocks).push(configuration);
         }
     }
@@ -471,7 +484,7 @@ impl<'s> ManifestReader<'s> {
         error.hint = Some("write `manifest { name = \"site\" }`, and keep the name when you rename the file".to_owned());
     }
 
-    fn variable(&mut self, block: &Block) -> Variable {
+    fn variable(&mut self, block: &Block) -> ManifestVariable {
         let span = self.header(block);
         let errors_before = self.errors.len();
         let found = self.content(&block.body, &VARIABLE);
@@ -486,7 +499,7 @@ impl<'s> ManifestReader<'s> {
             range.into_iter().for_each(|range| self.source.hide(range));
         }
         let description = self.text(&found, "description");
-        Variable {
+        ManifestVariable {
             has_default: found.attributes.contains_key("default"),
             is_nullable: found.attributes.get("default").is_some_and(|default| default.value.is_null()),
             type_,
@@ -515,12 +528,12 @@ impl<'s> ManifestReader<'s> {
         };
         let condition = lower(self, condition);
         let span = condition.span.clone();
-        let [then, otherwise] =
-            [Kind::Literal(Json::Bool(true)), Kind::Fail(message)].map(|kind| Box::new(Expression::new(kind, &span)));
-        Some(Expression::new(Kind::If { condition: Box::new(condition), then, otherwise }, &span))
+        let [then, otherwise] = [ExpressionKind::Literal(Json::Bool(true)), ExpressionKind::Fail(message)]
+            .map(|kind| Box::new(Expression::new(kind, &span)));
+        Some(Expression::new(ExpressionKind::If { condition: Box::new(condition), then, otherwise }, &span))
     }
 
-    fn local(&mut self, attribute: &Attribute, names: &Names) -> Expression {
+    fn local(&mut self, attribute: &Attribute, names: &DeclaredNames) -> Expression {
         let mut lowering = Lowering::new(self.source, names);
         let lowered = lowering.root(&attribute.value);
         self.errors.extend(lowering.into_errors());

@@ -2,13 +2,13 @@
 
 use std::ops::{Deref, DerefMut};
 
-use runtime_language::blocks::Reader;
+use runtime_language::blocks::BlockReader;
 
 /// A block reader that knows the blocks of manifests.
-pub(crate) struct ManifestReader<'s>(pub(crate) Reader<'s>);
+pub(crate) struct ManifestReader<'s>(pub(crate) BlockReader<'s>);
 
 impl<'s> Deref for ManifestReader<'s> {
-    type Target = Reader<'s>;
+    type Target = BlockReader<'s>;
 
     fn deref(&self) -> &Self::Target {
         &self.0

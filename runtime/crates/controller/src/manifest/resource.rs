@@ -6,37 +6,37 @@ use std::sync::Arc;
 use hcl_edit::Span;
 use hcl_edit::expr::{Expression as Hcl, TraversalOperator};
 use hcl_edit::structure::{Attribute as HclAttribute, Block, BlockLabel, Structure};
-use runtime_language::blocks::{Allowed, Found};
+use runtime_language::blocks::{AllowedNames, Found};
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::names::{Names, RESERVED};
+use runtime_language::names::{DeclaredNames, RESERVED};
 use runtime_language::{Lowering, role_address};
 use runtime_model::catalog::{MAX_TIMEOUT_MS, Removed};
 use runtime_model::description::{LABEL_RULE, is_label};
-use runtime_model::expression::{Expression, Kind, Operator, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, Operator, SourceSpan};
 use runtime_model::ids::{ProviderName, ResourceId};
 use runtime_model::instance_key::FOR_EACH;
 use runtime_model::units;
 use serde_json::Value as Json;
 
 use super::reader::ManifestReader;
-use super::{Attribute, ChildBlock, Declaration, Gate, Meta, Relation, Repetition};
+use super::{Declaration, Gate, ManifestAttribute, ManifestBlock, Meta, Relation, Repetition};
 
-pub(super) const META: Allowed = Allowed {
+pub(super) const META: AllowedNames = AllowedNames {
     block: "a `meta` block",
     attributes: &["require", "before", "subscribe", "notify", "timeout", "provider", "removed", "replace", "adopt"],
     blocks: &["control", "precondition", "health"],
     later: &[],
 };
 
-pub(super) const CONTROL: Allowed =
-    Allowed { block: "a `control` block", attributes: &["if", "unless"], blocks: &[], later: &[] };
+pub(super) const CONTROL: AllowedNames =
+    AllowedNames { block: "a `control` block", attributes: &["if", "unless"], blocks: &[], later: &[] };
 
 /// Joins two conditions that may be missing.
 pub(super) fn joined(left: Option<Expression>, right: Option<Expression>, operator: Operator) -> Option<Expression> {
     match (left, right) {
         (Some(left), Some(right)) => {
             let span = right.span.clone();
-            Some(Expression::new(Kind::Binary { operator, left: Box::new(left), right: Box::new(right) }, &span))
+            Some(Expression::new(ExpressionKind::Binary { operator, left: Box::new(left), right: Box::new(right) }, &span))
         }
         (left, right) => left.or(right),
     }
@@ -44,7 +44,7 @@ pub(super) fn joined(left: Option<Expression>, right: Option<Expression>, operat
 
 impl ManifestReader<'_> {
     /// Parses a resource block with a valid header.
-    pub(super) fn resource(&mut self, block: &Block, id: ResourceId, names: &Names) -> Declaration {
+    pub(super) fn resource(&mut self, block: &Block, id: ResourceId, names: &DeclaredNames) -> Declaration {
         let span = self.header(block);
         let type_span = self.span(block.labels.first().and_then(Span::span));
         let mut attributes = BTreeMap::new();
@@ -83,7 +83,7 @@ impl ManifestReader<'_> {
         Declaration { id, span, type_span, repetition, attributes, blocks, meta }
     }
 
-    fn for_each(&mut self, attribute: &HclAttribute, names: &Names) -> Expression {
+    fn for_each(&mut self, attribute: &HclAttribute, names: &DeclaredNames) -> Expression {
         let mut lowering = Lowering::new(self.source, names);
         let lowered = lowering.root(&attribute.value);
         self.errors.extend(lowering.into_errors());
@@ -91,7 +91,7 @@ impl ManifestReader<'_> {
     }
 
     /// Parses a child block. Its resource type decides later whether the block is allowed.
-    pub(super) fn child_block(&mut self, block: &Block, id: &ResourceId, names: &Names) -> ChildBlock {
+    pub(super) fn child_block(&mut self, block: &Block, id: &ResourceId, names: &DeclaredNames) -> ManifestBlock {
         let name = block.ident.as_str();
         let for_each = block.body.get_attribute(FOR_EACH).map(|attribute| self.expression(&attribute.value, id, names));
         let mut attributes = BTreeMap::new();
@@ -110,7 +110,7 @@ impl ManifestReader<'_> {
             let error = self.error(span, "a block with `for_each` cannot have a label");
             error.hint = Some("remove the label: each block gets its key as label".to_owned());
         }
-        ChildBlock { name: name.to_owned(), labels, span: self.header(block), for_each, attributes }
+        ManifestBlock { name: name.to_owned(), labels, span: self.header(block), for_each, attributes }
     }
 
     fn label(&mut self, label: &BlockLabel) -> (String, SourceSpan) {
@@ -134,7 +134,13 @@ impl ManifestReader<'_> {
 
     /// Parses an attribute of the resource type. Its value may contain resource addresses. `repeated` is
     /// true in a block with `for_each`.
-    fn attribute(&mut self, attribute: &HclAttribute, id: &ResourceId, names: &Names, repeated: bool) -> Box<Attribute> {
+    fn attribute(
+        &mut self,
+        attribute: &HclAttribute,
+        id: &ResourceId,
+        names: &DeclaredNames,
+        repeated: bool,
+    ) -> Box<ManifestAttribute> {
         let mut lowering = Lowering::new(self.source, names);
         lowering.within(id);
         if repeated {
@@ -142,10 +148,10 @@ impl ManifestReader<'_> {
         }
         let value = lowering.attribute(&attribute.value);
         self.errors.extend(lowering.into_errors());
-        Box::new(Attribute { name_span: self.span(attribute.key.span()), value })
+        Box::new(ManifestAttribute { name_span: self.span(attribute.key.span()), value })
     }
 
-    fn expression(&mut self, expression: &Hcl, id: &ResourceId, names: &Names) -> Expression {
+    fn expression(&mut self, expression: &Hcl, id: &ResourceId, names: &DeclaredNames) -> Expression {
         let mut lowering = Lowering::new(self.source, names);
         lowering.within(id);
         let lowered = lowering.root(expression);
@@ -153,7 +159,7 @@ impl ManifestReader<'_> {
         lowered
     }
 
-    fn meta(&mut self, block: &Block, id: &ResourceId, names: &Names) -> Meta {
+    fn meta(&mut self, block: &Block, id: &ResourceId, names: &DeclaredNames) -> Meta {
         let found = self.content(&block.body, &META);
         let mut meta = Meta {
             timeout_ms: self.timeout(&found),
@@ -182,7 +188,7 @@ impl ManifestReader<'_> {
         meta
     }
 
-    fn control(&mut self, block: &Block, id: &ResourceId, names: &Names) -> Gate {
+    fn control(&mut self, block: &Block, id: &ResourceId, names: &DeclaredNames) -> Gate {
         let found = self.content(&block.body, &CONTROL);
         if found.attributes.is_empty() {
             let span = self.header(block);
@@ -223,7 +229,7 @@ impl ManifestReader<'_> {
     }
 
     /// Parses a list of addresses, or a single one.
-    fn addresses(&mut self, found: &Found<'_>, relation: Relation, id: &ResourceId, names: &Names, meta: &mut Meta) {
+    fn addresses(&mut self, found: &Found<'_>, relation: Relation, id: &ResourceId, names: &DeclaredNames, meta: &mut Meta) {
         let name = relation.as_str();
         let Some(attribute) = found.attributes.get(name) else { return };
         let items: Vec<&Hcl> = match &attribute.value {
@@ -253,7 +259,7 @@ impl ManifestReader<'_> {
         }
     }
 
-    fn address(&mut self, expression: &Hcl, relation: Relation, names: &Names) -> Option<(ResourceId, SourceSpan)> {
+    fn address(&mut self, expression: &Hcl, relation: Relation, names: &DeclaredNames) -> Option<(ResourceId, SourceSpan)> {
         let span = self.span(expression.span());
         if names.is_refused(expression) {
             return None;
@@ -272,7 +278,7 @@ impl ManifestReader<'_> {
 
 /// Returns true if an item must be evaluated to get its addresses, such as a `for_each` group or a
 /// condition.
-fn is_computed(item: &Hcl, names: &Names) -> bool {
+fn is_computed(item: &Hcl, names: &DeclaredNames) -> bool {
     match item {
         Hcl::Traversal(_) if names.is_refused(item) => false,
         Hcl::Traversal(_) => parse_address(item).is_none_or(|id| !id.is_role() && names.groups.contains(&id)),

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::source::Sources;
-use runtime_model::expression::{Kind, SourceSpan};
+use runtime_language::source::SourceTexts;
+use runtime_model::expression::{ExpressionKind, SourceSpan};
 use serde_json::{Map, Value as Json};
 
 use super::files::split_sibling;
@@ -78,7 +78,7 @@ struct Roles<'f> {
     /// Directories of the roles that are being read, outermost first.
     above: Vec<String>,
     errors: Vec<Diagnostic>,
-    sources: Sources,
+    sources: SourceTexts,
     /// True if a role uses itself, or too many others. Its content would have no end.
     is_cyclic: bool,
     /// Size of the roles that were read, in bytes.
@@ -177,7 +177,7 @@ fn may_name<'r>(role: &Declaration, repository: &Repository, mut known: impl Ite
 
 /// Returns the git repository of a role, and its directory in there.
 fn repository_of(role: &Declaration) -> Result<Option<(Repository, String)>, Box<Diagnostic>> {
-    let Some(Kind::Literal(Json::String(source))) = role.attributes.get(SOURCE).map(|source| &source.value.kind) else {
+    let Some(ExpressionKind::Literal(Json::String(source))) = role.attributes.get(SOURCE).map(|source| &source.value.kind) else {
         return Ok(None);
     };
     let invalid = |hint| {
@@ -196,9 +196,11 @@ pub(super) fn directory_of(role: &Declaration) -> Result<String, Box<Diagnostic>
     }
     let source = role.attributes.get(SOURCE).map(|source| &source.value.kind);
     let path = match source {
-        Some(Kind::Literal(Json::String(path))) if path.starts_with("./") || path.starts_with("../") => path,
-        Some(Kind::Hole) => return Err(Box::new(Diagnostic::error(source_span(role), "the role has no valid `source`"))),
-        Some(kind) if !matches!(kind, Kind::Literal(_)) => {
+        Some(ExpressionKind::Literal(Json::String(path))) if path.starts_with("./") || path.starts_with("../") => path,
+        Some(ExpressionKind::Hole) => {
+            return Err(Box::new(Diagnostic::error(source_span(role), "the role has no valid `source`")));
+        }
+        Some(kind) if !matches!(kind, ExpressionKind::Literal(_)) => {
             let error = Diagnostic::error(source_span(role), "`source` of a role must be a constant");
             return Err(Box::new(error.hint("write the path or address without references and templates".to_owned())));
         }

@@ -6,8 +6,8 @@ use std::fmt;
 use hcl_edit::Span;
 use hcl_edit::expr::{Expression, FuncCall, Object, ObjectKey};
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::names::Names;
-use runtime_language::source::Source;
+use runtime_language::names::DeclaredNames;
+use runtime_language::source::SourceText;
 use runtime_language::value::{Data, Value, ValueError};
 use runtime_language::{Lowering, suggest};
 
@@ -35,7 +35,7 @@ pub enum Type {
 /// Mismatch between a value and its type. It does not contain the value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("expected {wanted}{}, found {found}", at(path))]
-pub struct TypeError {
+pub struct TypeMismatch {
     /// Path of the wrong part, for example `.a[0]`. Empty for the whole value.
     pub path: String,
     /// Expected type, with its article.
@@ -73,7 +73,7 @@ impl Type {
     ///
     /// # Errors
     /// Returns a message at the invalid part.
-    pub fn parse(source: &Source, expression: &Expression) -> Result<Self, Box<Diagnostic>> {
+    pub fn parse(source: &SourceText, expression: &Expression) -> Result<Self, Box<Diagnostic>> {
         let span = source.span(expression.span().unwrap_or(0..0));
         match expression {
             Expression::Variable(name) => match name.as_str() {
@@ -101,7 +101,7 @@ impl Type {
     }
 
     fn composite(
-        source: &Source,
+        source: &SourceText,
         call: &FuncCall,
         span: &runtime_model::expression::SourceSpan,
     ) -> Result<Self, Box<Diagnostic>> {
@@ -121,7 +121,7 @@ impl Type {
         }
     }
 
-    fn members(source: &Source, members: &Object) -> Result<Self, Box<Diagnostic>> {
+    fn members(source: &SourceText, members: &Object) -> Result<Self, Box<Diagnostic>> {
         let mut types = BTreeMap::new();
         for (key, value) in members.iter() {
             let ObjectKey::Ident(name) = key else {
@@ -134,7 +134,7 @@ impl Type {
     }
 
     /// Parses the type of an object's member.
-    fn member(source: &Source, expression: &Expression) -> Result<Self, Box<Diagnostic>> {
+    fn member(source: &SourceText, expression: &Expression) -> Result<Self, Box<Diagnostic>> {
         let Expression::FuncCall(call) = expression else { return Self::parse(source, expression) };
         if call.name.name.as_str() != "optional" {
             return Self::parse(source, expression);
@@ -148,7 +148,7 @@ impl Type {
             return Err(wrong("`optional` needs a type, and can have a default".to_owned()));
         };
         let of = Self::parse(source, of)?;
-        let names = Names::default();
+        let names = DeclaredNames::default();
         let default = default.map(|default| Lowering::new(source, &names).root(default));
         let default = match default {
             None => Value::null(),
@@ -197,12 +197,12 @@ impl Type {
     ///
     /// # Errors
     /// Returns the first mismatch.
-    pub fn check(&self, value: &Value) -> Result<(), TypeError> {
+    pub fn check(&self, value: &Value) -> Result<(), TypeMismatch> {
         self.check_at(value, "", false)
     }
 
     /// `is_sensitive` is true inside a sensitive value. The error then names no key of the value.
-    fn check_at(&self, value: &Value, path: &str, is_sensitive: bool) -> Result<(), TypeError> {
+    fn check_at(&self, value: &Value, path: &str, is_sensitive: bool) -> Result<(), TypeMismatch> {
         let is_sensitive = is_sensitive || value.own_marks().is_sensitive();
         match (self, value.data()) {
             (Self::Any, _) | (_, Data::Deferred(_) | Data::Failed(_) | Data::Resource(_)) | (Self::Optional(..), Data::Null) => {
@@ -220,7 +220,7 @@ impl Type {
             }),
             (Self::Object(types), Data::Object(members)) => self.check_members(types, members, path, is_sensitive),
             (Self::Optional(of, _), _) => of.check_at(value, path, is_sensitive),
-            _ => Err(TypeError { path: path.to_owned(), wanted: self.with_article(), found: value.type_name().to_owned() }),
+            _ => Err(TypeMismatch { path: path.to_owned(), wanted: self.with_article(), found: value.type_name().to_owned() }),
         }
     }
 
@@ -230,19 +230,19 @@ impl Type {
         members: &BTreeMap<String, Value>,
         path: &str,
         is_sensitive: bool,
-    ) -> Result<(), TypeError> {
+    ) -> Result<(), TypeMismatch> {
         if let Some(unknown) = members.keys().find(|name| !types.contains_key(*name)) {
             let hint = suggest::did_you_mean(unknown, types.keys().map(String::as_str)).map(|hint| format!(" ({hint})"));
             let found = match is_sensitive {
                 true => "an object with other members".to_owned(),
                 false => format!("the unknown member `{}`{}", unknown.escape_debug(), hint.unwrap_or_default()),
             };
-            return Err(TypeError { path: path.to_owned(), wanted: self.with_article(), found });
+            return Err(TypeMismatch { path: path.to_owned(), wanted: self.with_article(), found });
         }
         types.iter().try_for_each(|(name, of)| match (members.get(name), format!("{path}.{name}")) {
             (Some(value), path) => of.check_at(value, &path, is_sensitive),
             (None, _) if matches!(of, Type::Optional(..)) => Ok(()),
-            (None, path) => Err(TypeError { path, wanted: of.with_article(), found: "nothing".to_owned() }),
+            (None, path) => Err(TypeMismatch { path, wanted: of.with_article(), found: "nothing".to_owned() }),
         })
     }
 
@@ -276,7 +276,7 @@ mod tests {
     }
 
     fn parse(text: &str) -> Result<Type, Box<Diagnostic>> {
-        Type::parse(&Source::new("a", text.to_owned()), &text.parse().unwrap())
+        Type::parse(&SourceText::new("a", text.to_owned()), &text.parse().unwrap())
     }
 
     #[test]

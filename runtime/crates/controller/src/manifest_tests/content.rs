@@ -9,7 +9,7 @@ use runtime_model::asset::AssetRef;
 use runtime_model::ids::ResourceId;
 use serde_json::Value as Json;
 
-use super::{ExpectationError, Mismatch, Shown};
+use super::{ExpectationError, FailedExpectation, Shown};
 
 /// Maximum size of content to compare, in bytes.
 pub const MAX_CONTENT: u64 = 4 << 20;
@@ -75,14 +75,14 @@ fn quoted(text: &str) -> String {
 }
 
 /// Content of one resource, read at most once.
-pub(super) struct Content<'a> {
+pub(super) struct ResourceContent<'a> {
     contents: &'a dyn Contents,
     asset: Option<&'a AssetRef>,
     is_sensitive: bool,
     bytes: OnceCell<Vec<u8>>,
 }
 
-impl<'a> Content<'a> {
+impl<'a> ResourceContent<'a> {
     pub(super) fn new(contents: &'a dyn Contents, asset: Option<&'a AssetRef>, is_sensitive: bool) -> Self {
         let is_secret = asset.is_some_and(|asset| asset.digest().is_none());
         Self { contents, asset, is_sensitive: is_sensitive || is_secret, bytes: OnceCell::new() }
@@ -94,7 +94,11 @@ impl<'a> Content<'a> {
     }
 
     /// Returns the mismatch with `matcher`, if any.
-    pub(super) fn mismatch(&self, matcher: &ContentMatcher, id: &ResourceId) -> Result<Option<Mismatch>, ExpectationError> {
+    pub(super) fn mismatch(
+        &self,
+        matcher: &ContentMatcher,
+        id: &ResourceId,
+    ) -> Result<Option<FailedExpectation>, ExpectationError> {
         let (holds, found) = match (self.asset, matcher) {
             (None, ContentMatcher::Unmanaged) => return Ok(None),
             (None, _) => (false, Shown::Words("not managed".to_owned())),
@@ -108,7 +112,7 @@ impl<'a> Content<'a> {
             return Ok(None);
         }
         let shown = |shown: Shown| if self.is_sensitive { Shown::Hidden } else { shown };
-        Ok(Some(Mismatch { attribute: None, expected: shown(Shown::Words(matcher.words())), found: shown(found) }))
+        Ok(Some(FailedExpectation { attribute: None, expected: shown(Shown::Words(matcher.words())), found: shown(found) }))
     }
 
     fn text(&self, asset: &AssetRef, id: &ResourceId) -> Result<&str, ExpectationError> {

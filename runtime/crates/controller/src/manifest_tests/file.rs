@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use hcl_edit::Span;
 use hcl_edit::structure::{Attribute, Block, Structure};
-use runtime_language::blocks::{Allowed, Reader};
+use runtime_language::blocks::{AllowedNames, BlockReader};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
-use runtime_language::source::Source;
+use runtime_language::source::SourceText;
 use runtime_language::{parse, suggest};
 use runtime_model::expression::SourceSpan;
 use runtime_model::ids::ResourceId;
@@ -19,9 +19,9 @@ use crate::manifest::reader::ManifestReader;
 /// Facts of common systems, by name.
 const SYSTEMS: &str = include_str!("systems.json");
 
-const FILE: Allowed = Allowed { block: "a test file", attributes: &[], blocks: &["run"], later: &[] };
+const FILE: AllowedNames = AllowedNames { block: "a test file", attributes: &[], blocks: &["run"], later: &[] };
 
-const RUN: Allowed = Allowed {
+const RUN: AllowedNames = AllowedNames {
     block: "a `run` block",
     attributes: &["system", "facts", "node", "variables", "errors"],
     blocks: &["expect"],
@@ -83,9 +83,9 @@ pub enum Check {
 /// # Errors
 /// All errors in the file.
 pub fn read(file: &str, text: String) -> Result<Vec<TestRun>, Diagnostics> {
-    let source = Arc::new(Source::new(file, text));
+    let source = Arc::new(SourceText::new(file, text));
     let (body, sources) = parse::file(&source)?;
-    let mut reader = ManifestReader(Reader { source: &source, errors: Vec::new() });
+    let mut reader = ManifestReader(BlockReader { source: &source, errors: Vec::new() });
     let mut runs: Vec<TestRun> = Vec::new();
     for structure in body.iter() {
         match structure {
@@ -104,7 +104,7 @@ pub fn read(file: &str, text: String) -> Result<Vec<TestRun>, Diagnostics> {
 }
 
 impl ManifestReader<'_> {
-    fn unknown_part(&mut self, structure: &Structure, allowed: &Allowed) {
+    fn unknown_part(&mut self, structure: &Structure, allowed: &AllowedNames) {
         match structure {
             Structure::Attribute(attribute) => {
                 let span = self.span(attribute.key.span());
@@ -188,7 +188,10 @@ impl ManifestReader<'_> {
         let mut checks = Vec::new();
         for structure in block.body.iter() {
             let Structure::Attribute(attribute) = structure else {
-                self.unknown_part(structure, &Allowed { block: "an `expect` block", attributes: &[], blocks: &[], later: &[] });
+                self.unknown_part(
+                    structure,
+                    &AllowedNames { block: "an `expect` block", attributes: &[], blocks: &[], later: &[] },
+                );
                 continue;
             };
             let Some((value, span)) = self.constant(attribute) else { continue };

@@ -1,7 +1,7 @@
 //! Checks a compiled manifest against the expectations of a test.
 //!
 //! [`evaluate`] gets the test view from the resource's module once, and reads the content at most
-//! once. It does not access a node, and a [`Mismatch`] never contains sensitive values. [`read`] parses test
+//! once. It does not access a node, and a [`FailedExpectation`] never contains sensitive values. [`read`] parses test
 //! files.
 
 mod content;
@@ -11,21 +11,21 @@ mod file;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use content::Content;
+use content::ResourceContent;
 pub use content::{ContentMatcher, Contents, MAX_CONTENT};
 pub use error::ExpectationError;
 pub use file::{Check, Expected, TestRun, names_in, read, sample_facts};
 use runtime_engine::{Module, TestedState};
 use runtime_language::suggest;
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Catalog, Resource, Semantics, State};
+use runtime_model::catalog::{Catalog, CatalogState, Resource, Semantics};
 use runtime_model::description::{Attribute, Description, is_secret_slot};
 use runtime_model::ids::{ResourceId, TypeName};
 use serde_json::Value as Json;
 
 /// A compiled manifest with its modules and assets.
 #[derive(Clone, Copy)]
-pub struct Compiled<'a> {
+pub struct TestedManifest<'a> {
     pub catalog: &'a Catalog,
     /// Modules of its resource types.
     pub modules: &'a BTreeMap<TypeName, Module>,
@@ -44,7 +44,7 @@ pub struct Expectation {
 
 /// An expectation that does not hold.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Mismatch {
+pub struct FailedExpectation {
     /// Canonical name of the attribute. `None` for the content.
     pub attribute: Option<String>,
     pub expected: Shown,
@@ -62,7 +62,7 @@ pub enum Shown {
     Hidden,
 }
 
-impl fmt::Display for Mismatch {
+impl fmt::Display for FailedExpectation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.attribute {
             Some(name) => write!(f, "`{name}`")?,
@@ -87,13 +87,17 @@ impl fmt::Display for Shown {
 /// # Errors
 /// If the expectation does not fit the resource, or its state cannot be shown. An invalid test
 /// never passes.
-pub fn evaluate(compiled: &Compiled<'_>, id: &ResourceId, expectation: &Expectation) -> Result<Vec<Mismatch>, ExpectationError> {
+pub fn evaluate(
+    compiled: &TestedManifest<'_>,
+    id: &ResourceId,
+    expectation: &Expectation,
+) -> Result<Vec<FailedExpectation>, ExpectationError> {
     let resource = compiled.catalog.resources.iter().find(|resource| resource.id == *id);
     let resource = resource.ok_or_else(|| unknown_resource(compiled.catalog, id))?;
     let module = compiled.modules.get(&id.type_name).ok_or_else(|| ExpectationError::NoModule { id: id.clone() })?;
     let (desired, semantics) = settled(resource)?;
     let view = module.test_view(&desired.json()).map_err(|source| ExpectationError::View { id: id.clone(), source })?;
-    let content = Content::new(compiled.contents, view.content.as_ref(), semantics.sensitive);
+    let content = ResourceContent::new(compiled.contents, view.content.as_ref(), semantics.sensitive);
     let mut mismatches = Vec::new();
     for (name, expected) in &expectation.attributes {
         let attribute = declared(module.description(), id, name)?;
@@ -113,8 +117,8 @@ fn unknown_resource(catalog: &Catalog, id: &ResourceId) -> ExpectationError {
 
 fn settled(resource: &Resource) -> Result<(&CanonicalJson, &Semantics), ExpectationError> {
     match &resource.state {
-        State::Compiled { desired, semantics } => Ok((desired, semantics)),
-        State::Deferred { .. } | State::Skipped => Err(ExpectationError::Waits { id: resource.id.clone() }),
+        CatalogState::Compiled { desired, semantics } => Ok((desired, semantics)),
+        CatalogState::Deferred { .. } | CatalogState::Skipped => Err(ExpectationError::Waits { id: resource.id.clone() }),
     }
 }
 
@@ -131,24 +135,24 @@ fn attribute_mismatch(
     attribute: &Attribute,
     semantics: &Semantics,
     view: &TestedState,
-    content: &Content<'_>,
+    content: &ResourceContent<'_>,
     id: &ResourceId,
     expected: &Json,
-) -> Result<Option<Mismatch>, ExpectationError> {
+) -> Result<Option<FailedExpectation>, ExpectationError> {
     let name = &attribute.name;
     let Some(found) = view.attributes.get(name) else {
         return Err(ExpectationError::NotShown { id: id.clone(), attribute: name.clone() });
     };
     if let (Some(text), true) = (expected.as_str(), content.is_named_by(found)) {
         let mismatch = content.mismatch(&ContentMatcher::Equals(text.to_owned()), id)?;
-        return Ok(mismatch.map(|mismatch| Mismatch { attribute: Some(name.clone()), ..mismatch }));
+        return Ok(mismatch.map(|mismatch| FailedExpectation { attribute: Some(name.clone()), ..mismatch }));
     }
     if found == expected {
         return Ok(None);
     }
     let is_hidden = attribute.sensitive || semantics.sensitive || holds_secret(found);
     let shown = |value: &Json| if is_hidden { Shown::Hidden } else { Shown::Value(value.clone()) };
-    Ok(Some(Mismatch { attribute: Some(name.clone()), expected: shown(expected), found: shown(found) }))
+    Ok(Some(FailedExpectation { attribute: Some(name.clone()), expected: shown(expected), found: shown(found) }))
 }
 
 fn holds_secret(value: &Json) -> bool {
@@ -184,7 +188,7 @@ mod tests {
     fn content_attribute_compares_text() {
         let name = AssetRef::Plain(AssetDigest::of(b"text"));
         let contents = OneText(Cell::new(0));
-        let content = Content::new(&contents, Some(&name), false);
+        let content = ResourceContent::new(&contents, Some(&name), false);
         let attribute = Attribute {
             name: "body".into(),
             aliases: vec![],

@@ -7,8 +7,8 @@ use std::io::{Cursor, Read};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use super::{AcquireError, Acquired, Settings, Stored, hash};
-use crate::manifest::{Directory, FileError, Files};
+use super::{AcquireError, AcquiredSource, SourceSettings, StoredSource, hash};
+use crate::manifest::{FileError, Files, ManifestDirectory};
 
 /// Maximum size of a packed directory, in bytes. It stays in memory.
 const MAX_PACKED: u64 = 256 << 20;
@@ -17,15 +17,16 @@ const MAX_PACKED: u64 = 256 << 20;
 pub(super) struct Local {
     /// Absolute path of the manifest's directory.
     base: PathBuf,
-    own: Arc<Directory>,
-    allowed: Vec<(PathBuf, Arc<Directory>)>,
+    own: Arc<ManifestDirectory>,
+    allowed: Vec<(PathBuf, Arc<ManifestDirectory>)>,
     max_size: u64,
 }
 
 impl Local {
-    pub(super) fn new(directory: &Path, settings: &Settings) -> Result<Self, AcquireError> {
+    pub(super) fn new(directory: &Path, settings: &SourceSettings) -> Result<Self, AcquireError> {
         let open = |path: &PathBuf| {
-            let opened = Directory::open(path).map_err(|source| AcquireError::Directory { path: path.clone(), source })?;
+            let opened =
+                ManifestDirectory::open(path).map_err(|source| AcquireError::Directory { path: path.clone(), source })?;
             Ok((steps(path), Arc::new(opened)))
         };
         let (base, own) = open(&directory.to_owned())?;
@@ -33,14 +34,14 @@ impl Local {
         Ok(Self { base, own, allowed, max_size: settings.max_size })
     }
 
-    pub(super) fn acquire(&self, path: &str) -> Result<Acquired, AcquireError> {
+    pub(super) fn acquire(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         let (directory, inner) = self.find(path)?;
         let (digest, size) = hash(directory.open(&inner).map_err(AcquireError::File)?, self.max_size)?;
         let open = move || directory.open(&inner).map_err(std::io::Error::other);
-        Ok(Acquired { digest, size, stored: Stored { path: self.base.join(path), open: Arc::new(open) } })
+        Ok(AcquiredSource { digest, size, stored: StoredSource { path: self.base.join(path), open: Arc::new(open) } })
     }
 
-    pub(super) fn pack(&self, path: &str) -> Result<Acquired, AcquireError> {
+    pub(super) fn pack(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         let (directory, inner) = self.find(path)?;
         let bytes: Arc<[u8]> = match directory.pack(&inner, self.max_size.min(MAX_PACKED)) {
             Err(FileError::NotADirectory) => return self.acquire(path),
@@ -48,16 +49,16 @@ impl Local {
         };
         let (digest, size) = hash(&*bytes, u64::MAX)?;
         let open = move || Ok(Box::new(Cursor::new(Arc::clone(&bytes))) as Box<dyn Read + Send>);
-        Ok(Acquired { digest, size, stored: Stored { path: self.base.join(path), open: Arc::new(open) } })
+        Ok(AcquiredSource { digest, size, stored: StoredSource { path: self.base.join(path), open: Arc::new(open) } })
     }
 
     /// Returns the directory that `path` belongs to, and the path within it.
-    fn find(&self, path: &str) -> Result<(Arc<Directory>, String), AcquireError> {
+    fn find(&self, path: &str) -> Result<(Arc<ManifestDirectory>, String), AcquireError> {
         let full = steps(&self.base.join(path));
         if !is_absolute(path) && full.starts_with(&self.base) {
             return Ok((Arc::clone(&self.own), path.to_owned()));
         }
-        let within = |(allowed, directory): &(PathBuf, Arc<Directory>)| {
+        let within = |(allowed, directory): &(PathBuf, Arc<ManifestDirectory>)| {
             let inner = full.strip_prefix(allowed).ok()?.to_str()?.to_owned();
             Some((Arc::clone(directory), inner))
         };
@@ -109,7 +110,7 @@ mod tests {
         std::os::unix::fs::symlink("../other/d", directory.path().join("shared/leaves")).unwrap();
         std::os::unix::fs::symlink("../shared/inner/b", directory.path().join("site/leaves")).unwrap();
         let directories = allowed.iter().map(|name| directory.path().join(name)).collect();
-        let settings = Settings { directories, max_size, ..Settings::default() };
+        let settings = SourceSettings { directories, max_size, ..SourceSettings::default() };
         let local = Local::new(&directory.path().join("site"), &settings).unwrap();
         Place { directory, local }
     }
@@ -155,7 +156,7 @@ mod tests {
     fn large_file_and_missing_directory_fail() {
         let place = place(&[], 11);
         assert!(matches!(place.local.acquire("files/a"), Err(AcquireError::TooLarge { limit: 11 })));
-        let settings = Settings { directories: vec!["/nonexistent/x".into()], ..Settings::default() };
+        let settings = SourceSettings { directories: vec!["/nonexistent/x".into()], ..SourceSettings::default() };
         let error = Local::new(place.directory.path(), &settings).map(|_| ()).unwrap_err();
         assert_eq!(error.to_string(), "cannot open the allowed directory `/nonexistent/x`");
     }

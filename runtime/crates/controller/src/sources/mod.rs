@@ -34,7 +34,7 @@ const CHUNK: usize = 32 << 10;
 
 /// Allowed sources and limits.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct SourceSettings {
     /// Absolute paths of allowed directories, besides the manifest's own.
     pub directories: Vec<PathBuf>,
     /// Prefixes of allowed addresses.
@@ -51,7 +51,7 @@ pub struct Settings {
     pub pins: BTreeMap<String, AssetDigest>,
 }
 
-impl Default for Settings {
+impl Default for SourceSettings {
     fn default() -> Self {
         Self {
             directories: Vec::new(),
@@ -68,7 +68,7 @@ impl Default for Settings {
 
 /// Directories for fetched files.
 #[derive(Debug, Clone, Default)]
-pub struct Places {
+pub struct DownloadDirectories {
     /// Cache directory, where files stay for later runs.
     pub cache: Option<PathBuf>,
     /// Parent of a temporary directory for this process, if the cache is not usable.
@@ -77,12 +77,12 @@ pub struct Places {
 
 /// A source that was read and hashed.
 #[derive(Debug, Clone)]
-pub struct Acquired {
+pub struct AcquiredSource {
     pub digest: AssetDigest,
     /// Size in bytes.
     pub size: u64,
     /// Access to the content.
-    pub stored: Stored,
+    pub stored: StoredSource,
 }
 
 /// Opens the content for reading from the start.
@@ -90,14 +90,14 @@ type Open = dyn Fn() -> io::Result<Box<dyn Read + Send>> + Send + Sync;
 
 /// Location of the content. Readers must hash it again, because a file can change.
 #[derive(Clone)]
-pub struct Stored {
+pub struct StoredSource {
     /// Path, for messages.
     pub path: PathBuf,
     /// Opens the content for reading from the start.
     pub open: Arc<Open>,
 }
 
-impl fmt::Debug for Stored {
+impl fmt::Debug for StoredSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.path, f)
     }
@@ -115,13 +115,13 @@ pub trait Acquire: Send + Sync {
     ///
     /// # Errors
     /// If it is not allowed, or cannot be read.
-    fn local(&self, path: &str) -> Result<Acquired, AcquireError>;
+    fn local(&self, path: &str) -> Result<AcquiredSource, AcquireError>;
 
     /// Packs the directory at `path` as a tar archive. Reads a file like [`local`](Self::local).
     ///
     /// # Errors
     /// If it is not allowed, or cannot be read.
-    fn directory(&self, path: &str) -> Result<Acquired, AcquireError>;
+    fn directory(&self, path: &str) -> Result<AcquiredSource, AcquireError>;
 
     /// Returns the checksum of an address for which the manifest has none, if the lock file has it.
     fn pinned(&self, address: &str) -> Option<AssetDigest>;
@@ -130,11 +130,11 @@ pub trait Acquire: Send + Sync {
     ///
     /// # Errors
     /// If it is not allowed, cannot be fetched, or has another checksum.
-    fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<Acquired, AcquireError>;
+    fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<AcquiredSource, AcquireError>;
 }
 
 /// Receives the progress of downloads, to display it.
-pub trait Progress: Send + Sync {
+pub trait DownloadProgress: Send + Sync {
     /// A download starts or restarts. `size` is the total size in bytes, if the server reports it.
     fn begun(&self, address: &str, size: Option<u64>);
 
@@ -147,9 +147,9 @@ pub trait Progress: Send + Sync {
 
 /// Ignores all progress.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Silent;
+pub struct NoProgress;
 
-impl Progress for Silent {
+impl DownloadProgress for NoProgress {
     fn begun(&self, _address: &str, _size: Option<u64>) {}
 
     fn received(&self, _bytes: u64) {}
@@ -172,7 +172,12 @@ impl Acquirer {
     ///
     /// # Errors
     /// If an allowed directory cannot be opened.
-    pub fn new(directory: &Path, settings: Settings, places: Places, progress: Arc<dyn Progress>) -> Result<Self, AcquireError> {
+    pub fn new(
+        directory: &Path,
+        settings: SourceSettings,
+        places: DownloadDirectories,
+        progress: Arc<dyn DownloadProgress>,
+    ) -> Result<Self, AcquireError> {
         let local = local::Local::new(directory, &settings)?;
         let pins = settings.pins.clone();
         Ok(Self { local, fetcher: fetch::Fetcher::new(settings, places, progress), pins, unchecked: Mutex::default() })
@@ -197,11 +202,11 @@ impl Acquire for Acquirer {
         self.fetcher.permitted(address).map(|_| ())
     }
 
-    fn local(&self, path: &str) -> Result<Acquired, AcquireError> {
+    fn local(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         self.local.acquire(path)
     }
 
-    fn directory(&self, path: &str) -> Result<Acquired, AcquireError> {
+    fn directory(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         self.local.pack(path)
     }
 
@@ -210,7 +215,7 @@ impl Acquire for Acquirer {
         self.pins.get(address).copied()
     }
 
-    fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<Acquired, AcquireError> {
+    fn fetch(&self, address: &str, checksum: AssetDigest) -> Result<AcquiredSource, AcquireError> {
         self.fetcher.fetch(address, checksum)
     }
 }

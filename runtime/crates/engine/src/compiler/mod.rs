@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 pub use limits::CompileLimits;
-pub use role::{Job, compiler};
+pub use role::{SubprocessJob, compiler};
 use runtime_model::digest::ComponentDigest;
 use wasmtime::Engine;
 use wasmtime::component::Component;

@@ -8,21 +8,21 @@ use std::io::{self, Read as _, Write};
 use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
-use super::subprocess::{self, Failure};
+use super::subprocess::{self, CompilerFailure};
 use super::{CAN_BE_STARTED_AGAIN, CompileLimits, limits};
 use crate::load::MAX_COMPONENT_BYTES;
 use crate::start::configuration;
 
 /// Work on untrusted input that a subprocess does within limits.
 #[derive(Debug, Clone, Copy)]
-pub struct Job {
+pub struct SubprocessJob {
     /// First argument that selects the job. A control character keeps it apart from all commands.
     pub argument: &'static str,
     /// Maximum size of the input, in bytes.
     pub max_input: u64,
 }
 
-pub(super) const COMPILE: Job = Job { argument: "\u{1}compile", max_input: MAX_COMPONENT_BYTES as u64 };
+pub(super) const COMPILE: SubprocessJob = SubprocessJob { argument: "\u{1}compile", max_input: MAX_COMPONENT_BYTES as u64 };
 
 /// Kind of an answer that holds the result.
 pub(super) const CODE: u8 = 1;
@@ -46,7 +46,7 @@ pub fn compiler(arguments: &[OsString]) -> Option<ExitCode> {
     })
 }
 
-impl Job {
+impl SubprocessJob {
     /// Does the `work` and returns the exit code, if `arguments` select this job.
     pub fn serve(self, arguments: &[OsString], work: impl FnOnce(&[u8]) -> Result<Vec<u8>, String>) -> Option<ExitCode> {
         arguments.get(1).filter(|first| *first == self.argument)?;
@@ -68,9 +68,9 @@ impl Job {
     pub fn run(self, limits: CompileLimits, input: &[u8]) -> Option<Result<Vec<u8>, String>> {
         let program = CAN_BE_STARTED_AGAIN.load(Ordering::Relaxed).then(subprocess::this_program)?;
         Some(subprocess::run(&program, self, limits, input).map_err(|failure| match failure {
-            Failure::Invalid(reason) => reason,
-            Failure::Limit(limit) => format!("it needs more than {limit}"),
-            Failure::Compiler(_, error) => error.to_string(),
+            CompilerFailure::Invalid(reason) => reason,
+            CompilerFailure::Limit(limit) => format!("it needs more than {limit}"),
+            CompilerFailure::Compiler(_, error) => error.to_string(),
         }))
     }
 }

@@ -10,7 +10,7 @@ use host_functions::subprocess::OwnedChild;
 use runtime_model::digest::ComponentDigest;
 
 use super::limits::{CODE_BYTES, CompileLimits};
-use super::role::{CODE, Job, MAX_REASON, REASON};
+use super::role::{CODE, MAX_REASON, REASON, SubprocessJob};
 use crate::error::EngineError;
 
 /// Maximum number of threads that compile one component.
@@ -18,7 +18,7 @@ const THREADS: &str = "4";
 
 /// Reason why a component was not compiled.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum CompilerFailure {
     /// The bytes are not a valid component. Holds the error of wasmtime.
     Invalid(String),
     /// Compilation exceeded the named limit.
@@ -27,7 +27,7 @@ pub(super) enum Failure {
     Compiler(&'static str, io::Error),
 }
 
-impl Failure {
+impl CompilerFailure {
     pub(super) fn of(self, digest: ComponentDigest) -> EngineError {
         match self {
             Self::Invalid(reason) => EngineError::Invalid { digest, source: wasmtime::Error::msg(reason) },
@@ -38,8 +38,8 @@ impl Failure {
 }
 
 /// Returns the result of a job, such as the machine code of a component.
-pub(super) fn run(program: &Path, job: Job, limits: CompileLimits, bytes: &[u8]) -> Result<Vec<u8>, Failure> {
-    let failed = |doing| move |error| Failure::Compiler(doing, error);
+pub(super) fn run(program: &Path, job: SubprocessJob, limits: CompileLimits, bytes: &[u8]) -> Result<Vec<u8>, CompilerFailure> {
+    let failed = |doing| move |error| CompilerFailure::Compiler(doing, error);
     let child = command(program, job, limits).spawn().map_err(failed("starting the compiler"))?;
     let mut compiler = OwnedChild(child);
     let mut input = compiler.0.stdin.take().expect("stdin is a pipe");
@@ -52,19 +52,19 @@ pub(super) fn run(program: &Path, job: Job, limits: CompileLimits, bytes: &[u8])
     let _ = input.write_all(bytes);
     drop(input);
     let Ok(answer) = answer.recv_timeout(limits.wall) else {
-        return Err(Failure::Limit(format!("{} s", limits.wall.as_secs())));
+        return Err(CompilerFailure::Limit(format!("{} s", limits.wall.as_secs())));
     };
     let status = compiler.0.wait().map_err(failed("waiting for the compiler"))?;
     match answer {
         Ok((CODE, code)) if status.success() => Ok(code),
-        Ok((REASON, reason)) if status.success() => Err(Failure::Invalid(String::from_utf8_lossy(&reason).into_owned())),
-        Ok(_) => Err(Failure::Compiler("reading the compiled code", io::Error::other(ended(status)))),
+        Ok((REASON, reason)) if status.success() => Err(CompilerFailure::Invalid(String::from_utf8_lossy(&reason).into_owned())),
+        Ok(_) => Err(CompilerFailure::Compiler("reading the compiled code", io::Error::other(ended(status)))),
         Err(error) => Err(of_status(status, limits, error)),
     }
 }
 
 #[expect(clippy::disallowed_methods, reason = "this executable, started again to compile; nothing else is run")]
-fn command(program: &Path, job: Job, limits: CompileLimits) -> Command {
+fn command(program: &Path, job: SubprocessJob, limits: CompileLimits) -> Command {
     let mut command = Command::new(program);
     command.arg(job.argument).args(limits.arguments()).env_clear().current_dir("/");
     // Each thread takes address space, which is limited.
@@ -100,12 +100,12 @@ fn read(from: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
 }
 
 /// Returns the failure of a compiler that sent no answer.
-fn of_status(status: ExitStatus, limits: CompileLimits, error: io::Error) -> Failure {
+fn of_status(status: ExitStatus, limits: CompileLimits, error: io::Error) -> CompilerFailure {
     if let Some(limit) = exceeded(status, limits) {
-        return Failure::Limit(limit);
+        return CompilerFailure::Limit(limit);
     }
     let error = if status.success() { error } else { io::Error::other(ended(status)) };
-    Failure::Compiler("reading the compiled code", error)
+    CompilerFailure::Compiler("reading the compiled code", error)
 }
 
 /// Returns the limit that the compiler exceeded. Some signals show it.

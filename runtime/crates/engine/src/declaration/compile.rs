@@ -13,24 +13,24 @@ use runtime_model::ids::{ResourceId, SecretSlot};
 use runtime_model::secret;
 use serde_json::Value as Json;
 
-use crate::{AssetRequest, Compiled, DefinitionError, Module, OneInstance, Parameters, Provider, Validated};
+use crate::{AssetRequest, CompiledDeclaration, DefinitionError, Module, OneInstance, Parameters, Provider, ValidatedState};
 
 /// Functions of a component that depend on data alone, for one declaration.
 pub trait Definition {
     /// Result of `validate` besides claims and effects.
     type Semantics: HasAssets + Clone + PartialEq;
 
-    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError>;
+    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError>;
 
     fn assign_asset(&self, desired: &Json, slot: &str, asset: &AssetRef) -> Result<Json, DefinitionError>;
 
-    fn validate(&self, desired: &Json) -> Result<Validated<Self::Semantics>, DefinitionError>;
+    fn validate(&self, desired: &Json) -> Result<ValidatedState<Self::Semantics>, DefinitionError>;
 }
 
 impl Definition for Module {
     type Semantics = Semantics;
 
-    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError> {
+    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
         Module::compile(self, id, attributes)
     }
 
@@ -38,7 +38,7 @@ impl Definition for Module {
         Module::assign_asset(self, desired, slot, asset)
     }
 
-    fn validate(&self, desired: &Json) -> Result<Validated, DefinitionError> {
+    fn validate(&self, desired: &Json) -> Result<ValidatedState, DefinitionError> {
         Module::validate(self, desired)
     }
 }
@@ -46,7 +46,7 @@ impl Definition for Module {
 impl Definition for OneInstance<'_> {
     type Semantics = Semantics;
 
-    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError> {
+    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
         self.call("compile", |session| session.compile(id, attributes))
     }
 
@@ -54,7 +54,7 @@ impl Definition for OneInstance<'_> {
         self.call("assign-asset", |session| session.assign_asset(desired, slot, asset))
     }
 
-    fn validate(&self, desired: &Json) -> Result<Validated, DefinitionError> {
+    fn validate(&self, desired: &Json) -> Result<ValidatedState, DefinitionError> {
         self.call("validate", |session| session.validate(desired))
     }
 }
@@ -71,7 +71,7 @@ pub struct Options<'p> {
 impl Definition for Options<'_> {
     type Semantics = OptionsSemantics;
 
-    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError> {
+    fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
         self.provider.compile_options(id, attributes)
     }
 
@@ -79,7 +79,7 @@ impl Definition for Options<'_> {
         self.provider.assign_asset(desired, slot, asset)
     }
 
-    fn validate(&self, desired: &Json) -> Result<Validated<OptionsSemantics>, DefinitionError> {
+    fn validate(&self, desired: &Json) -> Result<ValidatedState<OptionsSemantics>, DefinitionError> {
         self.provider.validate(desired, self.footprint, self.desired)
     }
 }
@@ -111,7 +111,7 @@ pub trait CompileContext {
 
     /// Returns the result of `compile`, or an error if an attribute could not be read. A component
     /// may ignore such an error.
-    fn check_reads(&self, answer: Result<Compiled, DefinitionError>) -> Result<Compiled, Self::Error>;
+    fn check_reads(&self, answer: Result<CompiledDeclaration, DefinitionError>) -> Result<CompiledDeclaration, Self::Error>;
 
     /// Returns the asset for each request, in the order of the requests.
     fn assets(&mut self, requests: &[AssetRequest]) -> Result<AssetNames, Self::Error>;
@@ -137,7 +137,7 @@ pub struct CompiledState<S> {
     /// Final state, with assets assigned.
     pub desired: Json,
     /// Result of `validate`.
-    pub validated: Validated<S>,
+    pub validated: ValidatedState<S>,
     /// Slots of the sensitive values that the state refers to.
     pub slots: BTreeSet<SecretSlot>,
 }
@@ -153,7 +153,7 @@ pub fn compile<D: Definition, C: CompileContext>(
     context: &mut C,
 ) -> Result<CompiledState<D::Semantics>, C::Error> {
     let answer = definition.compile(id, context.attributes());
-    let Compiled { desired: unassigned, assets: requests } = context.check_reads(answer)?;
+    let CompiledDeclaration { desired: unassigned, assets: requests } = context.check_reads(answer)?;
     let names = context.assets(&requests)?;
     let (desired, mut validated) = assign(definition, &unassigned, &names).map_err(|error| context.failed(error))?;
     let assets = validated.semantics.assets();
@@ -176,7 +176,7 @@ pub fn assign<D: Definition>(
     definition: &D,
     unassigned: &Json,
     names: &AssetNames,
-) -> Result<(Json, Validated<D::Semantics>), DefinitionError> {
+) -> Result<(Json, ValidatedState<D::Semantics>), DefinitionError> {
     let mut desired = unassigned.clone();
     for (slot, asset) in names {
         desired = definition.assign_asset(&desired, slot, asset)?;

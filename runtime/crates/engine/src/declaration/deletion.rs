@@ -7,7 +7,7 @@ use runtime_model::description::{ABSENT, Attribute, CONFIGURATION, Description};
 use runtime_model::ids::ResourceId;
 use serde_json::Value as Json;
 
-use crate::{Child, DefinitionError, Module, ParameterError, Parameters, Validated};
+use crate::{Child, DefinitionError, Module, ParameterError, Parameters, ValidatedState};
 
 /// Returns the state with `ensure = "absent"` for the object of `recorded`. Requires a large stack.
 ///
@@ -16,12 +16,12 @@ use crate::{Child, DefinitionError, Module, ParameterError, Parameters, Validate
 ///
 /// # Errors
 /// If the type accepts no such state.
-pub fn absent_state(module: &Module, id: &ResourceId, recorded: &Json) -> Result<(Json, Validated), DefinitionError> {
+pub fn absent_state(module: &Module, id: &ResourceId, recorded: &Json) -> Result<(Json, ValidatedState), DefinitionError> {
     let description = module.description();
     let validated = |state: Json| module.validate(&state).map(|validated| (state, validated));
     let compiled = |is_given| validated(module.compile(id, Rc::new(Given::absent(recorded, description, is_given)))?.desired);
     let claims = module.validate(recorded).map(|recorded| recorded.footprint.claims).unwrap_or_default();
-    let is_same_object = |(_, absent): &(Json, Validated)| {
+    let is_same_object = |(_, absent): &(Json, ValidatedState)| {
         claims.is_empty() || absent.footprint.claims.iter().all(|claim| claims.iter().any(|other| other.covers(claim)))
     };
     match compiled(Attribute::names_object) {

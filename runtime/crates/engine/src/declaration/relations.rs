@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use host_access::text::escape;
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Edge, EdgeReason, Resource, Source, State};
+use runtime_model::catalog::{CatalogState, Edge, EdgeReason, Resource, SourcePosition};
 use runtime_model::ids::ResourceId;
 use serde_json::Value as Json;
 
@@ -73,7 +73,7 @@ pub struct Relations {
 
 /// Data for checking an edge to this resource.
 struct Member {
-    place: Source,
+    place: SourcePosition,
     /// Shared actions that it may request. `None` if the node compiles the resource.
     prerequisites: Option<Vec<String>>,
 }
@@ -82,7 +82,7 @@ impl Relations {
     /// Creates the view from all resources of a catalog, in any order.
     pub fn new<'r>(resources: impl IntoIterator<Item = &'r Resource>) -> Self {
         let resources: BTreeMap<&ResourceId, &Resource> = resources.into_iter().map(|one| (&one.id, one)).collect();
-        let managed = resources.values().filter(|resource| resource.state != State::Skipped);
+        let managed = resources.values().filter(|resource| resource.state != CatalogState::Skipped);
         let peers = Arc::new(Peers::new(managed.map(|resource| peer(resource)).collect()));
         Self { members: resources.into_iter().map(|(id, resource)| (id.clone(), member(resource))).collect(), peers }
     }
@@ -155,8 +155,8 @@ impl Relations {
 
 fn member(resource: &Resource) -> Member {
     let prerequisites = match &resource.state {
-        State::Compiled { semantics, .. } => Some(semantics.prerequisites.clone()),
-        State::Deferred { .. } | State::Skipped => None,
+        CatalogState::Compiled { semantics, .. } => Some(semantics.prerequisites.clone()),
+        CatalogState::Deferred { .. } | CatalogState::Skipped => None,
     };
     Member { place: resource.source.clone(), prerequisites }
 }
@@ -187,7 +187,7 @@ pub type WaysOut = BTreeMap<EdgeKey, String>;
 /// Collects the edges of a catalog. Equal edges are merged and keep the first source position.
 #[derive(Debug, Default)]
 pub struct Edges {
-    places: BTreeMap<EdgeKey, Source>,
+    places: BTreeMap<EdgeKey, SourcePosition>,
     ways_out: WaysOut,
 }
 
@@ -228,7 +228,7 @@ mod tests {
             prerequisite: "file.a".parse().unwrap(),
             dependent: "file.b".parse().unwrap(),
             reason,
-            source: Source { file: "m".into(), line, column: 1 },
+            source: SourcePosition { file: "m".into(), line, column: 1 },
         };
         let mut edges = Edges::default();
         for (reason, line) in [(EdgeReason::Require, 4), (EdgeReason::Reference, 9), (EdgeReason::Reference, 3)] {

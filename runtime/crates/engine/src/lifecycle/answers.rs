@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use host_functions::files::Content;
+use host_functions::files::FileContent;
 use host_functions::processes::native::PlannedObject;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Claim;
@@ -11,7 +11,7 @@ use runtime_model::key::Key;
 use runtime_model::report::{Action, EffectClass};
 use serde_json::Value as Json;
 
-use crate::error::{CallError, Diagnostic};
+use crate::error::{GuestCallError, ModuleDiagnostic};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OperationReason {
@@ -65,7 +65,7 @@ pub struct GuestChange {
 pub struct ContentChange {
     pub path: Key,
     /// New content.
-    pub content: Content,
+    pub content: FileContent,
 }
 
 /// Changes that a check found.
@@ -80,7 +80,7 @@ pub struct Needed {
     /// True if applying also does the work of a refresh.
     pub handles_refresh: bool,
     /// Objects as they will be after applying.
-    pub planned: Vec<PlannedObject<Content>>,
+    pub planned: Vec<PlannedObject<FileContent>>,
     /// Program that must accept the planned state before it is applied.
     pub validation: Option<Validation>,
     /// Stable id of the object that exists now.
@@ -98,7 +98,7 @@ pub struct Validation {
 
 /// State of an object that needs no change.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Reading {
+pub struct InSyncReading {
     /// Observed state.
     pub observed: Option<CanonicalJson>,
     /// Outputs. `None` keeps the recorded ones.
@@ -113,7 +113,7 @@ pub struct Reading {
 #[derive(Debug, Clone, PartialEq)]
 pub enum CheckResult {
     /// The object has its desired state.
-    InSync(Reading),
+    InSync(InSyncReading),
     /// The resource does not apply to this node, for this reason.
     Skipped(String),
     /// The changes cannot be predicted, for this reason.
@@ -124,7 +124,7 @@ pub enum CheckResult {
 
 /// Result of applying, refreshing or a shared action.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Outcome {
+pub struct ApplyOutcome {
     /// Outputs, for the record and for other resources.
     pub outputs: Option<Json>,
     /// True if a command ran.
@@ -155,7 +155,7 @@ pub struct Safety {
 
 /// Resources that cannot be managed together.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Conflict {
+pub struct CompositionConflict {
     pub resources: Vec<ResourceId>,
     pub message: String,
 }
@@ -174,7 +174,7 @@ pub struct Interrupted {
 pub struct LifecycleError {
     /// Changes that the failed call left behind.
     pub effect: EffectClass,
-    pub diagnostic: Diagnostic,
+    pub diagnostic: ModuleDiagnostic,
     /// True if a host call was denied.
     pub denied: bool,
     /// True if the type or the node does not support the operation.
@@ -185,7 +185,7 @@ impl LifecycleError {
     /// Returns the error for a file that matches the manifest, but not the policy's row for its secret.
     pub(super) fn exposed(message: String) -> Self {
         let hint = Some("declare a `mode`, `owner` and `group` that the `secret` row of the policy allows".to_owned());
-        let diagnostic = Diagnostic { message, hint, attribute: None };
+        let diagnostic = ModuleDiagnostic { message, hint, attribute: None };
         Self { effect: EffectClass::BeforeChange, diagnostic, denied: true, unsupported: false }
     }
 }
@@ -195,7 +195,7 @@ impl LifecycleError {
 pub enum AttemptError {
     /// The call trapped, exceeded a limit or broke the contract. The attempt cannot continue.
     #[error(transparent)]
-    Call(#[from] CallError),
+    Call(#[from] GuestCallError),
     /// The module reported a failure.
     #[error(transparent)]
     Module(#[from] LifecycleError),

@@ -4,11 +4,11 @@ use runtime_model::description::{Description, holds_reserved_key};
 use runtime_model::kind::kind_of;
 use serde_json::Value as Json;
 
-use super::answers::Outcome;
+use super::answers::ApplyOutcome;
 use super::{Attempt, AttemptError};
 use crate::bindings::exports::runtime::module::lifecycle as wit;
 use crate::convert;
-use crate::error::CallError;
+use crate::error::GuestCallError;
 
 /// Maximum length of text for the operator, in bytes. Longer text is truncated.
 const MAX_OUTPUT_BYTES: usize = 64 << 10;
@@ -24,12 +24,12 @@ impl Attempt {
         function: &'static str,
         from: wit::Outcome,
         puts_out: bool,
-    ) -> Result<Outcome, AttemptError> {
+    ) -> Result<ApplyOutcome, AttemptError> {
         let outputs = self.outputs(function, from.outputs)?;
         if outputs.is_none() && puts_out && !self.module.description().outputs.is_empty() {
             return Err(self.broken(function, "the outputs that `describe` lists are missing".into()).into());
         }
-        Ok(Outcome {
+        Ok(ApplyOutcome {
             outputs,
             executed: from.executed,
             handled_refresh: from.handled_refresh,
@@ -42,7 +42,7 @@ impl Attempt {
     }
 
     /// Checks the outputs in an answer, if it has any.
-    pub(super) fn outputs(&mut self, function: &'static str, text: Option<String>) -> Result<Option<Json>, CallError> {
+    pub(super) fn outputs(&mut self, function: &'static str, text: Option<String>) -> Result<Option<Json>, GuestCallError> {
         let checked = text.as_deref().map(|text| checked(self.module.description(), text)).transpose();
         checked.map_err(|message| self.broken(function, message))
     }

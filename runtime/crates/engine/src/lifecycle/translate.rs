@@ -6,17 +6,19 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 
 use host_functions::bindings::runtime::host::files;
-use host_functions::files::Content;
+use host_functions::files::FileContent;
 use host_functions::processes::native::{PlannedKind, PlannedObject};
 use runtime_model::key::Key;
 use runtime_model::report::{Action, EffectClass};
 
 use super::MAX_LIST;
-use super::answers::{Conflict, ContentChange, GuestChange, LifecycleError, OperationReason, Prior, Reason, Validation};
+use super::answers::{
+    CompositionConflict, ContentChange, GuestChange, LifecycleError, OperationReason, Prior, Reason, Validation,
+};
 use crate::bindings::exports::runtime::module::lifecycle as wit;
 use crate::bindings::runtime::module::types as wit_types;
 use crate::convert;
-use crate::error::Diagnostic;
+use crate::error::ModuleDiagnostic;
 
 pub(super) fn context(remaining_ms: u64, reason: &Reason) -> Result<wit::Context, String> {
     Ok(wit::Context {
@@ -66,13 +68,13 @@ pub(super) fn change(from: wit::Change) -> Result<GuestChange, String> {
     })
 }
 
-fn content(from: files::Content) -> Result<Content, String> {
-    Content::try_from(from).map_err(|error| error.to_string())
+fn content(from: files::Content) -> Result<FileContent, String> {
+    FileContent::try_from(from).map_err(|error| error.to_string())
 }
 
-pub(super) fn conflict(from: wit::Conflict) -> Result<Conflict, String> {
+pub(super) fn conflict(from: wit::Conflict) -> Result<CompositionConflict, String> {
     let resources = from.resources.iter().take(MAX_LIST).map(convert::parse_resource_id);
-    Ok(Conflict { resources: resources.collect::<Result<_, _>>()?, message: convert::message(&from.message) })
+    Ok(CompositionConflict { resources: resources.collect::<Result<_, _>>()?, message: convert::message(&from.message) })
 }
 
 pub(super) fn effect_class(from: wit::EffectClass) -> EffectClass {
@@ -85,12 +87,12 @@ pub(super) fn effect_class(from: wit::EffectClass) -> EffectClass {
 }
 
 /// Keeps line breaks, because the text can be the output of a program.
-fn diagnostic(from: wit_types::Diagnostic) -> Diagnostic {
+fn diagnostic(from: wit_types::Diagnostic) -> ModuleDiagnostic {
     let hint = from.hint.as_deref().map(convert::lines);
-    Diagnostic { message: convert::lines(&from.message), hint, attribute: from.attribute.as_deref().map(convert::message) }
+    ModuleDiagnostic { message: convert::lines(&from.message), hint, attribute: from.attribute.as_deref().map(convert::message) }
 }
 
-pub(super) fn planned_object(from: wit::PlannedObject) -> Result<PlannedObject<Content>, String> {
+pub(super) fn planned_object(from: wit::PlannedObject) -> Result<PlannedObject<FileContent>, String> {
     Ok(PlannedObject {
         path: path(from.path),
         kind: match from.kind {
@@ -128,7 +130,7 @@ pub(super) fn lifecycle_error(from: wit::LifecycleError) -> LifecycleError {
         }
         wit::LifecycleError::Other(text) => LifecycleError {
             effect: EffectClass::UnknownOutcome,
-            diagnostic: Diagnostic { attribute: None, message: convert::message(&text), hint: None },
+            diagnostic: ModuleDiagnostic { attribute: None, message: convert::message(&text), hint: None },
             denied: false,
             unsupported: false,
         },

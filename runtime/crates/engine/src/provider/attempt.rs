@@ -11,7 +11,7 @@ use host_functions::providers::{AttemptState, MAX_STATE_BYTES, ProviderAnswer, P
 use wasmtime::Store;
 
 use super::{Provider, lifecycle};
-use crate::error::{CallError, Fault};
+use crate::error::{Fault, GuestCallError};
 use crate::lifecycle::{AttemptLimits, milliseconds_left};
 use crate::store::{LifecycleState, new_store};
 use crate::{clock, fault};
@@ -145,7 +145,7 @@ impl Work {
     /// Creates the error that ends the attempt. It passes through the type's guest unchanged and
     /// names the provider.
     fn ended(&self, function: &'static str, fault: Fault) -> wasmtime::Error {
-        wasmtime::Error::new(CallError { module: self.provider.module_name().to_string(), function, fault })
+        wasmtime::Error::new(GuestCallError { module: self.provider.module_name().to_string(), function, fault })
     }
 }
 

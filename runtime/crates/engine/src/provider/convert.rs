@@ -8,7 +8,7 @@ use runtime_model::ids::{NameError, TypeName};
 use runtime_model::provider::{ANY_SYSTEM, Condition, ConditionError, ProviderDescription, System};
 
 use super::bindings::exports::runtime::module::options_definition as wit;
-use crate::contract::{Compiled, Validated};
+use crate::contract::{CompiledDeclaration, ValidatedState};
 use crate::{convert, registration};
 
 /// Maximum length of an `ID` or `VERSION_ID` of os-release, in bytes.
@@ -51,13 +51,13 @@ fn system(from: wit::System) -> Result<System, String> {
     }
 }
 
-pub(super) fn compiled(from: wit::CompiledOptions) -> Result<Compiled, String> {
-    Ok(Compiled { desired: convert::parse_json(&from.options)?, assets: convert::asset_requests(from.assets)? })
+pub(super) fn compiled(from: wit::CompiledOptions) -> Result<CompiledDeclaration, String> {
+    Ok(CompiledDeclaration { desired: convert::parse_json(&from.options)?, assets: convert::asset_requests(from.assets)? })
 }
 
-pub(super) fn validated(type_name: &TypeName, from: wit::Semantics) -> Result<Validated<OptionsSemantics>, String> {
+pub(super) fn validated(type_name: &TypeName, from: wit::Semantics) -> Result<ValidatedState<OptionsSemantics>, String> {
     convert::check_count("capabilities", from.capabilities.len())?;
-    Ok(Validated {
+    Ok(ValidatedState {
         footprint: convert::footprint(type_name, from.claims, from.effects, from.affected_paths)?,
         semantics: OptionsSemantics {
             capabilities: convert::sorted(from.capabilities),

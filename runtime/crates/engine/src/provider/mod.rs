@@ -19,11 +19,11 @@ use serde_json::Value as Json;
 #[cfg(target_os = "linux")]
 pub use self::attempt::{ProviderSetup, selected_provider};
 use self::bindings::exports::runtime::module::{options_definition as definition, provider_lifecycle as lifecycle};
-use super::component::{Component, Kind, interface};
-use super::contract::{Compiled, Parameters, Validated};
+use super::component::{Component, ComponentWorld, interface};
+use super::contract::{CompiledDeclaration, Parameters, ValidatedState};
 use super::convert::{footprint, parse_json, resource_id, wit_footprint};
 use super::definition::{Session, is_identity};
-use super::error::{CallError, DefinitionError};
+use super::error::{DefinitionError, GuestCallError};
 
 pub type Provider = Component<ProviderWorld>;
 
@@ -33,7 +33,7 @@ pub enum ProviderWorld {}
 interface!(definition);
 interface!(lifecycle);
 
-impl Kind for ProviderWorld {
+impl ComponentWorld for ProviderWorld {
     type Description = ProviderDescription;
     type Definition = definition::GuestIndices;
     type Lifecycle = lifecycle::GuestIndices;
@@ -46,7 +46,7 @@ impl Kind for ProviderWorld {
         description.module_name().expect("loading rejects a longer name")
     }
 
-    fn describe(session: &mut Session<Self>) -> Result<Result<ProviderDescription, String>, CallError> {
+    fn describe(session: &mut Session<Self>) -> Result<Result<ProviderDescription, String>, GuestCallError> {
         let answer = session.guest.call_describe(&mut session.store);
         Ok(convert::description(session.returned(answer)?))
     }
@@ -78,7 +78,7 @@ impl Provider {
     }
 
     /// Compiles the options of a declaration.
-    pub fn compile_options(&self, id: &ResourceId, options: Rc<dyn Parameters>) -> Result<Compiled, DefinitionError> {
+    pub fn compile_options(&self, id: &ResourceId, options: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
         let mut session = self.session("compile-options")?;
         let handle = session.give(options)?;
         let answer = session.guest.call_compile_options(&mut session.store, &resource_id(id), handle);
@@ -102,7 +102,7 @@ impl Provider {
         options: &Json,
         base: &Footprint,
         desired: Option<&Json>,
-    ) -> Result<Validated<OptionsSemantics>, DefinitionError> {
+    ) -> Result<ValidatedState<OptionsSemantics>, DefinitionError> {
         let mut session = self.session("validate")?;
         let options = session.argument(options)?;
         let desired = desired.map(|desired| session.argument(desired)).transpose()?;

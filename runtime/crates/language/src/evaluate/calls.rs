@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use globset::GlobBuilder;
-use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{NameError, SecretName};
 use runtime_model::node_query::NodeQuery;
 use serde_json::Value as Json;
 
 use super::selection::{check_arguments, check_digest, check_jinja, check_part, selected, selects_secret};
-use super::{Evaluated, Evaluator, Failure, whole};
-use crate::functions::{Function, Run, SLOW_STEPS, Special};
+use super::{Evaluated, EvaluationError, Evaluator, whole};
+use crate::functions::{Function, FunctionBody, SLOW_STEPS, Special};
 use crate::notation::AsWritten;
 use crate::value::{Data, FileUse, Marks, Taint, Value};
 use crate::{functions, jinja};
@@ -37,20 +37,20 @@ fn file_marks(path: &Value) -> Marks {
 
 impl Evaluator<'_> {
     pub(super) fn call(&mut self, name: &str, arguments: &[Expression], expand: bool, span: &SourceSpan) -> Evaluated {
-        let function = functions::find(name).ok_or_else(|| Failure::wrong(span, format!("unknown function `{name}`")))?;
+        let function = functions::find(name).ok_or_else(|| EvaluationError::wrong(span, format!("unknown function `{name}`")))?;
         let (bytes_per_step, steps) = match function.run {
-            Run::Special(Special::Try) if !expand => return self.try_each(arguments, span),
-            Run::Special(Special::Can) if !expand => return self.can(arguments, span),
-            Run::Special(special) => {
+            FunctionBody::Special(Special::Try) if !expand => return self.try_each(arguments, span),
+            FunctionBody::Special(Special::Can) if !expand => return self.can(arguments, span),
+            FunctionBody::Special(special) => {
                 let values = self.arguments(function, arguments, expand, span)?;
                 return match values {
                     Ok(values) => self.special(special, &values, arguments, span),
                     Err(left_over) => Ok(left_over),
                 };
             }
-            Run::Pure(_) => (64, 0),
-            Run::Pattern(_) => (1, 0),
-            Run::Slow(_) => (64, SLOW_STEPS),
+            FunctionBody::Pure(_) => (64, 0),
+            FunctionBody::Pattern(_) => (1, 0),
+            FunctionBody::Slow(_) => (64, SLOW_STEPS),
         };
         let values = match self.arguments(function, arguments, expand, span)? {
             Ok(values) => values,
@@ -69,26 +69,26 @@ impl Evaluator<'_> {
         } else if let Some(error) = values.iter().find_map(|value| value.failures().first().copied())
             && !(functions::may_skip_members(name) && values.iter().any(Value::has_deferred))
         {
-            return Err(Failure::Wrong(Box::new(error.clone())));
+            return Err(EvaluationError::Wrong(Box::new(error.clone())));
         } else if values.iter().any(|value| !value.is_known()) {
             self.check_parts(&values, span)?;
             let written = |index: usize| arguments.get(index).map_or(span, |argument| &argument.span);
             let arguments = values.iter().enumerate().map(|(index, value)| value.to_expression(written(index))).collect();
-            return self.deferred(Kind::Call { name: name.to_owned(), arguments, expand: false }, span, marks);
+            return self.deferred(ExpressionKind::Call { name: name.to_owned(), arguments, expand: false }, span, marks);
         }
         let weight: u64 = values.iter().map(Value::weight).sum();
         self.spend(weight / bytes_per_step + steps, span)?;
         let value = match function.run {
-            Run::Pattern(_) => self.timed(span, || function.apply(&values))?,
+            FunctionBody::Pattern(_) => self.timed(span, || function.apply(&values))?,
             _ => function.apply(&values),
         };
-        let value = value.map_err(|message| Failure::wrong(span, format!("`{name}`: {message}")))?;
+        let value = value.map_err(|message| EvaluationError::wrong(span, format!("`{name}`: {message}")))?;
         self.spend(value.weight() / 64, span)?;
         Ok(value.marked(&marks))
     }
 
-    fn timed<T>(&self, span: &SourceSpan, work: impl FnOnce() -> T) -> Result<T, Failure> {
-        self.scope.budget().time(work).map_err(|limit| Failure::fatal(span, limit))
+    fn timed<T>(&self, span: &SourceSpan, work: impl FnOnce() -> T) -> Result<T, EvaluationError> {
+        self.scope.budget().time(work).map_err(|limit| EvaluationError::fatal(span, limit))
     }
 
     /// Evaluates the arguments, and expands the last one for `...`. If that one is deferred,
@@ -99,7 +99,7 @@ impl Evaluator<'_> {
         arguments: &[Expression],
         expand: bool,
         span: &SourceSpan,
-    ) -> Result<Result<Vec<Value>, Value>, Failure> {
+    ) -> Result<Result<Vec<Value>, Value>, EvaluationError> {
         let mut values = arguments.iter().map(|argument| self.value(argument)).collect::<Result<Vec<_>, _>>()?;
         if expand && let Some(last) = values.pop() {
             match last.data() {
@@ -110,12 +110,12 @@ impl Evaluator<'_> {
                 }
                 _ => {
                     let at = arguments.last().map_or(span, |argument| &argument.span);
-                    return Err(Failure::wrong(at, format!("`...` expects a list, found {}", last.type_name())));
+                    return Err(EvaluationError::wrong(at, format!("`...` expects a list, found {}", last.type_name())));
                 }
             }
         }
         if let Err(wanted) = function.check_count(values.len(), false) {
-            return Err(Failure::wrong(span, format!("`{}` expects {wanted}, found {}", function.name, values.len())));
+            return Err(EvaluationError::wrong(span, format!("`{}` expects {wanted}, found {}", function.name, values.len())));
         }
         Ok(Ok(values))
     }
@@ -127,7 +127,7 @@ impl Evaluator<'_> {
         check_digest(function.name, values, self.scope.taint(&[]), span)?;
         marks.join(&check_arguments(function.name, values, span)?);
         let arguments = values.iter().zip(written).map(|(value, written)| value.to_expression(&written.span)).collect();
-        self.deferred(Kind::Call { name: function.name.to_owned(), arguments, expand: true }, span, marks)
+        self.deferred(ExpressionKind::Call { name: function.name.to_owned(), arguments, expand: true }, span, marks)
     }
 
     /// Evaluates an argument of `try` or `can`.
@@ -139,7 +139,7 @@ impl Evaluator<'_> {
     }
 
     fn try_each(&mut self, arguments: &[Expression], span: &SourceSpan) -> Evaluated {
-        let mut last = Failure::wrong(span, "`try` expects at least 1 argument, found 0");
+        let mut last = EvaluationError::wrong(span, "`try` expects at least 1 argument, found 0");
         let mut taint = Taint::None;
         for (index, argument) in arguments.iter().enumerate() {
             match self.attempt(argument) {
@@ -152,7 +152,7 @@ impl Evaluator<'_> {
                     }
                     return selected(self.deferred_try(value, argument, rest, span)?, taint, span);
                 }
-                Err(failure @ Failure::Wrong(_)) => {
+                Err(failure @ EvaluationError::Wrong(_)) => {
                     taint = taint.max(self.taint_of_failed(argument));
                     last = failure;
                 }
@@ -168,28 +168,30 @@ impl Evaluator<'_> {
         for argument in rest {
             arguments.push(self.speculate(argument, &mut marks)?);
         }
-        self.deferred(Kind::Call { name: "try".to_owned(), arguments, expand: false }, span, marks)
+        self.deferred(ExpressionKind::Call { name: "try".to_owned(), arguments, expand: false }, span, marks)
     }
 
     fn can(&mut self, arguments: &[Expression], span: &SourceSpan) -> Evaluated {
-        let Some(argument) = arguments.first() else { return Err(Failure::wrong(span, "`can` expects 1 argument, found 0")) };
+        let Some(argument) = arguments.first() else {
+            return Err(EvaluationError::wrong(span, "`can` expects 1 argument, found 0"));
+        };
         match self.attempt(argument) {
             Ok(value) if value.is_known() => Ok(Value::bool(true).marked(&value.marks())),
             Ok(value) => {
                 let arguments = vec![value.to_expression(&argument.span)];
-                self.deferred(Kind::Call { name: "can".to_owned(), arguments, expand: false }, span, value.marks())
+                self.deferred(ExpressionKind::Call { name: "can".to_owned(), arguments, expand: false }, span, value.marks())
             }
-            Err(Failure::Wrong(_)) => Ok(Value::bool(false).marked(&Marks::tainted(self.taint_of_failed(argument)))),
+            Err(EvaluationError::Wrong(_)) => Ok(Value::bool(false).marked(&Marks::tainted(self.taint_of_failed(argument)))),
             Err(failure) => Err(failure),
         }
     }
 
     fn special(&mut self, special: Special, values: &[Value], written: &[Expression], span: &SourceSpan) -> Evaluated {
-        let value = |index: usize| values.get(index).ok_or_else(|| Failure::wrong(span, "missing argument"));
+        let value = |index: usize| values.get(index).ok_or_else(|| EvaluationError::wrong(span, "missing argument"));
         let at = |index: usize| written.get(index).map_or(span, |argument| &argument.span);
         let first = value(0)?;
         match special {
-            Special::Try | Special::Can => Err(Failure::wrong(span, "`try` and `can` do not support `...`")),
+            Special::Try | Special::Can => Err(EvaluationError::wrong(span, "`try` and `can` do not support `...`")),
             Special::Sensitive => self.sensitive(first, at(0), span),
             Special::Nonsensitive => self.nonsensitive(first, at(0), span),
             Special::IsSensitive => Ok(Value::bool(first.marks().is_sensitive())),
@@ -216,11 +218,18 @@ impl Evaluator<'_> {
             Special::TemplateString => {
                 let text = match first.data() {
                     Data::Text(text) => text,
-                    Data::Deferred(_) => return Err(Failure::fatal(at(0), "the template must be known on the controller")),
-                    _ => return Err(Failure::wrong(at(0), format!("the template must be a string, not {}", first.type_name()))),
+                    Data::Deferred(_) => {
+                        return Err(EvaluationError::fatal(at(0), "the template must be known on the controller"));
+                    }
+                    _ => {
+                        return Err(EvaluationError::wrong(
+                            at(0),
+                            format!("the template must be a string, not {}", first.type_name()),
+                        ));
+                    }
                 };
                 if first.marks().taint() == Taint::Host {
-                    let failure = Failure::fatal(at(0), "a fact of the host is part of a template, which can read files");
+                    let failure = EvaluationError::fatal(at(0), "a fact of the host is part of a template, which can read files");
                     return Err(failure.hint("pass the fact as a variable of the template"));
                 }
                 selected(value(1)?.clone(), first.marks().taint(), at(0))?;
@@ -230,7 +239,7 @@ impl Evaluator<'_> {
                 let rendered = template.and_then(|template| self.render(&template, &first.marks(), (value(1)?, at(1)), span));
                 // Names in the template are part of its text.
                 rendered.map_err(|failure| {
-                    if is_sensitive { Failure::wrong(at(0), "cannot render the sensitive template") } else { failure }
+                    if is_sensitive { EvaluationError::wrong(at(0), "cannot render the sensitive template") } else { failure }
                 })
             }
             Special::JinjaFile => self.jinja_file((first, at(0)), (value(1)?, at(1)), span),
@@ -241,7 +250,7 @@ impl Evaluator<'_> {
     fn sensitive(&mut self, value: &Value, written: &SourceSpan, span: &SourceSpan) -> Evaluated {
         let value = &whole(value.clone())?;
         if value.marks().is_selected() {
-            return Err(Failure::Fatal(Box::new(selects_secret(written))));
+            return Err(EvaluationError::Fatal(Box::new(selects_secret(written))));
         }
         if value.is_known() {
             return Ok(value.clone().marked(&Marks::sensitive_at(span)));
@@ -249,7 +258,7 @@ impl Evaluator<'_> {
         let mut marks = value.marks();
         marks.join(&Marks::sensitive_at(span));
         let arguments = vec![value.to_expression(written)];
-        self.deferred(Kind::Call { name: "sensitive".to_owned(), arguments, expand: false }, span, marks)
+        self.deferred(ExpressionKind::Call { name: "sensitive".to_owned(), arguments, expand: false }, span, marks)
     }
 
     /// Removes the sensitive mark. For a deferred value, the node removes it.
@@ -260,7 +269,7 @@ impl Evaluator<'_> {
         }
         let value = &whole(value.clone())?;
         let arguments = vec![value.to_expression(written)];
-        let kind = Kind::Call { name: "nonsensitive".to_owned(), arguments, expand: false };
+        let kind = ExpressionKind::Call { name: "nonsensitive".to_owned(), arguments, expand: false };
         self.deferred(kind, span, revealed.marks())
     }
 
@@ -268,13 +277,20 @@ impl Evaluator<'_> {
         let constant = match name.data() {
             Data::Text(text) if !name.marks().is_sensitive() => text,
             Data::Text(_) | Data::Deferred(_) => {
-                let failure =
-                    Failure::fatal(written, "the name of a secret must be known on the controller, and cannot be sensitive");
+                let failure = EvaluationError::fatal(
+                    written,
+                    "the name of a secret must be known on the controller, and cannot be sensitive",
+                );
                 return Err(failure.hint("write the name as a constant, such as `secret(\"db_password\")`"));
             }
-            _ => return Err(Failure::fatal(written, format!("the name of a secret must be a string, not {}", name.type_name()))),
+            _ => {
+                return Err(EvaluationError::fatal(
+                    written,
+                    format!("the name of a secret must be a string, not {}", name.type_name()),
+                ));
+            }
         };
-        let name: SecretName = constant.parse().map_err(|error: NameError| Failure::fatal(written, error.to_string()))?;
+        let name: SecretName = constant.parse().map_err(|error: NameError| EvaluationError::fatal(written, error.to_string()))?;
         Ok(self.scope.secret(&name, span)?.marked(&Marks::sensitive()).marked(&Marks::tainted(self.scope.taint(&[]))))
     }
 
@@ -284,42 +300,44 @@ impl Evaluator<'_> {
             Data::Text(text) if !subject.marks().is_sensitive() => text,
             Data::Text(_) | Data::Deferred(_) => {
                 let summary = format!("the argument of `{name}` must be known on the controller, and cannot be sensitive");
-                return Err(Failure::fatal(written, summary).hint("use a constant, or pass the node's facts with `--target`"));
+                return Err(
+                    EvaluationError::fatal(written, summary).hint("use a constant, or pass the node's facts with `--target`")
+                );
             }
-            _ => return Err(Failure::fatal(written, format!("`{name}` expects a string, not {}", subject.type_name()))),
+            _ => return Err(EvaluationError::fatal(written, format!("`{name}` expects a string, not {}", subject.type_name()))),
         };
-        query.check(subject).map_err(|message| Failure::fatal(written, format!("`{name}`: {message}")))?;
+        query.check(subject).map_err(|message| EvaluationError::fatal(written, format!("`{name}`: {message}")))?;
         if let Some(answer) = self.scope.query(query, subject, span)? {
             return self.made(Value::from_json(&answer), span);
         }
-        let subject = Expression::new(Kind::Literal(Json::String(subject.to_string())), written);
+        let subject = Expression::new(ExpressionKind::Literal(Json::String(subject.to_string())), written);
         self.deferred(
-            Kind::Call { name: name.to_owned(), arguments: vec![subject], expand: false },
+            ExpressionKind::Call { name: name.to_owned(), arguments: vec![subject], expand: false },
             span,
             Marks::tainted(self.scope.taint(&[])),
         )
     }
 
-    fn path(&self, value: &Value, span: &SourceSpan) -> Result<String, Failure> {
+    fn path(&self, value: &Value, span: &SourceSpan) -> Result<String, EvaluationError> {
         if value.marks().is_sensitive() {
-            let failure = Failure::fatal(span, "the path of a file cannot be sensitive");
+            let failure = EvaluationError::fatal(span, "the path of a file cannot be sensitive");
             return Err(failure.map(|message| value.marks().explain(message)));
         }
         match value.data() {
             Data::Text(path) => self.scope.check_path(path, value.marks().taint(), span).map(|()| path.to_string()),
             Data::Deferred(_) => {
-                let failure = Failure::fatal(span, "the path of a file must be known on the controller");
+                let failure = EvaluationError::fatal(span, "the path of a file must be known on the controller");
                 Err(failure.hint("call the function in each branch of a conditional, or pass the node's facts with `--target`"))
             }
-            _ => Err(Failure::wrong(span, format!("the path of a file must be a string, not {}", value.type_name()))),
+            _ => Err(EvaluationError::wrong(span, format!("the path of a file must be a string, not {}", value.type_name()))),
         }
     }
 
     /// Returns the path of a file that must exist.
-    fn file_path(&self, value: &Value, span: &SourceSpan) -> Result<String, Failure> {
+    fn file_path(&self, value: &Value, span: &SourceSpan) -> Result<String, EvaluationError> {
         let path = self.path(value, span)?;
         if self.in_try && !self.scope.file_exists(&path, span)? {
-            return Err(Failure::wrong(span, format!("the file `{path}` does not exist")));
+            return Err(EvaluationError::wrong(span, format!("the file `{path}` does not exist")));
         }
         Ok(path)
     }
@@ -332,12 +350,13 @@ impl Evaluator<'_> {
     ) -> Evaluated {
         let (path, text) = (self.path(directory, directory_at)?, self.path(pattern, pattern_at)?);
         if text.len() > MAX_GLOB {
-            return Err(Failure::wrong(pattern_at, format!("the pattern exceeds {MAX_GLOB} bytes")));
+            return Err(EvaluationError::wrong(pattern_at, format!("the pattern exceeds {MAX_GLOB} bytes")));
         }
         self.spend((STEPS_PER_GLOB_BYTE * text.len()) as u64, span)?;
         let glob = GlobBuilder::new(&text).literal_separator(true).build();
-        let glob =
-            glob.map_err(|error| Failure::wrong(pattern_at, format!("invalid pattern: {}", error.kind())))?.compile_matcher();
+        let glob = glob
+            .map_err(|error| EvaluationError::wrong(pattern_at, format!("invalid pattern: {}", error.kind())))?
+            .compile_matcher();
         let files = self.timed(span, || self.scope.files(&path, directory_at))??;
         self.spend(files.len() as u64, span)?;
         let files = files.into_iter().filter(|file| glob.is_match(file)).map(Value::text).collect::<Result<_, _>>();
@@ -356,13 +375,14 @@ impl Evaluator<'_> {
         let variables = serde_json::to_string(&AsWritten(&whole(given.clone())?)).ok().filter(|json| json.starts_with('{'));
         let Some(variables) = variables else {
             let failure =
-                Failure::fatal(given_at, "the variables of a Jinja template must be an object that the controller knows");
+                EvaluationError::fatal(given_at, "the variables of a Jinja template must be an object that the controller knows");
             return Err(failure.hint("pass the node's facts with `--target`, or use `templatefile`"));
         };
         let mut marks = file_marks(path);
         marks.join(&given.marks());
         let mut bytes = template.len() as u64 + given.weight();
-        let mut request = jinja::Request { template, includes: BTreeMap::new(), variables, shows_values: !marks.is_sensitive() };
+        let mut request =
+            jinja::RenderRequest { template, includes: BTreeMap::new(), variables, shows_values: !marks.is_sensitive() };
         loop {
             self.spend(JINJA_START_STEPS + bytes / FILE_BYTES_PER_STEP, span)?;
             let taint = check_jinja(&request, given, given_at)?;
@@ -370,13 +390,13 @@ impl Evaluator<'_> {
             self.spend(fuel, span)?;
             let name = match text {
                 Ok(text) => return Ok(self.made(Value::text(text), span)?.marked(&marks)),
-                Err(jinja::RenderError::Invalid(message)) => return Err(Failure::wrong(path_at, message)),
+                Err(jinja::RenderError::Invalid(message)) => return Err(EvaluationError::wrong(path_at, message)),
                 Err(jinja::RenderError::Needs(name)) => name,
             };
             // Messages quote the name, so it must not come from a sensitive variable.
             let is_written = request.includes.values().flatten().chain([&request.template]).any(|source| source.contains(&name));
             if !is_written && !request.shows_values {
-                return Err(Failure::fatal(
+                return Err(EvaluationError::fatal(
                     path_at,
                     "a template with sensitive variables must name other templates by constants",
                 ));
@@ -389,7 +409,13 @@ impl Evaluator<'_> {
     }
 
     /// Returns the text of a Jinja template that the one at `path` names. Looks where Ansible does.
-    fn included_template(&self, path: &str, name: &str, taint: Taint, span: &SourceSpan) -> Result<Option<String>, Failure> {
+    fn included_template(
+        &self,
+        path: &str,
+        name: &str,
+        taint: Taint,
+        span: &SourceSpan,
+    ) -> Result<Option<String>, EvaluationError> {
         let beside = path.rsplit_once('/').map(|(directory, _)| format!("{directory}/{name}"));
         for candidate in [format!("templates/{name}"), name.to_owned()].into_iter().chain(beside) {
             self.scope.check_path(&candidate, taint, span)?;
@@ -411,9 +437,14 @@ impl Evaluator<'_> {
         let members = match given.data() {
             Data::Object(members) => members,
             Data::Deferred(_) => {
-                return Err(Failure::fatal(given_at, "the names of template variables must be known on the controller"));
+                return Err(EvaluationError::fatal(given_at, "the names of template variables must be known on the controller"));
             }
-            _ => return Err(Failure::wrong(given_at, format!("the variables must be an object, not {}", given.type_name()))),
+            _ => {
+                return Err(EvaluationError::wrong(
+                    given_at,
+                    format!("the variables must be an object, not {}", given.type_name()),
+                ));
+            }
         };
         let mut marks = marks.clone();
         marks.join(given.own_marks());

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use indexmap::IndexMap;
-use runtime_model::expression::{Expression, For, ForForm, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, For, ForForm, SourceSpan};
 
-use super::{Evaluated, Evaluator, Failure, selected};
-use crate::functions::Text;
+use super::{Evaluated, EvaluationError, Evaluator, selected};
+use crate::functions::BoundedText;
 use crate::value::{Data, FileUse, Marks, Taint, Value};
 
 /// Results collected so far from the elements of a known collection.
@@ -27,11 +27,11 @@ impl Evaluator<'_> {
             Data::List(items) => items.iter().enumerate().map(|(index, item)| (Value::count(index), item.clone())).collect(),
             Data::Object(members) => {
                 let pair = |(key, value): (&String, &Value)| Ok((Value::text(key.as_str())?, value.clone()));
-                members.iter().map(pair).collect::<Result<_, _>>().map_err(|error| Failure::of_value(span, error))?
+                members.iter().map(pair).collect::<Result<_, _>>().map_err(|error| EvaluationError::of_value(span, error))?
             }
             _ => {
                 let summary = format!("a `for` expects a list or an object, found {}", of.type_name());
-                return Err(Failure::wrong(&each.of.span, summary));
+                return Err(EvaluationError::wrong(&each.of.span, summary));
             }
         };
         let mut marks = of.own_marks().clone();
@@ -63,7 +63,7 @@ impl Evaluator<'_> {
         mut taint: Taint,
         made: &mut Made,
         marks: &mut Marks,
-    ) -> Result<Result<(), NotKnown>, Failure> {
+    ) -> Result<Result<(), NotKnown>, EvaluationError> {
         if let Some(condition) = &each.condition {
             let wanted = self.value(condition)?;
             marks.join(&wanted.marks());
@@ -88,14 +88,14 @@ impl Evaluator<'_> {
         let name = match key.data() {
             Data::Text(name) => name.to_string(),
             Data::Deferred(_) => return Ok(Err(NotKnown)),
-            _ => return Err(Failure::wrong(&written.span, format!("a key must be a string, not {}", key.type_name()))),
+            _ => return Err(EvaluationError::wrong(&written.span, format!("a key must be a string, not {}", key.type_name()))),
         };
         let value = selected(self.member(&each.body)?, taint.max(key.marks().taint()), &each.of.span)?;
         match made {
             Made::Groups(groups) => groups.entry(name).or_default().push(value),
             Made::Object(members) => {
                 if members.insert(name, value).is_some() {
-                    let failure = Failure::wrong(&written.span, "duplicate key in the result of a `for`");
+                    let failure = EvaluationError::wrong(&written.span, "duplicate key in the result of a `for`");
                     return Err(failure.hint("to collect the values of each key in a list, write `...` after the value"));
                 }
             }
@@ -111,7 +111,7 @@ impl Evaluator<'_> {
             Made::Object(members) => self.made(Value::ordered_object(members), span),
             Made::Groups(groups) => {
                 let lists = groups.into_iter().map(|(key, items)| Ok((key, self.made(Value::list(items), span)?)));
-                let lists = lists.collect::<Result<_, Failure>>()?;
+                let lists = lists.collect::<Result<_, EvaluationError>>()?;
                 self.made(Value::object(lists), span)
             }
         }
@@ -124,13 +124,18 @@ impl Evaluator<'_> {
         if items.iter().any(|item| !item.is_known()) {
             self.check_parts(&items, span)?;
             let parts = items.iter().map(|item| item.to_expression(&each.body.span)).collect();
-            return self.deferred(Kind::Template(parts), span, marks);
+            return self.deferred(ExpressionKind::Template(parts), span, marks);
         }
-        let mut text = Text::default();
+        let mut text = BoundedText::default();
         for item in &items {
             match item.data() {
-                Data::Text(part) => text.push(part).map_err(|error| Failure::of_value(span, error))?,
-                _ => return Err(Failure::wrong(&each.body.span, format!("a template cannot contain {}", item.type_name()))),
+                Data::Text(part) => text.push(part).map_err(|error| EvaluationError::of_value(span, error))?,
+                _ => {
+                    return Err(EvaluationError::wrong(
+                        &each.body.span,
+                        format!("a template cannot contain {}", item.type_name()),
+                    ));
+                }
             }
         }
         Ok(self.made(text.value(), span)?.marked(&marks))
@@ -153,7 +158,11 @@ impl Evaluator<'_> {
         })?;
         let of = of.to_expression(&each.of.span);
         let taint = marks.taint();
-        selected(self.deferred(Kind::For(Box::new(For { key, value, of, condition, form, body })), span, marks)?, taint, span)
+        selected(
+            self.deferred(ExpressionKind::For(Box::new(For { key, value, of, condition, form, body })), span, marks)?,
+            taint,
+            span,
+        )
     }
 
     /// Evaluates with `names` bound to the fresh names that the node will bind.
@@ -162,11 +171,11 @@ impl Evaluator<'_> {
         names: &[(String, String)],
         of: &Value,
         span: &SourceSpan,
-        evaluate: impl FnOnce(&mut Self) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+        evaluate: impl FnOnce(&mut Self) -> Result<T, EvaluationError>,
+    ) -> Result<T, EvaluationError> {
         let depth = self.bound.len();
         for (name, fresh) in names {
-            let element = self.deferred(Kind::Iterator(fresh.clone()), span, of.marks())?;
+            let element = self.deferred(ExpressionKind::Iterator(fresh.clone()), span, of.marks())?;
             self.bound.push((name.clone(), element));
         }
         self.binders += 1;
@@ -206,7 +215,7 @@ impl Evaluator<'_> {
         let fresh = format!("{name}#{}", self.binders);
         let names = [(name.to_owned(), fresh.clone())];
         let each = self.under_binder(&names, of, span, |evaluator| evaluator.speculate(each, &mut marks))?;
-        let kind = Kind::Splat { of: Box::new(of.to_expression(&written.span)), name: fresh, each: Box::new(each) };
+        let kind = ExpressionKind::Splat { of: Box::new(of.to_expression(&written.span)), name: fresh, each: Box::new(each) };
         self.deferred(kind, span, marks)
     }
 }

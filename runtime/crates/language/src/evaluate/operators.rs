@@ -1,27 +1,27 @@
 //! Operators, conditionals, templates and objects.
 
 use indexmap::IndexMap;
-use runtime_model::expression::{Expression, Kind, Operator, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, Operator, SourceSpan};
 use serde_json::Value as Json;
 
-use super::{Evaluated, Evaluator, Failure, selected, whole};
-use crate::functions::{Text, scalar_text};
+use super::{Evaluated, EvaluationError, Evaluator, selected, whole};
+use crate::functions::{BoundedText, scalar_text};
 use crate::value::{Data, Marks, Value, check_left_over};
 
 /// Adjacent known parts of a template, either all sensitive or all not.
 #[derive(Default)]
 struct KnownText {
-    text: Text,
+    text: BoundedText,
     sensitive: bool,
 }
 
 impl Evaluator<'_> {
     /// Returns the boolean, or `None` if the value is deferred.
-    pub(super) fn truth(&self, value: &Value, what: &str, span: &SourceSpan) -> Result<Option<bool>, Failure> {
+    pub(super) fn truth(&self, value: &Value, what: &str, span: &SourceSpan) -> Result<Option<bool>, EvaluationError> {
         match value.data() {
             Data::Bool(flag) => Ok(Some(*flag)),
             Data::Deferred(_) => Ok(None),
-            _ => Err(Failure::wrong(span, format!("{what} must be a boolean, not {}", value.type_name()))),
+            _ => Err(EvaluationError::wrong(span, format!("{what} must be a boolean, not {}", value.type_name()))),
         }
     }
 
@@ -42,7 +42,11 @@ impl Evaluator<'_> {
                 let then = Box::new(self.speculate(then, &mut marks)?);
                 let otherwise = Box::new(self.speculate(otherwise, &mut marks)?);
                 let condition = Box::new(condition.to_expression(&test.span));
-                return selected(self.deferred(Kind::If { condition, then, otherwise }, span, marks)?, taint, &test.span);
+                return selected(
+                    self.deferred(ExpressionKind::If { condition, then, otherwise }, span, marks)?,
+                    taint,
+                    &test.span,
+                );
             }
         };
         if !self.in_template {
@@ -55,7 +59,7 @@ impl Evaluator<'_> {
         let value = self.value(of)?;
         match self.truth(&value, "the operand of `!`", &of.span)? {
             Some(flag) => Ok(Value::bool(!flag).marked(value.own_marks())),
-            None => self.deferred(Kind::Not(Box::new(value.to_expression(&of.span))), span, value.marks()),
+            None => self.deferred(ExpressionKind::Not(Box::new(value.to_expression(&of.span))), span, value.marks()),
         }
     }
 
@@ -63,8 +67,10 @@ impl Evaluator<'_> {
         let value = self.value(of)?;
         match value.data() {
             Data::Number(number) => Ok(self.made(Value::number(-number), span)?.marked(value.own_marks())),
-            Data::Deferred(_) => self.deferred(Kind::Negate(Box::new(value.to_expression(&of.span))), span, value.marks()),
-            _ => Err(Failure::wrong(&of.span, format!("the operand of `-` must be a number, not {}", value.type_name()))),
+            Data::Deferred(_) => {
+                self.deferred(ExpressionKind::Negate(Box::new(value.to_expression(&of.span))), span, value.marks())
+            }
+            _ => Err(EvaluationError::wrong(&of.span, format!("the operand of `-` must be a number, not {}", value.type_name()))),
         }
     }
 
@@ -89,7 +95,7 @@ impl Evaluator<'_> {
         }
         if deferred(&a) || deferred(&b) {
             let (left, right) = (Box::new(a.to_expression(&left.span)), Box::new(b.to_expression(&right.span)));
-            return self.deferred(Kind::Binary { operator, left, right }, span, marks);
+            return self.deferred(ExpressionKind::Binary { operator, left, right }, span, marks);
         }
         let value = match (a.data(), b.data()) {
             (Data::Number(a), Data::Number(b)) if !equality => self.arithmetic(operator, *a, *b, span)?,
@@ -101,12 +107,12 @@ impl Evaluator<'_> {
         Ok(value.marked(&marks))
     }
 
-    fn operand(&self, operator: Operator, value: &Value, span: &SourceSpan) -> Result<(), Failure> {
+    fn operand(&self, operator: Operator, value: &Value, span: &SourceSpan) -> Result<(), EvaluationError> {
         match value.data() {
             Data::Number(_) | Data::Deferred(_) => Ok(()),
             _ => {
                 let summary = format!("an operand of `{}` must be a number, not {}", operator.symbol(), value.type_name());
-                let failure = Failure::wrong(span, summary);
+                let failure = EvaluationError::wrong(span, summary);
                 Err(if operator == Operator::Add { failure.hint("join strings in a template: `\"${a}${b}\"`") } else { failure })
             }
         }
@@ -118,7 +124,7 @@ impl Evaluator<'_> {
             Operator::LessOrEqual => return Ok(Value::bool(a <= b)),
             Operator::Greater => return Ok(Value::bool(a > b)),
             Operator::GreaterOrEqual => return Ok(Value::bool(a >= b)),
-            Operator::Divide | Operator::Remainder if b == 0.0 => return Err(Failure::wrong(span, "division by zero")),
+            Operator::Divide | Operator::Remainder if b == 0.0 => return Err(EvaluationError::wrong(span, "division by zero")),
             Operator::Add => a + b,
             Operator::Subtract => a - b,
             Operator::Multiply => a * b,
@@ -126,7 +132,7 @@ impl Evaluator<'_> {
             Operator::Remainder => a % b,
             // These operators accept other types and are handled before.
             Operator::Equal | Operator::NotEqual | Operator::And | Operator::Or => {
-                return Err(Failure::wrong(span, format!("`{}` does not accept numbers", operator.symbol())));
+                return Err(EvaluationError::wrong(span, format!("`{}` does not accept numbers", operator.symbol())));
             }
         };
         self.made(Value::number(number), span)
@@ -146,7 +152,7 @@ impl Evaluator<'_> {
             None => {
                 let right = Box::new(self.speculate(right, &mut marks)?);
                 let left = Box::new(a.to_expression(&left.span));
-                self.deferred(Kind::Binary { operator, left, right }, span, marks)
+                self.deferred(ExpressionKind::Binary { operator, left, right }, span, marks)
             }
         }
     }
@@ -157,9 +163,9 @@ impl Evaluator<'_> {
         if !matches!(value.data(), Data::Deferred(_)) {
             return Ok(value);
         }
-        let neutral = Expression::new(Kind::Literal((operator == Operator::And).into()), &left.span);
+        let neutral = Expression::new(ExpressionKind::Literal((operator == Operator::And).into()), &left.span);
         let (left, right) = (Box::new(neutral), Box::new(value.to_expression(span)));
-        self.deferred(Kind::Binary { operator, left, right }, span, value.marks())
+        self.deferred(ExpressionKind::Binary { operator, left, right }, span, value.marks())
     }
 
     pub(super) fn template(&mut self, parts: &[Expression], span: &SourceSpan) -> Evaluated {
@@ -172,7 +178,7 @@ impl Evaluator<'_> {
             marks.join(&value.marks());
             if !value.is_known() {
                 weight = weight.saturating_add(value.weight());
-                check_left_over(weight).map_err(|error| Failure::of_value(span, error))?;
+                check_left_over(weight).map_err(|error| EvaluationError::of_value(span, error))?;
             }
             match (scalar_text(&value), value.data()) {
                 (Some(scalar), _) => {
@@ -181,7 +187,7 @@ impl Evaluator<'_> {
                         self.flush(&mut text, &mut written, span)?;
                         text.sensitive = sensitive;
                     }
-                    text.text.push(&scalar).map_err(|error| Failure::of_value(span, error))?;
+                    text.text.push(&scalar).map_err(|error| EvaluationError::of_value(span, error))?;
                 }
                 (None, Data::Deferred(_)) => {
                     self.flush(&mut text, &mut written, span)?;
@@ -193,29 +199,29 @@ impl Evaluator<'_> {
                         Data::Null => "set a default: `coalesce(x, \"\")`",
                         _ => "convert the value to a string: `join(\", \", x)` or `jsonencode(x)`",
                     };
-                    return Err(Failure::wrong(&part.span, summary).hint(hint));
+                    return Err(EvaluationError::wrong(&part.span, summary).hint(hint));
                 }
             }
         }
         self.flush(&mut text, &mut written, span)?;
-        let known = |part: &Expression| matches!(part.kind, Kind::Literal(_) | Kind::Hidden(_));
+        let known = |part: &Expression| matches!(part.kind, ExpressionKind::Literal(_) | ExpressionKind::Hidden(_));
         if !written.iter().all(known) {
-            return self.deferred(Kind::Template(written), span, marks);
+            return self.deferred(ExpressionKind::Template(written), span, marks);
         }
-        let mut whole = Text::default();
+        let mut whole = BoundedText::default();
         for part in &written {
             let piece = match &part.kind {
-                Kind::Literal(Json::String(piece)) => whole.push(piece),
-                Kind::Hidden(piece) => piece.json().as_str().map_or(Ok(()), |piece| whole.push(piece)),
+                ExpressionKind::Literal(Json::String(piece)) => whole.push(piece),
+                ExpressionKind::Hidden(piece) => piece.json().as_str().map_or(Ok(()), |piece| whole.push(piece)),
                 _ => Ok(()),
             };
-            piece.map_err(|error| Failure::of_value(span, error))?;
+            piece.map_err(|error| EvaluationError::of_value(span, error))?;
         }
         Ok(self.made(whole.value(), span)?.marked(&marks))
     }
 
     /// Moves the collected text to the parts of a template.
-    fn flush(&self, known: &mut KnownText, written: &mut Vec<Expression>, span: &SourceSpan) -> Result<(), Failure> {
+    fn flush(&self, known: &mut KnownText, written: &mut Vec<Expression>, span: &SourceSpan) -> Result<(), EvaluationError> {
         let text = self.made(std::mem::take(&mut known.text).value(), span)?;
         if !matches!(text.data(), Data::Text(text) if text.is_empty()) {
             let marks = if known.sensitive { Marks::sensitive() } else { Marks::default() };
@@ -238,11 +244,16 @@ impl Evaluator<'_> {
             match key.data() {
                 Data::Text(name) => {
                     if object.insert(name.to_string(), value.clone()).is_some() {
-                        return Err(Failure::wrong(&written.span, "duplicate key in an object"));
+                        return Err(EvaluationError::wrong(&written.span, "duplicate key in an object"));
                     }
                 }
                 Data::Deferred(_) => return self.left_over_object(&evaluated, members, span),
-                _ => return Err(Failure::wrong(&written.span, format!("a key must be a string, not {}", key.type_name()))),
+                _ => {
+                    return Err(EvaluationError::wrong(
+                        &written.span,
+                        format!("a key must be a string, not {}", key.type_name()),
+                    ));
+                }
             }
         }
         Ok(self.made(Value::ordered_object(object), span)?.marked(&marks))
@@ -262,6 +273,6 @@ impl Evaluator<'_> {
             marks.join(&value.marks());
             left_over.push((key.to_expression(&written_key.span), value.to_expression(&written.span)));
         }
-        self.deferred(Kind::Object(left_over), span, marks)
+        self.deferred(ExpressionKind::Object(left_over), span, marks)
     }
 }

@@ -4,9 +4,9 @@
 //! value or file is taken: as a key, a condition, or an argument of a function that picks. A value that combines both
 //! cannot be taken apart again, since the host could move the parts.
 
-use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 
-use super::{Evaluated, Evaluator, Failure, whole};
+use super::{Evaluated, EvaluationError, Evaluator, whole};
 use crate::diagnostic::Diagnostic;
 use crate::value::{Data, FileUse, Marks, Taint, Value};
 use crate::{functions, jinja};
@@ -56,14 +56,14 @@ const DIGESTS: [&str; 8] = ["base64sha256", "base64sha512", "bcrypt", "md5", "sh
 
 /// Checks that no host has a part in a digest of a secret. It would choose whose password it gets, or get the secret to
 /// compute the digest itself. `highest` is the taint of a value that only the host knows.
-pub(super) fn check_digest(name: &str, arguments: &[Value], highest: Taint, span: &SourceSpan) -> Result<(), Failure> {
+pub(super) fn check_digest(name: &str, arguments: &[Value], highest: Taint, span: &SourceSpan) -> Result<(), EvaluationError> {
     let is_tainted = |value: &Value| if value.is_known() { value.marks().taint() } else { highest } != Taint::None;
     if DIGESTS.contains(&name)
         && arguments.iter().any(is_tainted)
         && arguments.iter().any(|value| has_controller_secret(value, span))
     {
         let note = format!("`{name}` derives a secret from a sensitive value and an answer of the host");
-        return Err(Failure::Fatal(Box::new(selects_secret(span).note(note))));
+        return Err(EvaluationError::Fatal(Box::new(selects_secret(span).note(note))));
     }
     Ok(())
 }
@@ -87,7 +87,7 @@ pub fn selects_file(span: &SourceSpan) -> Diagnostic {
 pub fn has_controller_secret(value: &Value, span: &SourceSpan) -> bool {
     let mut is_found = false;
     if value.marks().is_sensitive() || !value.is_known() {
-        value.to_expression(span).walk(&mut |part| is_found |= matches!(part.kind, Kind::Hidden(_)));
+        value.to_expression(span).walk(&mut |part| is_found |= matches!(part.kind, ExpressionKind::Hidden(_)));
     }
     is_found
 }
@@ -97,15 +97,22 @@ pub fn may_drop_secret(expression: &Expression) -> bool {
     let mut is_found = false;
     expression.walk(&mut |part| {
         let picks = match &part.kind {
-            Kind::Call { name, .. } => {
+            ExpressionKind::Call { name, .. } => {
                 let keeps_all =
                     COMBINING.contains(&name.as_str()) || PRESERVING.contains(&name.as_str()) || name.ends_with("sensitive");
                 !keeps_all || name == "lookup" || name.starts_with("coalesce")
             }
-            kind => matches!(kind, Kind::Get { .. } | Kind::Index { .. } | Kind::If { .. } | Kind::For(_) | Kind::Splat { .. }),
+            kind => matches!(
+                kind,
+                ExpressionKind::Get { .. }
+                    | ExpressionKind::Index { .. }
+                    | ExpressionKind::If { .. }
+                    | ExpressionKind::For(_)
+                    | ExpressionKind::Splat { .. }
+            ),
         };
         if picks && !is_found {
-            part.walk(&mut |inner| is_found |= matches!(inner.kind, Kind::Secret(_)));
+            part.walk(&mut |inner| is_found |= matches!(inner.kind, ExpressionKind::Secret(_)));
         }
     });
     is_found
@@ -117,28 +124,28 @@ pub(super) fn selected(value: Value, taint: Taint, span: &SourceSpan) -> Evaluat
         return Ok(value);
     }
     if has_controller_secret(&value, span) {
-        return Err(Failure::Fatal(Box::new(selects_secret(span))));
+        return Err(EvaluationError::Fatal(Box::new(selects_secret(span))));
     }
     match (value.marks().file(), taint) {
         _ if matches!(value.data(), Data::Number(_) | Data::Bool(_)) => Ok(value),
         (FileUse::None, _) => Ok(value),
-        (_, Taint::Host) => Err(Failure::Fatal(Box::new(selects_file(span)))),
+        (_, Taint::Host) => Err(EvaluationError::Fatal(Box::new(selects_file(span)))),
         _ => Ok(value.marked(&Marks::of_file(FileUse::Selected))),
     }
 }
 
 /// Checks that a part of `whole` may be taken. A host with this `taint` has a say in where its parts are.
-pub(super) fn check_part(whole: &Value, taint: Taint, span: &SourceSpan) -> Result<(), Failure> {
+pub(super) fn check_part(whole: &Value, taint: Taint, span: &SourceSpan) -> Result<(), EvaluationError> {
     if taint == Taint::None || !has_controller_secret(whole, span) {
         return Ok(());
     }
     let note =
         "this takes a part of a value that has both a secret and an answer of the host: take the part before combining them";
-    Err(Failure::Fatal(Box::new(selects_secret(span).note(note))))
+    Err(EvaluationError::Fatal(Box::new(selects_secret(span).note(note))))
 }
 
 /// Checks that the function does not take apart a text with both a file and a fact. The fact could change how the rest is read.
-fn check_part_of_file(name: &str, text: &Value, span: &SourceSpan) -> Result<(), Failure> {
+fn check_part_of_file(name: &str, text: &Value, span: &SourceSpan) -> Result<(), EvaluationError> {
     let is_mixed =
         matches!(text.data(), Data::Text(_)) && text.marks().taint() == Taint::Host && text.marks().file() != FileUse::None;
     if !is_mixed || DIGESTS.contains(&name) || name.ends_with("sensitive") {
@@ -146,11 +153,11 @@ fn check_part_of_file(name: &str, text: &Value, span: &SourceSpan) -> Result<(),
     }
     let note =
         format!("`{name}` takes apart a text that has both a file and a fact: call it on the file alone, then add the fact");
-    Err(Failure::Fatal(Box::new(selects_file(span).note(note))))
+    Err(EvaluationError::Fatal(Box::new(selects_file(span).note(note))))
 }
 
 /// Checks that no tainted argument of the function picks from another one, or from itself. Returns marks for the result.
-pub(super) fn check_arguments(name: &str, arguments: &[Value], span: &SourceSpan) -> Result<Marks, Failure> {
+pub(super) fn check_arguments(name: &str, arguments: &[Value], span: &SourceSpan) -> Result<Marks, EvaluationError> {
     let is_pattern = |value: &Value| !matches!(value.data(), Data::Text(text) if !text.starts_with('/'));
     let replaces_pattern = name == "replace" && arguments.get(1).is_some_and(is_pattern);
     let can_pick = |selector: usize, other: usize| match name {
@@ -184,7 +191,11 @@ pub(super) fn check_arguments(name: &str, arguments: &[Value], span: &SourceSpan
 
 /// Checks that Jinja templates only print their tainted variables, if they get a secret too. Their expressions are not
 /// tracked. Returns the taint of the variables that they do more with.
-pub(super) fn check_jinja(request: &jinja::Request, variables: &Value, span: &SourceSpan) -> Result<Taint, Failure> {
+pub(super) fn check_jinja(
+    request: &jinja::RenderRequest,
+    variables: &Value,
+    span: &SourceSpan,
+) -> Result<Taint, EvaluationError> {
     if variables.marks().taint() == Taint::None {
         return Ok(Taint::None);
     }
@@ -215,12 +226,15 @@ impl Evaluator<'_> {
         let mut taint = Taint::None;
         expression.walk(&mut |part| {
             taint = taint.max(match &part.kind {
-                Kind::Fact(path) => self.scope.taint(path),
+                ExpressionKind::Fact(path) => self.scope.taint(path),
                 // The expression itself binds this name, to a part of something else that it reads.
-                Kind::Iterator(name) if self.bound.iter().all(|(bound, _)| bound != name) => Taint::None,
-                Kind::Local(_) | Kind::Variable(_) | Kind::Iterator(_) | Kind::Each(_) | Kind::Export { .. } | Kind::Group(_) => {
-                    self.value(part).and_then(whole).map_or(highest, |value| value.marks().taint())
-                }
+                ExpressionKind::Iterator(name) if self.bound.iter().all(|(bound, _)| bound != name) => Taint::None,
+                ExpressionKind::Local(_)
+                | ExpressionKind::Variable(_)
+                | ExpressionKind::Iterator(_)
+                | ExpressionKind::Each(_)
+                | ExpressionKind::Export { .. }
+                | ExpressionKind::Group(_) => self.value(part).and_then(whole).map_or(highest, |value| value.marks().taint()),
                 _ => Taint::None,
             });
         });

@@ -9,14 +9,14 @@ const KEYWORDS: [&str; 3] = ["for", "in", "if"];
 /// Smallest part of a text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Token<'t> {
-    pub kind: Kind,
+    pub kind: TokenKind,
     pub text: &'t str,
     /// Offset in the text, in bytes.
     pub start: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum TokenKind {
     NewLine,
     /// Comment to the end of the line.
     LineComment,
@@ -33,21 +33,21 @@ pub enum Kind {
 
 impl Token<'_> {
     pub fn opens(&self) -> bool {
-        self.kind == Kind::Symbol && matches!(self.text, "{" | "[" | "(")
+        self.kind == TokenKind::Symbol && matches!(self.text, "{" | "[" | "(")
     }
 
     pub fn closes(&self) -> bool {
-        self.kind == Kind::Symbol && matches!(self.text, "}" | "]" | ")")
+        self.kind == TokenKind::Symbol && matches!(self.text, "}" | "]" | ")")
     }
 
     /// Returns true if a value can end with the token. A bracket after it then is a call or an index, and a
     /// `-` a subtraction.
     pub fn ends_value(&self) -> bool {
         match self.kind {
-            Kind::Word => !KEYWORDS.contains(&self.text),
-            Kind::Text | Kind::Heredoc => true,
-            Kind::Symbol => self.closes(),
-            Kind::NewLine | Kind::LineComment | Kind::BlockComment => false,
+            TokenKind::Word => !KEYWORDS.contains(&self.text),
+            TokenKind::Text | TokenKind::Heredoc => true,
+            TokenKind::Symbol => self.closes(),
+            TokenKind::NewLine | TokenKind::LineComment | TokenKind::BlockComment => false,
         }
     }
 }
@@ -71,18 +71,18 @@ fn next(text: &str, depth: usize) -> Option<(Token<'_>, &str)> {
     let text = text.trim_start_matches([' ', '\t', '\r']);
     let first = text.chars().next()?;
     let (kind, length) = match first {
-        '\n' => (Kind::NewLine, 1),
-        '#' => (Kind::LineComment, line(text)),
-        '/' if text.starts_with("//") => (Kind::LineComment, line(text)),
-        '/' if text.starts_with("/*") => (Kind::BlockComment, text.find("*/").map_or(text.len(), |end| end + 2)),
-        '"' if depth > MAX_STRING_DEPTH => (Kind::Text, text.len()),
-        '"' => (Kind::Text, string(text, depth + 1)),
-        '<' if text.starts_with("<<") => (Kind::Heredoc, heredoc(text)),
-        c if c.is_ascii_digit() => (Kind::Word, number(text)),
-        c if c != '-' && is_word(c) => (Kind::Word, text.find(|c| !is_word(c)).unwrap_or(text.len())),
+        '\n' => (TokenKind::NewLine, 1),
+        '#' => (TokenKind::LineComment, line(text)),
+        '/' if text.starts_with("//") => (TokenKind::LineComment, line(text)),
+        '/' if text.starts_with("/*") => (TokenKind::BlockComment, text.find("*/").map_or(text.len(), |end| end + 2)),
+        '"' if depth > MAX_STRING_DEPTH => (TokenKind::Text, text.len()),
+        '"' => (TokenKind::Text, string(text, depth + 1)),
+        '<' if text.starts_with("<<") => (TokenKind::Heredoc, heredoc(text)),
+        c if c.is_ascii_digit() => (TokenKind::Word, number(text)),
+        c if c != '-' && is_word(c) => (TokenKind::Word, text.find(|c| !is_word(c)).unwrap_or(text.len())),
         c => {
             let symbol = SYMBOLS.iter().find(|symbol| text.starts_with(**symbol));
-            (Kind::Symbol, symbol.map_or(c.len_utf8(), |symbol| symbol.len()))
+            (TokenKind::Symbol, symbol.map_or(c.len_utf8(), |symbol| symbol.len()))
         }
     };
     let (token, rest) = text.split_at(length);

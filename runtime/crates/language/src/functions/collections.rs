@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use indexmap::IndexMap;
 use unicode_segmentation::UnicodeSegmentation as _;
 
-use super::function::{Arguments, Function, Outcome};
+use super::function::{Function, FunctionArguments, FunctionResult};
 use crate::value::{Data, Value};
 
 /// Maximum number of elements that `range` returns.
@@ -77,7 +77,7 @@ fn is_empty(value: &Value) -> bool {
 }
 
 /// Returns a list of booleans. Accepts the strings `true` and `false`, as Terraform does.
-fn flags(a: &Arguments<'_>) -> Result<Vec<bool>, String> {
+fn flags(a: &FunctionArguments<'_>) -> Result<Vec<bool>, String> {
     let flag = |item: &Value| match item.data() {
         Data::Bool(flag) => Ok(*flag),
         Data::Text(text) if matches!(text.as_ref(), "true" | "false") => Ok(text.as_ref() == "true"),
@@ -86,7 +86,7 @@ fn flags(a: &Arguments<'_>) -> Result<Vec<bool>, String> {
     a.list(0)?.iter().map(flag).collect()
 }
 
-fn length(a: &Arguments<'_>) -> Outcome {
+fn length(a: &FunctionArguments<'_>) -> FunctionResult {
     let value = a.value(0)?;
     Ok(Value::count(match value.data() {
         Data::List(items) => items.len(),
@@ -96,7 +96,7 @@ fn length(a: &Arguments<'_>) -> Outcome {
     }))
 }
 
-fn concat(a: &Arguments<'_>) -> Outcome {
+fn concat(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut all = Vec::new();
     for index in 0..a.count() {
         all.extend_from_slice(a.list(index)?);
@@ -104,12 +104,12 @@ fn concat(a: &Arguments<'_>) -> Outcome {
     Ok(Value::list(all)?)
 }
 
-fn contains(a: &Arguments<'_>) -> Outcome {
+fn contains(a: &FunctionArguments<'_>) -> FunctionResult {
     let wanted = a.value(1)?;
     Ok(Value::bool(a.list(0)?.iter().any(|item| item.same(wanted))))
 }
 
-fn distinct(a: &Arguments<'_>) -> Outcome {
+fn distinct(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut seen = BTreeSet::new();
     let mut kept = Vec::new();
     for item in a.list(0)? {
@@ -134,7 +134,7 @@ fn flatten(items: &[Value], flat: &mut Vec<Value>) {
     }
 }
 
-fn sort(a: &Arguments<'_>) -> Outcome {
+fn sort(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut texts = Vec::new();
     for item in a.list(0)? {
         match item.data() {
@@ -146,7 +146,7 @@ fn sort(a: &Arguments<'_>) -> Outcome {
     Ok(Value::list(texts.into_iter().map(|(_, item)| item).collect())?)
 }
 
-fn element(a: &Arguments<'_>) -> Outcome {
+fn element(a: &FunctionArguments<'_>) -> FunctionResult {
     let items = a.list(0)?;
     let count = items.len() as i64;
     if count == 0 {
@@ -155,7 +155,7 @@ fn element(a: &Arguments<'_>) -> Outcome {
     Ok(items[a.whole(1)?.rem_euclid(count) as usize].clone())
 }
 
-fn slice(a: &Arguments<'_>) -> Outcome {
+fn slice(a: &FunctionArguments<'_>) -> FunctionResult {
     let items = a.list(0)?;
     let index = |at| usize::try_from(a.whole(at)?).map_err(|_| format!("`{}` must not be negative", a.name(at)));
     let (start, end) = (index(1)?, index(2)?);
@@ -163,7 +163,7 @@ fn slice(a: &Arguments<'_>) -> Outcome {
     Ok(Value::list(part.to_vec())?)
 }
 
-fn range(a: &Arguments<'_>) -> Outcome {
+fn range(a: &FunctionArguments<'_>) -> FunctionResult {
     let (start, limit) = if a.count() == 1 { (0.0, a.number(0)?) } else { (a.number(0)?, a.number(1)?) };
     let step = match a.count() {
         3 => a.number(2)?,
@@ -185,7 +185,7 @@ fn range(a: &Arguments<'_>) -> Outcome {
     Ok(Value::list(numbers)?)
 }
 
-fn lookup(a: &Arguments<'_>) -> Outcome {
+fn lookup(a: &FunctionArguments<'_>) -> FunctionResult {
     match a.object(0)?.get(a.text(1)?) {
         Some(value) => Ok(value.clone()),
         None if a.count() == 3 => Ok(a.value(2)?.clone()),
@@ -193,7 +193,7 @@ fn lookup(a: &Arguments<'_>) -> Outcome {
     }
 }
 
-fn merge(a: &Arguments<'_>) -> Outcome {
+fn merge(a: &FunctionArguments<'_>) -> FunctionResult {
     let objects: Vec<&Value> = a.from(0).iter().filter(|value| *value.data() != Data::Null).collect();
     match objects.iter().find(|value| !matches!(value.data(), Data::Object(_))) {
         Some(other) => Err(a.wrong(0, "an object", other)),
@@ -201,7 +201,7 @@ fn merge(a: &Arguments<'_>) -> Outcome {
     }
 }
 
-fn merge_objects(objects: &[&Value], is_deep: bool) -> Outcome {
+fn merge_objects(objects: &[&Value], is_deep: bool) -> FunctionResult {
     let mut merged: IndexMap<String, Value> = IndexMap::new();
     for (key, new) in objects.iter().flat_map(|object| object.ordered_members()) {
         let value = match merged.get(key) {
@@ -215,7 +215,7 @@ fn merge_objects(objects: &[&Value], is_deep: bool) -> Outcome {
     Ok(Value::ordered_object(merged)?)
 }
 
-fn zipmap(a: &Arguments<'_>) -> Outcome {
+fn zipmap(a: &FunctionArguments<'_>) -> FunctionResult {
     let (keys, values) = (a.list(0)?, a.list(1)?);
     if keys.len() != values.len() {
         return Err("`keys` and `values` must have the same length".to_owned());

@@ -1,6 +1,6 @@
 //! Conversions between types.
 
-use super::function::{Arguments, Function, Outcome, scalar_text};
+use super::function::{Function, FunctionArguments, FunctionResult, scalar_text};
 use crate::value::{Data, Value};
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -17,7 +17,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
 ];
 
-fn to_string(a: &Arguments<'_>) -> Outcome {
+fn to_string(a: &FunctionArguments<'_>) -> FunctionResult {
     let value = a.value(0)?;
     match scalar_text(value) {
         Some(text) => Ok(Value::text(text)?),
@@ -26,7 +26,7 @@ fn to_string(a: &Arguments<'_>) -> Outcome {
     }
 }
 
-fn to_number(a: &Arguments<'_>) -> Outcome {
+fn to_number(a: &FunctionArguments<'_>) -> FunctionResult {
     let value = a.value(0)?;
     match value.data() {
         Data::Null | Data::Number(_) => Ok(value.clone()),
@@ -39,7 +39,7 @@ fn to_number(a: &Arguments<'_>) -> Outcome {
     }
 }
 
-fn to_bool(a: &Arguments<'_>) -> Outcome {
+fn to_bool(a: &FunctionArguments<'_>) -> FunctionResult {
     let value = a.value(0)?;
     match value.data() {
         Data::Null | Data::Bool(_) => Ok(value.clone()),

@@ -7,7 +7,7 @@ use sha1::Sha1;
 use sha2::{Digest as _, Sha256, Sha512};
 use uuid::Uuid;
 
-use super::function::{Function, Outcome};
+use super::function::{Function, FunctionResult};
 use crate::value::Value;
 
 /// A text that represents bytes.
@@ -36,7 +36,7 @@ impl Form {
         }
     }
 
-    fn text(self, text: &str) -> Outcome {
+    fn text(self, text: &str) -> FunctionResult {
         Ok(Value::text(self.of(text.as_bytes()))?)
     }
 }

@@ -13,7 +13,7 @@ use serde::Serialize as _;
 use serde_json::Value as Json;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
-use super::function::{Arguments, Function, Outcome};
+use super::function::{Function, FunctionArguments, FunctionResult};
 use super::yaml;
 use crate::notation::Decoded;
 use crate::value::{MAX_WEIGHT, Value, ValueError};
@@ -121,7 +121,7 @@ fn json(value: &Value) -> Result<Json, String> {
     value.json().ok_or_else(|| "cannot convert the value: it contains a resource".to_owned())
 }
 
-fn text(bytes: Vec<u8>) -> Outcome {
+fn text(bytes: Vec<u8>) -> FunctionResult {
     let text = String::from_utf8(bytes).map_err(|_| "the decoded bytes are not UTF-8 text")?;
     Ok(Value::text(text)?)
 }
@@ -130,7 +130,7 @@ fn from_base64(text: &str) -> Result<Vec<u8>, String> {
     STANDARD.decode(text).map_err(|_| "invalid Base64".to_owned())
 }
 
-fn json_encode(a: &Arguments<'_>) -> Outcome {
+fn json_encode(a: &FunctionArguments<'_>) -> FunctionResult {
     let (json, failed) = (json(a.value(0)?)?, "cannot convert the value to JSON");
     if a.count() == 1 {
         return Ok(Value::text(serde_jcs::to_string(&json).map_err(|_| failed)?)?);
@@ -143,14 +143,14 @@ fn json_encode(a: &Arguments<'_>) -> Outcome {
     text(bytes)
 }
 
-fn json_decode(a: &Arguments<'_>) -> Outcome {
+fn json_decode(a: &FunctionArguments<'_>) -> FunctionResult {
     // The message of the parser can quote the text.
     let Decoded(value) = serde_json::from_str(a.text(0)?)
         .map_err(|error| format!("invalid JSON at line {}, column {}", error.line(), error.column()))?;
     Ok(value?)
 }
 
-fn yaml_decode(a: &Arguments<'_>) -> Outcome {
+fn yaml_decode(a: &FunctionArguments<'_>) -> FunctionResult {
     let Decoded(value) = serde_saphyr::from_str(a.text(0)?).map_err(|error| match error.location() {
         Some(location) => format!("invalid YAML at line {}, column {}", location.line(), location.column()),
         None => "invalid YAML".to_owned(),
@@ -158,7 +158,7 @@ fn yaml_decode(a: &Arguments<'_>) -> Outcome {
     Ok(value?)
 }
 
-fn csv_decode(a: &Arguments<'_>) -> Outcome {
+fn csv_decode(a: &FunctionArguments<'_>) -> FunctionResult {
     let invalid = |error: &csv::Error| match error.position() {
         Some(position) => format!("invalid CSV at line {}", position.line()),
         None => "invalid CSV".to_owned(),
@@ -181,7 +181,7 @@ fn csv_decode(a: &Arguments<'_>) -> Outcome {
     Ok(Value::list(lines)?)
 }
 
-fn gunzip(a: &Arguments<'_>) -> Outcome {
+fn gunzip(a: &FunctionArguments<'_>) -> FunctionResult {
     let (compressed, mut bytes) = (from_base64(a.text(0)?)?, Vec::new());
     let read = GzDecoder::new(compressed.as_slice()).take(MAX_WEIGHT + 1).read_to_end(&mut bytes);
     read.map_err(|_| "the decoded bytes are not valid gzip")?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::function::{Arguments, Function, Outcome, Text, scalar_text};
+use super::function::{BoundedText, Function, FunctionArguments, FunctionResult, scalar_text};
 use crate::value::{Data, Value};
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -33,7 +33,7 @@ struct Directive {
     verb: char,
 }
 
-fn format_list(a: &Arguments<'_>) -> Outcome {
+fn format_list(a: &FunctionArguments<'_>) -> FunctionResult {
     let lists = a.from(1).iter().filter_map(|value| if let Data::List(items) = value.data() { Some(items.len()) } else { None });
     let lengths: BTreeSet<usize> = lists.collect();
     if lengths.len() > 1 {
@@ -47,9 +47,9 @@ fn format_list(a: &Arguments<'_>) -> Outcome {
     Ok(Value::list(rows.collect::<Result<_, _>>()?)?)
 }
 
-fn format(spec: &str, values: &[Value]) -> Outcome {
+fn format(spec: &str, values: &[Value]) -> FunctionResult {
     let (mut rest, mut values) = (spec, values.iter());
-    let mut text = Text::default();
+    let mut text = BoundedText::default();
     while let Some(start) = rest.find('%') {
         text.push(&rest[..start])?;
         let (directive, after) = parse(&rest[start + 1..])?;

@@ -6,7 +6,7 @@ use super::digests::Form;
 use crate::value::{Data, MAX_WEIGHT, Value, ValueError};
 
 /// Result of a function: a value, or an error message that quotes no value.
-pub type Outcome = Result<Value, String>;
+pub type FunctionResult = Result<Value, String>;
 
 #[derive(Debug)]
 pub struct Function {
@@ -18,18 +18,18 @@ pub struct Function {
     pub rest: Option<&'static str>,
     /// Description in Markdown, one or more sentences.
     pub doc: &'static str,
-    pub run: Run,
+    pub run: FunctionBody,
 }
 
 /// Implementation of a function.
 #[derive(Debug)]
-pub enum Run {
+pub enum FunctionBody {
     /// Takes known values and returns a known value.
-    Pure(fn(&Arguments<'_>) -> Outcome),
+    Pure(fn(&FunctionArguments<'_>) -> FunctionResult),
     /// Like `Pure`, but each byte of the arguments costs more.
-    Pattern(fn(&Arguments<'_>) -> Outcome),
+    Pattern(fn(&FunctionArguments<'_>) -> FunctionResult),
     /// Like `Pure`, but each call costs [`SLOW_STEPS`].
-    Slow(fn(&Arguments<'_>) -> Outcome),
+    Slow(fn(&FunctionArguments<'_>) -> FunctionResult),
     /// Implemented by the evaluator.
     Special(Special),
 }
@@ -85,9 +85,9 @@ impl Function {
         name: &'static str,
         parameters: &'static [&'static str],
         doc: &'static str,
-        run: fn(&Arguments<'_>) -> Outcome,
+        run: fn(&FunctionArguments<'_>) -> FunctionResult,
     ) -> Self {
-        Self { name, parameters, required: parameters.len(), rest: None, doc, run: Run::Pure(run) }
+        Self { name, parameters, required: parameters.len(), rest: None, doc, run: FunctionBody::Pure(run) }
     }
 
     /// Creates a function whose cost depends on each byte of its arguments.
@@ -95,9 +95,9 @@ impl Function {
         name: &'static str,
         parameters: &'static [&'static str],
         doc: &'static str,
-        run: fn(&Arguments<'_>) -> Outcome,
+        run: fn(&FunctionArguments<'_>) -> FunctionResult,
     ) -> Self {
-        Self { run: Run::Pattern(run), ..Self::new(name, parameters, doc, run) }
+        Self { run: FunctionBody::Pattern(run), ..Self::new(name, parameters, doc, run) }
     }
 
     /// Creates a function that takes long on purpose.
@@ -105,9 +105,9 @@ impl Function {
         name: &'static str,
         parameters: &'static [&'static str],
         doc: &'static str,
-        run: fn(&Arguments<'_>) -> Outcome,
+        run: fn(&FunctionArguments<'_>) -> FunctionResult,
     ) -> Self {
-        Self { run: Run::Slow(run), ..Self::new(name, parameters, doc, run) }
+        Self { run: FunctionBody::Slow(run), ..Self::new(name, parameters, doc, run) }
     }
 
     /// Creates a function that the evaluator implements.
@@ -117,7 +117,7 @@ impl Function {
         doc: &'static str,
         special: Special,
     ) -> Self {
-        Self { name, parameters, required: parameters.len(), rest: None, doc, run: Run::Special(special) }
+        Self { name, parameters, required: parameters.len(), rest: None, doc, run: FunctionBody::Special(special) }
     }
 
     /// Makes the last `count` parameters optional.
@@ -136,11 +136,13 @@ impl Function {
     ///
     /// # Errors
     /// If their number or a value is wrong.
-    pub fn apply(&'static self, values: &[Value]) -> Outcome {
+    pub fn apply(&'static self, values: &[Value]) -> FunctionResult {
         self.check_count(values.len(), false).map_err(|wanted| format!("`{}` expects {wanted}", self.name))?;
         match self.run {
-            Run::Pure(run) | Run::Pattern(run) | Run::Slow(run) => run(&Arguments { function: self, values }),
-            Run::Special(_) => Err(format!("`{}` is not available here", self.name)),
+            FunctionBody::Pure(run) | FunctionBody::Pattern(run) | FunctionBody::Slow(run) => {
+                run(&FunctionArguments { function: self, values })
+            }
+            FunctionBody::Special(_) => Err(format!("`{}` is not available here", self.name)),
         }
     }
 
@@ -175,12 +177,12 @@ impl Function {
 }
 
 /// Arguments of a call. All of them are known, and their number is valid.
-pub struct Arguments<'a> {
+pub struct FunctionArguments<'a> {
     function: &'static Function,
     values: &'a [Value],
 }
 
-impl<'a> Arguments<'a> {
+impl<'a> FunctionArguments<'a> {
     pub(super) fn function_name(&self) -> &'static str {
         self.function.name
     }
@@ -253,9 +255,9 @@ impl From<ValueError> for String {
 
 /// Text that cannot exceed the maximum weight of a value.
 #[derive(Debug, Default)]
-pub struct Text(String);
+pub struct BoundedText(String);
 
-impl Text {
+impl BoundedText {
     /// Appends text.
     ///
     /// # Errors

@@ -22,7 +22,7 @@ mod times;
 mod versions;
 mod yaml;
 
-pub use function::{Function, Run, SLOW_STEPS, Special, Text, scalar_text};
+pub use function::{BoundedText, Function, FunctionBody, SLOW_STEPS, Special, scalar_text};
 pub use structure::{compares_members, inspected, may_skip_members};
 
 const TABLES: [&[Function]; 13] = [

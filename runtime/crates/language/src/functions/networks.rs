@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use super::function::{Arguments, Function};
+use super::function::{Function, FunctionArguments};
 use crate::value::Value;
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -94,7 +94,7 @@ struct Network {
 }
 
 impl Network {
-    fn of(a: &Arguments<'_>, index: usize) -> Result<Self, String> {
+    fn of(a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
         let wrong = || format!("`{}` must be a network such as `10.0.0.0/8`", a.name(index));
         Self::parse(a.text(index)?).ok_or_else(wrong)
     }
@@ -120,7 +120,7 @@ impl Network {
     }
 
     /// Returns the first subnet whose prefix is longer by the number in an argument.
-    fn longer(&self, a: &Arguments<'_>, index: usize) -> Result<Self, String> {
+    fn longer(&self, a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
         let length = u32::try_from(a.whole(index)?).ok().and_then(|more| self.length.checked_add(more));
         let length = length.filter(|length| *length <= self.bits);
         let wrong = || format!("`{}` must be from 0 to {}", a.name(index), self.bits - self.length);

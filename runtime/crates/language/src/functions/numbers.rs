@@ -1,6 +1,6 @@
 //! Functions on numbers.
 
-use super::function::{Arguments, Function, Outcome};
+use super::function::{Function, FunctionArguments, FunctionResult};
 use crate::value::{Data, Value};
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -37,7 +37,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     ),
 ];
 
-fn parse_whole(a: &Arguments<'_>) -> Outcome {
+fn parse_whole(a: &FunctionArguments<'_>) -> FunctionResult {
     let base = a.whole(1)?;
     if !(2..=62).contains(&base) {
         return Err("`base` must be from 2 to 62".to_owned());
@@ -53,7 +53,7 @@ fn parse_whole(a: &Arguments<'_>) -> Outcome {
     Ok(Value::from_json(&if is_negative { -number } else { number }.into())?)
 }
 
-fn fold(a: &Arguments<'_>, choose: fn(f64, f64) -> f64) -> Outcome {
+fn fold(a: &FunctionArguments<'_>, choose: fn(f64, f64) -> f64) -> FunctionResult {
     let first = a.number(0)?;
     let chosen = (1..a.count()).try_fold(first, |chosen, index| Ok::<_, String>(choose(chosen, a.number(index)?)));
     Ok(Value::number(chosen?)?)

@@ -3,7 +3,7 @@
 
 use regex::{Captures, Regex, RegexBuilder};
 
-use super::function::{Arguments, Function, Outcome, Text};
+use super::function::{BoundedText, Function, FunctionArguments, FunctionResult};
 use crate::value::Value;
 
 /// Maximum length of a pattern, in bytes.
@@ -56,9 +56,9 @@ fn searched(text: &str) -> Result<&str, String> {
     Ok(text)
 }
 
-fn replace(a: &Arguments<'_>) -> Outcome {
+fn replace(a: &FunctionArguments<'_>) -> FunctionResult {
     let (string, search, replacement) = (a.text(0)?, a.text(1)?, a.text(2)?);
-    let mut text = Text::default();
+    let mut text = BoundedText::default();
     let pattern = search.strip_prefix('/').and_then(|rest| rest.strip_suffix('/'));
     let mut last = 0;
     match pattern {
@@ -84,19 +84,19 @@ fn replace(a: &Arguments<'_>) -> Outcome {
     Ok(text.value()?)
 }
 
-fn first_match(a: &Arguments<'_>) -> Outcome {
+fn first_match(a: &FunctionArguments<'_>) -> FunctionResult {
     let pattern = compile(a.text(0)?)?;
     let groups = pattern.captures(searched(a.text(1)?)?).ok_or("the pattern does not match the string")?;
     match_value(&pattern, &groups)
 }
 
-fn all_matches(a: &Arguments<'_>) -> Outcome {
+fn all_matches(a: &FunctionArguments<'_>) -> FunctionResult {
     let pattern = compile(a.text(0)?)?;
     let matches = pattern.captures_iter(searched(a.text(1)?)?).map(|groups| match_value(&pattern, &groups));
     Ok(Value::list(matches.collect::<Result<_, _>>()?)?)
 }
 
-fn match_value(pattern: &Regex, groups: &Captures<'_>) -> Outcome {
+fn match_value(pattern: &Regex, groups: &Captures<'_>) -> FunctionResult {
     let group = |index| groups.get(index).map_or(Ok(Value::null()), |group| Value::text(group.as_str()));
     let names: Vec<&str> = pattern.capture_names().flatten().collect();
     if groups.len() == 1 {

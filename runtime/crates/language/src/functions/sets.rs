@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::function::{Arguments, Function, Outcome};
+use super::function::{Function, FunctionArguments, FunctionResult};
 use crate::value::{Data, Value};
 
 /// Maximum number of elements that `setproduct` returns.
@@ -78,7 +78,7 @@ fn keys(items: &[Value]) -> Result<BTreeSet<String>, String> {
 }
 
 /// Returns the elements whose key `is_kept`.
-fn keep(items: &[Value], mut is_kept: impl FnMut(String) -> bool) -> Outcome {
+fn keep(items: &[Value], mut is_kept: impl FnMut(String) -> bool) -> FunctionResult {
     let mut kept = Vec::new();
     for item in items {
         if is_kept(key(item)?) {
@@ -89,7 +89,7 @@ fn keep(items: &[Value], mut is_kept: impl FnMut(String) -> bool) -> Outcome {
 }
 
 /// Like [`keep`], for the elements of all arguments.
-fn select(a: &Arguments<'_>, is_kept: impl FnMut(String) -> bool) -> Outcome {
+fn select(a: &FunctionArguments<'_>, is_kept: impl FnMut(String) -> bool) -> FunctionResult {
     let mut all = Vec::new();
     for index in 0..a.count() {
         all.extend_from_slice(a.list(index)?);
@@ -97,7 +97,7 @@ fn select(a: &Arguments<'_>, is_kept: impl FnMut(String) -> bool) -> Outcome {
     keep(&all, is_kept)
 }
 
-fn product(a: &Arguments<'_>) -> Outcome {
+fn product(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut rows: Vec<Vec<Value>> = vec![Vec::new()];
     for index in 0..a.count() {
         let items = a.list(index)?;
@@ -110,7 +110,7 @@ fn product(a: &Arguments<'_>) -> Outcome {
     Ok(Value::list(rows.into_iter().map(Value::list).collect::<Result<_, _>>()?)?)
 }
 
-fn transpose(a: &Arguments<'_>) -> Outcome {
+fn transpose(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut transposed: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for (key, items) in a.object(0)? {
         let Data::List(items) = items.data() else {

@@ -2,7 +2,7 @@
 
 use unicode_segmentation::UnicodeSegmentation as _;
 
-use super::function::{Arguments, Function, Outcome, Text, scalar_text};
+use super::function::{BoundedText, Function, FunctionArguments, FunctionResult, scalar_text};
 use crate::value::Value;
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -63,7 +63,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
 ];
 
-fn title(a: &Arguments<'_>) -> Outcome {
+fn title(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut titled = String::new();
     let mut within_word = false;
     for c in a.text(0)?.chars() {
@@ -77,9 +77,9 @@ fn title(a: &Arguments<'_>) -> Outcome {
     Ok(Value::text(titled)?)
 }
 
-fn indent(a: &Arguments<'_>) -> Outcome {
+fn indent(a: &FunctionArguments<'_>) -> FunctionResult {
     let spaces = usize::try_from(a.whole(0)?).map_err(|_| "`spaces` must not be negative".to_owned())?;
-    let mut text = Text::default();
+    let mut text = BoundedText::default();
     for (index, line) in a.text(1)?.split('\n').enumerate() {
         if index > 0 {
             text.push("\n")?;
@@ -90,7 +90,7 @@ fn indent(a: &Arguments<'_>) -> Outcome {
     Ok(text.value()?)
 }
 
-fn split(a: &Arguments<'_>) -> Outcome {
+fn split(a: &FunctionArguments<'_>) -> FunctionResult {
     let (separator, text) = (a.text(0)?, a.text(1)?);
     let parts: Vec<&str> = match (separator, text) {
         (_, "") if !separator.is_empty() => vec![""],
@@ -101,9 +101,9 @@ fn split(a: &Arguments<'_>) -> Outcome {
     Ok(Value::list(parts?)?)
 }
 
-fn join(a: &Arguments<'_>) -> Outcome {
+fn join(a: &FunctionArguments<'_>) -> FunctionResult {
     let separator = a.text(0)?;
-    let mut text = Text::default();
+    let mut text = BoundedText::default();
     let mut first = true;
     for index in 1..a.count() {
         for item in a.list(index)? {
@@ -118,7 +118,7 @@ fn join(a: &Arguments<'_>) -> Outcome {
     Ok(text.value()?)
 }
 
-fn substr(a: &Arguments<'_>) -> Outcome {
+fn substr(a: &FunctionArguments<'_>) -> FunctionResult {
     let characters: Vec<&str> = a.text(0)?.graphemes(true).collect();
     let (offset, length) = (a.whole(1)?, a.whole(2)?);
     let count = characters.len() as i64;

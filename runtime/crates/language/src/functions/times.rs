@@ -7,7 +7,7 @@ use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 
-use super::function::{Arguments, Function, Outcome, Text};
+use super::function::{BoundedText, Function, FunctionArguments, FunctionResult};
 use crate::value::Value;
 
 /// Error for letters of a format that have no meaning.
@@ -45,7 +45,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
 ];
 
 /// Returns -1, 0 or 1.
-pub(super) fn sign(ordering: Ordering) -> Outcome {
+pub(super) fn sign(ordering: Ordering) -> FunctionResult {
     Ok(Value::number(f64::from(ordering as i8))?)
 }
 
@@ -58,7 +58,7 @@ struct Moment {
 }
 
 impl Moment {
-    fn of(a: &Arguments<'_>, index: usize) -> Result<Self, String> {
+    fn of(a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
         let wrong = || format!("`{}` must be a time such as `2018-01-04T23:12:01Z`", a.name(index));
         Self::parse(a.text(index)?).ok_or_else(wrong)
     }
@@ -69,8 +69,8 @@ impl Moment {
         Some(Self { timestamp: offset.to_timestamp(local).ok()?, local, offset })
     }
 
-    fn write(&self, spec: &str) -> Outcome {
-        let (mut text, mut rest) = (Text::default(), spec);
+    fn write(&self, spec: &str) -> FunctionResult {
+        let (mut text, mut rest) = (BoundedText::default(), spec);
         while let Some(first) = rest.chars().next() {
             if first == '\'' {
                 rest = literal(&rest[1..], &mut text)?;
@@ -131,7 +131,7 @@ impl Moment {
 }
 
 /// Copies the text up to the closing `'`. Two of them stand for one. Returns the rest.
-fn literal<'s>(mut rest: &'s str, text: &mut Text) -> Result<&'s str, String> {
+fn literal<'s>(mut rest: &'s str, text: &mut BoundedText) -> Result<&'s str, String> {
     loop {
         let (part, after) = rest.split_once('\'').ok_or("`spec` has an opening `'` without a closing one")?;
         text.push(part)?;

@@ -2,11 +2,11 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use super::object::{Arguments, Object, Outcome};
+use super::object::{JinjaArguments, JinjaResult, JinjaValue};
 
-pub(super) fn apply(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
+pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [query] = arguments.bind(["query"])?;
-    let one = |item: &Object| of_one(name, item, query.or("").text()?);
+    let one = |item: &JinjaValue| of_one(name, item, query.or("").text()?);
     if !input.is_list() {
         return one(input);
     }
@@ -18,7 +18,7 @@ pub(super) fn apply(name: &str, input: &Object, arguments: &Arguments) -> Outcom
     Ok(kept.into())
 }
 
-fn of_one(name: &str, input: &Object, query: &str) -> Outcome {
+fn of_one(name: &str, input: &JinjaValue, query: &str) -> JinjaResult {
     let text = input.text()?;
     let (address, length) = text.split_once('/').map_or((text, None), |(address, length)| (address, Some(length)));
     let Ok(address) = address.parse::<IpAddr>() else {
@@ -48,11 +48,11 @@ fn of_one(name: &str, input: &Object, query: &str) -> Outcome {
         ("ipwrap", query) if !query.is_empty() => return Err("a query is not supported".to_owned()),
         (_, "") => format!("{address}{suffix}").into(),
         (_, "bool") => true.into(),
-        (_, "address") if is_network && is_large && bits == 32 => Object::None,
+        (_, "address") if is_network && is_large && bits == 32 => JinjaValue::None,
         (_, "address") => address.to_string().into(),
         (_, "net") if is_network => format!("{address}/{prefix}").into(),
         (_, "host") if !(is_network && is_large) => format!("{address}/{prefix}").into(),
-        (_, "net" | "host") => Object::None,
+        (_, "net" | "host") => JinjaValue::None,
         (_, "network") => shown(value & !host_mask).into(),
         (_, "netmask") => shown(!host_mask).into(),
         (_, "broadcast") if is_large => shown(value | host_mask).into(),

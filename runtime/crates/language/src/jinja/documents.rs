@@ -8,63 +8,63 @@ use libyaml_safer::{Emitter, Encoding, Event, EventData, MappingStyle, Parser, S
 use regex::RegexSet;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
-use super::object::{Arguments, Dict, Object, Outcome, float_repr};
+use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue, float_repr};
 use super::sequences::sorted;
 
 struct ObjectVisitor;
 
 impl<'de> Visitor<'de> for ObjectVisitor {
-    type Value = Object;
+    type Value = JinjaValue;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("JSON")
     }
 
-    fn visit_unit<E>(self) -> Result<Object, E> {
-        Ok(Object::None)
+    fn visit_unit<E>(self) -> Result<JinjaValue, E> {
+        Ok(JinjaValue::None)
     }
 
-    fn visit_bool<E>(self, flag: bool) -> Result<Object, E> {
+    fn visit_bool<E>(self, flag: bool) -> Result<JinjaValue, E> {
         Ok(flag.into())
     }
 
-    fn visit_i64<E>(self, number: i64) -> Result<Object, E> {
+    fn visit_i64<E>(self, number: i64) -> Result<JinjaValue, E> {
         Ok(number.into())
     }
 
-    fn visit_u64<E: Error>(self, number: u64) -> Result<Object, E> {
-        i64::try_from(number).map(Object::from).map_err(E::custom)
+    fn visit_u64<E: Error>(self, number: u64) -> Result<JinjaValue, E> {
+        i64::try_from(number).map(JinjaValue::from).map_err(E::custom)
     }
 
-    fn visit_f64<E>(self, number: f64) -> Result<Object, E> {
+    fn visit_f64<E>(self, number: f64) -> Result<JinjaValue, E> {
         Ok(number.into())
     }
 
-    fn visit_str<E>(self, text: &str) -> Result<Object, E> {
+    fn visit_str<E>(self, text: &str) -> Result<JinjaValue, E> {
         Ok(text.into())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Object, A::Error> {
-        std::iter::from_fn(|| items.next_element::<Object>().transpose()).collect()
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<JinjaValue, A::Error> {
+        std::iter::from_fn(|| items.next_element::<JinjaValue>().transpose()).collect()
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Object, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<JinjaValue, A::Error> {
         let pairs: Result<Vec<_>, _> = std::iter::from_fn(|| members.next_entry().transpose()).collect();
-        Dict::of(pairs?).map(Object::from).map_err(A::Error::custom)
+        Dict::of(pairs?).map(JinjaValue::from).map_err(A::Error::custom)
     }
 }
 
-impl<'de> Deserialize<'de> for Object {
+impl<'de> Deserialize<'de> for JinjaValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(ObjectVisitor)
     }
 }
 
 /// Returns the keys and values of a dictionary in turn.
-fn keys_and_values(dict: &Object, sorts_keys: bool) -> Outcome<Vec<Vec<Object>>> {
-    let pairs = dict.dict()?.pairs().into_iter().map(|pair| (pair.0.clone(), Object::from(pair)));
+fn keys_and_values(dict: &JinjaValue, sorts_keys: bool) -> JinjaResult<Vec<Vec<JinjaValue>>> {
+    let pairs = dict.dict()?.pairs().into_iter().map(|pair| (pair.0.clone(), JinjaValue::from(pair)));
     let pairs = if sorts_keys { sorted(pairs.collect(), false)? } else { pairs.map(|(_, pair)| pair).collect() };
-    pairs.iter().map(Object::items).collect()
+    pairs.iter().map(JinjaValue::items).collect()
 }
 
 struct JsonStyle {
@@ -75,12 +75,12 @@ struct JsonStyle {
     colon: String,
 }
 
-pub(super) fn to_json(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
+pub(super) fn to_json(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     if name == "to_json" && !arguments.positional.is_empty() {
         return Err("name the arguments".to_owned());
     }
     let [indent, sorts_keys, is_ascii, separators] = arguments.bind(["indent", "sort_keys", "ensure_ascii", "separators"])?;
-    let indent = if name == "to_nice_json" { indent.or(4_i64) } else { indent }.given().map(Object::count).transpose()?;
+    let indent = if name == "to_nice_json" { indent.or(4_i64) } else { indent }.given().map(JinjaValue::count).transpose()?;
     let (comma, colon) = match separators.given() {
         _ if name == "to_nice_json" => (",".to_owned(), ": ".to_owned()),
         Some(pair) => (pair.member(&0_i64.into())?.string()?, pair.member(&1_i64.into())?.string()?),
@@ -94,20 +94,20 @@ pub(super) fn to_json(name: &str, input: &Object, arguments: &Arguments) -> Outc
 }
 
 impl JsonStyle {
-    fn write(&self, value: &Object, depth: usize) -> Outcome<String> {
+    fn write(&self, value: &JinjaValue, depth: usize) -> JinjaResult<String> {
         let (open, items, close) = match value {
-            Object::None => return Ok("null".to_owned()),
-            Object::Bool(flag) => return Ok(flag.to_string()),
-            Object::Text(text) => return Ok(self.quote(text)),
-            Object::Dict(_) => {
-                let member = |pair: &Vec<Object>| {
+            JinjaValue::None => return Ok("null".to_owned()),
+            JinjaValue::Bool(flag) => return Ok(flag.to_string()),
+            JinjaValue::Text(text) => return Ok(self.quote(text)),
+            JinjaValue::Dict(_) => {
+                let member = |pair: &Vec<JinjaValue>| {
                     let key = pair[0].text().map(str::to_owned).or_else(|_| self.write(&pair[0], 0))?;
                     Ok(format!("{}{}{}", self.quote(&key), self.colon, self.write(&pair[1], depth + 1)?))
                 };
-                ('{', keys_and_values(value, self.sorts_keys)?.iter().map(member).collect::<Outcome<Vec<_>>>()?, '}')
+                ('{', keys_and_values(value, self.sorts_keys)?.iter().map(member).collect::<JinjaResult<Vec<_>>>()?, '}')
             }
             _ if value.is_list() => {
-                ('[', value.items()?.iter().map(|item| self.write(item, depth + 1)).collect::<Outcome<_>>()?, ']')
+                ('[', value.items()?.iter().map(|item| self.write(item, depth + 1)).collect::<JinjaResult<_>>()?, ']')
             }
             _ if value.float()?.is_finite() => return value.repr(),
             _ => return Err("JSON has only finite numbers".to_owned()),
@@ -175,7 +175,7 @@ struct YamlWriter {
     written: Vec<*const ()>,
 }
 
-pub(super) fn to_yaml(is_nice: bool, input: &Object, arguments: &Arguments) -> Outcome {
+pub(super) fn to_yaml(is_nice: bool, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [indent, width, is_flow, sorts_keys, has_start, has_end] =
         arguments.bind(["indent", "width", "default_flow_style", "sort_keys", "explicit_start", "explicit_end"])?;
     let (indent, is_flow) = match (is_nice, arguments.positional.len()) {
@@ -184,12 +184,13 @@ pub(super) fn to_yaml(is_nice: bool, input: &Object, arguments: &Arguments) -> O
         _ => return Err("name the arguments".to_owned()),
     };
     let events = vec![Event::stream_start(Encoding::Utf8), Event::document_start(None, &[], !has_start.flag()?)];
-    let is_flow = is_flow.given().map(Object::is_true).transpose()?;
+    let is_flow = is_flow.given().map(JinjaValue::is_true).transpose()?;
     let mut writer = YamlWriter { events, is_flow, sorts_keys: sorts_keys.or(true).is_true()?, written: Vec::new() };
     writer.write(input)?;
     writer.events.extend([Event::document_end(!has_end.flag()?), Event::stream_end()]);
-    let number =
-        |option: &Object| Ok::<_, String>(i32::try_from(option.given().map_or(Ok(0), Object::integer)?).unwrap_or(i32::MAX));
+    let number = |option: &JinjaValue| {
+        Ok::<_, String>(i32::try_from(option.given().map_or(Ok(0), JinjaValue::integer)?).unwrap_or(i32::MAX))
+    };
     let mut bytes = Vec::new();
     let mut emitter = Emitter::new();
     emitter.set_output_string(&mut bytes);
@@ -201,10 +202,10 @@ pub(super) fn to_yaml(is_nice: bool, input: &Object, arguments: &Arguments) -> O
 }
 
 impl YamlWriter {
-    fn write(&mut self, value: &Object) -> Outcome<()> {
+    fn write(&mut self, value: &JinjaValue) -> JinjaResult<()> {
         let children = match value {
-            Object::Dict(_) => keys_and_values(value, self.sorts_keys)?.concat(),
-            Object::List(_) | Object::Tuple(_) => value.items()?,
+            JinjaValue::Dict(_) => keys_and_values(value, self.sorts_keys)?.concat(),
+            JinjaValue::List(_) | JinjaValue::Tuple(_) => value.items()?,
             _ => {
                 self.events.push(scalar_event(value)?);
                 return Ok(());
@@ -214,8 +215,9 @@ impl YamlWriter {
             return Err("the same list or dictionary occurs twice, and would get an anchor".to_owned());
         }
         self.written.extend(value.address());
-        let is_flow =
-            self.is_flow.unwrap_or_else(|| children.iter().all(|child| !child.is_list() && !matches!(child, Object::Dict(_))));
+        let is_flow = self
+            .is_flow
+            .unwrap_or_else(|| children.iter().all(|child| !child.is_list() && !matches!(child, JinjaValue::Dict(_))));
         self.events.push(match (value.is_list(), is_flow) {
             (true, true) => Event::sequence_start(None, None, true, SequenceStyle::Flow),
             (true, false) => Event::sequence_start(None, None, true, SequenceStyle::Block),
@@ -228,36 +230,41 @@ impl YamlWriter {
     }
 }
 
-fn scalar_event(value: &Object) -> Outcome<Event> {
+fn scalar_event(value: &JinjaValue) -> JinjaResult<Event> {
     let text = match value {
         // Ansible escapes these, or not, depending on its YAML library.
-        Object::Text(text) if text.chars().any(|c| c > '\u{ffff}') => return Err("emojis are not supported".to_owned()),
-        Object::Text(text) => return Ok(Event::scalar(None, None, text, plain_type(text).is_none(), true, ScalarStyle::Plain)),
-        Object::None => "null".to_owned(),
-        Object::Bool(flag) => flag.to_string(),
-        Object::Float(number) if !number.is_finite() => return Err("only finite numbers are supported".to_owned()),
-        Object::Float(number) if !float_repr(*number).contains('.') => float_repr(*number).replace('e', ".0e"),
+        JinjaValue::Text(text) if text.chars().any(|c| c > '\u{ffff}') => return Err("emojis are not supported".to_owned()),
+        JinjaValue::Text(text) => {
+            return Ok(Event::scalar(None, None, text, plain_type(text).is_none(), true, ScalarStyle::Plain));
+        }
+        JinjaValue::None => "null".to_owned(),
+        JinjaValue::Bool(flag) => flag.to_string(),
+        JinjaValue::Float(number) if !number.is_finite() => return Err("only finite numbers are supported".to_owned()),
+        JinjaValue::Float(number) if !float_repr(*number).contains('.') => float_repr(*number).replace('e', ".0e"),
         _ => value.repr()?,
     };
     Ok(Event::scalar(None, None, &text, true, false, ScalarStyle::Plain))
 }
 
-pub(super) fn from_yaml(text: &str) -> Outcome {
+pub(super) fn from_yaml(text: &str) -> JinjaResult {
     let mut parser = Parser::new();
     parser.set_input(text.as_bytes());
     let events: Result<Vec<_>, _> = parser.map(|event| event.map(|event| event.data)).collect();
     let events = events.map_err(|error| error.to_string())?;
     match events.iter().filter(|event| matches!(event, EventData::DocumentStart { .. })).count() {
-        0 => Ok(Object::None),
-        1 => Ok(read_yaml(&mut events.into_iter().skip(2), &mut BTreeMap::new())?.unwrap_or(Object::None)),
+        0 => Ok(JinjaValue::None),
+        1 => Ok(read_yaml(&mut events.into_iter().skip(2), &mut BTreeMap::new())?.unwrap_or(JinjaValue::None)),
         _ => Err("expected one document".to_owned()),
     }
 }
 
 /// Returns the next value, or `None` at the end of a collection.
-fn read_yaml(events: &mut dyn Iterator<Item = EventData>, anchors: &mut BTreeMap<String, Object>) -> Outcome<Option<Object>> {
+fn read_yaml(
+    events: &mut dyn Iterator<Item = EventData>,
+    anchors: &mut BTreeMap<String, JinjaValue>,
+) -> JinjaResult<Option<JinjaValue>> {
     let event = events.next();
-    let mut children = || std::iter::from_fn(|| read_yaml(events, anchors).transpose()).collect::<Outcome<Vec<_>>>();
+    let mut children = || std::iter::from_fn(|| read_yaml(events, anchors).transpose()).collect::<JinjaResult<Vec<_>>>();
     let (anchor, value) = match event {
         Some(EventData::Scalar { anchor, tag: None, value, style: ScalarStyle::Plain, .. }) => (anchor, plain_value(&value)?),
         Some(EventData::Scalar { anchor, tag: None, value, .. }) => (anchor, value.into()),
@@ -273,16 +280,16 @@ fn read_yaml(events: &mut dyn Iterator<Item = EventData>, anchors: &mut BTreeMap
     Ok(Some(value))
 }
 
-fn plain_value(text: &str) -> Outcome {
+fn plain_value(text: &str) -> JinjaResult {
     let digits = text.replace('_', "");
     let value = match plain_type(text) {
         None => Some(text.into()),
-        Some(PlainType::Null) => Some(Object::None),
+        Some(PlainType::Null) => Some(JinjaValue::None),
         Some(PlainType::True) => Some(true.into()),
         Some(PlainType::False) => Some(false.into()),
-        Some(PlainType::Decimal) => digits.parse().ok().map(Object::Integer),
-        Some(PlainType::Octal) => i64::from_str_radix(&digits, 8).ok().map(Object::Integer),
-        Some(PlainType::Float) => digits.parse().ok().map(Object::Float),
+        Some(PlainType::Decimal) => digits.parse().ok().map(JinjaValue::Integer),
+        Some(PlainType::Octal) => i64::from_str_radix(&digits, 8).ok().map(JinjaValue::Integer),
+        Some(PlainType::Float) => digits.parse().ok().map(JinjaValue::Float),
         Some(PlainType::Other) => None,
     };
     value.ok_or_else(|| format!("the scalar `{text}` is not supported without quotes"))

@@ -5,8 +5,8 @@ use std::rc::Rc;
 use minijinja::machinery::ast::{self, BinOpKind, CallArg, CompareOpKind, Expr, UnaryOpKind};
 use minijinja::value::ValueKind;
 
-use super::object::{Arguments, Dict, OMITTED, Object, Outcome};
-use super::statements::{Interpreter, Scope};
+use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue, OMITTED};
+use super::statements::{Interpreter, JinjaScope};
 use super::{filters, methods, operators, predicates};
 
 /// Name under which a `filter` or `set` block passes its text to its filters.
@@ -16,7 +16,7 @@ pub(super) const BLOCK_TEXT: &str = "";
 const MAX_RANGE: usize = 1 << 20;
 
 impl<'t> Interpreter<'t> {
-    pub(super) fn evaluate(&mut self, expression: &'t Expr<'t>, scope: &Rc<Scope>) -> Outcome {
+    pub(super) fn evaluate(&mut self, expression: &'t Expr<'t>, scope: &Rc<JinjaScope>) -> JinjaResult {
         self.step(expression.span())?;
         let value = self.compute(expression, scope)?;
         Ok(if matches!(expression, Expr::List(_) | Expr::Map(_)) { self.note_literal(value) } else { value })
@@ -24,33 +24,33 @@ impl<'t> Interpreter<'t> {
 
     /// Returns a value as a call gets or returns it. Ansible copies the template's own lists and dictionaries there, so
     /// later changes of them do not reach the copy. Those of variables stay shared.
-    pub(super) fn passed(&self, value: &Object) -> Outcome {
+    pub(super) fn passed(&self, value: &JinjaValue) -> JinjaResult {
         value.copy(&|part| self.is_literal(part))
     }
 
-    fn is_literal(&self, value: &Object) -> bool {
+    fn is_literal(&self, value: &JinjaValue) -> bool {
         value.address().is_some_and(|address| self.literals.contains_key(&address))
     }
 
-    fn note_literal(&mut self, value: Object) -> Object {
+    fn note_literal(&mut self, value: JinjaValue) -> JinjaValue {
         self.literals.extend(value.address().map(|address| (address, value.clone())));
         value
     }
 
-    fn argument(&mut self, expression: &'t Expr<'t>, scope: &Rc<Scope>) -> Outcome {
+    fn argument(&mut self, expression: &'t Expr<'t>, scope: &Rc<JinjaScope>) -> JinjaResult {
         self.evaluate(expression, scope).and_then(|value| self.passed(&value))
     }
 
-    fn compute(&mut self, expression: &'t Expr<'t>, scope: &Rc<Scope>) -> Outcome {
+    fn compute(&mut self, expression: &'t Expr<'t>, scope: &Rc<JinjaScope>) -> JinjaResult {
         let mut value = |expression: &'t Expr<'t>| self.evaluate(expression, scope);
         match expression {
-            Expr::Var(variable) => Ok(scope.get(variable.id).unwrap_or_else(|| Object::Undefined(variable.id.into()))),
+            Expr::Var(variable) => Ok(scope.get(variable.id).unwrap_or_else(|| JinjaValue::Undefined(variable.id.into()))),
             Expr::Const(constant) => self.constant(constant),
             Expr::List(list) => list.items.iter().map(value).collect(),
-            Expr::Tuple(tuple) => tuple.items.iter().map(value).collect::<Outcome<_>>().map(Object::Tuple),
+            Expr::Tuple(tuple) => tuple.items.iter().map(value).collect::<JinjaResult<_>>().map(JinjaValue::Tuple),
             Expr::Map(map) => {
                 let pairs = map.keys.iter().zip(&map.values).map(|(key, member)| Ok((value(key)?, value(member)?)));
-                Dict::of(pairs.collect::<Outcome<Vec<_>>>()?).map(Object::from)
+                Dict::of(pairs.collect::<JinjaResult<Vec<_>>>()?).map(JinjaValue::from)
             }
             Expr::GetAttr(attribute) => {
                 let object = value(&attribute.expr)?;
@@ -61,15 +61,15 @@ impl<'t> Interpreter<'t> {
             Expr::Slice(slice) => {
                 let object = value(&slice.expr)?;
                 let mut bound = |bound: &'t Option<Expr<'t>>| match bound.as_ref().map(&mut value).transpose()? {
-                    None | Some(Object::None) => Ok(None),
+                    None | Some(JinjaValue::None) => Ok(None),
                     Some(number) => number.integer().map(Some),
                 };
                 operators::slice(&object, bound(&slice.start)?, bound(&slice.stop)?, bound(&slice.step)?.unwrap_or(1))
             }
             Expr::UnaryOp(unary) => match (&unary.op, value(&unary.expr)?) {
                 (UnaryOpKind::Not, operand) => Ok((!operand.is_true()?).into()),
-                (UnaryOpKind::Neg, Object::Float(number)) => Ok((-number).into()),
-                (UnaryOpKind::Neg, operand) => operators::binary(BinOpKind::Sub, &Object::Integer(0), &operand),
+                (UnaryOpKind::Neg, JinjaValue::Float(number)) => Ok((-number).into()),
+                (UnaryOpKind::Neg, operand) => operators::binary(BinOpKind::Sub, &JinjaValue::Integer(0), &operand),
             },
             Expr::BinOp(sum) if matches!(sum.op, BinOpKind::Add) && (is_html(&sum.left) || is_html(&sum.right)) => {
                 Err("`+` would escape its other operand for HTML: write `~`".to_owned())
@@ -110,21 +110,21 @@ impl<'t> Interpreter<'t> {
             Expr::IfExpr(choice) => match (value(&choice.test_expr)?.is_true()?, &choice.false_expr) {
                 (true, _) => value(&choice.true_expr),
                 (false, Some(otherwise)) => value(otherwise),
-                (false, None) => Ok(Object::Undefined(OMITTED.into())),
+                (false, None) => Ok(JinjaValue::Undefined(OMITTED.into())),
             },
             Expr::Filter(filter) => {
-                let input = filter.expr.as_ref().map_or_else(|| Ok(scope.get(BLOCK_TEXT).unwrap_or(Object::None)), value)?;
+                let input = filter.expr.as_ref().map_or_else(|| Ok(scope.get(BLOCK_TEXT).unwrap_or(JinjaValue::None)), value)?;
                 filters::apply(filter.name, &self.passed(&input)?, &self.arguments(&filter.args, scope)?)
             }
             Expr::Test(test) => {
                 let input = value(&test.expr)?;
-                predicates::test(test.name, &input, &self.arguments(&test.args, scope)?).map(Object::from)
+                predicates::test(test.name, &input, &self.arguments(&test.args, scope)?).map(JinjaValue::from)
             }
             Expr::Call(call) => self.call(call, None, scope),
         }
     }
 
-    fn constant(&self, constant: &ast::Spanned<ast::Const>) -> Outcome {
+    fn constant(&self, constant: &ast::Spanned<ast::Const>) -> JinjaResult {
         let (value, span) = (&constant.value, constant.span());
         if let Some(text) = value.as_str() {
             let source = self.source_from(span).get(..(span.end_offset - span.start_offset) as usize).unwrap_or_default();
@@ -136,14 +136,14 @@ impl<'t> Interpreter<'t> {
         let unsupported = |_| "the number is too large".to_owned();
         match value.kind() {
             ValueKind::Bool => Ok(value.is_true().into()),
-            ValueKind::Number if value.is_integer() => i64::try_from(value.clone()).map(Object::from).map_err(unsupported),
-            ValueKind::Number => f64::try_from(value.clone()).map(Object::from).map_err(unsupported),
-            _ => Ok(Object::None),
+            ValueKind::Number if value.is_integer() => i64::try_from(value.clone()).map(JinjaValue::from).map_err(unsupported),
+            ValueKind::Number => f64::try_from(value.clone()).map(JinjaValue::from).map_err(unsupported),
+            _ => Ok(JinjaValue::None),
         }
     }
 
-    fn arguments(&mut self, written: &'t [CallArg<'t>], scope: &Rc<Scope>) -> Outcome<Arguments> {
-        let mut arguments = Arguments::default();
+    fn arguments(&mut self, written: &'t [CallArg<'t>], scope: &Rc<JinjaScope>) -> JinjaResult<JinjaArguments> {
+        let mut arguments = JinjaArguments::default();
         for argument in written {
             match argument {
                 CallArg::Pos(value) => arguments.positional.push(self.argument(value, scope)?),
@@ -160,7 +160,7 @@ impl<'t> Interpreter<'t> {
     }
 
     /// Calls a macro, method or function. `caller` is the body of a `call` block.
-    pub(super) fn call(&mut self, call: &'t ast::Call<'t>, caller: Option<Object>, scope: &Rc<Scope>) -> Outcome {
+    pub(super) fn call(&mut self, call: &'t ast::Call<'t>, caller: Option<JinjaValue>, scope: &Rc<JinjaScope>) -> JinjaResult {
         let (receiver, name) = match &call.expr {
             Expr::GetAttr(attribute) => (Some(self.evaluate(&attribute.expr, scope)?), attribute.name),
             Expr::Var(variable) => (None, variable.id),
@@ -169,11 +169,11 @@ impl<'t> Interpreter<'t> {
         let mut arguments = self.arguments(&call.args, scope)?;
         arguments.named.extend(caller.map(|caller| ("caller".to_owned(), caller)));
         let callee = match &receiver {
-            Some(module @ Object::Namespace(_)) => Some(module.member(&name.into())?),
+            Some(module @ JinjaValue::Namespace(_)) => Some(module.member(&name.into())?),
             Some(_) => None,
             None => scope.get(name),
         };
-        if let Some(Object::Macro(index)) = callee {
+        if let Some(JinjaValue::Macro(index)) = callee {
             return self.call_macro(index, arguments);
         }
         if let Some(undefined) = receiver.as_ref().filter(|object| !object.is_defined()).or(arguments.undefined()) {
@@ -185,8 +185,8 @@ impl<'t> Interpreter<'t> {
                 let result = methods::call(&receiver, name, &arguments).map_err(|error| format!("`{name}`: {error}"))?;
                 self.passed(&result)
             }
-            (None, "dict") => arguments.to_dict().map(Object::from),
-            (None, "namespace") => arguments.to_dict().map(Object::namespace),
+            (None, "dict") => arguments.to_dict().map(JinjaValue::from),
+            (None, "namespace") => arguments.to_dict().map(JinjaValue::namespace),
             (None, "range") => range(&arguments),
             (None, "lookup" | "query" | "q") => Err(format!("`{name}` is not supported: pass its result as a variable")),
             (None, _) => Err(format!("the function `{name}` is not supported")),
@@ -212,7 +212,7 @@ fn binary_operator(comparison: CompareOpKind) -> (BinOpKind, bool) {
     }
 }
 
-fn range(arguments: &Arguments) -> Outcome {
+fn range(arguments: &JinjaArguments) -> JinjaResult {
     let [first, second, step] = arguments.bind(["start", "stop", "step"])?;
     let (start, stop) = if second.is_defined() { (first.integer()?, second.integer()?) } else { (0, first.integer()?) };
     let numbers: Vec<i64> = operators::stepped(start, stop, step.or(1_i64).integer()?)?.take(MAX_RANGE + 1).collect();

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::Digest as _;
 
-use super::object::{Arguments, Object, Outcome};
+use super::object::{JinjaArguments, JinjaResult, JinjaValue};
 use super::{addresses, documents, formats, methods, patterns, sequences};
 
 /// Returns the name of a filter or test without its collection.
@@ -14,7 +14,7 @@ pub(super) fn short_name(name: &str) -> &str {
     collections.iter().find_map(|collection| name.strip_prefix(collection)).unwrap_or(name)
 }
 
-pub(super) fn apply(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
+pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let (name, input) = (short_name(name), if input.is_omitted() { &"".into() } else { input });
     let result = match name {
         "default" | "d" => {
@@ -35,7 +35,7 @@ pub(super) fn apply(name: &str, input: &Object, arguments: &Arguments) -> Outcom
         _ if !input.is_defined() => Ok(input.clone()),
         "ternary" => {
             arguments.bind(["true_val", "false_val", "none_val"]).and_then(|[yes, no, none]| match (input, none.given()) {
-                (Object::None, Some(none)) => Ok(none.clone()),
+                (JinjaValue::None, Some(none)) => Ok(none.clone()),
                 _ => Ok(if input.is_true()? { yes } else { no }),
             })
         }
@@ -45,16 +45,16 @@ pub(super) fn apply(name: &str, input: &Object, arguments: &Arguments) -> Outcom
     result.map_err(|error| format!("`{name}`: {error}"))
 }
 
-fn on_value(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn on_value(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     match name {
         "bool" => arguments.none(match input {
-            Object::Text(text) => matches!(text.to_lowercase().as_str(), "yes" | "on" | "true" | "1"),
+            JinjaValue::Text(text) => matches!(text.to_lowercase().as_str(), "yes" | "on" | "true" | "1"),
             _ => input.float() == Ok(1.0),
         }),
         "int" => integer(input, arguments),
-        "float" => arguments.bind(["default"]).map(|[default]| parse_float(input).map_or(default.or(0.0), Object::from)),
+        "float" => arguments.bind(["default"]).map(|[default]| parse_float(input).map_or(default.or(0.0), JinjaValue::from)),
         "abs" => match input {
-            Object::Float(number) => arguments.none(number.abs()),
+            JinjaValue::Float(number) => arguments.none(number.abs()),
             _ => arguments.none(input.integer()?.saturating_abs()),
         },
         "round" => round(input, arguments),
@@ -62,15 +62,15 @@ fn on_value(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
         "type_debug" => arguments.none(input.type_name()),
         "to_json" | "to_nice_json" | "tojson" => documents::to_json(name, input, arguments),
         "to_yaml" | "to_nice_yaml" => documents::to_yaml(name == "to_nice_yaml", input, arguments),
-        "from_json" => arguments.none(serde_json::from_str::<Object>(input.text()?).map_err(|error| error.to_string())?),
+        "from_json" => arguments.none(serde_json::from_str::<JinjaValue>(input.text()?).map_err(|error| error.to_string())?),
         "from_yaml" => arguments.none(input.text().map_or_else(|_| Ok(input.clone()), documents::from_yaml)?),
         "regex_replace" => patterns::replace(input, arguments),
         "regex_search" => patterns::search(input, arguments),
         "regex_findall" => patterns::list_matches(input, arguments),
         "ipaddr" | "ipv4" | "ipv6" | "ipwrap" => addresses::apply(name, input, arguments),
-        "quote" => arguments.none(quote(&input.given().map_or(Ok(String::new()), Object::string)?)),
+        "quote" => arguments.none(quote(&input.given().map_or(Ok(String::new()), JinjaValue::string)?)),
         "path_join" if input.is_list() => {
-            let join = |path: String, part: &Object| match part.text()? {
+            let join = |path: String, part: &JinjaValue| match part.text()? {
                 part if part.starts_with('/') || path.is_empty() => Ok::<_, String>(part.to_owned()),
                 part => Ok(format!("{}/{part}", path.strip_suffix('/').unwrap_or(&path))),
             };
@@ -81,7 +81,7 @@ fn on_value(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
     }
 }
 
-fn on_text(name: &str, text: &str, arguments: &Arguments) -> Outcome {
+fn on_text(name: &str, text: &str, arguments: &JinjaArguments) -> JinjaResult {
     const IN_URL: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'_').remove(b'.').remove(b'-').remove(b'~');
     let (directory, file_name) = text.split_at(text.rfind('/').map_or(0, |slash| slash + 1));
     match name {
@@ -91,17 +91,17 @@ fn on_text(name: &str, text: &str, arguments: &Arguments) -> Outcome {
         "title" => arguments.none(methods::capitalise(text, |c| c.is_whitespace() || "-({[<".contains(c))),
         "center" => {
             let [width] = arguments.bind(["width"])?;
-            methods::of_text(text, name, &Arguments { positional: vec![width.or(80_i64)], named: Vec::new() })
+            methods::of_text(text, name, &JinjaArguments { positional: vec![width.or(80_i64)], named: Vec::new() })
         }
         "replace" => {
             let [old, new, count] = arguments.bind(["old", "new", "count"])?;
             let positional = vec![old.string()?.into(), new.string()?.into(), count];
-            methods::of_text(text, name, &Arguments { positional, named: Vec::new() })
+            methods::of_text(text, name, &JinjaArguments { positional, named: Vec::new() })
         }
         "format" if arguments.named.is_empty() => {
-            formats::percent(text, &Object::Tuple(arguments.positional.clone().into())).map(Object::from)
+            formats::percent(text, &JinjaValue::Tuple(arguments.positional.clone().into())).map(JinjaValue::from)
         }
-        "format" => formats::percent(text, &arguments.to_dict()?.into()).map(Object::from),
+        "format" => formats::percent(text, &arguments.to_dict()?.into()).map(JinjaValue::from),
         "indent" => indent(text, arguments),
         "comment" => comment(text, arguments),
         "regex_escape" => arguments.none(patterns::escape(text)),
@@ -110,7 +110,7 @@ fn on_text(name: &str, text: &str, arguments: &Arguments) -> Outcome {
         "splitext" => {
             let extension = file_name.trim_start_matches('.').rsplit_once('.').map_or(0, |(_, extension)| extension.len() + 1);
             let (stem, extension) = text.split_at(text.len() - extension);
-            arguments.none((Object::from(stem), Object::from(extension)))
+            arguments.none((JinjaValue::from(stem), JinjaValue::from(extension)))
         }
         "b64encode" => arguments.none(STANDARD.encode(text)),
         "b64decode" => {
@@ -128,8 +128,8 @@ fn on_text(name: &str, text: &str, arguments: &Arguments) -> Outcome {
     }
 }
 
-fn digest(algorithm: &str, text: &str) -> Outcome {
-    Ok(Object::from(match algorithm {
+fn digest(algorithm: &str, text: &str) -> JinjaResult {
+    Ok(JinjaValue::from(match algorithm {
         "md5" => hex::encode(md5::Md5::digest(text)),
         "sha1" => hex::encode(sha1::Sha1::digest(text)),
         "sha256" => hex::encode(sha2::Sha256::digest(text)),
@@ -140,8 +140,8 @@ fn digest(algorithm: &str, text: &str) -> Outcome {
 }
 
 /// Returns the whole part of a number.
-pub(super) fn truncate(number: f64) -> Outcome {
-    if number.abs() < 9e18 { Ok(Object::Integer(number as i64)) } else { Err("the number is too large".to_owned()) }
+pub(super) fn truncate(number: f64) -> JinjaResult {
+    if number.abs() < 9e18 { Ok(JinjaValue::Integer(number as i64)) } else { Err("the number is too large".to_owned()) }
 }
 
 /// Removes the spaces around a number, and the underscores between its digits.
@@ -157,30 +157,30 @@ fn bare_number(text: &str) -> String {
         .to_owned()
 }
 
-fn parse_float(input: &Object) -> Option<f64> {
+fn parse_float(input: &JinjaValue) -> Option<f64> {
     input.text().map_or_else(|_| input.float().ok(), |text| bare_number(text).parse().ok())
 }
 
-fn integer(input: &Object, arguments: &Arguments) -> Outcome {
+fn integer(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [default, base] = arguments.bind(["default", "base"])?;
     let exact = match (input, base.or(10_i64).integer()?) {
-        (Object::Text(text), 10) => bare_number(text).parse().ok(),
-        (Object::Text(text), 16) => i64::from_str_radix(text.trim().trim_start_matches("0x"), 16).ok(),
-        (Object::Text(text), 8) => i64::from_str_radix(text.trim().trim_start_matches("0o"), 8).ok(),
-        (Object::Text(text), 2) => i64::from_str_radix(text.trim().trim_start_matches("0b"), 2).ok(),
-        (Object::Text(_), _) => return Err("the base is not supported".to_owned()),
+        (JinjaValue::Text(text), 10) => bare_number(text).parse().ok(),
+        (JinjaValue::Text(text), 16) => i64::from_str_radix(text.trim().trim_start_matches("0x"), 16).ok(),
+        (JinjaValue::Text(text), 8) => i64::from_str_radix(text.trim().trim_start_matches("0o"), 8).ok(),
+        (JinjaValue::Text(text), 2) => i64::from_str_radix(text.trim().trim_start_matches("0b"), 2).ok(),
+        (JinjaValue::Text(_), _) => return Err("the base is not supported".to_owned()),
         _ => input.integer().ok(),
     };
     exact.map(|number| Ok(number.into())).or_else(|| parse_float(input).map(truncate)).unwrap_or_else(|| Ok(default.or(0_i64)))
 }
 
-fn round(input: &Object, arguments: &Arguments) -> Outcome {
+fn round(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [precision, method] = arguments.bind(["precision", "method"])?;
     let precision = u8::try_from(precision.or(0_i64).integer()?).map_err(|_| "the precision is not supported")?;
     let (number, scale) = (input.float()?, 10_f64.powi(precision.into()));
     Ok(match (method.or("common").text()?, input) {
         // Python rounds the exact value, with ties to the even digit. So does this format.
-        ("common", Object::Float(_)) => format!("{number:.*}", usize::from(precision)).parse().unwrap_or(number).into(),
+        ("common", JinjaValue::Float(_)) => format!("{number:.*}", usize::from(precision)).parse().unwrap_or(number).into(),
         ("common", _) => input.integer()?.into(),
         // The sum turns -0.0 into 0.0.
         ("ceil", _) => (((number * scale).ceil() + 0.0) / scale).into(),
@@ -194,7 +194,7 @@ fn quote(text: &str) -> String {
     if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\"'\"'")) }
 }
 
-fn indent(text: &str, arguments: &Arguments) -> Outcome {
+fn indent(text: &str, arguments: &JinjaArguments) -> JinjaResult {
     let [width, indents_first, indents_blank] = arguments.bind(["width", "first", "blank"])?;
     let prefix = width.text().map(str::to_owned).or_else(|_| width.or(4_i64).count().map(|width| " ".repeat(width)))?;
     let (indents_first, indents_blank) = (indents_first.flag()?, indents_blank.flag()?);
@@ -205,7 +205,7 @@ fn indent(text: &str, arguments: &Arguments) -> Outcome {
     Ok(lines.collect::<Vec<_>>().join("\n").into())
 }
 
-fn comment(text: &str, arguments: &Arguments) -> Outcome {
+fn comment(text: &str, arguments: &JinjaArguments) -> JinjaResult {
     let [style, decoration, beginning, end, prefix, postfix, prefix_count, postfix_count] =
         arguments.bind(["style", "decoration", "beginning", "end", "prefix", "postfix", "prefix_count", "postfix_count"])?;
     let usual = match style.or("plain").text()? {

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use super::object::{Arguments, Object, Outcome};
+use super::object::{JinjaArguments, JinjaResult, JinjaValue};
 
 static CONVERSION: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?s)%(?:\((?<name>[^)]*)\))?(?<flags>[-0+]*)(?<width>[0-9]*)(?:\.(?<precision>[0-9]+))?(?<type>.?)")
@@ -20,7 +20,11 @@ fn group<'t>(captures: &Captures<'t>, name: &str) -> &'t str {
     captures.name(name).map_or("", |found| found.as_str())
 }
 
-fn replace_each(pattern: &Regex, text: &str, mut replace: impl FnMut(&Captures<'_>) -> Outcome<String>) -> Outcome<String> {
+fn replace_each(
+    pattern: &Regex,
+    text: &str,
+    mut replace: impl FnMut(&Captures<'_>) -> JinjaResult<String>,
+) -> JinjaResult<String> {
     let (mut result, mut end) = (String::new(), 0);
     for captures in pattern.captures_iter(text) {
         let whole = captures.get_match();
@@ -31,8 +35,8 @@ fn replace_each(pattern: &Regex, text: &str, mut replace: impl FnMut(&Captures<'
     Ok(result + &text[end..])
 }
 
-pub(super) fn percent(format: &str, values: &Object) -> Outcome<String> {
-    let mut remaining = if let Object::Tuple(items) = values { items.to_vec() } else { vec![values.clone()] }.into_iter();
+pub(super) fn percent(format: &str, values: &JinjaValue) -> JinjaResult<String> {
+    let mut remaining = if let JinjaValue::Tuple(items) = values { items.to_vec() } else { vec![values.clone()] }.into_iter();
     let text = replace_each(&CONVERSION, format, |spec| {
         let value = match (&spec[0], group(spec, "name")) {
             ("%%", _) => return Ok("%".to_owned()),
@@ -42,7 +46,7 @@ pub(super) fn percent(format: &str, values: &Object) -> Outcome<String> {
         let value = match (group(spec, "type"), value) {
             ("s", value) => value.string()?.into(),
             ("r", value) => value.repr()?.into(),
-            ("d" | "i", Object::Float(number)) => super::filters::truncate(number)?,
+            ("d" | "i", JinjaValue::Float(number)) => super::filters::truncate(number)?,
             ("", _) => return Err("the format is incomplete".to_owned()),
             (_, value) => value,
         };
@@ -50,11 +54,11 @@ pub(super) fn percent(format: &str, values: &Object) -> Outcome<String> {
         let has_zeros = group(spec, "flags").contains('0') && !is_left && value.text().is_err();
         pad(&convert(&value, spec)?, spec, if has_zeros { ("0", "=") } else { (" ", if is_left { "<" } else { ">" }) })
     })?;
-    let is_complete = remaining.len() == 0 || matches!(values, Object::Dict(_));
+    let is_complete = remaining.len() == 0 || matches!(values, JinjaValue::Dict(_));
     if is_complete { Ok(text) } else { Err("the format has too many arguments".to_owned()) }
 }
 
-pub(super) fn braces(format: &str, arguments: &Arguments) -> Outcome<String> {
+pub(super) fn braces(format: &str, arguments: &JinjaArguments) -> JinjaResult<String> {
     let mut next = 0..;
     replace_each(&FIELD, format, |spec| {
         let value = match (&spec[0], group(spec, "name")) {
@@ -67,7 +71,7 @@ pub(super) fn braces(format: &str, arguments: &Arguments) -> Outcome<String> {
             },
         };
         let value = match value.ok_or("a field has no argument")? {
-            Object::Bool(flag) if spec[0].contains(':') => &Object::Integer(i64::from(*flag)),
+            JinjaValue::Bool(flag) if spec[0].contains(':') => &JinjaValue::Integer(i64::from(*flag)),
             value => value,
         };
         let (has_zeros, is_number) = (group(spec, "flags").contains('0'), value.float().is_ok());
@@ -82,7 +86,7 @@ pub(super) fn braces(format: &str, arguments: &Arguments) -> Outcome<String> {
     })
 }
 
-fn convert(value: &Object, spec: &Captures<'_>) -> Outcome<String> {
+fn convert(value: &JinjaValue, spec: &Captures<'_>) -> JinjaResult<String> {
     let precision = group(spec, "precision").parse::<u16>().ok().map(usize::from);
     let whole = |digits: fn(u64) -> String| {
         value.integer().map(|number| format!("{}{}", if number < 0 { "-" } else { "" }, digits(number.unsigned_abs())))
@@ -102,7 +106,7 @@ fn convert(value: &Object, spec: &Captures<'_>) -> Outcome<String> {
 }
 
 /// Pads a text to the width of `spec`. The alignment `=` pads after the sign.
-fn pad(text: &str, spec: &Captures<'_>, (fill, align): (&str, &str)) -> Outcome<String> {
+fn pad(text: &str, spec: &Captures<'_>, (fill, align): (&str, &str)) -> JinjaResult<String> {
     let width = format!("0{}", group(spec, "width")).parse::<u16>().map_err(|_| "the width is too large")?;
     let missing = usize::from(width).saturating_sub(text.chars().count());
     let (sign, rest) = text.split_at(usize::from(align == "=" && text.starts_with(['+', '-'])));

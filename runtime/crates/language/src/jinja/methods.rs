@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use super::object::{Arguments, Dict, Object, Outcome, position};
+use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue, position};
 use super::operators::position_in;
 use super::{formats, sequences};
 
@@ -13,13 +13,13 @@ const OF_LIST: &str = "append clear copy count extend index insert pop remove re
 const OF_DICT: &str = "clear copy fromkeys get items keys pop popitem setdefault update values";
 
 /// Fails if `name` is a method of the object. Ansible would give the method itself, even if a key has that name.
-pub(super) fn refuse_uncalled(object: &Object, name: &str) -> Outcome<()> {
+pub(super) fn refuse_uncalled(object: &JinjaValue, name: &str) -> JinjaResult<()> {
     let methods = match object {
-        Object::Text(_) => OF_TEXT,
-        Object::List(_) => OF_LIST,
-        Object::Tuple(_) => "count index",
-        Object::Dict(_) => OF_DICT,
-        Object::Bool(_) | Object::Integer(_) | Object::Float(_) => "denominator hex imag numerator real",
+        JinjaValue::Text(_) => OF_TEXT,
+        JinjaValue::List(_) => OF_LIST,
+        JinjaValue::Tuple(_) => "count index",
+        JinjaValue::Dict(_) => OF_DICT,
+        JinjaValue::Bool(_) | JinjaValue::Integer(_) | JinjaValue::Float(_) => "denominator hex imag numerator real",
         _ => "",
     };
     if methods.split_whitespace().any(|method| method == name) {
@@ -28,11 +28,11 @@ pub(super) fn refuse_uncalled(object: &Object, name: &str) -> Outcome<()> {
     Ok(())
 }
 
-pub(super) fn call(object: &Object, name: &str, arguments: &Arguments) -> Outcome {
+pub(super) fn call(object: &JinjaValue, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     match (object, name) {
-        (Object::Text(text), _) => of_text(text, name, arguments),
-        (Object::Dict(dict), _) => of_dict(dict, name, arguments),
-        (Object::Namespace(_), "cycle") => {
+        (JinjaValue::Text(text), _) => of_text(text, name, arguments),
+        (JinjaValue::Dict(dict), _) => of_dict(dict, name, arguments),
+        (JinjaValue::Namespace(_), "cycle") => {
             let index = object.member(&"index0".into())?.count()?.checked_rem(arguments.positional.len());
             Ok(arguments.positional[index.ok_or("expected values")?].clone())
         }
@@ -42,9 +42,9 @@ pub(super) fn call(object: &Object, name: &str, arguments: &Arguments) -> Outcom
         }
         (_, "count") => {
             let [item] = arguments.bind(["value"])?;
-            Ok(object.items()?.iter().map(|other| other.equals(&item).map(usize::from)).sum::<Outcome<usize>>()?.into())
+            Ok(object.items()?.iter().map(|other| other.equals(&item).map(usize::from)).sum::<JinjaResult<usize>>()?.into())
         }
-        (Object::List(items), _) => {
+        (JinjaValue::List(items), _) => {
             // An argument can be the list itself, so the method works on a copy.
             let mut changed = items.borrow().clone();
             let result = of_list(&mut changed, name, arguments)?;
@@ -55,11 +55,11 @@ pub(super) fn call(object: &Object, name: &str, arguments: &Arguments) -> Outcom
     }
 }
 
-fn unsupported() -> Outcome {
+fn unsupported() -> JinjaResult {
     Err("the method is not supported".to_owned())
 }
 
-fn of_list(items: &mut Vec<Object>, name: &str, arguments: &Arguments) -> Outcome {
+fn of_list(items: &mut Vec<JinjaValue>, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     match (name, arguments.positional.as_slice()) {
         ("sort", []) => {
             let [reverse] = arguments.bind(["reverse"])?;
@@ -74,7 +74,7 @@ fn of_list(items: &mut Vec<Object>, name: &str, arguments: &Arguments) -> Outcom
         }
         ("remove", [item]) => drop(items.remove(position(items, item)?.ok_or("the list does not have the value")?)),
         ("pop", index @ ([] | [_])) => {
-            let index = position_in(items.len(), index.first().map_or(Ok(-1), Object::integer)?);
+            let index = position_in(items.len(), index.first().map_or(Ok(-1), JinjaValue::integer)?);
             return Ok(items.remove(index.ok_or("the list has no element at this index")?));
         }
         ("reverse", []) => items.reverse(),
@@ -82,26 +82,26 @@ fn of_list(items: &mut Vec<Object>, name: &str, arguments: &Arguments) -> Outcom
         ("copy", []) => return Ok(items.clone().into()),
         _ => return unsupported(),
     }
-    Ok(Object::None)
+    Ok(JinjaValue::None)
 }
 
-fn of_dict(dict: &RefCell<Dict>, name: &str, arguments: &Arguments) -> Outcome {
+fn of_dict(dict: &RefCell<Dict>, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     match name {
-        "items" => arguments.none(Object::from_iter(dict.borrow().pairs())),
-        "keys" => arguments.none(dict.borrow().pairs().into_iter().map(|(key, _)| key).collect::<Object>()),
-        "values" => arguments.none(dict.borrow().pairs().into_iter().map(|(_, value)| value).collect::<Object>()),
+        "items" => arguments.none(JinjaValue::from_iter(dict.borrow().pairs())),
+        "keys" => arguments.none(dict.borrow().pairs().into_iter().map(|(key, _)| key).collect::<JinjaValue>()),
+        "values" => arguments.none(dict.borrow().pairs().into_iter().map(|(_, value)| value).collect::<JinjaValue>()),
         "copy" => arguments.none(dict.borrow().clone()),
         "update" => {
             let pairs = arguments.to_dict()?.pairs();
-            pairs.into_iter().try_for_each(|(key, value)| dict.borrow_mut().insert(key, value)).map(|()| Object::None)
+            pairs.into_iter().try_for_each(|(key, value)| dict.borrow_mut().insert(key, value)).map(|()| JinjaValue::None)
         }
         "get" | "setdefault" | "pop" | "__setitem__" => {
             let [key, default] = arguments.bind(["key", "default"])?;
             let mut dict = dict.borrow_mut();
-            let value = dict.get(&key)?.unwrap_or_else(|| default.or(Object::None));
+            let value = dict.get(&key)?.unwrap_or_else(|| default.or(JinjaValue::None));
             match name {
                 "setdefault" => dict.insert(key, value.clone()).map(|()| value),
-                "__setitem__" => dict.insert(key, default).map(|()| Object::None),
+                "__setitem__" => dict.insert(key, default).map(|()| JinjaValue::None),
                 "pop" if dict.remove(&key)?.is_none() && !default.is_defined() => Err("the key does not exist".to_owned()),
                 _ => Ok(value),
             }
@@ -129,10 +129,10 @@ pub(super) fn capitalise(text: &str, ends_word: fn(char) -> bool) -> String {
         .collect()
 }
 
-fn split(text: &str, is_from_end: bool, arguments: &Arguments) -> Outcome {
+fn split(text: &str, is_from_end: bool, arguments: &JinjaArguments) -> JinjaResult {
     let [separator, limit] = arguments.bind(["sep", "maxsplit"])?;
     let parts = usize::try_from(limit.or(-1_i64).integer()?).map_or(usize::MAX, |limit| limit + 1);
-    Ok(match (separator.given().map(Object::text).transpose()?, is_from_end) {
+    Ok(match (separator.given().map(JinjaValue::text).transpose()?, is_from_end) {
         (Some(""), _) => return Err("the separator is empty".to_owned()),
         (Some(separator), false) => text.splitn(parts, separator).collect(),
         (Some(separator), true) => text.rsplitn(parts, separator).collect::<Vec<_>>().into_iter().rev().collect(),
@@ -149,7 +149,7 @@ fn split(text: &str, is_from_end: bool, arguments: &Arguments) -> Outcome {
     })
 }
 
-pub(super) fn of_text(text: &str, name: &str, arguments: &Arguments) -> Outcome {
+pub(super) fn of_text(text: &str, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     let all = |test: fn(char) -> bool| arguments.none(!text.is_empty() && text.chars().all(test));
     let has = |test: fn(char) -> bool| text.chars().any(test);
     match name {
@@ -163,19 +163,19 @@ pub(super) fn of_text(text: &str, name: &str, arguments: &Arguments) -> Outcome 
         "isspace" => all(is_space),
         "islower" => arguments.none(has(char::is_lowercase) && !has(char::is_uppercase)),
         "isupper" => arguments.none(has(char::is_uppercase) && !has(char::is_lowercase)),
-        "splitlines" => arguments.none(Object::from_iter(split_lines(text))),
+        "splitlines" => arguments.none(JinjaValue::from_iter(split_lines(text))),
         "split" | "rsplit" => split(text, name == "rsplit", arguments),
-        "format" => formats::braces(text, arguments).map(Object::from),
+        "format" => formats::braces(text, arguments).map(JinjaValue::from),
         "strip" | "lstrip" | "rstrip" => {
             let [characters] = arguments.bind(["chars"])?;
-            let characters = characters.given().map(Object::text).transpose()?;
+            let characters = characters.given().map(JinjaValue::text).transpose()?;
             let is_stripped = |c: char| characters.map_or(is_space(c), |characters| characters.contains(c));
             let text = if name == "rstrip" { text } else { text.trim_start_matches(is_stripped) };
             Ok(if name == "lstrip" { text } else { text.trim_end_matches(is_stripped) }.into())
         }
         "replace" => {
             let [old, new, count] = arguments.bind(["old", "new", "count"])?;
-            let count = count.given().map_or(Ok(-1), Object::integer)?;
+            let count = count.given().map_or(Ok(-1), JinjaValue::integer)?;
             Ok(text.replacen(old.text()?, new.text()?, usize::try_from(count).unwrap_or(usize::MAX)).into())
         }
         "ljust" | "rjust" | "center" | "zfill" => {
@@ -194,15 +194,15 @@ pub(super) fn of_text(text: &str, name: &str, arguments: &Arguments) -> Outcome 
     }
 }
 
-fn with_one_argument(text: &str, name: &str, arguments: &Arguments) -> Outcome {
+fn with_one_argument(text: &str, name: &str, arguments: &JinjaArguments) -> JinjaResult {
     let [argument] = arguments.bind(["value"])?;
-    let index = |offset: Option<usize>| offset.map_or(Object::Integer(-1), |offset| text[..offset].chars().count().into());
+    let index = |offset: Option<usize>| offset.map_or(JinjaValue::Integer(-1), |offset| text[..offset].chars().count().into());
     Ok(match name {
-        "join" => argument.items()?.iter().map(Object::text).collect::<Outcome<Vec<_>>>()?.join(text).into(),
+        "join" => argument.items()?.iter().map(JinjaValue::text).collect::<JinjaResult<Vec<_>>>()?.join(text).into(),
         "startswith" | "endswith" => {
             let affixes = if argument.is_list() { argument.items()? } else { vec![argument] };
             let matches = |affix: &str| if name == "startswith" { text.starts_with(affix) } else { text.ends_with(affix) };
-            affixes.iter().map(Object::text).collect::<Outcome<Vec<_>>>()?.into_iter().any(matches).into()
+            affixes.iter().map(JinjaValue::text).collect::<JinjaResult<Vec<_>>>()?.into_iter().any(matches).into()
         }
         "removeprefix" => text.strip_prefix(argument.text()?).unwrap_or(text).into(),
         "removesuffix" => text.strip_suffix(argument.text()?).unwrap_or(text).into(),
@@ -216,7 +216,7 @@ fn with_one_argument(text: &str, name: &str, arguments: &Arguments) -> Outcome {
                 "partition" => text.split_once(separator).map_or([text, "", ""], |(before, after)| [before, separator, after]),
                 _ => text.rsplit_once(separator).map_or(["", "", text], |(before, after)| [before, separator, after]),
             };
-            Object::Tuple(parts.map(Object::from).into())
+            JinjaValue::Tuple(parts.map(JinjaValue::from).into())
         }
         _ => return unsupported(),
     })

@@ -8,13 +8,13 @@ use std::rc::Rc;
 use indexmap::IndexMap;
 
 /// A result, or the reason why the template cannot be rendered.
-pub(super) type Outcome<T = Object> = Result<T, String>;
+pub(super) type JinjaResult<T = JinjaValue> = Result<T, String>;
 
 /// Name of the undefined result of `a if b` without `else`. It acts as an empty string.
 pub(super) const OMITTED: &str = "if without else";
 
 #[derive(Debug, Clone)]
-pub(super) enum Object {
+pub(super) enum JinjaValue {
     /// A variable or member of this name that does not exist. Most uses of it are errors.
     Undefined(Rc<str>),
     None,
@@ -22,8 +22,8 @@ pub(super) enum Object {
     Integer(i64),
     Float(f64),
     Text(Rc<str>),
-    List(Rc<RefCell<Vec<Object>>>),
-    Tuple(Rc<[Object]>),
+    List(Rc<RefCell<Vec<JinjaValue>>>),
+    Tuple(Rc<[JinjaValue]>),
     Dict(Rc<RefCell<Dict>>),
     /// An object with attributes: `namespace()`, `loop`, or an imported template.
     Namespace(Rc<RefCell<Dict>>),
@@ -31,38 +31,38 @@ pub(super) enum Object {
     Macro(usize),
 }
 
-/// Keys and values in the order of insertion, by [`Object::hash_key`].
+/// Keys and values in the order of insertion, by [`JinjaValue::hash_key`].
 #[derive(Debug, Clone, Default)]
-pub(super) struct Dict(IndexMap<String, (Object, Object)>);
+pub(super) struct Dict(IndexMap<String, (JinjaValue, JinjaValue)>);
 
 impl Dict {
-    pub(super) fn of(pairs: impl IntoIterator<Item = (Object, Object)>) -> Outcome<Self> {
+    pub(super) fn of(pairs: impl IntoIterator<Item = (JinjaValue, JinjaValue)>) -> JinjaResult<Self> {
         let mut dict = Self::default();
         pairs.into_iter().try_for_each(|(key, value)| dict.insert(key, value))?;
         Ok(dict)
     }
 
-    pub(super) fn get(&self, key: &Object) -> Outcome<Option<Object>> {
+    pub(super) fn get(&self, key: &JinjaValue) -> JinjaResult<Option<JinjaValue>> {
         Ok(self.0.get(&key.hash_key()?).map(|(_, value)| value.clone()))
     }
 
-    pub(super) fn insert(&mut self, key: Object, value: Object) -> Outcome<()> {
-        self.0.entry(key.hash_key()?).or_insert((key, Object::None)).1 = value;
+    pub(super) fn insert(&mut self, key: JinjaValue, value: JinjaValue) -> JinjaResult<()> {
+        self.0.entry(key.hash_key()?).or_insert((key, JinjaValue::None)).1 = value;
         Ok(())
     }
 
-    pub(super) fn remove(&mut self, key: &Object) -> Outcome<Option<Object>> {
+    pub(super) fn remove(&mut self, key: &JinjaValue) -> JinjaResult<Option<JinjaValue>> {
         Ok(self.0.shift_remove(&key.hash_key()?).map(|(_, value)| value))
     }
 
-    pub(super) fn pairs(&self) -> Vec<(Object, Object)> {
+    pub(super) fn pairs(&self) -> Vec<(JinjaValue, JinjaValue)> {
         self.0.values().cloned().collect()
     }
 }
 
 macro_rules! conversions {
     ($($type:ty => $make:expr),* $(,)?) => {
-        $(impl From<$type> for Object {
+        $(impl From<$type> for JinjaValue {
             fn from(value: $type) -> Self {
                 ($make)(value)
             }
@@ -77,18 +77,18 @@ conversions! {
     f64 => Self::Float,
     &str => |text: &str| Self::Text(text.into()),
     String => |text: String| Self::Text(text.into()),
-    Vec<Object> => |items| Self::List(Rc::new(RefCell::new(items))),
-    (Object, Object) => |(first, second)| Self::Tuple([first, second].into()),
+    Vec<JinjaValue> => |items| Self::List(Rc::new(RefCell::new(items))),
+    (JinjaValue, JinjaValue) => |(first, second)| Self::Tuple([first, second].into()),
     Dict => |dict| Self::Dict(Rc::new(RefCell::new(dict))),
 }
 
-impl<T: Into<Object>> FromIterator<T> for Object {
+impl<T: Into<JinjaValue>> FromIterator<T> for JinjaValue {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
         items.into_iter().map(Into::into).collect::<Vec<Self>>().into()
     }
 }
 
-impl Object {
+impl JinjaValue {
     pub(super) fn namespace(attributes: Dict) -> Self {
         Self::Namespace(Rc::new(RefCell::new(attributes)))
     }
@@ -111,14 +111,14 @@ impl Object {
     }
 
     /// Returns the object with copies of those lists and dictionaries in it that `is_copied` selects.
-    pub(super) fn copy(&self, is_copied: &dyn Fn(&Self) -> bool) -> Outcome {
-        let items = || self.items()?.iter().map(|item| item.copy(is_copied)).collect::<Outcome<Vec<_>>>();
+    pub(super) fn copy(&self, is_copied: &dyn Fn(&Self) -> bool) -> JinjaResult {
+        let items = || self.items()?.iter().map(|item| item.copy(is_copied)).collect::<JinjaResult<Vec<_>>>();
         Ok(match self {
             Self::Tuple(_) => Self::Tuple(items()?.into()),
             Self::List(_) if is_copied(self) => items()?.into(),
             Self::Dict(dict) if is_copied(self) => {
                 let pairs = dict.borrow().pairs().into_iter().map(|(key, value)| Ok((key, value.copy(is_copied)?)));
-                Dict::of(pairs.collect::<Outcome<Vec<_>>>()?)?.into()
+                Dict::of(pairs.collect::<JinjaResult<Vec<_>>>()?)?.into()
             }
             _ => self.clone(),
         })
@@ -151,14 +151,14 @@ impl Object {
     }
 
     /// Returns the error for an object that is not `expected`.
-    pub(super) fn wrong<T>(&self, expected: &str) -> Outcome<T> {
+    pub(super) fn wrong<T>(&self, expected: &str) -> JinjaResult<T> {
         Err(match self {
             Self::Undefined(name) => format!("`{name}` is undefined"),
             _ => format!("expected {expected}, found `{}`", self.type_name()),
         })
     }
 
-    pub(super) fn is_true(&self) -> Outcome<bool> {
+    pub(super) fn is_true(&self) -> JinjaResult<bool> {
         Ok(match self {
             Self::Undefined(_) if !self.is_omitted() => return self.wrong("a value"),
             Self::Undefined(_) | Self::None => false,
@@ -169,11 +169,11 @@ impl Object {
     }
 
     /// Returns the truth of an argument that is false if it is omitted.
-    pub(super) fn flag(&self) -> Outcome<bool> {
+    pub(super) fn flag(&self) -> JinjaResult<bool> {
         self.or(false).is_true()
     }
 
-    pub(super) fn integer(&self) -> Outcome<i64> {
+    pub(super) fn integer(&self) -> JinjaResult<i64> {
         match self {
             Self::Bool(flag) => Ok(i64::from(*flag)),
             Self::Integer(number) => Ok(*number),
@@ -182,23 +182,23 @@ impl Object {
     }
 
     /// Returns a whole number as a count. Negative ones are 0.
-    pub(super) fn count(&self) -> Outcome<usize> {
+    pub(super) fn count(&self) -> JinjaResult<usize> {
         Ok(usize::try_from(self.integer()?).unwrap_or(0))
     }
 
-    pub(super) fn float(&self) -> Outcome<f64> {
+    pub(super) fn float(&self) -> JinjaResult<f64> {
         match self {
             Self::Float(number) => Ok(*number),
             _ => self.integer().map(|number| number as f64).or_else(|_| self.wrong("a number")),
         }
     }
 
-    pub(super) fn text(&self) -> Outcome<&str> {
+    pub(super) fn text(&self) -> JinjaResult<&str> {
         if let Self::Text(text) = self { Ok(text) } else { self.wrong("a string") }
     }
 
     /// Returns a copy of the dictionary.
-    pub(super) fn dict(&self) -> Outcome<Dict> {
+    pub(super) fn dict(&self) -> JinjaResult<Dict> {
         if let Self::Dict(dict) = self { Ok(dict.borrow().clone()) } else { self.wrong("a dictionary") }
     }
 
@@ -206,7 +206,7 @@ impl Object {
         matches!(self, Self::List(_) | Self::Tuple(_))
     }
 
-    pub(super) fn length(&self) -> Outcome<usize> {
+    pub(super) fn length(&self) -> JinjaResult<usize> {
         Ok(match self {
             Self::Text(text) => text.chars().count(),
             Self::List(items) => items.borrow().len(),
@@ -217,7 +217,7 @@ impl Object {
     }
 
     /// Returns the elements of a list, the keys of a dictionary, or the characters of a string.
-    pub(super) fn items(&self) -> Outcome<Vec<Self>> {
+    pub(super) fn items(&self) -> JinjaResult<Vec<Self>> {
         Ok(match self {
             Self::Text(text) => text.chars().map(|c| c.to_string().into()).collect(),
             Self::List(items) => items.borrow().clone(),
@@ -228,18 +228,18 @@ impl Object {
     }
 
     /// Returns a text that equal keys of a dictionary share.
-    pub(super) fn hash_key(&self) -> Outcome<String> {
+    pub(super) fn hash_key(&self) -> JinjaResult<String> {
         Ok(match self {
             Self::Text(text) => format!("'{text}"),
             Self::None => String::new(),
             Self::Bool(_) | Self::Integer(_) => self.integer()?.to_string(),
             Self::Float(number) => number.to_string(),
-            Self::Tuple(items) => format!("{:?}", items.iter().map(Self::hash_key).collect::<Outcome<Vec<_>>>()?),
+            Self::Tuple(items) => format!("{:?}", items.iter().map(Self::hash_key).collect::<JinjaResult<Vec<_>>>()?),
             _ => return self.wrong("a key of a dictionary"),
         })
     }
 
-    pub(super) fn equals(&self, other: &Self) -> Outcome<bool> {
+    pub(super) fn equals(&self, other: &Self) -> JinjaResult<bool> {
         Ok(match (self, other) {
             (undefined @ Self::Undefined(_), _) | (_, undefined @ Self::Undefined(_)) => return undefined.wrong("a value"),
             (Self::None, Self::None) => true,
@@ -260,7 +260,7 @@ impl Object {
         })
     }
 
-    pub(super) fn compare(&self, other: &Self) -> Outcome<Ordering> {
+    pub(super) fn compare(&self, other: &Self) -> JinjaResult<Ordering> {
         match (self, other) {
             (Self::Text(left), Self::Text(right)) => Ok(left.cmp(right)),
             (Self::Integer(left), Self::Integer(right)) => Ok(left.cmp(right)),
@@ -272,7 +272,7 @@ impl Object {
         }
     }
 
-    pub(super) fn contains(&self, item: &Self) -> Outcome<bool> {
+    pub(super) fn contains(&self, item: &Self) -> JinjaResult<bool> {
         match self {
             Self::Text(text) => Ok(text.contains(item.text()?)),
             Self::Dict(dict) => Ok(dict.borrow().get(item)?.is_some()),
@@ -281,7 +281,7 @@ impl Object {
     }
 
     /// Returns Python's `str(object)`.
-    pub(super) fn string(&self) -> Outcome<String> {
+    pub(super) fn string(&self) -> JinjaResult<String> {
         match self {
             Self::Text(text) => Ok(text.to_string()),
             _ if self.is_omitted() => Ok(String::new()),
@@ -290,18 +290,18 @@ impl Object {
     }
 
     /// Returns the text of `{{ object }}`. Ansible prints tuples as lists.
-    pub(super) fn printed(&self) -> Outcome<String> {
+    pub(super) fn printed(&self) -> JinjaResult<String> {
         if let Self::Text(text) = self { Ok(text.to_string()) } else { self.repr_with(false) }
     }
 
     /// Returns Python's `repr(object)`.
-    pub(super) fn repr(&self) -> Outcome<String> {
+    pub(super) fn repr(&self) -> JinjaResult<String> {
         self.repr_with(true)
     }
 
-    fn repr_with(&self, has_tuples: bool) -> Outcome<String> {
+    fn repr_with(&self, has_tuples: bool) -> JinjaResult<String> {
         let repr = |item: &Self| item.repr_with(has_tuples);
-        let listed = || Ok::<_, String>(self.items()?.iter().map(repr).collect::<Outcome<Vec<_>>>()?.join(", "));
+        let listed = || Ok::<_, String>(self.items()?.iter().map(repr).collect::<JinjaResult<Vec<_>>>()?.join(", "));
         Ok(match self {
             Self::None => "None".to_owned(),
             Self::Bool(flag) => if *flag { "True" } else { "False" }.to_owned(),
@@ -313,14 +313,14 @@ impl Object {
             Self::Dict(dict) => {
                 let pairs =
                     dict.borrow().pairs().into_iter().map(|(key, value)| Ok(format!("{}: {}", repr(&key)?, repr(&value)?)));
-                format!("{{{}}}", pairs.collect::<Outcome<Vec<_>>>()?.join(", "))
+                format!("{{{}}}", pairs.collect::<JinjaResult<Vec<_>>>()?.join(", "))
             }
             _ => return self.wrong("a value that can be printed"),
         })
     }
 }
 
-fn first_difference(left: &Object, right: &Object) -> Outcome<Option<(Object, Object)>> {
+fn first_difference(left: &JinjaValue, right: &JinjaValue) -> JinjaResult<Option<(JinjaValue, JinjaValue)>> {
     for (left, right) in left.items()?.into_iter().zip(right.items()?) {
         if !left.equals(&right)? {
             return Ok(Some((left, right)));
@@ -330,8 +330,8 @@ fn first_difference(left: &Object, right: &Object) -> Outcome<Option<(Object, Ob
 }
 
 /// Returns the index of the first element that equals `wanted`.
-pub(super) fn position(items: &[Object], wanted: &Object) -> Outcome<Option<usize>> {
-    let matches = |(index, item): (usize, &Object)| item.equals(wanted).map(|is_equal| is_equal.then_some(index)).transpose();
+pub(super) fn position(items: &[JinjaValue], wanted: &JinjaValue) -> JinjaResult<Option<usize>> {
+    let matches = |(index, item): (usize, &JinjaValue)| item.equals(wanted).map(|is_equal| is_equal.then_some(index)).transpose();
     items.iter().enumerate().find_map(matches).transpose()
 }
 
@@ -365,26 +365,26 @@ fn text_repr(text: &str) -> String {
 
 /// Arguments of a filter, test, method or macro.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Arguments {
-    pub(super) positional: Vec<Object>,
-    pub(super) named: Vec<(String, Object)>,
+pub(super) struct JinjaArguments {
+    pub(super) positional: Vec<JinjaValue>,
+    pub(super) named: Vec<(String, JinjaValue)>,
 }
 
-impl Arguments {
+impl JinjaArguments {
     /// Returns the arguments for these parameters. Omitted ones are undefined. Any other argument is an error.
-    pub(super) fn bind<const N: usize>(&self, parameters: [&str; N]) -> Outcome<[Object; N]> {
+    pub(super) fn bind<const N: usize>(&self, parameters: [&str; N]) -> JinjaResult<[JinjaValue; N]> {
         let open = parameters.get(self.positional.len()..).ok_or(format!("at most {N} arguments are supported"))?;
         if let Some((name, _)) = self.named.iter().find(|(name, _)| !open.contains(&name.as_str())) {
             return Err(format!("the argument `{name}` is not supported"));
         }
         Ok(std::array::from_fn(|index| {
             let named = self.named.iter().find(|(name, _)| name == parameters[index]).map(|(_, value)| value);
-            self.positional.get(index).or(named).cloned().unwrap_or_else(|| Object::Undefined(parameters[index].into()))
+            self.positional.get(index).or(named).cloned().unwrap_or_else(|| JinjaValue::Undefined(parameters[index].into()))
         }))
     }
 
     /// Returns `result` if there are no arguments.
-    pub(super) fn none(&self, result: impl Into<Object>) -> Outcome {
+    pub(super) fn none(&self, result: impl Into<JinjaValue>) -> JinjaResult {
         self.bind([]).map(|[]| result.into())
     }
 
@@ -394,12 +394,12 @@ impl Arguments {
     }
 
     /// Returns the first positional argument, and all others.
-    pub(super) fn split_first(&self) -> Option<(&Object, Self)> {
+    pub(super) fn split_first(&self) -> Option<(&JinjaValue, Self)> {
         let (first, rest) = self.positional.split_first()?;
         Some((first, Self { positional: rest.to_vec(), named: self.named.clone() }))
     }
 
-    pub(super) fn undefined(&self) -> Option<&Object> {
+    pub(super) fn undefined(&self) -> Option<&JinjaValue> {
         self.positional
             .iter()
             .chain(self.named.iter().map(|(_, value)| value))
@@ -407,15 +407,15 @@ impl Arguments {
     }
 
     /// Returns the dictionary that `dict(…)` makes of these arguments.
-    pub(super) fn to_dict(&self) -> Outcome<Dict> {
-        let pair = |item: &Object| match item.items()?.as_slice() {
+    pub(super) fn to_dict(&self) -> JinjaResult<Dict> {
+        let pair = |item: &JinjaValue| match item.items()?.as_slice() {
             [key, value] => Ok((key.clone(), value.clone())),
             _ => item.wrong("a key and a value"),
         };
         let pairs = match self.positional.as_slice() {
             [] => Vec::new(),
-            [Object::Dict(dict)] => dict.borrow().pairs(),
-            [pairs] => pairs.items()?.iter().map(pair).collect::<Outcome<_>>()?,
+            [JinjaValue::Dict(dict)] => dict.borrow().pairs(),
+            [pairs] => pairs.items()?.iter().map(pair).collect::<JinjaResult<_>>()?,
             _ => return Err("expected at most one argument without a name".to_owned()),
         };
         Dict::of(pairs.into_iter().chain(self.named.iter().map(|(name, value)| (name.as_str().into(), value.clone()))))

@@ -2,12 +2,12 @@
 
 use minijinja::machinery::ast::BinOpKind;
 
-use super::object::{Object, Outcome};
+use super::object::{JinjaResult, JinjaValue};
 use super::{formats, methods};
 
-impl Object {
+impl JinjaValue {
     /// Returns `object[key]`. A missing member is undefined, and so is each member of that.
-    pub(super) fn member(&self, key: &Self) -> Outcome {
+    pub(super) fn member(&self, key: &Self) -> JinjaResult {
         let found = match (self, key) {
             (undefined @ Self::Undefined(_), _) | (_, undefined @ Self::Undefined(_)) => return Ok(undefined.clone()),
             (Self::Dict(dict) | Self::Namespace(dict), _) => dict.borrow().get(key).unwrap_or_default(),
@@ -32,12 +32,12 @@ pub(super) fn position_in(length: usize, index: i64) -> Option<usize> {
     if index < 0 { length.checked_sub(distance) } else { Some(distance).filter(|position| *position < length) }
 }
 
-fn element(items: &[Object], index: i64) -> Option<Object> {
+fn element(items: &[JinjaValue], index: i64) -> Option<JinjaValue> {
     position_in(items.len(), index).map(|position| items[position].clone())
 }
 
 /// Returns the numbers from `start` up to, but not including, `stop`.
-pub(super) fn stepped(start: i64, stop: i64, step: i64) -> Outcome<impl Iterator<Item = i64>> {
+pub(super) fn stepped(start: i64, stop: i64, step: i64) -> JinjaResult<impl Iterator<Item = i64>> {
     if step == 0 {
         return Err("the step cannot be 0".to_owned());
     }
@@ -45,12 +45,12 @@ pub(super) fn stepped(start: i64, stop: i64, step: i64) -> Outcome<impl Iterator
     Ok(numbers.take_while(move |number| if step > 0 { *number < stop } else { *number > stop }))
 }
 
-pub(super) fn slice(object: &Object, start: Option<i64>, stop: Option<i64>, step: i64) -> Outcome {
+pub(super) fn slice(object: &JinjaValue, start: Option<i64>, stop: Option<i64>, step: i64) -> JinjaResult {
     if !object.is_defined() {
         return Ok(object.clone());
     }
     let items = object.items()?;
-    let length = Object::from(items.len()).integer()?;
+    let length = JinjaValue::from(items.len()).integer()?;
     let (lowest, highest) = if step > 0 { (0, length) } else { (-1, length - 1) };
     let bound = |index: i64| if index < 0 { index.saturating_add(length) } else { index }.clamp(lowest, highest);
     let (first, end) = if step > 0 { (lowest, highest) } else { (highest, lowest) };
@@ -59,18 +59,18 @@ pub(super) fn slice(object: &Object, start: Option<i64>, stop: Option<i64>, step
 }
 
 /// Returns a string, tuple or list like `model`, with these elements.
-fn same_type(model: &Object, items: Vec<Object>) -> Outcome {
+fn same_type(model: &JinjaValue, items: Vec<JinjaValue>) -> JinjaResult {
     match model {
-        Object::Text(_) => Ok(items.iter().map(Object::text).collect::<Outcome<String>>()?.into()),
-        Object::Tuple(_) => Ok(Object::Tuple(items.into())),
-        Object::List(_) => Ok(items.into()),
+        JinjaValue::Text(_) => Ok(items.iter().map(JinjaValue::text).collect::<JinjaResult<String>>()?.into()),
+        JinjaValue::Tuple(_) => Ok(JinjaValue::Tuple(items.into())),
+        JinjaValue::List(_) => Ok(items.into()),
         _ => model.wrong("a string or list"),
     }
 }
 
-pub(super) fn binary(operator: BinOpKind, left: &Object, right: &Object) -> Outcome {
+pub(super) fn binary(operator: BinOpKind, left: &JinjaValue, right: &JinjaValue) -> JinjaResult {
     use BinOpKind as Op;
-    use Object as O;
+    use JinjaValue as O;
     Ok(match (operator, left, right) {
         (Op::Eq, ..) => left.equals(right)?.into(),
         (Op::Ne, ..) => (!left.equals(right)?).into(),

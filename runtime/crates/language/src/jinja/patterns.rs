@@ -2,10 +2,10 @@
 
 use fancy_regex::{Captures, Regex, RegexBuilder};
 
-use super::object::{Arguments, Object, Outcome};
+use super::object::{JinjaArguments, JinjaResult, JinjaValue};
 
 /// Compiles a pattern of Python. Rewrites the parts that `fancy-regex` reads in another way.
-fn compile(pattern: &Object, ignores_case: &Object, multiline: &Object) -> Outcome<RegexBuilder> {
+fn compile(pattern: &JinjaValue, ignores_case: &JinjaValue, multiline: &JinjaValue) -> JinjaResult<RegexBuilder> {
     let pattern = pattern.text()?;
     let flags = pattern.strip_prefix("(?").and_then(|rest| rest.split_once(')')).map_or("", |(flags, _)| flags);
     let is_multiline = multiline.flag()? || flags.contains('m') && flags.chars().all(|c| c.is_ascii_lowercase());
@@ -43,7 +43,7 @@ fn failed(error: fancy_regex::Error) -> String {
 }
 
 /// Returns all matches as Python finds them: an empty one can follow another match, but not another empty one.
-fn find_all<'t>(mut builder: RegexBuilder, text: &'t str) -> Outcome<Vec<Captures<'t, str>>> {
+fn find_all<'t>(mut builder: RegexBuilder, text: &'t str) -> JinjaResult<Vec<Captures<'t, str>>> {
     let pattern = builder.build().map_err(failed)?;
     let mut not_empty: Option<Option<Regex>> = None;
     let (mut matches, mut position) = (Vec::new(), 0);
@@ -66,7 +66,7 @@ fn find_all<'t>(mut builder: RegexBuilder, text: &'t str) -> Outcome<Vec<Capture
     Ok(matches)
 }
 
-fn group<'t>(captures: &Captures<'t, str>, name: &str) -> Outcome<Option<&'t str>> {
+fn group<'t>(captures: &Captures<'t, str>, name: &str) -> JinjaResult<Option<&'t str>> {
     Ok(match name.parse::<usize>() {
         Ok(index) if index >= captures.len() => return Err(format!("the pattern has no group {index}")),
         Ok(index) => captures.get(index),
@@ -76,7 +76,7 @@ fn group<'t>(captures: &Captures<'t, str>, name: &str) -> Outcome<Option<&'t str
 }
 
 /// Returns the replacement with its groups, `\1` and `\g<name>`, and its escapes.
-fn expand(replacement: &str, captures: &Captures<'_, str>) -> Outcome<String> {
+fn expand(replacement: &str, captures: &Captures<'_, str>) -> JinjaResult<String> {
     let (mut expanded, mut rest) = (String::new(), replacement);
     while let Some((before, after)) = rest.split_once('\\') {
         let digits = after.bytes().take_while(u8::is_ascii_digit).count();
@@ -97,7 +97,7 @@ fn expand(replacement: &str, captures: &Captures<'_, str>) -> Outcome<String> {
     Ok(expanded + rest)
 }
 
-pub(super) fn replace(input: &Object, arguments: &Arguments) -> Outcome {
+pub(super) fn replace(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [pattern, replacement, ignores_case, multiline, count] =
         arguments.bind(["pattern", "replacement", "ignorecase", "multiline", "count"])?;
     let (text, count) = (input.string()?, Some(count.or(0_i64).count()?).filter(|count| *count > 0));
@@ -110,31 +110,31 @@ pub(super) fn replace(input: &Object, arguments: &Arguments) -> Outcome {
     Ok((replaced + &text[end..]).into())
 }
 
-pub(super) fn search(input: &Object, arguments: &Arguments) -> Outcome {
+pub(super) fn search(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [ignores_case, multiline] = arguments.options().bind(["ignorecase", "multiline"])?;
     let (text, (pattern, groups)) = (input.string()?, arguments.positional.split_first().ok_or("expected a pattern")?);
     let pattern = compile(pattern, &ignores_case, &multiline)?.build().map_err(failed)?;
-    let Some(captures) = pattern.captures(text.as_str()).map_err(failed)? else { return Ok(Object::None) };
-    let value = |name: &str| Ok(group(&captures, name)?.map_or(Object::None, Object::from));
+    let Some(captures) = pattern.captures(text.as_str()).map_err(failed)? else { return Ok(JinjaValue::None) };
+    let value = |name: &str| Ok(group(&captures, name)?.map_or(JinjaValue::None, JinjaValue::from));
     let name = |reference: &str| reference.trim_start_matches("\\g<").trim_matches(['\\', '>']).to_owned();
     if groups.is_empty() { value("0") } else { groups.iter().map(|reference| value(&name(reference.text()?))).collect() }
 }
 
-pub(super) fn list_matches(input: &Object, arguments: &Arguments) -> Outcome {
+pub(super) fn list_matches(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [pattern, multiline, ignores_case] = arguments.bind(["regex", "multiline", "ignorecase"])?;
     let text = input.string()?;
     let value = |captures: &Captures<'_, str>| {
-        let groups: Vec<Object> = captures.iter().map(|found| found.map_or("", |found| found.as_str()).into()).collect();
+        let groups: Vec<JinjaValue> = captures.iter().map(|found| found.map_or("", |found| found.as_str()).into()).collect();
         match groups.as_slice() {
             [only] | [_, only] => only.clone(),
-            all => Object::Tuple(all[1..].into()),
+            all => JinjaValue::Tuple(all[1..].into()),
         }
     };
     Ok(find_all(compile(&pattern, &ignores_case, &multiline)?, &text)?.iter().map(value).collect())
 }
 
 /// Returns the offset of the first match.
-pub(super) fn find(input: &Object, arguments: &Arguments) -> Outcome<Option<usize>> {
+pub(super) fn find(input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult<Option<usize>> {
     let [pattern, ignores_case, multiline] = arguments.bind(["pattern", "ignorecase", "multiline"])?;
     let pattern = compile(&pattern, &ignores_case, &multiline)?.build().map_err(failed)?;
     Ok(pattern.find(input.string()?.as_str()).map_err(failed)?.map(|found| found.start()))

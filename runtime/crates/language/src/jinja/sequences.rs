@@ -4,22 +4,22 @@ use std::cmp::Ordering;
 
 use minijinja::machinery::ast::BinOpKind;
 
-use super::object::{Arguments, Dict, Object, Outcome, position};
+use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue, position};
 use super::{filters, operators, predicates};
 
 /// Applies the filter `name`. Returns `None` if this module does not have it.
-pub(super) fn apply(name: &str, input: &Object, arguments: &Arguments) -> Option<Outcome> {
-    let filter: fn(&str, &Object, &Arguments) -> Outcome = match name {
+pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> Option<JinjaResult> {
+    let filter: fn(&str, &JinjaValue, &JinjaArguments) -> JinjaResult = match name {
         "length" | "count" => |_, input, arguments| arguments.none(input.length()?),
         "list" => |_, input, arguments| arguments.none(input.items()?),
         "first" | "last" => |name, input, arguments| {
-            arguments.none(Object::from(input.items()?).member(&Object::Integer(if name == "first" { 0 } else { -1 }))?)
+            arguments.none(JinjaValue::from(input.items()?).member(&JinjaValue::Integer(if name == "first" { 0 } else { -1 }))?)
         },
         "reverse" => |_, input, arguments| {
             let sequence = if input.text().is_ok() { input.clone() } else { input.items()?.into() };
             arguments.none(operators::slice(&sequence, None, None, -1)?)
         },
-        "items" => |_, input, arguments| arguments.none(Object::from_iter(input.dict()?.pairs())),
+        "items" => |_, input, arguments| arguments.none(JinjaValue::from_iter(input.dict()?.pairs())),
         "join" => join,
         "sort" | "min" | "max" => sort,
         "dictsort" => dictsort,
@@ -32,12 +32,12 @@ pub(super) fn apply(name: &str, input: &Object, arguments: &Arguments) -> Option
         "zip" | "product" => zip,
         "batch" => |_, input, arguments| {
             let [size] = arguments.bind(["linecount"])?;
-            Ok(input.items()?.chunks(size.count()?.max(1)).map(<[Object]>::to_vec).collect())
+            Ok(input.items()?.chunks(size.count()?.max(1)).map(<[JinjaValue]>::to_vec).collect())
         },
         "flatten" => |_, input, arguments| {
             let [levels, skips_nulls] = arguments.bind(["levels", "skip_nulls"])?;
-            let levels = levels.given().map_or(Ok(usize::MAX), Object::count)?;
-            flatten(input, levels, skips_nulls.or(true).is_true()?).map(Object::from)
+            let levels = levels.given().map_or(Ok(usize::MAX), JinjaValue::count)?;
+            flatten(input, levels, skips_nulls.or(true).is_true()?).map(JinjaValue::from)
         },
         "combine" => combine,
         "dict2items" | "items2dict" => convert_pairs,
@@ -52,9 +52,9 @@ pub(super) fn apply(name: &str, input: &Object, arguments: &Arguments) -> Option
 }
 
 /// Returns the member at a path such as `a.0.b`, or the item itself without a path.
-fn at(item: &Object, path: &Object) -> Outcome {
+fn at(item: &JinjaValue, path: &JinjaValue) -> JinjaResult {
     let Some(path) = path.given() else { return Ok(item.clone()) };
-    let step = |object: Object, name: &str| match name.parse::<usize>() {
+    let step = |object: JinjaValue, name: &str| match name.parse::<usize>() {
         Ok(index) => object.member(&index.into()),
         Err(_) => object.member(&name.into()),
     };
@@ -62,17 +62,17 @@ fn at(item: &Object, path: &Object) -> Outcome {
 }
 
 /// Returns the value by which Jinja sorts. By default, it ignores the case of strings.
-fn sort_key(value: Object, is_case_sensitive: &Object) -> Outcome {
+fn sort_key(value: JinjaValue, is_case_sensitive: &JinjaValue) -> JinjaResult {
     Ok(match &value {
-        Object::Text(text) if !is_case_sensitive.flag()? => text.to_lowercase().into(),
+        JinjaValue::Text(text) if !is_case_sensitive.flag()? => text.to_lowercase().into(),
         _ => value,
     })
 }
 
 /// Returns the items, sorted by their keys. Equal ones keep their order.
-pub(super) fn sorted(keyed: Vec<(Object, Object)>, is_reversed: bool) -> Outcome<Vec<Object>> {
+pub(super) fn sorted(keyed: Vec<(JinjaValue, JinjaValue)>, is_reversed: bool) -> JinjaResult<Vec<JinjaValue>> {
     // Keys of mixed types have no order, and the standard sort may panic on them.
-    let mut sorted: Vec<(Object, Object)> = Vec::new();
+    let mut sorted: Vec<(JinjaValue, JinjaValue)> = Vec::new();
     for (key, item) in keyed {
         let mut failure = None;
         let later = if is_reversed { Ordering::Less } else { Ordering::Greater };
@@ -83,37 +83,37 @@ pub(super) fn sorted(keyed: Vec<(Object, Object)>, is_reversed: bool) -> Outcome
     Ok(sorted.into_iter().map(|(_, item)| item).collect())
 }
 
-fn join(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn join(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [separator, path] = arguments.bind(["d", "attribute"])?;
-    let texts = input.items()?.iter().map(|item| at(item, &path)?.string()).collect::<Outcome<Vec<_>>>()?;
+    let texts = input.items()?.iter().map(|item| at(item, &path)?.string()).collect::<JinjaResult<Vec<_>>>()?;
     Ok(texts.join(&separator.or("").string()?).into())
 }
 
-fn sort(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn sort(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [is_reversed, is_case_sensitive, paths] = match name {
         "sort" => arguments.bind(["reverse", "case_sensitive", "attribute"])?,
         _ => arguments.bind(["case_sensitive", "attribute"]).map(|[case, path]| [(name == "max").into(), case, path])?,
     };
-    let paths: Vec<Object> =
-        paths.text().map_or_else(|_| vec![paths.clone()], |paths| paths.split(',').map(Object::from).collect());
-    let key = |item: &Object| paths.iter().map(|path| sort_key(at(item, path)?, &is_case_sensitive)).collect::<Outcome>();
-    let keyed = input.items()?.into_iter().map(|item| Ok((key(&item)?, item))).collect::<Outcome<_>>()?;
-    let items = Object::from(sorted(keyed, is_reversed.flag()?)?);
-    if name == "sort" { Ok(items) } else { items.member(&Object::Integer(0)) }
+    let paths: Vec<JinjaValue> =
+        paths.text().map_or_else(|_| vec![paths.clone()], |paths| paths.split(',').map(JinjaValue::from).collect());
+    let key = |item: &JinjaValue| paths.iter().map(|path| sort_key(at(item, path)?, &is_case_sensitive)).collect::<JinjaResult>();
+    let keyed = input.items()?.into_iter().map(|item| Ok((key(&item)?, item))).collect::<JinjaResult<_>>()?;
+    let items = JinjaValue::from(sorted(keyed, is_reversed.flag()?)?);
+    if name == "sort" { Ok(items) } else { items.member(&JinjaValue::Integer(0)) }
 }
 
-fn dictsort(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn dictsort(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [is_case_sensitive, by, is_reversed] = arguments.bind(["case_sensitive", "by", "reverse"])?;
     let is_by_value = by.or("key").text()? == "value";
-    let keyed = |(key, value): (Object, Object)| {
+    let keyed = |(key, value): (JinjaValue, JinjaValue)| {
         Ok((sort_key(if is_by_value { &value } else { &key }.clone(), &is_case_sensitive)?, (key, value).into()))
     };
-    sorted(input.dict()?.pairs().into_iter().map(keyed).collect::<Outcome<_>>()?, is_reversed.flag()?).map(Object::from)
+    sorted(input.dict()?.pairs().into_iter().map(keyed).collect::<JinjaResult<_>>()?, is_reversed.flag()?).map(JinjaValue::from)
 }
 
-fn group_by(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn group_by(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [path, default, is_case_sensitive] = arguments.bind(["attribute", "default", "case_sensitive"])?;
-    let mut groups: Vec<(Object, Object, Vec<Object>)> = Vec::new();
+    let mut groups: Vec<(JinjaValue, JinjaValue, Vec<JinjaValue>)> = Vec::new();
     for item in input.items()? {
         let value = at(&item, &path)?.or(default.clone());
         let key = sort_key(value.clone(), &is_case_sensitive)?;
@@ -122,11 +122,12 @@ fn group_by(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
             None => groups.push((key, value, vec![item])),
         }
     }
-    sorted(groups.into_iter().map(|(key, value, items)| (key, (value, items.into()).into())).collect(), false).map(Object::from)
+    sorted(groups.into_iter().map(|(key, value, items)| (key, (value, items.into()).into())).collect(), false)
+        .map(JinjaValue::from)
 }
 
 /// Returns the first item for each key.
-fn distinct(items: Vec<Object>, key: impl Fn(&Object) -> Outcome) -> Outcome {
+fn distinct(items: Vec<JinjaValue>, key: impl Fn(&JinjaValue) -> JinjaResult) -> JinjaResult {
     let (mut keys, mut kept) = (Vec::new(), Vec::new());
     for item in items {
         let key = key(&item)?;
@@ -138,7 +139,7 @@ fn distinct(items: Vec<Object>, key: impl Fn(&Object) -> Outcome) -> Outcome {
     Ok(kept.into())
 }
 
-fn unique(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn unique(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [is_case_sensitive, path] = arguments.bind(["case_sensitive", "attribute"])?;
     // With a list or dictionary among the items, Ansible compares strings exactly.
     let is_exact = path.given().is_none() && input.items()?.iter().any(|item| item.hash_key().is_err());
@@ -147,7 +148,7 @@ fn unique(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
 }
 
 /// Keeps the order of the inputs. In Ansible, the order of strings changes from run to run.
-fn set_operation(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn set_operation(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [other] = arguments.bind(["b"])?;
     let (left, right) = (input.items()?, other.items()?);
     let mut kept = Vec::new();
@@ -163,17 +164,17 @@ fn set_operation(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
     distinct(kept, |item| Ok(item.clone()))
 }
 
-fn sum(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn sum(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [path, start] = arguments.bind(["attribute", "start"])?;
     input.items()?.iter().try_fold(start.or(0_i64), |sum, item| operators::binary(BinOpKind::Add, &sum, &at(item, &path)?))
 }
 
 /// Returns the items of the input of `map` and `select`. They take any false value for an empty list.
-fn items_or_none(input: &Object) -> Outcome<Vec<Object>> {
+fn items_or_none(input: &JinjaValue) -> JinjaResult<Vec<JinjaValue>> {
     if input.is_true()? { input.items() } else { Ok(Vec::new()) }
 }
 
-fn map(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn map(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let items = items_or_none(input)?;
     if let Some((filter, rest)) = arguments.split_first() {
         return items.iter().map(|item| filters::apply(filter.text()?, item, &rest)).collect();
@@ -185,10 +186,10 @@ fn map(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
         .collect()
 }
 
-fn select(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn select(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let (path, arguments) = match name.ends_with("attr") {
         true => arguments.split_first().ok_or("expected the name of an attribute")?,
-        false => (&Object::None, arguments.clone()),
+        false => (&JinjaValue::None, arguments.clone()),
     };
     let (test, mut kept) = (arguments.split_first(), Vec::new());
     for item in items_or_none(input)? {
@@ -200,10 +201,10 @@ fn select(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
     Ok(kept.into())
 }
 
-fn zip(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn zip(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [] = arguments.options().bind([])?;
-    let mut rows: Vec<Vec<Object>> = input.items()?.into_iter().map(|item| vec![item]).collect();
-    let extended = |row: &Vec<Object>, item: &Object| [row.clone(), vec![item.clone()]].concat();
+    let mut rows: Vec<Vec<JinjaValue>> = input.items()?.into_iter().map(|item| vec![item]).collect();
+    let extended = |row: &Vec<JinjaValue>, item: &JinjaValue| [row.clone(), vec![item.clone()]].concat();
     for column in &arguments.positional {
         let column = column.items()?;
         rows = match name {
@@ -211,13 +212,13 @@ fn zip(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
             _ => rows.iter().flat_map(|row| column.iter().map(|item| extended(row, item))).collect(),
         };
     }
-    Ok(rows.into_iter().map(|row| Object::Tuple(row.into())).collect())
+    Ok(rows.into_iter().map(|row| JinjaValue::Tuple(row.into())).collect())
 }
 
-fn flatten(list: &Object, levels: usize, skips_nulls: bool) -> Outcome<Vec<Object>> {
+fn flatten(list: &JinjaValue, levels: usize, skips_nulls: bool) -> JinjaResult<Vec<JinjaValue>> {
     let mut flat = Vec::new();
     for item in list.items()? {
-        let is_null = matches!(item, Object::None) || matches!(item.text(), Ok("None" | "null"));
+        let is_null = matches!(item, JinjaValue::None) || matches!(item.text(), Ok("None" | "null"));
         if item.is_list() && levels > 0 {
             flat.extend(flatten(&item, levels - 1, skips_nulls)?);
         } else if !(is_null && skips_nulls) {
@@ -227,7 +228,7 @@ fn flatten(list: &Object, levels: usize, skips_nulls: bool) -> Outcome<Vec<Objec
     Ok(flat)
 }
 
-fn combine(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn combine(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [is_recursive, lists] = arguments.options().bind(["recursive", "list_merge"])?;
     let all = flatten(&[input].into_iter().chain(&arguments.positional).cloned().collect(), 1, true)?;
     let mut later = all.iter().rev();
@@ -235,15 +236,15 @@ fn combine(_: &str, input: &Object, arguments: &Arguments) -> Outcome {
     later.try_fold(last, |high, low| merge(low, &high, is_recursive.flag()?, lists.or("replace").text()?))
 }
 
-fn merge(low: &Object, high: &Object, is_recursive: bool, lists: &str) -> Outcome {
+fn merge(low: &JinjaValue, high: &JinjaValue, is_recursive: bool, lists: &str) -> JinjaResult {
     if low.equals(high)? {
-        return high.dict().map(Object::from);
+        return high.dict().map(JinjaValue::from);
     }
     let mut merged = low.dict()?;
     for (key, new) in high.dict()?.pairs() {
         let value = match (merged.get(&key)?, &new) {
-            (Some(old @ Object::Dict(_)), Object::Dict(_)) if is_recursive => merge(&old, &new, true, lists)?,
-            (Some(old @ Object::List(_)), Object::List(_)) => {
+            (Some(old @ JinjaValue::Dict(_)), JinjaValue::Dict(_)) if is_recursive => merge(&old, &new, true, lists)?,
+            (Some(old @ JinjaValue::List(_)), JinjaValue::List(_)) => {
                 let mut kept = Vec::new();
                 for item in old.items()? {
                     kept.extend((!lists.ends_with("_rp") || !new.contains(&item)?).then_some(item));
@@ -263,7 +264,7 @@ fn merge(low: &Object, high: &Object, is_recursive: bool, lists: &str) -> Outcom
     Ok(merged.into())
 }
 
-fn convert_pairs(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
+fn convert_pairs(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [key_name, value_name] = arguments.bind(["key_name", "value_name"])?;
     let (key_name, value_name) = (key_name.or("key"), value_name.or("value"));
     if name == "dict2items" {
@@ -271,5 +272,5 @@ fn convert_pairs(name: &str, input: &Object, arguments: &Arguments) -> Outcome {
         return input.dict()?.pairs().into_iter().map(item).collect();
     }
     let pairs = input.items()?.into_iter().map(|item| Ok((item.member(&key_name)?, item.member(&value_name)?)));
-    Dict::of(pairs.collect::<Outcome<Vec<_>>>()?).map(Object::from)
+    Dict::of(pairs.collect::<JinjaResult<Vec<_>>>()?).map(JinjaValue::from)
 }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use minijinja::machinery::Span;
 use minijinja::machinery::ast::{self, Expr, Stmt};
 
-use super::object::{Arguments, Dict, Object, Outcome};
+use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue};
 use super::{FUEL, Parsed};
 
 /// Maximum number of macros and templates that are running at once.
@@ -15,21 +15,21 @@ const MAX_CALL_DEPTH: usize = 64;
 
 /// Variables of a template, loop, macro or block.
 #[derive(Default)]
-pub(super) struct Scope {
-    variables: RefCell<BTreeMap<String, Object>>,
-    outer: Option<Rc<Scope>>,
+pub(super) struct JinjaScope {
+    variables: RefCell<BTreeMap<String, JinjaValue>>,
+    outer: Option<Rc<JinjaScope>>,
 }
 
-impl Scope {
+impl JinjaScope {
     fn inner(self: &Rc<Self>) -> Rc<Self> {
         Rc::new(Self { outer: Some(Rc::clone(self)), ..Self::default() })
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<Object> {
+    pub(super) fn get(&self, name: &str) -> Option<JinjaValue> {
         self.variables.borrow().get(name).cloned().or_else(|| self.outer.as_ref()?.get(name))
     }
 
-    fn set(&self, name: &str, value: Object) {
+    fn set(&self, name: &str, value: JinjaValue) {
         self.variables.borrow_mut().insert(name.to_owned(), value);
     }
 }
@@ -37,9 +37,9 @@ impl Scope {
 /// Code that can be called, with the name of its template.
 #[derive(Clone)]
 enum Callable<'t> {
-    Macro(&'t str, &'t ast::Macro<'t>, Rc<Scope>),
+    Macro(&'t str, &'t ast::Macro<'t>, Rc<JinjaScope>),
     /// Definitions of a block. Each is `super()` of the one before it.
-    Block(Vec<(&'t str, &'t ast::Block<'t>)>, Rc<Scope>),
+    Block(Vec<(&'t str, &'t ast::Block<'t>)>, Rc<JinjaScope>),
 }
 
 /// Inheritance of the running template.
@@ -47,20 +47,20 @@ enum Callable<'t> {
 struct Layout<'t> {
     blocks: Vec<(&'t str, &'t ast::Block<'t>)>,
     parent: Option<String>,
-    top_level: Rc<Scope>,
+    top_level: Rc<JinjaScope>,
 }
 
 pub(super) struct Interpreter<'t> {
     /// Templates by name. The first one has the empty name.
     templates: &'t BTreeMap<&'t str, Option<Parsed<'t>>>,
-    variables: Rc<Scope>,
+    variables: Rc<JinjaScope>,
     callables: Vec<Callable<'t>>,
     layout: Layout<'t>,
     /// Printed values.
-    output: Vec<Object>,
+    output: Vec<JinjaValue>,
     call_depth: usize,
     /// Lists and dictionaries that the template has written out, by their address.
-    pub(super) literals: BTreeMap<*const (), Object>,
+    pub(super) literals: BTreeMap<*const (), JinjaValue>,
     pub(super) steps: u64,
     /// Name and line of the running template.
     pub(super) position: (&'t str, usize),
@@ -69,8 +69,8 @@ pub(super) struct Interpreter<'t> {
 }
 
 impl<'t> Interpreter<'t> {
-    pub(super) fn new(templates: &'t BTreeMap<&'t str, Option<Parsed<'t>>>, given: Object) -> Self {
-        let variables = Rc::new(Scope::default());
+    pub(super) fn new(templates: &'t BTreeMap<&'t str, Option<Parsed<'t>>>, given: JinjaValue) -> Self {
+        let variables = Rc::new(JinjaScope::default());
         variables.set("ansible_managed", "Ansible managed".into());
         for (name, value) in given.dict().unwrap_or_default().pairs() {
             variables.set(name.text().unwrap_or_default(), value);
@@ -90,13 +90,13 @@ impl<'t> Interpreter<'t> {
         }
     }
 
-    pub(super) fn render(&mut self) -> Outcome {
+    pub(super) fn render(&mut self) -> JinjaResult {
         let scope = self.variables.inner();
         self.capture(|this| this.run_template("", &scope))
     }
 
     /// Counts a step at this place of the running template.
-    pub(super) fn step(&mut self, span: Span) -> Outcome<()> {
+    pub(super) fn step(&mut self, span: Span) -> JinjaResult<()> {
         self.position.1 = usize::from(span.start_line);
         self.steps += 1;
         if self.steps > FUEL { Err(format!("the template is out of fuel after {FUEL} steps")) } else { Ok(()) }
@@ -112,38 +112,38 @@ impl<'t> Interpreter<'t> {
     }
 
     /// Returns what `run` prints. As in Ansible, a single value keeps its type.
-    fn capture(&mut self, run: impl FnOnce(&mut Self) -> Outcome<()>) -> Outcome {
+    fn capture(&mut self, run: impl FnOnce(&mut Self) -> JinjaResult<()>) -> JinjaResult {
         let outer = std::mem::take(&mut self.output);
         run(self)?;
         Ok(match std::mem::replace(&mut self.output, outer).as_slice() {
-            [] => Object::None,
+            [] => JinjaValue::None,
             [single] => single.clone(),
-            several => several.iter().map(Object::printed).collect::<Outcome<String>>()?.into(),
+            several => several.iter().map(JinjaValue::printed).collect::<JinjaResult<String>>()?.into(),
         })
     }
 
-    fn print(&mut self, value: Object) -> Outcome<()> {
+    fn print(&mut self, value: JinjaValue) -> JinjaResult<()> {
         match value {
-            Object::Undefined(_) => self.output.push(value.string()?.into()),
-            Object::None => {}
+            JinjaValue::Undefined(_) => self.output.push(value.string()?.into()),
+            JinjaValue::None => {}
             value => self.output.push(self.passed(&value)?),
         }
         Ok(())
     }
 
     /// Prints a part of the running template.
-    fn print_source(&mut self, text: &str) -> Outcome<()> {
+    fn print_source(&mut self, text: &str) -> JinjaResult<()> {
         let source = self.source();
         let before = source.get(..text.as_ptr().addr().wrapping_sub(source.as_ptr().addr())).unwrap_or_default();
         // The parser removes the line break after `{% raw %}`, but Jinja keeps it.
         let tag = before.strip_suffix("%}\n").and_then(|before| before.trim_end().strip_suffix("raw"));
         let follows_raw = tag.is_some_and(|start| start.trim_end().trim_end_matches(['-', '+']).ends_with("{%"));
         let text = if follows_raw { format!("\n{text}") } else { text.to_owned() };
-        self.print(if text.is_empty() { Object::None } else { text.into() })
+        self.print(if text.is_empty() { JinjaValue::None } else { text.into() })
     }
 
     /// Runs code of the template `name`.
-    fn within<T>(&mut self, name: &'t str, run: impl FnOnce(&mut Self) -> Outcome<T>) -> Outcome<T> {
+    fn within<T>(&mut self, name: &'t str, run: impl FnOnce(&mut Self) -> JinjaResult<T>) -> JinjaResult<T> {
         if self.call_depth == MAX_CALL_DEPTH {
             return Err(format!("macros and templates are nested deeper than {MAX_CALL_DEPTH} levels"));
         }
@@ -154,7 +154,7 @@ impl<'t> Interpreter<'t> {
         Ok(result)
     }
 
-    fn find(&mut self, name: &str) -> Outcome<Option<(&'t str, &'t Stmt<'t>)>> {
+    fn find(&mut self, name: &str) -> JinjaResult<Option<(&'t str, &'t Stmt<'t>)>> {
         let Some((name, template)) = self.templates.get_key_value(name) else {
             self.needed = Some(name.to_owned());
             return Err(String::new());
@@ -163,7 +163,7 @@ impl<'t> Interpreter<'t> {
     }
 
     /// Runs a template, and then those that it extends.
-    fn run_template(&mut self, name: &str, scope: &Rc<Scope>) -> Outcome<()> {
+    fn run_template(&mut self, name: &str, scope: &Rc<JinjaScope>) -> JinjaResult<()> {
         let layout = Layout { blocks: Vec::new(), parent: Some(name.to_owned()), top_level: Rc::clone(scope) };
         let outer = std::mem::replace(&mut self.layout, layout);
         while let Some(name) = self.layout.parent.take() {
@@ -175,11 +175,11 @@ impl<'t> Interpreter<'t> {
         Ok(())
     }
 
-    fn run(&mut self, body: &'t [Stmt<'t>], scope: &Rc<Scope>) -> Outcome<()> {
+    fn run(&mut self, body: &'t [Stmt<'t>], scope: &Rc<JinjaScope>) -> JinjaResult<()> {
         body.iter().try_for_each(|statement| self.statement(statement, scope))
     }
 
-    fn statement(&mut self, statement: &'t Stmt<'t>, scope: &Rc<Scope>) -> Outcome<()> {
+    fn statement(&mut self, statement: &'t Stmt<'t>, scope: &Rc<JinjaScope>) -> JinjaResult<()> {
         match statement {
             Stmt::Template(template) => self.run(&template.children, scope),
             // After `extends`, only the parent prints.
@@ -239,7 +239,7 @@ impl<'t> Interpreter<'t> {
         tag.rsplit(['"', '\'']).next().unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
-    fn filtered(&mut self, body: &'t [Stmt<'t>], filter: Option<&'t Expr<'t>>, scope: &Rc<Scope>) -> Outcome {
+    fn filtered(&mut self, body: &'t [Stmt<'t>], filter: Option<&'t Expr<'t>>, scope: &Rc<JinjaScope>) -> JinjaResult {
         let (inner, parent) = (scope.inner(), self.layout.parent.take());
         let text = self.capture(|this| this.run(body, &inner))?;
         self.layout.parent = parent;
@@ -248,7 +248,7 @@ impl<'t> Interpreter<'t> {
         self.evaluate(filter, &inner)
     }
 
-    fn run_loop(&mut self, each: &'t ast::ForLoop<'t>, scope: &Rc<Scope>) -> Outcome<()> {
+    fn run_loop(&mut self, each: &'t ast::ForLoop<'t>, scope: &Rc<JinjaScope>) -> JinjaResult<()> {
         /// Steps that the variable `loop` of one item costs.
         const ITEM_STEPS: u64 = 12;
         let collection = self.evaluate(&each.iter, scope)?;
@@ -274,16 +274,19 @@ impl<'t> Interpreter<'t> {
                 ("previtem", index.checked_sub(1).and_then(neighbour)),
                 ("nextitem", neighbour(index + 1)),
             ]);
-            inner.set("loop", Object::namespace(Dict::of(attributes.filter_map(|(name, value)| Some((name.into(), value?))))?));
+            inner.set(
+                "loop",
+                JinjaValue::namespace(Dict::of(attributes.filter_map(|(name, value)| Some((name.into(), value?))))?),
+            );
             self.run(&each.body, inner)?;
-            if !matches!(collection, Object::Text(_)) && collection.length()? != original_length {
+            if !matches!(collection, JinjaValue::Text(_)) && collection.length()? != original_length {
                 return Err("the loop changes the length of its own collection".to_owned());
             }
         }
         if items.is_empty() { self.run(&each.else_body, &scope.inner()) } else { Ok(()) }
     }
 
-    fn include(&mut self, include: &'t ast::Spanned<ast::Include<'t>>, scope: &Rc<Scope>) -> Outcome<()> {
+    fn include(&mut self, include: &'t ast::Spanned<ast::Include<'t>>, scope: &Rc<JinjaScope>) -> JinjaResult<()> {
         let names = self.evaluate(&include.name, scope)?;
         let visible = if self.tag(include.span()).contains("without context") { Rc::default() } else { scope.inner() };
         for name in if names.is_list() { names.items()? } else { vec![names.clone()] } {
@@ -294,34 +297,34 @@ impl<'t> Interpreter<'t> {
         if include.ignore_missing { Ok(()) } else { Err(format!("the template {} does not exist", names.repr()?)) }
     }
 
-    fn import(&mut self, name: &'t Expr<'t>, span: Span, scope: &Rc<Scope>) -> Outcome {
+    fn import(&mut self, name: &'t Expr<'t>, span: Span, scope: &Rc<JinjaScope>) -> JinjaResult {
         let name = self.evaluate(name, scope)?;
         let module = if self.tag(span).contains("with context") { scope.inner() } else { Rc::default() };
         self.capture(|this| this.run_template(name.text()?, &module))?;
         let variables = module.variables.borrow().clone();
-        Dict::of(variables.into_iter().map(|(name, value)| (name.into(), value))).map(Object::namespace)
+        Dict::of(variables.into_iter().map(|(name, value)| (name.into(), value))).map(JinjaValue::namespace)
     }
 
-    fn define(&mut self, callable: Callable<'t>) -> Object {
+    fn define(&mut self, callable: Callable<'t>) -> JinjaValue {
         self.callables.push(callable);
-        Object::Macro(self.callables.len() - 1)
+        JinjaValue::Macro(self.callables.len() - 1)
     }
 
-    fn run_block(&mut self, definitions: &[(&'t str, &'t ast::Block<'t>)], scope: &Rc<Scope>) -> Outcome<()> {
+    fn run_block(&mut self, definitions: &[(&'t str, &'t ast::Block<'t>)], scope: &Rc<JinjaScope>) -> JinjaResult<()> {
         let ((template, block), overridden) = definitions.split_first().ok_or("the block has no `super()`")?;
         let inner = scope.inner();
         inner.set("super", self.define(Callable::Block(overridden.to_vec(), Rc::clone(scope))));
         self.within(template, |this| this.run(&block.body, &inner))
     }
 
-    pub(super) fn call_macro(&mut self, index: usize, arguments: Arguments) -> Outcome {
+    pub(super) fn call_macro(&mut self, index: usize, arguments: JinjaArguments) -> JinjaResult {
         let (template, definition, scope) = match self.callables[index].clone() {
             Callable::Block(definitions, scope) => return self.capture(|this| this.run_block(&definitions, &scope)),
             Callable::Macro(template, definition, scope) => (template, definition, scope.inner()),
         };
         let (mut positional, mut named) = (arguments.positional.into_iter(), arguments.named);
         let mut take = |name: &str| named.iter().position(|(given, _)| given == name).map(|index| named.remove(index).1);
-        scope.set("caller", take("caller").unwrap_or_else(|| Object::Undefined("caller".into())));
+        scope.set("caller", take("caller").unwrap_or_else(|| JinjaValue::Undefined("caller".into())));
         let first_default = definition.args.len() - definition.defaults.len();
         self.within(template, |this| {
             for (index, parameter) in definition.args.iter().enumerate() {
@@ -329,19 +332,19 @@ impl<'t> Interpreter<'t> {
                 let value = match (positional.next().or_else(|| take(parameter.id)), index.checked_sub(first_default)) {
                     (Some(value), _) => value,
                     (None, Some(default)) => this.evaluate(&definition.defaults[default], &scope)?,
-                    (None, None) => Object::Undefined(parameter.id.into()),
+                    (None, None) => JinjaValue::Undefined(parameter.id.into()),
                 };
                 scope.set(parameter.id, value);
             }
             Ok(())
         })?;
-        scope.set("varargs", Object::Tuple(positional.collect()));
-        scope.set("kwargs", Arguments { positional: Vec::new(), named }.to_dict()?.into());
+        scope.set("varargs", JinjaValue::Tuple(positional.collect()));
+        scope.set("kwargs", JinjaArguments { positional: Vec::new(), named }.to_dict()?.into());
         self.within(template, |this| this.capture(|this| this.run(&definition.body, &scope)))
     }
 }
 
-fn assign(target: &Expr<'_>, value: Object, scope: &Scope) -> Outcome<()> {
+fn assign(target: &Expr<'_>, value: JinjaValue, scope: &JinjaScope) -> JinjaResult<()> {
     let targets = match target {
         Expr::Var(variable) => {
             scope.set(variable.id, value);
@@ -349,7 +352,7 @@ fn assign(target: &Expr<'_>, value: Object, scope: &Scope) -> Outcome<()> {
         }
         Expr::GetAttr(attribute) => {
             return match if let Expr::Var(variable) = &attribute.expr { scope.get(variable.id) } else { None } {
-                Some(Object::Namespace(namespace)) => namespace.borrow_mut().insert(attribute.name.into(), value),
+                Some(JinjaValue::Namespace(namespace)) => namespace.borrow_mut().insert(attribute.name.into(), value),
                 _ => Err("only a `namespace()` has attributes that can be set".to_owned()),
             };
         }

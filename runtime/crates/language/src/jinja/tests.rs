@@ -18,7 +18,7 @@ const INCLUDES: [(&str, Option<&str>); 4] = [
 
 fn text(template: &str, shows_values: bool) -> Result<String, RenderError> {
     let includes = INCLUDES.iter().map(|(name, source)| ((*name).to_owned(), source.map(str::to_owned))).collect();
-    render(&Request { template: template.to_owned(), includes, variables: VARIABLES.to_owned(), shows_values }).text
+    render(&RenderRequest { template: template.to_owned(), includes, variables: VARIABLES.to_owned(), shows_values }).text
 }
 
 #[test]

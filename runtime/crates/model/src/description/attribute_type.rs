@@ -43,7 +43,7 @@ pub enum AttributeType {
 /// Error for an invalid type.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid attribute type: {reason}")]
-pub struct TypeError {
+pub struct InvalidTypeError {
     pub reason: String,
 }
 
@@ -52,20 +52,21 @@ impl AttributeType {
     ///
     /// # Errors
     /// If it is not a type, nests too deep, or has a union or enum that is empty or too large.
-    pub fn parse(json: &Json) -> Result<Self, TypeError> {
+    pub fn parse(json: &Json) -> Result<Self, InvalidTypeError> {
         if nesting(json) > 2 * MAX_TYPE_DEPTH {
-            return Err(TypeError { reason: format!("the type is nested deeper than {MAX_TYPE_DEPTH} levels") });
+            return Err(InvalidTypeError { reason: format!("the type is nested deeper than {MAX_TYPE_DEPTH} levels") });
         }
-        let parsed: Self = serde_json::from_value(json.clone()).map_err(|error| TypeError { reason: error.to_string() })?;
+        let parsed: Self =
+            serde_json::from_value(json.clone()).map_err(|error| InvalidTypeError { reason: error.to_string() })?;
         parsed.check_members()?;
         Ok(parsed)
     }
 
-    fn check_members(&self) -> Result<(), TypeError> {
+    fn check_members(&self) -> Result<(), InvalidTypeError> {
         let check_count = |count: usize| match count {
-            0 => Err(TypeError { reason: "a union or enum has no members".into() }),
+            0 => Err(InvalidTypeError { reason: "a union or enum has no members".into() }),
             n if n > MAX_TYPE_MEMBERS => {
-                Err(TypeError { reason: format!("a union or enum has more than {MAX_TYPE_MEMBERS} members") })
+                Err(InvalidTypeError { reason: format!("a union or enum has more than {MAX_TYPE_MEMBERS} members") })
             }
             _ => Ok(()),
         };
@@ -78,7 +79,11 @@ impl AttributeType {
             Self::Enum(words) => {
                 check_count(words.len())?;
                 let different: std::collections::BTreeSet<&String> = words.iter().collect();
-                if different.len() == words.len() { Ok(()) } else { Err(TypeError { reason: "duplicate enum value".into() }) }
+                if different.len() == words.len() {
+                    Ok(())
+                } else {
+                    Err(InvalidTypeError { reason: "duplicate enum value".into() })
+                }
             }
             Self::Text(form) => form.check(),
             Self::Boolean | Self::Integer | Self::Number | Self::String | Self::Resource | Self::Any => Ok(()),

@@ -6,7 +6,7 @@ use host_access::text::escape;
 use regex::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 
-use super::attribute_type::TypeError;
+use super::attribute_type::InvalidTypeError;
 
 /// Maximum length of a pattern, in bytes.
 const MAX_PATTERN: usize = 512;
@@ -38,8 +38,8 @@ impl TextForm {
         format!("^(?:{})$", self.pattern)
     }
 
-    pub(super) fn check(&self) -> Result<(), TypeError> {
-        let refuse = |reason: &str| Err(TypeError { reason: reason.to_owned() });
+    pub(super) fn check(&self) -> Result<(), InvalidTypeError> {
+        let refuse = |reason: &str| Err(InvalidTypeError { reason: reason.to_owned() });
         if self.pattern.len() > MAX_PATTERN {
             return refuse(&format!("the pattern of a text exceeds the limit of {MAX_PATTERN} bytes"));
         }

@@ -12,7 +12,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value as Json, json};
 
-use super::{Expression, For, ForForm, Kind, MAX_EXPRESSION_DEPTH, Operator, SourceSpan, json_depth};
+use super::{Expression, ExpressionKind, For, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan, json_depth};
 
 /// Error for JSON that is not an expression.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -37,7 +37,7 @@ pub enum ExpressionError {
 impl Serialize for Expression {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut hidden = false;
-        self.walk(&mut |part| hidden |= matches!(part.kind, Kind::Hidden(_)));
+        self.walk(&mut |part| hidden |= matches!(part.kind, ExpressionKind::Hidden(_)));
         if hidden {
             return Err(serde::ser::Error::custom("cannot serialize an expression that contains a sensitive value"));
         }
@@ -56,34 +56,34 @@ fn encode(expression: &Expression, file: Option<&Arc<str>>) -> Json {
     let own = &expression.span.file;
     let below = |child: &Expression| encode(child, Some(own));
     let members: Vec<Json> = match &expression.kind {
-        Kind::Literal(value) => vec![value.clone()],
-        Kind::Variable(name) | Kind::Local(name) | Kind::Iterator(name) => vec![json!(name)],
-        Kind::Fact(path) => path.iter().map(|step| json!(step)).collect(),
-        Kind::Export { resource, attribute } => vec![json!(resource), json!(attribute)],
-        Kind::Address(resource) | Kind::Group(resource) => vec![json!(resource)],
-        Kind::Each(_) => Vec::new(),
-        Kind::Get { of, name } => vec![below(of), json!(name)],
-        Kind::Index { of, key } => vec![below(of), below(key)],
-        Kind::Splat { of, name, each } => vec![below(of), json!(name), below(each)],
-        Kind::Call { name, arguments, .. } => std::iter::once(json!(name)).chain(arguments.iter().map(below)).collect(),
-        Kind::If { condition, then, otherwise } => vec![below(condition), below(then), below(otherwise)],
-        Kind::Not(of) | Kind::Negate(of) => vec![below(of)],
-        Kind::Binary { left, right, .. } => vec![below(left), below(right)],
-        Kind::Template(parts) | Kind::List(parts) => parts.iter().map(below).collect(),
-        Kind::Object(members) => members.iter().flat_map(|(key, value)| [below(key), below(value)]).collect(),
-        Kind::For(each) => encode_for(each, &below),
-        Kind::Secret(slot) => vec![json!(slot)],
+        ExpressionKind::Literal(value) => vec![value.clone()],
+        ExpressionKind::Variable(name) | ExpressionKind::Local(name) | ExpressionKind::Iterator(name) => vec![json!(name)],
+        ExpressionKind::Fact(path) => path.iter().map(|step| json!(step)).collect(),
+        ExpressionKind::Export { resource, attribute } => vec![json!(resource), json!(attribute)],
+        ExpressionKind::Address(resource) | ExpressionKind::Group(resource) => vec![json!(resource)],
+        ExpressionKind::Each(_) => Vec::new(),
+        ExpressionKind::Get { of, name } => vec![below(of), json!(name)],
+        ExpressionKind::Index { of, key } => vec![below(of), below(key)],
+        ExpressionKind::Splat { of, name, each } => vec![below(of), json!(name), below(each)],
+        ExpressionKind::Call { name, arguments, .. } => std::iter::once(json!(name)).chain(arguments.iter().map(below)).collect(),
+        ExpressionKind::If { condition, then, otherwise } => vec![below(condition), below(then), below(otherwise)],
+        ExpressionKind::Not(of) | ExpressionKind::Negate(of) => vec![below(of)],
+        ExpressionKind::Binary { left, right, .. } => vec![below(left), below(right)],
+        ExpressionKind::Template(parts) | ExpressionKind::List(parts) => parts.iter().map(below).collect(),
+        ExpressionKind::Object(members) => members.iter().flat_map(|(key, value)| [below(key), below(value)]).collect(),
+        ExpressionKind::For(each) => encode_for(each, &below),
+        ExpressionKind::Secret(slot) => vec![json!(slot)],
         // `serialize` already rejected these. Do not write the value.
-        Kind::Hidden(_) => Vec::new(),
-        Kind::Fail(message) => vec![json!(message)],
-        Kind::Hole => Vec::new(),
+        ExpressionKind::Hidden(_) => Vec::new(),
+        ExpressionKind::Fail(message) => vec![json!(message)],
+        ExpressionKind::Hole => Vec::new(),
     };
     let mut node = vec![json!(expression.kind.name()), json!(encode_span(&expression.span, file))];
     node.extend(members);
     Json::Array(node)
 }
 
-impl Kind {
+impl ExpressionKind {
     /// Returns the name in the JSON form. Names of kinds that a catalog cannot hold are rejected
     /// when read.
     pub(super) fn name(&self) -> &'static str {
@@ -254,43 +254,45 @@ impl Members {
     }
 }
 
-fn decode_kind(mut members: Members) -> Result<Kind, ExpressionError> {
+fn decode_kind(mut members: Members) -> Result<ExpressionKind, ExpressionError> {
     let m = &mut members;
     let kind = match m.kind {
-        "literal" => Kind::Literal(m.literal()?),
-        "template" => Kind::Template(m.expressions()?),
-        "fact" if m.rest.len() > 0 => Kind::Fact((0..m.rest.len()).map(|_| m.text()).collect::<Result<_, _>>()?),
+        "literal" => ExpressionKind::Literal(m.literal()?),
+        "template" => ExpressionKind::Template(m.expressions()?),
+        "fact" if m.rest.len() > 0 => ExpressionKind::Fact((0..m.rest.len()).map(|_| m.text()).collect::<Result<_, _>>()?),
         "export" => {
             let resource = m.text()?.parse().map_err(|_| m.wrong())?;
-            Kind::Export { resource, attribute: m.text()? }
+            ExpressionKind::Export { resource, attribute: m.text()? }
         }
-        "iterator" => Kind::Iterator(m.text()?),
-        "get" => Kind::Get { of: m.boxed()?, name: m.text()? },
-        "index" => Kind::Index { of: m.boxed()?, key: m.boxed()? },
-        "splat" => Kind::Splat { of: m.boxed()?, name: m.text()?, each: m.boxed()? },
-        "call" | "call_expand" => Kind::Call { name: m.text()?, expand: m.kind == "call_expand", arguments: m.expressions()? },
-        "if" => Kind::If { condition: m.boxed()?, then: m.boxed()?, otherwise: m.boxed()? },
-        "not" => Kind::Not(m.boxed()?),
-        "negate" => Kind::Negate(m.boxed()?),
-        "list" => Kind::List(m.expressions()?),
+        "iterator" => ExpressionKind::Iterator(m.text()?),
+        "get" => ExpressionKind::Get { of: m.boxed()?, name: m.text()? },
+        "index" => ExpressionKind::Index { of: m.boxed()?, key: m.boxed()? },
+        "splat" => ExpressionKind::Splat { of: m.boxed()?, name: m.text()?, each: m.boxed()? },
+        "call" | "call_expand" => {
+            ExpressionKind::Call { name: m.text()?, expand: m.kind == "call_expand", arguments: m.expressions()? }
+        }
+        "if" => ExpressionKind::If { condition: m.boxed()?, then: m.boxed()?, otherwise: m.boxed()? },
+        "not" => ExpressionKind::Not(m.boxed()?),
+        "negate" => ExpressionKind::Negate(m.boxed()?),
+        "list" => ExpressionKind::List(m.expressions()?),
         "object" => decode_object(m)?,
-        "secret" => Kind::Secret(m.text()?.parse().map_err(|_| m.wrong())?),
-        "fail" => Kind::Fail(m.text()?),
-        "for_list" | "for_text" | "for_object" | "for_group" => Kind::For(Box::new(decode_for(m)?)),
+        "secret" => ExpressionKind::Secret(m.text()?.parse().map_err(|_| m.wrong())?),
+        "fail" => ExpressionKind::Fail(m.text()?),
+        "for_list" | "for_text" | "for_object" | "for_group" => ExpressionKind::For(Box::new(decode_for(m)?)),
         symbol => {
             let operator = Operator::ALL.into_iter().find(|operator| operator.symbol() == symbol).ok_or_else(|| m.wrong())?;
-            Kind::Binary { operator, left: m.boxed()?, right: m.boxed()? }
+            ExpressionKind::Binary { operator, left: m.boxed()?, right: m.boxed()? }
         }
     };
     if members.rest.len() > 0 { Err(members.wrong()) } else { Ok(kind) }
 }
 
-fn decode_object(members: &mut Members) -> Result<Kind, ExpressionError> {
+fn decode_object(members: &mut Members) -> Result<ExpressionKind, ExpressionError> {
     let mut object = Vec::with_capacity(members.rest.len() / 2);
     while members.rest.len() > 0 {
         object.push((members.expression()?, members.expression()?));
     }
-    Ok(Kind::Object(object))
+    Ok(ExpressionKind::Object(object))
 }
 
 fn decode_for(members: &mut Members) -> Result<For, ExpressionError> {
@@ -315,43 +317,53 @@ mod tests {
         SourceSpan { file: file.into(), line, column: 2, length: 3 }
     }
 
-    fn at(kind: Kind) -> Expression {
+    fn at(kind: ExpressionKind) -> Expression {
         Expression::new(kind, &span("site.hcl", 1))
     }
 
     fn fact() -> Box<Expression> {
-        Box::new(at(Kind::Fact(vec!["os".into(), "family".into()])))
+        Box::new(at(ExpressionKind::Fact(vec!["os".into(), "family".into()])))
     }
 
     /// Returns one expression of each kind that a catalog can hold.
     fn samples() -> Vec<Expression> {
         let each = |form, condition| {
             let (key, value) = (Some("k".to_owned()), "v".to_owned());
-            at(Kind::For(Box::new(For { key, value, of: *fact(), condition, form, body: at(Kind::Iterator("v".into())) })))
+            at(ExpressionKind::For(Box::new(For {
+                key,
+                value,
+                of: *fact(),
+                condition,
+                form,
+                body: at(ExpressionKind::Iterator("v".into())),
+            })))
         };
         let mut samples = vec![
-            at(Kind::Literal(json!({"a": [1, null, "x"]}))),
-            at(Kind::Template(vec![at(Kind::Literal(json!("x"))), Expression { span: span("a:b.tpl", 9), ..*fact() }])),
+            at(ExpressionKind::Literal(json!({"a": [1, null, "x"]}))),
+            at(ExpressionKind::Template(vec![
+                at(ExpressionKind::Literal(json!("x"))),
+                Expression { span: span("a:b.tpl", 9), ..*fact() },
+            ])),
             *fact(),
-            at(Kind::Export { resource: "file.a.b".parse().unwrap(), attribute: "path".into() }),
-            at(Kind::Get { of: fact(), name: "x".into() }),
-            at(Kind::Index { of: fact(), key: fact() }),
-            at(Kind::Splat { of: fact(), name: "*".into(), each: fact() }),
-            at(Kind::Call { name: "upper".into(), arguments: vec![*fact()], expand: false }),
-            at(Kind::Call { name: "max".into(), arguments: vec![*fact()], expand: true }),
-            at(Kind::If { condition: fact(), then: fact(), otherwise: fact() }),
-            at(Kind::Not(fact())),
-            at(Kind::Negate(fact())),
-            at(Kind::List(vec![*fact(), *fact()])),
-            at(Kind::Object(vec![(*fact(), *fact())])),
-            at(Kind::Secret("file.a/content#0".parse().unwrap())),
-            at(Kind::Fail("no".into())),
+            at(ExpressionKind::Export { resource: "file.a.b".parse().unwrap(), attribute: "path".into() }),
+            at(ExpressionKind::Get { of: fact(), name: "x".into() }),
+            at(ExpressionKind::Index { of: fact(), key: fact() }),
+            at(ExpressionKind::Splat { of: fact(), name: "*".into(), each: fact() }),
+            at(ExpressionKind::Call { name: "upper".into(), arguments: vec![*fact()], expand: false }),
+            at(ExpressionKind::Call { name: "max".into(), arguments: vec![*fact()], expand: true }),
+            at(ExpressionKind::If { condition: fact(), then: fact(), otherwise: fact() }),
+            at(ExpressionKind::Not(fact())),
+            at(ExpressionKind::Negate(fact())),
+            at(ExpressionKind::List(vec![*fact(), *fact()])),
+            at(ExpressionKind::Object(vec![(*fact(), *fact())])),
+            at(ExpressionKind::Secret("file.a/content#0".parse().unwrap())),
+            at(ExpressionKind::Fail("no".into())),
             each(ForForm::List, None),
             each(ForForm::Text, Some(*fact())),
             each(ForForm::Object { key: *fact(), group: false }, None),
             each(ForForm::Object { key: *fact(), group: true }, Some(*fact())),
         ];
-        samples.extend(Operator::ALL.map(|operator| at(Kind::Binary { operator, left: fact(), right: fact() })));
+        samples.extend(Operator::ALL.map(|operator| at(ExpressionKind::Binary { operator, left: fact(), right: fact() })));
         samples
     }
 
@@ -361,8 +373,14 @@ mod tests {
             let json = serde_json::to_value(&sample).unwrap();
             assert_eq!(serde_json::from_value::<Expression>(json.clone()).unwrap(), sample);
             let Json::Array(node) = json else { panic!("{json}") };
-            let variadic =
-                matches!(&sample.kind, Kind::Template(_) | Kind::Fact(_) | Kind::Call { .. } | Kind::List(_) | Kind::Object(_));
+            let variadic = matches!(
+                &sample.kind,
+                ExpressionKind::Template(_)
+                    | ExpressionKind::Fact(_)
+                    | ExpressionKind::Call { .. }
+                    | ExpressionKind::List(_)
+                    | ExpressionKind::Object(_)
+            );
             let longer = [node.clone(), vec![json!(0)]].concat();
             assert!(serde_json::from_value::<Expression>(Json::Array(longer)).is_err(), "{sample:?}");
             let shorter = node[..node.len() - 1].to_vec();
@@ -386,8 +404,13 @@ mod tests {
     #[test]
     fn controller_only_kinds_are_rejected() {
         let id = || "file.a".parse().unwrap();
-        let named = [Kind::Variable("a".into()), Kind::Local("a".into()), Kind::Address(id()), Kind::Group(id())];
-        for kind in named.into_iter().chain([Kind::Each(EachPart::Key), Kind::Hole]) {
+        let named = [
+            ExpressionKind::Variable("a".into()),
+            ExpressionKind::Local("a".into()),
+            ExpressionKind::Address(id()),
+            ExpressionKind::Group(id()),
+        ];
+        for kind in named.into_iter().chain([ExpressionKind::Each(EachPart::Key), ExpressionKind::Hole]) {
             let json = serde_json::to_value(at(kind)).unwrap();
             assert!(serde_json::from_value::<Expression>(json).is_err());
         }
@@ -395,8 +418,8 @@ mod tests {
 
     #[test]
     fn sensitive_values_do_not_serialize() {
-        let hidden = at(Kind::Hidden(crate::secret::SecretValue::of(&json!("hunter2"))));
-        let within = at(Kind::Not(Box::new(hidden)));
+        let hidden = at(ExpressionKind::Hidden(crate::secret::SecretValue::of(&json!("hunter2"))));
+        let within = at(ExpressionKind::Not(Box::new(hidden)));
         let error = serde_json::to_string(&within).unwrap_err().to_string();
         assert!(!format!("{error} {within:?}").contains("hunter2"), "{error}");
         assert!(serde_json::from_value::<Expression>(json!(["hidden", "a:1:1+1"])).is_err());
@@ -404,7 +427,7 @@ mod tests {
 
     #[test]
     fn depth_counts_nodes_and_literals() {
-        let nested = |levels: usize| (1..levels).fold(*fact(), |inner, _| at(Kind::Not(Box::new(inner))));
+        let nested = |levels: usize| (1..levels).fold(*fact(), |inner, _| at(ExpressionKind::Not(Box::new(inner))));
         let deepest = nested(MAX_EXPRESSION_DEPTH);
         assert_eq!(deepest.depth(), MAX_EXPRESSION_DEPTH);
         let text = serde_json::to_string(&deepest).unwrap();
@@ -413,7 +436,7 @@ mod tests {
         assert!(
             serde_json::from_str::<Expression>(&text).unwrap_err().to_string().starts_with("the expression is nested deeper")
         );
-        let literal = |levels: usize| at(Kind::Literal((0..levels).fold(json!(1), |inner, _| json!([inner]))));
+        let literal = |levels: usize| at(ExpressionKind::Literal((0..levels).fold(json!(1), |inner, _| json!([inner]))));
         let read = |expression| serde_json::from_value::<Expression>(serde_json::to_value::<Expression>(expression).unwrap());
         assert!(read(literal(MAX_EXPRESSION_DEPTH - 1)).is_ok());
         assert!(read(literal(MAX_EXPRESSION_DEPTH)).is_err());

@@ -2,19 +2,19 @@
 use std::collections::BTreeSet;
 
 use host_access::text::escape;
-use runtime_engine::{AssetRequest, AssetSource};
+use runtime_engine::{AssetRequest, RequestedContent};
 use runtime_model::asset::AssetRef;
 use runtime_model::attribute_path::AttributePath;
 use runtime_model::description::Description;
 use serde_json::Value as Json;
 
 use crate::probe::Probe;
-use crate::rule::Rule;
+use crate::rule::ContractRule;
 use crate::sample::Sample;
-use crate::subject::{Subject, asset_for, words};
+use crate::subject::{CompiledSample, asset_for, words};
 use crate::values::NO_NAME;
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let mut asked = false;
     for subject in subjects {
         asked |= !subject.compiled.assets.is_empty();
@@ -25,29 +25,33 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
     }
     if !asked {
         let reason = "no declaration requests an asset";
-        probe.ledger.not_applicable(Rule::AssetsNamed, reason);
+        probe.ledger.not_applicable(ContractRule::AssetsNamed, reason);
     }
 }
 
 /// Checks that a request names attributes of `describe`, and has a checksum if it is a URL.
 fn named(probe: &Probe<'_>, sample: &Sample, request: &AssetRequest) {
-    probe.ledger.tried(Rule::AssetsNamed);
+    probe.ledger.tried(ContractRule::AssetsNamed);
     let slot = escape(&request.slot);
     let described = |path: &str| path.parse().is_ok_and(|path: AttributePath| is_described(probe.description(), &path));
     if !described(&request.attribute) {
         let what = format!("errors about the asset `{slot}` refer to `{}`, which is not an attribute", request.attribute);
-        probe.fail(Rule::AssetsNamed, Some(sample), what);
+        probe.fail(ContractRule::AssetsNamed, Some(sample), what);
     }
     match &request.source {
-        AssetSource::Parameter(name) if !described(name) => {
+        RequestedContent::Parameter(name) if !described(name) => {
             probe.fail(
-                Rule::AssetsNamed,
+                ContractRule::AssetsNamed,
                 Some(sample),
                 format!("the content of the asset `{slot}` comes from `{}`, which is not an attribute", escape(name)),
             );
         }
-        AssetSource::Url(_) if request.checksum.is_none() => {
-            probe.fail(Rule::AssetsNamed, Some(sample), format!("the asset `{slot}` comes from a URL and has no checksum"));
+        RequestedContent::Url(_) if request.checksum.is_none() => {
+            probe.fail(
+                ContractRule::AssetsNamed,
+                Some(sample),
+                format!("the asset `{slot}` comes from a URL and has no checksum"),
+            );
         }
         _ => {}
     }
@@ -61,43 +65,47 @@ fn is_described(description: &Description, path: &AttributePath) -> bool {
 }
 
 /// Checks that `validate` lists exactly the assets that were requested and assigned.
-fn listed(probe: &Probe<'_>, subject: &Subject) {
+fn listed(probe: &Probe<'_>, subject: &CompiledSample) {
     let Some(validated) = &subject.validated else { return };
     if !subject.compiled.assets.is_empty() {
-        probe.ledger.tried(Rule::AssignSlots);
+        probe.ledger.tried(ContractRule::AssignSlots);
     }
     let asked: BTreeSet<AssetRef> = subject.compiled.assets.iter().map(|request| asset_for(&request.slot)).collect();
     let listed: BTreeSet<AssetRef> = validated.semantics.assets.iter().cloned().collect();
     if asked != listed {
         let what = "`validate` lists other assets than `compile` requested";
-        probe.fail(Rule::AssignSlots, Some(&subject.sample), what);
+        probe.fail(ContractRule::AssignSlots, Some(&subject.sample), what);
     }
 }
 
-fn unknown_slot(probe: &Probe<'_>, subject: &Subject) {
+fn unknown_slot(probe: &Probe<'_>, subject: &CompiledSample) {
     let Some(answer) = probe.assign(&subject.sample, &subject.compiled.desired, NO_NAME, &asset_for(NO_NAME)) else { return };
-    probe.ledger.tried(Rule::AssignSlots);
+    probe.ledger.tried(ContractRule::AssignSlots);
     if answer.is_ok() {
-        probe.fail(Rule::AssignSlots, Some(&subject.sample), "`assign-asset` accepts a slot that `compile` did not request");
+        probe.fail(
+            ContractRule::AssignSlots,
+            Some(&subject.sample),
+            "`assign-asset` accepts a slot that `compile` did not request",
+        );
     }
 }
 
 /// Checks assets with sensitive content. Content from an attribute's value can be sensitive, and
 /// the name of the asset is then that of a secret slot.
-fn sensitive(probe: &Probe<'_>, subject: &Subject) {
+fn sensitive(probe: &Probe<'_>, subject: &CompiledSample) {
     let mut desired = subject.compiled.desired.clone();
     let (mut assigned, mut names) = (BTreeSet::new(), Vec::new());
     for (index, request) in subject.compiled.assets.iter().enumerate() {
         let secret = format!("{}/{}#{index}", subject.sample.name, request.attribute);
         let asset = match (&request.source, secret.parse()) {
-            (AssetSource::Parameter(_) | AssetSource::Inline(_), Ok(secret)) => AssetRef::Secret(secret),
+            (RequestedContent::Parameter(_) | RequestedContent::Inline(_), Ok(secret)) => AssetRef::Secret(secret),
             _ => asset_for(&request.slot),
         };
         match probe.assign(&subject.sample, &desired, &request.slot, &asset) {
             Some(Ok(next)) => desired = next,
             Some(Err(refusal)) => {
                 let what = format!("the slot `{}` rejects a sensitive asset: {}", escape(&request.slot), words(&refusal));
-                return probe.fail(Rule::AssignSlots, Some(&subject.sample), what);
+                return probe.fail(ContractRule::AssignSlots, Some(&subject.sample), what);
             }
             None => return,
         }
@@ -108,7 +116,7 @@ fn sensitive(probe: &Probe<'_>, subject: &Subject) {
     if let Some(plain) = &subject.desired
         && renamed(&desired, &names) != *plain
     {
-        probe.fail(Rule::AssignSlots, Some(&subject.sample), "`assign-asset` changes more than the name of the asset");
+        probe.fail(ContractRule::AssignSlots, Some(&subject.sample), "`assign-asset` changes more than the name of the asset");
     }
     if subject.validated.is_none() || assigned.iter().all(|asset| asset.digest().is_some()) {
         return;
@@ -116,11 +124,11 @@ fn sensitive(probe: &Probe<'_>, subject: &Subject) {
     match probe.validate(&subject.sample, &desired) {
         Some(Ok(validated)) if validated.semantics.assets.iter().cloned().collect::<BTreeSet<_>>() == assigned => {}
         Some(Ok(_)) => {
-            probe.fail(Rule::AssignSlots, Some(&subject.sample), "`validate` does not list a sensitive asset by its slot")
+            probe.fail(ContractRule::AssignSlots, Some(&subject.sample), "`validate` does not list a sensitive asset by its slot")
         }
         Some(Err(refusal)) => {
             let what = format!("`validate` rejects a state with a sensitive asset: {}", words(&refusal));
-            probe.fail(Rule::AssignSlots, Some(&subject.sample), what);
+            probe.fail(ContractRule::AssignSlots, Some(&subject.sample), what);
         }
         None => {}
     }

@@ -6,20 +6,20 @@ use host_access::{CapabilityRequest, is_qualifier};
 use runtime_model::description::Description;
 
 use crate::probe::Probe;
-use crate::rule::Rule;
-use crate::subject::Subject;
+use crate::rule::ContractRule;
+use crate::subject::CompiledSample;
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     documented(probe);
     asks(probe);
     rights(probe, subjects);
 }
 
 fn documented(probe: &Probe<'_>) {
-    probe.ledger.tried(Rule::DescribeDocumented);
+    probe.ledger.tried(ContractRule::DescribeDocumented);
     for (name, text) in texts(probe.description()) {
         if text.trim().is_empty() {
-            probe.fail(Rule::DescribeDocumented, None, format!("{name} has no documentation"));
+            probe.fail(ContractRule::DescribeDocumented, None, format!("{name} has no documentation"));
         }
     }
 }
@@ -41,34 +41,34 @@ fn texts(description: &Description) -> Vec<(String, &str)> {
 fn asks(probe: &Probe<'_>) {
     let capabilities = &probe.description().capabilities;
     if capabilities.is_empty() {
-        probe.ledger.not_applicable(Rule::CapabilityAsks, "the type requests no permissions");
+        probe.ledger.not_applicable(ContractRule::CapabilityAsks, "the type requests no permissions");
     }
     let mut seen = BTreeSet::new();
     for capability in capabilities {
-        probe.ledger.tried(Rule::CapabilityAsks);
+        probe.ledger.tried(ContractRule::CapabilityAsks);
         let shown = format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
         if let Err(error) = CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope) {
-            probe.fail(Rule::CapabilityAsks, None, format!("{shown}: {}", escape(&error.to_string())));
+            probe.fail(ContractRule::CapabilityAsks, None, format!("{shown}: {}", escape(&error.to_string())));
         }
         if capability.reason.trim().is_empty() {
-            probe.fail(Rule::CapabilityAsks, None, format!("{shown} is requested without a reason"));
+            probe.fail(ContractRule::CapabilityAsks, None, format!("{shown} is requested without a reason"));
         }
         if !seen.insert((&capability.interface, &capability.action, &capability.scope)) {
-            probe.fail(Rule::CapabilityAsks, None, format!("{shown} is requested twice"));
+            probe.fail(ContractRule::CapabilityAsks, None, format!("{shown} is requested twice"));
         }
     }
 }
 
 /// Checks that the type requests every capability that its resources need. Otherwise they could
 /// never run.
-fn rights(probe: &Probe<'_>, subjects: &[Subject]) {
+fn rights(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let asked: BTreeSet<String> =
         probe.description().capabilities.iter().map(|c| format!("{}.{}", c.interface, c.action)).collect();
     for subject in subjects {
         let needed = subject.validated.iter().flat_map(|validated| &validated.semantics.capabilities);
         for right in needed.filter(|right| !asked.contains(*right) && !is_qualifier(right)) {
             let what = format!("`validate` needs the permission `{}`, which `describe` does not request", escape(right));
-            probe.fail(Rule::CapabilityAsks, Some(&subject.sample), what);
+            probe.fail(ContractRule::CapabilityAsks, Some(&subject.sample), what);
         }
     }
 }

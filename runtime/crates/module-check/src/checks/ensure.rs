@@ -1,20 +1,20 @@
 //! Rules about the values of `ensure`.
 
-use runtime_engine::Compiled;
+use runtime_engine::CompiledDeclaration;
 use runtime_model::description::Ensure;
 use serde_json::Value as Json;
 
-use crate::probe::{Probe, Refusal};
-use crate::rule::Rule;
+use crate::probe::{DefinitionRefusal, Probe};
+use crate::rule::ContractRule;
 use crate::sample::Sample;
 use crate::subject;
-use crate::subject::{Subject, words};
+use crate::subject::{CompiledSample, words};
 
 const ENSURE: &str = "ensure";
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let Some(ensure) = probe.description().ensure.clone() else {
-        for rule in [Rule::EnsureWords, Rule::EnsureCanonical] {
+        for rule in [ContractRule::EnsureWords, ContractRule::EnsureCanonical] {
             probe.ledger.not_applicable(rule, "the type has no `ensure`");
         }
         return;
@@ -32,15 +32,15 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
 fn is_of_type(probe: &Probe<'_>, word: &str) {
     let attribute = probe.description().attributes.iter().find(|attribute| attribute.name == ENSURE);
     if attribute.is_some_and(|attribute| !attribute.attribute_type.accepts(&Json::from(word))) {
-        probe.fail(Rule::EnsureWords, None, format!("the type of `ensure` does not accept `{word}`"));
+        probe.fail(ContractRule::EnsureWords, None, format!("the type of `ensure` does not accept `{word}`"));
     }
 }
 
 /// Finds a declaration with `word` that `compile` accepts, and checks the value in its test view.
-fn accepted(probe: &Probe<'_>, subjects: &[Subject], ensure: &Ensure, word: &str) {
-    let has_word = |subject: &&Subject| subject.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word);
+fn accepted(probe: &Probe<'_>, subjects: &[CompiledSample], ensure: &Ensure, word: &str) {
+    let has_word = |subject: &&CompiledSample| subject.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word);
     if let Some(subject) = subjects.iter().find(has_word) {
-        probe.ledger.tried(Rule::EnsureWords);
+        probe.ledger.tried(ContractRule::EnsureWords);
         let shown = subject.view.as_ref().and_then(|view| view.attributes.get(ENSURE));
         return canonical(probe, ensure, word, &subject.sample, shown);
     }
@@ -50,7 +50,7 @@ fn accepted(probe: &Probe<'_>, subjects: &[Subject], ensure: &Ensure, word: &str
             None => {}
             Some(Err(refusal)) => refusals.push((sample, refusal)),
             Some(Ok(compiled)) => {
-                probe.ledger.tried(Rule::EnsureWords);
+                probe.ledger.tried(ContractRule::EnsureWords);
                 let shown = shown(probe, &sample, &compiled);
                 return canonical(probe, ensure, word, &sample, shown.as_ref());
             }
@@ -61,7 +61,7 @@ fn accepted(probe: &Probe<'_>, subjects: &[Subject], ensure: &Ensure, word: &str
 
 /// Returns the accepted declarations with `ensure` set to `word`: once complete, and once with
 /// required attributes only.
-fn candidates(probe: &Probe<'_>, subjects: &[Subject], word: &str) -> Vec<Sample> {
+fn candidates(probe: &Probe<'_>, subjects: &[CompiledSample], word: &str) -> Vec<Sample> {
     let required = |name: &str| probe.description().attribute(name).is_some_and(|attribute| attribute.required);
     let mut candidates = Vec::new();
     for subject in subjects {
@@ -75,17 +75,19 @@ fn candidates(probe: &Probe<'_>, subjects: &[Subject], word: &str) -> Vec<Sample
 
 /// Reports a word that no declaration accepts. The rule fails only if all refusals name `ensure`.
 /// Any other refusal means that something else is missing.
-fn never_accepted(probe: &Probe<'_>, word: &str, refusals: Vec<(Sample, Refusal)>) {
-    let blames_word = |refusal: &Refusal| refusal.attribute.as_deref() == Some(ENSURE);
+fn never_accepted(probe: &Probe<'_>, word: &str, refusals: Vec<(Sample, DefinitionRefusal)>) {
+    let blames_word = |refusal: &DefinitionRefusal| refusal.attribute.as_deref() == Some(ENSURE);
     match refusals.iter().find(|(_, refusal)| !blames_word(refusal)).or(refusals.first()) {
         Some((sample, refusal)) if blames_word(refusal) => {
-            probe.fail(Rule::EnsureWords, Some(sample), format!("`{word}` is rejected: {}", words(refusal)));
+            probe.fail(ContractRule::EnsureWords, Some(sample), format!("`{word}` is rejected: {}", words(refusal)));
         }
-        _ => probe.ledger.not_tried(Rule::EnsureWords, format!("the module accepts no declaration with `ensure = \"{word}\"`")),
+        _ => probe
+            .ledger
+            .not_tried(ContractRule::EnsureWords, format!("the module accepts no declaration with `ensure = \"{word}\"`")),
     }
 }
 
-fn shown(probe: &Probe<'_>, sample: &Sample, compiled: &Compiled) -> Option<Json> {
+fn shown(probe: &Probe<'_>, sample: &Sample, compiled: &CompiledDeclaration) -> Option<Json> {
     let desired = subject::assign_all(probe, sample, compiled)?;
     probe.view(sample, &desired)?.ok()?.attributes.remove(ENSURE)
 }
@@ -94,11 +96,11 @@ fn shown(probe: &Probe<'_>, sample: &Sample, compiled: &Compiled) -> Option<Json
 fn canonical(probe: &Probe<'_>, ensure: &Ensure, word: &str, sample: &Sample, shown: Option<&Json>) {
     // A view without `ensure`, or a missing view, breaks another rule.
     let Some(shown) = shown else { return };
-    probe.ledger.tried(Rule::EnsureCanonical);
+    probe.ledger.tried(ContractRule::EnsureCanonical);
     let wanted = ensure.aliases.iter().find(|(alias, _)| alias == word).map_or(word, |(_, word)| word);
     if shown.as_str() != Some(wanted) {
         probe.fail(
-            Rule::EnsureCanonical,
+            ContractRule::EnsureCanonical,
             Some(sample),
             format!("`test-view` does not show `{wanted}` for `ensure = \"{word}\"`"),
         );
@@ -106,13 +108,17 @@ fn canonical(probe: &Probe<'_>, ensure: &Ensure, word: &str, sample: &Sample, sh
 }
 
 /// Checks that an alias and its word compile to the same state.
-fn same_state(probe: &Probe<'_>, subjects: &[Subject], alias: &str, word: &str) {
+fn same_state(probe: &Probe<'_>, subjects: &[CompiledSample], alias: &str, word: &str) {
     for subject in subjects.iter().filter(|s| s.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word)) {
         let sample = subject.sample.with(ENSURE, Some(Json::from(alias)));
         if let Some(answer) = probe.compile(&sample) {
-            probe.ledger.tried(Rule::EnsureCanonical);
+            probe.ledger.tried(ContractRule::EnsureCanonical);
             if answer.is_err() || answer.is_ok_and(|compiled| compiled != subject.compiled) {
-                probe.fail(Rule::EnsureCanonical, Some(&sample), format!("`{alias}` does not compile to the state of `{word}`"));
+                probe.fail(
+                    ContractRule::EnsureCanonical,
+                    Some(&sample),
+                    format!("`{alias}` does not compile to the state of `{word}`"),
+                );
             }
         }
     }

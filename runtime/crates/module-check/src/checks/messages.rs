@@ -2,13 +2,13 @@
 //! adds calls whose messages could quote one.
 
 use crate::probe::Probe;
-use crate::subject::Subject;
+use crate::subject::CompiledSample;
 use crate::values;
 
 /// Maximum number of declarations that are tried.
 const MAX_SUBJECTS: usize = 8;
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     for subject in subjects.iter().take(MAX_SUBJECTS) {
         for attribute in probe.description().attributes.clone() {
             for value in values::marked(&attribute.attribute_type) {

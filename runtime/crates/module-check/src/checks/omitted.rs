@@ -4,36 +4,36 @@ use runtime_model::description::Attribute;
 use serde_json::Value as Json;
 
 use crate::probe::{Case, Probe};
-use crate::rule::Rule;
+use crate::rule::ContractRule;
 use crate::sample::Sample;
-use crate::subject::{Subject, words};
+use crate::subject::{CompiledSample, words};
 
 /// Maximum number of declarations for each of these rules.
 const MAX_SUBJECTS: usize = 12;
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     defaults(probe, subjects);
     waiting(probe, subjects);
 }
 
-fn defaults(probe: &Probe<'_>, subjects: &[Subject]) {
+fn defaults(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let description = probe.description();
     let of_ensure =
         |name: &str| description.ensure.as_ref().filter(|_| name == "ensure").and_then(|ensure| ensure.default.clone());
     let default = |attribute: &Attribute| attribute.default.clone().or_else(|| of_ensure(&attribute.name).map(Json::String));
     if description.attributes.iter().all(|attribute| default(attribute).is_none()) {
-        probe.ledger.not_applicable(Rule::DefaultOmitted, "no attribute has a default");
+        probe.ledger.not_applicable(ContractRule::DefaultOmitted, "no attribute has a default");
         return;
     }
     each_omitted(probe, subjects, default, |subject, attribute, sample| {
         match probe.compile(sample) {
             // Other attributes can forbid the value, although omitting it is valid.
             None | Some(Err(_)) => return,
-            Some(Ok(_)) => probe.ledger.tried(Rule::DefaultOmitted),
+            Some(Ok(_)) => probe.ledger.tried(ContractRule::DefaultOmitted),
         }
         if let Some(difference) = difference(probe, subject, sample) {
             let what = format!("setting `{}` to its default differs from omitting it: {difference}", attribute.name);
-            probe.fail(Rule::DefaultOmitted, Some(sample), what);
+            probe.fail(ContractRule::DefaultOmitted, Some(sample), what);
         }
     });
 }
@@ -42,9 +42,9 @@ fn defaults(probe: &Probe<'_>, subjects: &[Subject]) {
 /// of `value`.
 fn each_omitted(
     probe: &Probe<'_>,
-    subjects: &[Subject],
+    subjects: &[CompiledSample],
     value: impl Fn(&Attribute) -> Option<Json>,
-    mut check: impl FnMut(&Subject, &Attribute, &Sample),
+    mut check: impl FnMut(&CompiledSample, &Attribute, &Sample),
 ) {
     for subject in subjects.iter().take(MAX_SUBJECTS) {
         for attribute in &probe.description().attributes {
@@ -62,7 +62,7 @@ fn each_omitted(
 
 /// Returns the first difference between the results for `sample` and for the subject's own
 /// declaration.
-fn difference(probe: &Probe<'_>, subject: &Subject, sample: &Sample) -> Option<String> {
+fn difference(probe: &Probe<'_>, subject: &CompiledSample, sample: &Sample) -> Option<String> {
     match probe.compile(sample)? {
         Err(refusal) => return Some(format!("`compile` rejects the default: {}", words(&refusal))),
         Ok(compiled) if compiled != subject.compiled => return Some("`compile` returns another state".to_owned()),
@@ -76,7 +76,7 @@ fn difference(probe: &Probe<'_>, subject: &Subject, sample: &Sample) -> Option<S
     None
 }
 
-fn waiting(probe: &Probe<'_>, subjects: &[Subject]) {
+fn waiting(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let description = probe.description();
     for subject in subjects.iter().take(MAX_SUBJECTS) {
         for attribute in description.attributes.iter().filter(|a| !a.identity && !a.source && a.checksum_of.is_none()) {
@@ -86,21 +86,21 @@ fn waiting(probe: &Probe<'_>, subjects: &[Subject]) {
         }
     }
     if description.attributes.iter().all(|a| a.identity || a.source || a.checksum_of.is_some()) {
-        probe.ledger.not_applicable(Rule::DeferredPassedOn, "no attribute can be deferred to the node");
+        probe.ledger.not_applicable(ContractRule::DeferredPassedOn, "no attribute can be deferred to the node");
     }
 }
 
-fn wait_for(probe: &Probe<'_>, subject: &Subject, name: &str) {
+fn wait_for(probe: &Probe<'_>, subject: &CompiledSample, name: &str) {
     let (answer, reads) = probe.compile_waiting(&subject.sample, &[name]);
     let Some(answer) = answer else { return };
     if reads.waiting.borrow().is_empty() {
         return;
     }
-    probe.ledger.tried(Rule::DeferredPassedOn);
+    probe.ledger.tried(ContractRule::DeferredPassedOn);
     let wrong = match answer {
         Err(refusal) if refusal.case == Case::Parameter => return,
         Err(refusal) => format!("`compile` returns another error: {}", words(&refusal)),
         Ok(_) => "`compile` returns a state instead of a parameter error".to_owned(),
     };
-    probe.fail(Rule::DeferredPassedOn, Some(&subject.sample), format!("when `{name}` is deferred to the node, {wrong}"));
+    probe.fail(ContractRule::DeferredPassedOn, Some(&subject.sample), format!("when `{name}` is deferred to the node, {wrong}"));
 }

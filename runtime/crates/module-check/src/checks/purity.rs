@@ -2,15 +2,15 @@
 //! instance and in another process.
 
 use crate::probe::Probe;
-use crate::rule::Rule;
+use crate::rule::ContractRule;
 use crate::sample::Sample;
-use crate::subject::Subject;
+use crate::subject::CompiledSample;
 use crate::transcript::{Elsewhere, Instances, Transcript};
 
 /// Rules that a transcript checks.
-const RULES: [Rule; 3] = [Rule::DescribeStable, Rule::CompilePure, Rule::AnswersRepeat];
+const RULES: [ContractRule; 3] = [ContractRule::DescribeStable, ContractRule::CompilePure, ContractRule::AnswersRepeat];
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject], elsewhere: Option<&(dyn Elsewhere + Sync)>) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample], elsewhere: Option<&(dyn Elsewhere + Sync)>) {
     let samples: Vec<Sample> = subjects.iter().map(|subject| subject.sample.clone()).collect();
     let backwards: Vec<Sample> = samples.iter().rev().cloned().collect();
     let twice: Vec<Sample> = samples.iter().chain(&samples).cloned().collect();
@@ -27,7 +27,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject], elsewhere: Option<&
     compare(probe, &fresh, &repeated, "when called again in one instance");
     compare(probe, &fresh, &reversed, "when called in another order");
     if !described {
-        probe.fail(Rule::DescribeStable, None, "`describe` returns another result when called again in one instance");
+        probe.fail(ContractRule::DescribeStable, None, "`describe` returns another result when called again in one instance");
     }
     let other = elsewhere.map_or_else(|| Err("no other process was started".to_owned()), |elsewhere| elsewhere.transcript());
     match other {
@@ -52,11 +52,11 @@ fn described_again(probe: &Probe<'_>) -> bool {
     })
 }
 
-fn rule_of(function: &str) -> Rule {
+fn rule_of(function: &str) -> ContractRule {
     match function {
-        "describe" => Rule::DescribeStable,
-        "compile" | "assign-asset" => Rule::CompilePure,
-        _ => Rule::AnswersRepeat,
+        "describe" => ContractRule::DescribeStable,
+        "compile" | "assign-asset" => ContractRule::CompilePure,
+        _ => ContractRule::AnswersRepeat,
     }
 }
 
@@ -64,8 +64,9 @@ fn rule_of(function: &str) -> Rule {
 /// functions that use its result are not reported.
 fn compare(probe: &Probe<'_>, one: &Transcript, other: &Transcript, how: &str) {
     let found = one.differences(other);
-    let compiled_otherwise =
-        |sample: &str| found.iter().any(|(function, key)| rule_of(function) == Rule::CompilePure && first_word(key) == sample);
+    let compiled_otherwise = |sample: &str| {
+        found.iter().any(|(function, key)| rule_of(function) == ContractRule::CompilePure && first_word(key) == sample)
+    };
     for (function, key) in &found {
         let follows =
             matches!(function.as_str(), "validate" | "test-view" | "relationships") && compiled_otherwise(first_word(key));

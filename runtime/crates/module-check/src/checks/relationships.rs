@@ -10,8 +10,8 @@ use runtime_model::key::Key;
 use serde_json::Value as Json;
 
 use crate::probe::{Case, Probe};
-use crate::rule::Rule;
-use crate::subject::{Subject, words};
+use crate::rule::ContractRule;
+use crate::subject::{CompiledSample, words};
 
 /// Maximum number of resources in the catalog.
 const MAX_PEERS: usize = 16;
@@ -19,8 +19,8 @@ const MAX_PEERS: usize = 16;
 /// Actions that each resource lists as prerequisites.
 type Prerequisites<'a> = BTreeMap<ResourceId, &'a [String]>;
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
-    let known: Vec<&Subject> = subjects.iter().filter(|subject| subject.validated.is_some()).take(MAX_PEERS).collect();
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
+    let known: Vec<&CompiledSample> = subjects.iter().filter(|subject| subject.validated.is_some()).take(MAX_PEERS).collect();
     let mut peers: Vec<Peer> = known.iter().filter_map(|subject| peer(probe, subject)).collect();
     peers.push(stranger());
     let peers = Arc::new(Peers::new(peers));
@@ -35,11 +35,11 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
         }
     }
     if found == 0 {
-        probe.ledger.not_applicable(Rule::RelationshipsActions, "no order was derived for an action");
+        probe.ledger.not_applicable(ContractRule::RelationshipsActions, "no order was derived for an action");
     }
 }
 
-fn peer(probe: &Probe<'_>, subject: &Subject) -> Option<Peer> {
+fn peer(probe: &Probe<'_>, subject: &CompiledSample) -> Option<Peer> {
     let footprint = &subject.validated.as_ref()?.footprint;
     Some(Peer {
         id: subject.sample.id(probe.description()),
@@ -65,7 +65,7 @@ fn stranger() -> Peer {
 /// Checks the orders that one resource derives. Returns the number of orders for an action.
 fn edges(
     probe: &Probe<'_>,
-    subject: &Subject,
+    subject: &CompiledSample,
     desired: Option<&Json>,
     peers: &Arc<Peers>,
     prerequisites: &Prerequisites<'_>,
@@ -79,39 +79,39 @@ fn edges(
             // one is unknown.
             if desired.is_none() || refusal.case != Case::Invalid {
                 let what = format!("`relationships` returns an error: {}", words(&refusal));
-                probe.fail(Rule::RelationshipsOwn, Some(&subject.sample), what);
+                probe.fail(ContractRule::RelationshipsOwn, Some(&subject.sample), what);
             }
             return 0;
         }
         Some(Ok(edges)) => edges,
     };
-    probe.ledger.tried(Rule::RelationshipsOwn);
+    probe.ledger.tried(ContractRule::RelationshipsOwn);
     for edge in &edges {
         ends(probe, subject, edge, peers);
     }
     edges.iter().filter(|edge| action(probe, subject, edge, prerequisites)).count()
 }
 
-fn ends(probe: &Probe<'_>, subject: &Subject, edge: &DerivedEdge, peers: &[Peer]) {
+fn ends(probe: &Probe<'_>, subject: &CompiledSample, edge: &DerivedEdge, peers: &[Peer]) {
     for end in [&edge.prerequisite, &edge.dependent] {
         if !peers.iter().any(|peer| peer.id == *end) {
             let what = format!("a derived order names `{end}`, which is not in the catalog");
-            probe.fail(Rule::RelationshipsOwn, Some(&subject.sample), what);
+            probe.fail(ContractRule::RelationshipsOwn, Some(&subject.sample), what);
         }
     }
     if edge.prerequisite == edge.dependent {
-        probe.fail(Rule::RelationshipsOwn, Some(&subject.sample), "a derived order connects the resource with itself");
+        probe.fail(ContractRule::RelationshipsOwn, Some(&subject.sample), "a derived order connects the resource with itself");
     }
 }
 
 /// Returns true if the edge is for an action. Checks that its dependent lists this action.
-fn action(probe: &Probe<'_>, subject: &Subject, edge: &DerivedEdge, prerequisites: &Prerequisites<'_>) -> bool {
+fn action(probe: &Probe<'_>, subject: &CompiledSample, edge: &DerivedEdge, prerequisites: &Prerequisites<'_>) -> bool {
     let EdgeReason::Action(key) = &edge.reason else { return false };
-    probe.ledger.tried(Rule::RelationshipsActions);
+    probe.ledger.tried(ContractRule::RelationshipsActions);
     if !prerequisites.get(&edge.dependent).is_some_and(|listed| listed.contains(key)) {
         let what =
             format!("a derived order names the action `{key}`, which `{}` does not list as a prerequisite", edge.dependent);
-        probe.fail(Rule::RelationshipsActions, Some(&subject.sample), what);
+        probe.fail(ContractRule::RelationshipsActions, Some(&subject.sample), what);
     }
     true
 }

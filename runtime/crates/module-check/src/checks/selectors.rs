@@ -6,16 +6,16 @@ use runtime_model::description::{ABSENT, AttributeType};
 use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 
-use crate::probe::{Answer, Case, Probe};
-use crate::rule::Rule;
-use crate::subject::{Subject, words};
+use crate::probe::{Case, Probe, ProbeResult};
+use crate::rule::ContractRule;
+use crate::subject::{CompiledSample, words};
 use crate::values;
 use crate::values::NO_NAME;
 
 /// Maximum number of values of one attribute that are compared with each other.
 const MAX_VALUES: usize = 4;
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let description = probe.description().clone();
     let selectors = &description.selectors;
     let equal = Comparison { function: "equal", call: TypeSession::equal };
@@ -39,7 +39,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
 }
 
 /// Checks that the host finds each selected attribute in the desired state, and can delete the object.
-fn replaceable(probe: &Probe<'_>, Subject { sample, desired, .. }: &Subject) {
+fn replaceable(probe: &Probe<'_>, CompiledSample { sample, desired, .. }: &CompiledSample) {
     let (Some(desired), selectors) = (desired, &probe.description().selectors) else { return };
     let is_missing = |name: &&String| sample.attributes.contains_key(*name) && desired.get(name).is_none();
     if let Some(name) = selectors
@@ -51,19 +51,23 @@ fn replaceable(probe: &Probe<'_>, Subject { sample, desired, .. }: &Subject) {
         .filter(|_| desired["ensure"] != ABSENT)
     {
         probe.fail(
-            Rule::SelectorsTotal,
+            ContractRule::SelectorsTotal,
             Some(sample),
             format!("a selector lists `{name}`, but the desired state has no such field"),
         );
     }
     let id = ResourceId { type_name: sample.type_name.clone(), name: "deleted".parse().expect("a valid name") };
     if let Err(error) = absent_state(probe.module, &id, desired) {
-        probe.fail(Rule::SelectorsTotal, Some(sample), format!("the object cannot be deleted for a replacement: {error}"));
+        probe.fail(
+            ContractRule::SelectorsTotal,
+            Some(sample),
+            format!("the object cannot be deleted for a replacement: {error}"),
+        );
     }
 }
 
 /// Returns values of an attribute from compiled states, and other values of its type.
-fn values_of(subjects: &[Subject], name: &str, ty: &AttributeType) -> Vec<Json> {
+fn values_of(subjects: &[CompiledSample], name: &str, ty: &AttributeType) -> Vec<Json> {
     let seen = subjects.iter().filter_map(|subject| subject.view.as_ref()?.attributes.get(name).cloned());
     let mut values: Vec<Json> = Vec::new();
     for value in seen.chain(values::plausible(ty)) {
@@ -86,7 +90,7 @@ impl Comparison {
     fn check(&self, probe: &Probe<'_>, name: &str, values: &[Json], is_declared: bool, of_same: Option<bool>) {
         for (one, other) in values.iter().flat_map(|one| values.iter().map(move |other| (one, other))) {
             let Some(answer) = self.ask(probe, name, one, other) else { return };
-            probe.ledger.tried(Rule::SelectorsTotal);
+            probe.ledger.tried(ContractRule::SelectorsTotal);
             let function = self.function;
             let wrong = match answer {
                 Ok(_) if !is_declared => format!("`{function}` returns a result for `{name}`, which no selector lists"),
@@ -99,30 +103,30 @@ impl Comparison {
                 }
                 _ => continue,
             };
-            return probe.fail(Rule::SelectorsTotal, None, wrong);
+            return probe.fail(ContractRule::SelectorsTotal, None, wrong);
         }
     }
 
-    fn ask(&self, probe: &Probe<'_>, name: &str, one: &Json, other: &Json) -> Answer<bool> {
+    fn ask(&self, probe: &Probe<'_>, name: &str, one: &Json, other: &Json) -> ProbeResult<bool> {
         probe.call(self.function, None, || (self.call)(&mut probe.module.session(self.function)?, name, one, other))
     }
 }
 
-fn recorded(subject: &Subject) -> Option<RecordedState> {
+fn recorded(subject: &CompiledSample) -> Option<RecordedState> {
     Some(RecordedState { inputs: subject.desired.clone()?, outputs: Some(json!({})) })
 }
 
 /// Checks that the module migrates only state of older versions.
-fn migrations(probe: &Probe<'_>, subjects: &[Subject], version: u32) {
+fn migrations(probe: &Probe<'_>, subjects: &[CompiledSample], version: u32) {
     let Some(recorded) = subjects.iter().find_map(recorded) else { return };
     let earlier = (1..version).rev().take(MAX_VALUES);
     for from in earlier.chain([0, version, version.saturating_add(1)]) {
         let ask = || probe.module.session("migrate")?.migrate(from, &recorded);
         let Some(answer) = probe.call("migrate", None, ask) else { return };
-        probe.ledger.tried(Rule::SelectorsTotal);
+        probe.ledger.tried(ContractRule::SelectorsTotal);
         if answer.is_ok() && !(1..version).contains(&from) {
             let what = format!("`migrate` accepts state of schema version {from}, but the type has version {version}");
-            return probe.fail(Rule::SelectorsTotal, None, what);
+            return probe.fail(ContractRule::SelectorsTotal, None, what);
         }
     }
 }

@@ -5,24 +5,24 @@
 //! state, the state is valid.
 
 use host_access::text::truncate;
-use runtime_engine::{TestedState, Validated};
+use runtime_engine::{TestedState, ValidatedState};
 use serde_json::Value as Json;
 
-use crate::mutate::{Kind, Mutation};
+use crate::mutate::{Mutation, MutationKind};
 use crate::probe::Probe;
-use crate::report::Severity;
-use crate::rule::Rule;
+use crate::report::FindingSeverity;
+use crate::rule::ContractRule;
 use crate::sample::Sample;
-use crate::subject::Subject;
+use crate::subject::CompiledSample;
 use crate::{mutate, subject};
 
 /// Rules that a module must follow for this method to be conclusive.
-const JUDGES: [Rule; 3] = [Rule::ViewDeclared, Rule::CompilePure, Rule::AssignSlots];
+const JUDGES: [ContractRule; 3] = [ContractRule::ViewDeclared, ContractRule::CompilePure, ContractRule::AssignSlots];
 
 /// Maximum number of declarations whose state is altered.
 const MAX_SUBJECTS: usize = 12;
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     footprints(probe, subjects);
     let known = subjects.iter().filter(|subject| subject.validated.is_some());
     for subject in known.take(MAX_SUBJECTS) {
@@ -33,10 +33,10 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
     }
 }
 
-fn footprints(probe: &Probe<'_>, subjects: &[Subject]) {
+fn footprints(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     for subject in subjects {
         let (Some(footprint), Some(validated)) = (&subject.footprint, &subject.validated) else { continue };
-        probe.ledger.tried(Rule::IdentityFootprint);
+        probe.ledger.tried(ContractRule::IdentityFootprint);
         let differs = [
             ("claims", footprint.claims != validated.footprint.claims),
             ("effects", footprint.effects != validated.footprint.effects),
@@ -44,28 +44,28 @@ fn footprints(probe: &Probe<'_>, subjects: &[Subject]) {
         ];
         for (what, _) in differs.into_iter().filter(|(_, differs)| *differs) {
             let what = format!("`identity` and `validate` return different {what}");
-            probe.fail(Rule::IdentityFootprint, Some(&subject.sample), what);
+            probe.fail(ContractRule::IdentityFootprint, Some(&subject.sample), what);
         }
     }
 }
 
-fn spoilt(probe: &Probe<'_>, subject: &Subject, mutation: &Mutation) {
+fn spoilt(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutation) {
     let Some(answer) = probe.validate(&subject.sample, &mutation.state) else { return };
     let rule = match mutation.kind {
-        Kind::Unknown => Rule::ValidateUnknown,
-        Kind::Type => Rule::ValidateTypes,
-        Kind::Removed | Kind::Value => Rule::ValidateStrict,
+        MutationKind::Unknown => ContractRule::ValidateUnknown,
+        MutationKind::Type => ContractRule::ValidateTypes,
+        MutationKind::Removed | MutationKind::Value => ContractRule::ValidateStrict,
     };
     probe.ledger.tried(rule);
     let Ok(validated) = answer else { return };
     let severity = match can_be_compiled(probe, subject, &mutation.state, &validated) {
         Origin::Compiled => return,
         // A test view or a `compile` that breaks its own rule proves nothing about `validate`.
-        _ if JUDGES.iter().any(|judge| probe.ledger.has_failed(*judge)) => Severity::Warning,
+        _ if JUDGES.iter().any(|judge| probe.ledger.has_failed(*judge)) => FindingSeverity::Warning,
         // A test view does not contain child blocks.
-        _ if !subject.sample.blocks.is_empty() && rule != Rule::ValidateUnknown => Severity::Warning,
-        Origin::Other if rule == Rule::ValidateStrict => Severity::Warning,
-        Origin::Refused | Origin::Other => Severity::Failure,
+        _ if !subject.sample.blocks.is_empty() && rule != ContractRule::ValidateUnknown => FindingSeverity::Warning,
+        Origin::Other if rule == ContractRule::ValidateStrict => FindingSeverity::Warning,
+        Origin::Refused | Origin::Other => FindingSeverity::Failure,
     };
     let what = format!("`validate` accepts a state in which {}", mutation.what);
     probe.find(rule, severity, Some(&subject.sample), what, Some(shortened(&mutation.state)));
@@ -95,7 +95,7 @@ enum Origin {
 }
 
 /// Compiles the test view of `state` and compares the result with `state`.
-fn can_be_compiled(probe: &Probe<'_>, subject: &Subject, state: &Json, validated: &Validated) -> Origin {
+fn can_be_compiled(probe: &Probe<'_>, subject: &CompiledSample, state: &Json, validated: &ValidatedState) -> Origin {
     let Some(Ok(view)) = probe.view(&subject.sample, state) else { return Origin::Refused };
     let mut origin = Origin::Refused;
     for sample in candidates(probe, subject, &view, validated) {
@@ -111,7 +111,7 @@ fn can_be_compiled(probe: &Probe<'_>, subject: &Subject, state: &Json, validated
 
 /// Returns the declarations that can belong to a test view: the subject's own with the values of
 /// the view, with and without its assets.
-fn candidates(probe: &Probe<'_>, subject: &Subject, view: &TestedState, validated: &Validated) -> Vec<Sample> {
+fn candidates(probe: &Probe<'_>, subject: &CompiledSample, view: &TestedState, validated: &ValidatedState) -> Vec<Sample> {
     let mut sample = subject.sample.clone();
     for (name, value) in &view.attributes {
         // A name that is not an attribute breaks another rule.

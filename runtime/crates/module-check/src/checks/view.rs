@@ -7,20 +7,20 @@ use runtime_model::description::{ABSENT, Attribute};
 use serde_json::Value as Json;
 
 use crate::probe::Probe;
-use crate::report::Severity;
-use crate::rule::Rule;
-use crate::subject::{Subject, asset_attributes, asset_for, words};
+use crate::report::FindingSeverity;
+use crate::rule::ContractRule;
+use crate::subject::{CompiledSample, asset_attributes, asset_for, words};
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let in_assets = asset_attributes(probe, subjects);
     for subject in subjects {
         if let Some(view) = &subject.view {
-            probe.ledger.tried(Rule::ViewDeclared);
+            probe.ledger.tried(ContractRule::ViewDeclared);
             view_of(probe, subject, view, &in_assets);
         }
     }
     if !probe.description().attributes.iter().any(|attribute| attribute.exported) {
-        for rule in [Rule::ExportEquals, Rule::ExportReads] {
+        for rule in [ContractRule::ExportEquals, ContractRule::ExportReads] {
             probe.ledger.not_applicable(rule, "the type exports nothing");
         }
     }
@@ -29,8 +29,8 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[Subject]) {
     }
 }
 
-fn view_of(probe: &Probe<'_>, subject: &Subject, view: &TestedState, in_assets: &BTreeSet<String>) {
-    let fail = |what: String| probe.fail(Rule::ViewDeclared, Some(&subject.sample), what);
+fn view_of(probe: &Probe<'_>, subject: &CompiledSample, view: &TestedState, in_assets: &BTreeSet<String>) {
+    let fail = |what: String| probe.fail(ContractRule::ViewDeclared, Some(&subject.sample), what);
     let description = probe.description();
     for name in view.attributes.keys() {
         let is_declared = description.attributes.iter().any(|a| a.name == *name) || description.block(name).is_some();
@@ -58,7 +58,7 @@ fn view_of(probe: &Probe<'_>, subject: &Subject, view: &TestedState, in_assets: 
             // default.
             Some(_) if is_unmanaged(probe, subject, attribute) => {
                 let what = format!("`test-view` shows a value for `{}`, which is omitted and has no default", attribute.name);
-                probe.find(Rule::ViewDeclared, Severity::Warning, Some(&subject.sample), what, None);
+                probe.find(ContractRule::ViewDeclared, FindingSeverity::Warning, Some(&subject.sample), what, None);
             }
             Some(_) => {}
         }
@@ -70,7 +70,7 @@ fn view_of(probe: &Probe<'_>, subject: &Subject, view: &TestedState, in_assets: 
 }
 
 /// Returns true if an attribute is nullable, omitted and without a default.
-fn is_unmanaged(probe: &Probe<'_>, subject: &Subject, attribute: &Attribute) -> bool {
+fn is_unmanaged(probe: &Probe<'_>, subject: &CompiledSample, attribute: &Attribute) -> bool {
     let has_word =
         attribute.name == "ensure" && probe.description().ensure.as_ref().is_some_and(|ensure| ensure.default.is_some());
     let is_given = subject.sample.attributes.contains_key(&attribute.name);
@@ -79,42 +79,42 @@ fn is_unmanaged(probe: &Probe<'_>, subject: &Subject, attribute: &Attribute) -> 
 
 /// Checks that the exported value equals the compiled one. An attribute that is not managed may
 /// have no value. Reports other attributes that the export reads.
-fn exported(probe: &Probe<'_>, subject: &Subject, attribute: &Attribute) {
+fn exported(probe: &Probe<'_>, subject: &CompiledSample, attribute: &Attribute) {
     let (answer, reads) = probe.export(&subject.sample, &attribute.name);
     let Some(answer) = answer else { return };
     let name = &attribute.name;
     let shown = subject.view.as_ref().and_then(|view| view.attributes.get(name));
     if let Some(shown) = shown {
-        probe.ledger.tried(Rule::ExportEquals);
+        probe.ledger.tried(ContractRule::ExportEquals);
         match &answer {
             Ok(value) if value != shown => {
                 probe.fail(
-                    Rule::ExportEquals,
+                    ContractRule::ExportEquals,
                     Some(&subject.sample),
                     format!("the exported value of `{name}` differs from the compiled one"),
                 );
             }
             Err(refusal) if !shown.is_null() => {
                 let what = format!("`{name}` has a compiled value, but cannot be exported: {}", words(refusal));
-                probe.fail(Rule::ExportEquals, Some(&subject.sample), what);
+                probe.fail(ContractRule::ExportEquals, Some(&subject.sample), what);
             }
             _ => {}
         }
     }
-    probe.ledger.tried(Rule::ExportReads);
+    probe.ledger.tried(ContractRule::ExportReads);
     let others: Vec<String> = reads.known.borrow().iter().filter(|read| *read != name).cloned().collect();
     for other in &others {
         let described = probe.description().attributes.iter().find(|a| a.name == *other);
         if described.is_some_and(|other| (other.sensitive && !attribute.sensitive) || other.source) {
             let what = format!("the export of `{name}` reads `{other}`, which is sensitive or a source");
-            probe.fail(Rule::ExportReads, Some(&subject.sample), what);
+            probe.fail(ContractRule::ExportReads, Some(&subject.sample), what);
         }
     }
     if !others.is_empty() {
         let list = others.iter().map(|other| format!("`{other}`")).collect::<Vec<_>>().join(", ");
         probe.find(
-            Rule::ExportReads,
-            Severity::Note,
+            ContractRule::ExportReads,
+            FindingSeverity::Note,
             None,
             format!("the export of `{name}` also reads {list}"),
             Some(Json::Null),

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use runtime_engine::{Child, Module, ParameterError, Parameters};
 use runtime_language::{check_travelled, slots};
-use runtime_model::catalog::{DeferredBlock, Resource, State};
+use runtime_model::catalog::{CatalogState, DeferredBlock, Resource};
 use runtime_model::description::{Attribute, BlockKind, Description};
 use runtime_model::expression::Expression;
 use runtime_model::provider::ProviderDescription;
@@ -157,7 +157,7 @@ fn unusable(resource: &Resource, attribute: &str, reason: String) -> AdmissionEr
 /// Attributes of a deferred resource or one of its blocks, with the values that are known without
 /// the node.
 struct Literals {
-    state: Rc<State>,
+    state: Rc<CatalogState>,
     /// Index of the block; `None` for the resource itself.
     block: Option<usize>,
 }
@@ -165,15 +165,15 @@ struct Literals {
 impl Literals {
     fn expression(&self, name: &str) -> Option<&Expression> {
         match (&*self.state, self.block) {
-            (State::Compiled { .. } | State::Skipped, _) => None,
-            (State::Deferred { attributes, .. }, None) => attributes.get(name),
-            (State::Deferred { blocks, .. }, Some(index)) => blocks.get(index)?.attributes.get(name),
+            (CatalogState::Compiled { .. } | CatalogState::Skipped, _) => None,
+            (CatalogState::Deferred { attributes, .. }, None) => attributes.get(name),
+            (CatalogState::Deferred { blocks, .. }, Some(index)) => blocks.get(index)?.attributes.get(name),
         }
     }
 
     fn blocks(&self) -> &[DeferredBlock] {
         match (&*self.state, self.block) {
-            (State::Deferred { blocks, .. }, None) => blocks,
+            (CatalogState::Deferred { blocks, .. }, None) => blocks,
             _ => &[],
         }
     }

@@ -24,7 +24,7 @@ use host_functions::facts::Facts;
 pub use modules::{BuiltinModules, builtin_modules, module_permissions, stored_module};
 pub use orders::OrderError;
 use runtime_bundle::Bundle;
-use runtime_engine::declaration::providers::Statement;
+use runtime_engine::declaration::providers::ProviderPreference;
 use runtime_engine::{Engine, Module, Provider, ValidationKey};
 use runtime_model::catalog::Catalog;
 use runtime_model::digest::ComponentDigest;
@@ -42,7 +42,7 @@ pub struct Admitted {
     /// Providers that may run on this node.
     pub providers: AdmittedProviders,
     /// Policy on the providers of each resource type.
-    pub statements: BTreeMap<TypeName, Statement>,
+    pub statements: BTreeMap<TypeName, ProviderPreference>,
     /// Resources that may use each secret of the node that the catalog reads.
     pub secret_readers: SecretReaders,
     /// Decisions of the policy, as JSON for the receipt.

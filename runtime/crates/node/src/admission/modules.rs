@@ -113,7 +113,7 @@ pub fn module_permissions(
     Some(Permissions {
         resource: String::new(),
         slots: String::new(),
-        module: host_access::Module { name: name.to_string(), digest: digest.to_string() },
+        module: host_access::ModuleLabel { name: name.to_string(), digest: digest.to_string() },
         requested: requested(name, capabilities).ok()?,
         grant: grant.into(),
         effects: Vec::new(),

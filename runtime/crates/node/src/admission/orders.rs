@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::text::escape;
 use runtime_engine::declaration::relations::{RelationError, Relations};
-use runtime_model::catalog::{Catalog, Edge, EdgeReason, Resource, State};
-use runtime_model::expression::{Expression, Kind};
+use runtime_model::catalog::{Catalog, CatalogState, Edge, EdgeReason, Resource};
+use runtime_model::expression::{Expression, ExpressionKind};
 use runtime_model::ids::{ResourceId, TypeName};
 
 use super::{AdmissionError, AdmittedModule};
@@ -101,7 +101,7 @@ fn difference(derived: &BTreeSet<Edge>, said: &BTreeSet<Edge>) -> Option<OrderEr
 /// # Errors
 /// Returns the first subscriber that does not.
 pub(super) fn check_subscriptions(catalog: &Catalog) -> Result<(), AdmissionError> {
-    let is_deaf = |state: &State| matches!(state, State::Compiled { semantics, .. } if !semantics.accepts_refresh);
+    let is_deaf = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
     let deaf: BTreeSet<&ResourceId> =
         catalog.resources.iter().filter(|resource| is_deaf(&resource.state)).map(|resource| &resource.id).collect();
     let wrong = catalog.edges.iter().find(|edge| edge.reason.is_subscription() && deaf.contains(&edge.dependent));
@@ -156,7 +156,7 @@ fn expressions(resource: &Resource) -> Vec<(&str, &Expression)> {
 fn reads(expression: &Expression) -> Vec<(&ResourceId, &str)> {
     let mut found = Vec::new();
     expression.walk(&mut |part| {
-        if let Kind::Export { resource, attribute } = &part.kind {
+        if let ExpressionKind::Export { resource, attribute } = &part.kind {
             found.push((resource, attribute.as_str()));
         }
     });
@@ -165,12 +165,12 @@ fn reads(expression: &Expression) -> Vec<(&ResourceId, &str)> {
 
 #[cfg(test)]
 mod tests {
-    use runtime_model::catalog::Source;
+    use runtime_model::catalog::SourcePosition;
 
     use super::*;
 
     fn edge(dependent: &str, reason: EdgeReason, line: u32) -> Edge {
-        let source = Source { file: "site.hcl".into(), line, column: 1 };
+        let source = SourcePosition { file: "site.hcl".into(), line, column: 1 };
         Edge { prerequisite: "file.a".parse().unwrap(), dependent: dependent.parse().unwrap(), reason, source }
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use host_access::Grant;
 use runtime_bundle::Bundle;
-use runtime_engine::declaration::providers::{NoOptions, Statement, missing_option};
+use runtime_engine::declaration::providers::{NoOptions, ProviderPreference, missing_option};
 use runtime_engine::{DefinitionError, Engine, Loaded, Provider};
 use runtime_model::catalog::{Catalog, Footprint, ProviderOptions, Resource};
 use runtime_model::ids::{ProviderName, TypeName};
@@ -67,8 +67,8 @@ fn forced(resource: &Resource) -> Option<(&TypeName, &ProviderName)> {
 }
 
 /// Returns the policy on the providers of each type.
-pub(super) fn statements(catalog: &Catalog, policy: &Policy) -> BTreeMap<TypeName, Statement> {
-    let statement = |type_name: &TypeName| Statement {
+pub(super) fn statements(catalog: &Catalog, policy: &Policy) -> BTreeMap<TypeName, ProviderPreference> {
+    let statement = |type_name: &TypeName| ProviderPreference {
         forced: None,
         used: policy.used_provider(type_name).cloned(),
         forbidden: policy.forbidden_providers(type_name),

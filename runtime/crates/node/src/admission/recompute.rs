@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use runtime_engine::{Validated, of_each_on_large_stacks};
-use runtime_model::catalog::{Catalog, Resource, Semantics, State};
+use runtime_engine::{ValidatedState, of_each_on_large_stacks};
+use runtime_model::catalog::{Catalog, CatalogState, Resource, Semantics};
 use runtime_model::ids::TypeName;
 
 use super::{AdmissionError, AdmittedModule, AdmittedProviders, deferred, orders, providers};
@@ -32,13 +32,13 @@ pub(super) fn check(catalog: &Catalog, modules: &Modules, of_types: &AdmittedPro
 fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionError> {
     deferred::check_gate(resource)?;
     let module = &modules[&resource.id.type_name].module;
-    if resource.state != State::Skipped && module.description().has_providers != resource.providers.is_some() {
+    if resource.state != CatalogState::Skipped && module.description().has_providers != resource.providers.is_some() {
         return Err(AdmissionError::Disagrees { resource: resource.id.clone(), what: "providers" });
     }
     let (desired, semantics) = match &resource.state {
-        State::Compiled { desired, semantics } => (desired, semantics),
-        State::Deferred { .. } => return deferred::check(resource, module),
-        State::Skipped => return Ok(()),
+        CatalogState::Compiled { desired, semantics } => (desired, semantics),
+        CatalogState::Deferred { .. } => return deferred::check(resource, module),
+        CatalogState::Skipped => return Ok(()),
     };
     let validated = module.validate(&desired.json());
     let validated = validated.map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
@@ -50,7 +50,7 @@ fn check_state(resource: &Resource, modules: &Modules) -> Result<(), AdmissionEr
 
 /// Returns the first part in which the module differs from the catalog. The pattern names every
 /// field, so that a new one cannot be forgotten.
-fn difference(resource: &Resource, semantics: &Semantics, validated: &Validated) -> Option<&'static str> {
+fn difference(resource: &Resource, semantics: &Semantics, validated: &ValidatedState) -> Option<&'static str> {
     let Semantics { capabilities, assets, sensitive, accepts_refresh, timeout_ms, prerequisites, programs } =
         &validated.semantics;
     let footprint = &validated.footprint;

@@ -15,7 +15,7 @@
 
 use std::collections::BTreeMap;
 
-use host_access::{ArgumentsPattern, FileGrant, Grant, Limits, NamePattern, ObjectGrant, ObjectRow, PathPattern};
+use host_access::{ArgumentsPattern, FileGrant, Grant, GrantedLimits, NamePattern, ObjectGrant, ObjectRow, PathPattern};
 use runtime_model::catalog::Catalog;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{ProviderName, SecretName, TypeName};
@@ -50,7 +50,7 @@ pub(super) fn text(
 fn of_module(component: ComponentDigest, granted: &Granted, secrets: &[&SecretName]) -> Json {
     let Grant { builtin: _, files, accounts, objects: granted_objects, facts, limits } = &granted.grant;
     let FileGrant { read, write, deny, secrets: secret_files, setuid, chown, links, code } = files;
-    let Limits { memory, deadline } = limits;
+    let GrantedLimits { memory, deadline } = limits;
     json!({
         "component": component,
         "by": granted.by,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::{Domain, PATH};
-use runtime_model::catalog::{Catalog, Claim, Effect, Footprint, Resource, Semantics, State};
+use runtime_model::catalog::{Catalog, CatalogState, Claim, Effect, Footprint, Resource, Semantics};
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_policy::RequiredAccess;
 
@@ -36,8 +36,8 @@ pub fn of_provider(catalog: &Catalog, type_name: &TypeName, provider: &ProviderN
 /// Returns the access that one resource requires. What depends on a deferred state is checked once that is compiled.
 pub fn of_resource(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
     let semantics = match &resource.state {
-        State::Compiled { semantics, .. } => Some(semantics),
-        State::Deferred { .. } | State::Skipped => None,
+        CatalogState::Compiled { semantics, .. } => Some(semantics),
+        CatalogState::Deferred { .. } | CatalogState::Skipped => None,
     };
     let is_program =
         |access: &RequiredAccess| matches!(access, RequiredAccess::Object { domain: Domain::Process, verb: "run" | "query", .. });

@@ -2,27 +2,27 @@
 
 use host_functions::files::diff;
 use runtime_engine::{Attempt, ContentChange};
-use runtime_model::report::Phase;
+use runtime_model::report::ReportedPhase;
 
 use super::verdict;
-use super::verdict::{Denial, Seen, Verdict};
+use super::verdict::{AttemptActivity, DeniedCall, FailureVerdict};
 
 /// Returns the changes and denials that the host has observed so far.
-pub(super) fn of(attempt: &mut Attempt) -> Seen {
+pub(super) fn of(attempt: &mut Attempt) -> AttemptActivity {
     let host = attempt.host();
     let denial = host.denied_change().or_else(|| host.denials().0.last());
-    let denial = denial.map(|denial| Denial { message: denial.to_string(), hint: denial.hint() });
-    Seen { changed: host.may_have_changed(), denial }
+    let denial = denial.map(|denial| DeniedCall { message: denial.to_string(), hint: denial.hint() });
+    AttemptActivity { changed: host.may_have_changed(), denial }
 }
 
 /// Returns a refusal if the module tried to change the node during a check. Its result cannot be
 /// trusted then (invariant I6).
-pub(super) fn wrote_in_check(module: &str, attempt: &mut Attempt) -> Option<Verdict> {
+pub(super) fn wrote_in_check(module: &str, attempt: &mut Attempt) -> Option<FailureVerdict> {
     attempt.host().denied_change()?;
     let seen = of(attempt);
     let denial = seen.denial.clone().expect("a denied change has a denial");
     let message = format!("the module tried to change the node during a check: {}", denial.message);
-    Some(verdict::refused(module, Phase::Check, message, None, &seen))
+    Some(verdict::refused(module, ReportedPhase::Check, message, None, &seen))
 }
 
 /// Returns the text difference of a file's content, or a sentence that explains why there is none.

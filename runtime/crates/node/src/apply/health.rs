@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use host_access::text::{escape, truncate};
 use host_functions::Node;
-use host_functions::processes::native::{Ended, Report};
+use host_functions::processes::native::{ProcessReport, ProcessStatus};
 use runtime_model::health::{Health, HealthFormat, HealthReport, HealthStatus};
 use serde_json::Value as Json;
 
@@ -55,11 +55,11 @@ fn ask(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
     }
 }
 
-fn read(format: HealthFormat, report: &Report) -> (HealthStatus, Option<String>) {
+fn read(format: HealthFormat, report: &ProcessReport) -> (HealthStatus, Option<String>) {
     let code = match report.ended {
-        Ended::Exited(code) => code,
-        Ended::Killed(signal) => return (HealthStatus::Unknown, Some(format!("killed by signal {signal}"))),
-        Ended::TimedOut => return (HealthStatus::Unknown, Some("timed out".to_owned())),
+        ProcessStatus::Exited(code) => code,
+        ProcessStatus::Killed(signal) => return (HealthStatus::Unknown, Some(format!("killed by signal {signal}"))),
+        ProcessStatus::TimedOut => return (HealthStatus::Unknown, Some("timed out".to_owned())),
     };
     match format {
         HealthFormat::Exit => exit(code, report),
@@ -68,7 +68,7 @@ fn read(format: HealthFormat, report: &Report) -> (HealthStatus, Option<String>)
     }
 }
 
-fn exit(code: u8, report: &Report) -> (HealthStatus, Option<String>) {
+fn exit(code: u8, report: &ProcessReport) -> (HealthStatus, Option<String>) {
     if code == 0 {
         return (HealthStatus::Ok, None);
     }
@@ -112,9 +112,9 @@ fn shown(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn report(ended: Ended, stdout: &str, stderr: &str) -> Report {
+    fn report(ended: ProcessStatus, stdout: &str, stderr: &str) -> ProcessReport {
         let bytes = |text: &str| zeroize::Zeroizing::new(text.as_bytes().to_vec());
-        Report {
+        ProcessReport {
             touched_watched: false,
             opened_moved_secret: None,
             ended,
@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn read_parses_each_format() {
-        let read = |format, code, stdout: &str| read(format, &report(Ended::Exited(code), stdout, ""));
+        let read = |format, code, stdout: &str| read(format, &report(ProcessStatus::Exited(code), stdout, ""));
         assert_eq!(read(HealthFormat::Exit, 0, "x"), (HealthStatus::Ok, None));
         assert_eq!(read(HealthFormat::Exit, 1, "no\n"), (HealthStatus::Critical, Some("exited with code 1: no".into())));
         assert_eq!(
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn unfinished_check_is_not_well() {
-        for ended in [Ended::Killed(9), Ended::TimedOut] {
+        for ended in [ProcessStatus::Killed(9), ProcessStatus::TimedOut] {
             assert!(!read(HealthFormat::Exit, &report(ended, "", "")).0.is_well());
         }
     }

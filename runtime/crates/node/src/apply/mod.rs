@@ -22,8 +22,8 @@ mod walk;
 
 pub use approval::Approval;
 pub use preview::Preview;
-pub use recover::{Modules, Recovery, Unresolved, recover};
-pub use run::Run;
+pub use recover::{RecoveryModules, SettledIntents, Unresolved, recover};
+pub use run::WalkState;
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, ResourceReport};
 pub use subscriptions::Subscriptions;
@@ -33,7 +33,7 @@ pub use crate::apply::secret_fingerprints::SecretFingerprints;
 pub use crate::apply::shared_actions::SharedActions;
 
 /// Receives the progress of a run, in the order of events.
-pub trait Observer: Send + Sync {
+pub trait RunObserver: Send + Sync {
     /// Called before the first resource, with the number of resources.
     fn begun(&self, total: usize);
 

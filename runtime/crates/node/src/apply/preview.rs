@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use host_access::Domain;
 use host_functions::HostContext;
-use host_functions::files::Content;
+use host_functions::files::FileContent;
 use host_functions::processes::native::PlannedObject;
 use runtime_engine::{Attempt, CheckResult, Reason};
 use runtime_model::catalog::{Catalog, Effect};
@@ -14,7 +14,7 @@ use runtime_model::ids::ResourceId;
 use tokio::runtime::Handle;
 
 use super::resource::repeated_check;
-use super::run::Run;
+use super::run::WalkState;
 use crate::resolve::{NodeResource, ResolvedCatalog, ResolvedResource};
 
 /// Maximum total size of the planned files, in bytes.
@@ -31,7 +31,7 @@ type Known = Option<Vec<PlannedObject>>;
 impl Preview {
     /// Checks each resource that writes files, to get its planned content. Does nothing if no
     /// resource of the run validates files with a program.
-    pub fn new(run: &Run, catalog: &Catalog, plan: &ResolvedCatalog, runtime: &Handle) -> Self {
+    pub fn new(run: &WalkState, catalog: &Catalog, plan: &ResolvedCatalog, runtime: &Handle) -> Self {
         let validates = |effects: &[Effect]| writes_files(effects) && effects.iter().any(is_query);
         if !catalog.resources.iter().any(|resource| validates(&resource.effects)) {
             return Self::default();
@@ -72,7 +72,7 @@ impl Preview {
 
 /// Loads the content of planned objects and subtracts its size from `room`, in bytes. Returns
 /// `None` if it does not fit.
-pub(super) fn load(host: &HostContext, planned: Vec<PlannedObject<Content>>, room: &mut usize) -> Known {
+pub(super) fn load(host: &HostContext, planned: Vec<PlannedObject<FileContent>>, room: &mut usize) -> Known {
     let mut objects = Vec::with_capacity(planned.len());
     for object in planned {
         let object = host.load_planned(object, *room)?;
@@ -82,7 +82,7 @@ pub(super) fn load(host: &HostContext, planned: Vec<PlannedObject<Content>>, roo
     Some(objects)
 }
 
-async fn objects(run: &Run, ready: &ResolvedResource, room: &mut usize) -> Known {
+async fn objects(run: &WalkState, ready: &ResolvedResource, room: &mut usize) -> Known {
     if repeated_check(run, ready, Instant::now()).is_some() {
         return Some(Vec::new());
     }

@@ -14,19 +14,19 @@ use host_access::terminal::line;
 use host_functions::assets::{AssetSource, NoAssets};
 use host_functions::{HostContext, Node};
 use runtime_engine::{
-    Attempt, AttemptError, AttemptLimits, Interrupted, OperationReason, Reason, Validated, canonical_json, on_large_stack,
+    Attempt, AttemptError, AttemptLimits, Interrupted, OperationReason, Reason, ValidatedState, canonical_json, on_large_stack,
 };
 use runtime_model::desired_state::{DesiredState, RecordedProvider};
 use runtime_model::ids::{ResourceId, TypeName};
-use runtime_model::report::{EffectClass, Phase};
+use runtime_model::report::{EffectClass, ReportedPhase};
 use runtime_state::OpenIntent;
-use runtime_state::journal::{JournalError, JournalHandle, Operation, Resolution};
+use runtime_state::journal::{IntentOperation, JournalError, JournalHandle, Resolution};
 use serde_json::Value as Json;
 
 use super::gate::open_gate;
 use super::{denials, group, verdict};
 use crate::admission::{AdmittedModule, AdmittedProviders};
-use crate::resolve::{SelectedProvider, permissions};
+use crate::resolve::{ResolvedProvider, permissions};
 
 /// Hint for the operator if neither the module nor the host has a better one.
 const WHAT_TO_DO: &str = "check the object on the node, and run again; if recovery still fails, pass a bundle with a fixed \
@@ -44,14 +44,14 @@ pub struct Unresolved {
 
 /// Modules that recovery can use.
 #[derive(Clone, Copy)]
-pub struct Modules<'m> {
+pub struct RecoveryModules<'m> {
     pub types: &'m BTreeMap<TypeName, AdmittedModule>,
     pub providers: &'m AdmittedProviders,
 }
 
 /// Result of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Recovery {
+pub struct SettledIntents {
     /// Resources whose operation was settled.
     pub recovered: Vec<ResourceId>,
     /// Resources whose operation is still open.
@@ -66,11 +66,11 @@ pub struct Recovery {
 /// If the journal cannot be written.
 pub async fn recover(
     open: &[OpenIntent],
-    modules: &Modules<'_>,
+    modules: &RecoveryModules<'_>,
     node: &Arc<Node>,
     journal: &JournalHandle,
-) -> Result<Recovery, JournalError> {
-    let mut recovery = Recovery::default();
+) -> Result<SettledIntents, JournalError> {
+    let mut recovery = SettledIntents::default();
     for intent in open {
         let began = Instant::now();
         let recovered = recover_one(intent, modules, node, journal).await?;
@@ -92,7 +92,7 @@ pub async fn recover(
 
 async fn recover_one(
     intent: &OpenIntent,
-    modules: &Modules<'_>,
+    modules: &RecoveryModules<'_>,
     node: &Arc<Node>,
     journal: &JournalHandle,
 ) -> Result<Result<(), Unresolved>, JournalError> {
@@ -102,7 +102,7 @@ async fn recover_one(
         let reason = format!("cannot end the processes of the change: {why}");
         return Ok(Err(Unresolved { reason, hint: Some("end these processes, and run again".into()), has_leftover: false }));
     }
-    if let Operation::Perform(_) = intent.operation {
+    if let IntentOperation::Perform(_) = intent.operation {
         // A shared action has no object to repair. The next check finds out if it is still needed.
         journal.resolve(journal.adopt(intent), Resolution::Recovered, None)?;
         return Ok(Ok(()));
@@ -177,8 +177,8 @@ async fn make_safe(
             attempt.host().discard_left_over();
             return Ok(());
         }
-        Ok(()) => verdict::of_denial(module, Phase::Recover, &seen),
-        Err(error) => verdict::of_error(module, Phase::Recover, error, &seen),
+        Ok(()) => verdict::of_denial(module, ReportedPhase::Recover, &seen),
+        Err(error) => verdict::of_error(module, ReportedPhase::Recover, error, &seen),
     };
     let hint = verdict.failure.hint.as_deref().map_or_else(|| WHAT_TO_DO.into(), line);
     Err(Unresolved { reason: line(&verdict.failure.message), hint: Some(hint), has_leftover })
@@ -190,10 +190,10 @@ fn provider(
     intent: &OpenIntent,
     recorded: &RecordedProvider,
     desired: &Json,
-    validated: &Validated,
+    validated: &ValidatedState,
     providers: &AdmittedProviders,
     limits: AttemptLimits,
-) -> Result<SelectedProvider, Unresolved> {
+) -> Result<ResolvedProvider, Unresolved> {
     let type_name = &intent.resource.type_name;
     let found = providers.get(type_name).and_then(|known| known.get(&recorded.provider)).filter(|admitted| {
         let provider = &admitted.provider;
@@ -212,13 +212,13 @@ fn provider(
     let said = said.map_err(|error| Unresolved { reason: error.to_string(), hint: None, has_leftover: false })?;
     let effects: Vec<_> = validated.footprint.effects.iter().chain(&said.footprint.effects).cloned().collect();
     let resource = (&intent.resource, &validated.semantics);
-    SelectedProvider::new(admitted, resource, &effects, (recorded.options.clone(), &said.semantics), limits)
+    ResolvedProvider::new(admitted, resource, &effects, (recorded.options.clone(), &said.semantics), limits)
         .map_err(|reason| Unresolved { reason, hint: None, has_leftover: false })
 }
 
-fn operation_reason(operation: &Operation) -> OperationReason {
+fn operation_reason(operation: &IntentOperation) -> OperationReason {
     match operation {
-        Operation::Converge(_) | Operation::Perform(_) => OperationReason::Converge,
-        Operation::Refresh => OperationReason::Refresh,
+        IntentOperation::Converge(_) | IntentOperation::Perform(_) => OperationReason::Converge,
+        IntentOperation::Refresh => OperationReason::Refresh,
     }
 }

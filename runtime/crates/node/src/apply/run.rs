@@ -18,14 +18,14 @@ use serde_json::Value as Json;
 use super::approval::Approval;
 use super::preview::Preview;
 use super::recover::Unresolved;
-use super::resource::Ended;
+use super::resource::TurnResult;
 use super::secret_fingerprints::SecretFingerprints;
 use super::shared_actions::SharedActions;
 use super::subscriptions::Subscriptions;
 use crate::resolve::{Available, Groups, Outputs, ResolvedResource};
 use crate::traces::Traces;
 
-pub struct Run {
+pub struct WalkState {
     pub mode: RunMode,
     /// True if the run only performs health checks.
     pub health_only: bool,
@@ -84,7 +84,7 @@ pub struct Run {
     pub spent: BTreeMap<ResourceId, Duration>,
 }
 
-impl Run {
+impl WalkState {
     /// Returns the report of a resource that an interrupted change blocks, or `None` if there is no
     /// such change.
     pub(super) fn unresolved_report(&self, id: &ResourceId) -> Option<Box<ResourceReport>> {
@@ -96,8 +96,8 @@ impl Run {
     /// Publishes the outputs of an ended resource: those of this run, or else the recorded ones. A
     /// failed resource publishes nothing, because the resources that read it never start. Returns
     /// the report without known secrets.
-    pub(super) fn note_outputs(&self, ended: Ended) -> ResourceReport {
-        let Ended { mut report, outputs, .. } = ended;
+    pub(super) fn note_outputs(&self, ended: TurnResult) -> ResourceReport {
+        let TurnResult { mut report, outputs, .. } = ended;
         let secrets = self.node.known_secrets();
         if !secrets.is_empty() {
             report.edit_texts(&mut |text| secrets.mask(text));

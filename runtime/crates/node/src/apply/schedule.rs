@@ -120,7 +120,9 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use runtime_model::canonical::CanonicalJson;
-    use runtime_model::catalog::{CATALOG_VERSION, Edge, EdgeReason, LANGUAGE_VERSION, Resource, Semantics, Source, State};
+    use runtime_model::catalog::{
+        CATALOG_VERSION, CatalogState, Edge, EdgeReason, LANGUAGE_VERSION, Resource, Semantics, SourcePosition,
+    };
 
     use super::*;
 
@@ -137,7 +139,7 @@ mod tests {
         };
         let resource = |name: &&str| Resource {
             id: id(name),
-            source: Source { file: "m".into(), line: 1, column: 1 },
+            source: SourcePosition { file: "m".into(), line: 1, column: 1 },
             claims: vec![],
             effects: vec![],
             affected_paths: vec![],
@@ -146,7 +148,7 @@ mod tests {
             health: Vec::new(),
             forbids_replacement: false,
             adopts: false,
-            state: State::Compiled {
+            state: CatalogState::Compiled {
                 desired: CanonicalJson::new(&serde_json::Value::Null).unwrap(),
                 semantics: semantics.clone(),
             },
@@ -174,7 +176,7 @@ mod tests {
                     prerequisite: id(a),
                     dependent: id(b),
                     reason: EdgeReason::Require,
-                    source: Source { file: "m".into(), line: 1, column: 1 },
+                    source: SourcePosition { file: "m".into(), line: 1, column: 1 },
                 })
                 .collect(),
         }

@@ -65,7 +65,7 @@ impl Subscriptions {
 
 #[cfg(test)]
 mod tests {
-    use runtime_model::catalog::{EdgeReason, Source};
+    use runtime_model::catalog::{EdgeReason, SourcePosition};
     use runtime_state::journal::ObligationStatus;
 
     use super::*;
@@ -75,7 +75,7 @@ mod tests {
     }
 
     fn edge(from: &str, to: &str, reason: EdgeReason) -> Edge {
-        let source = Source { file: "m".into(), line: 1, column: 1 };
+        let source = SourcePosition { file: "m".into(), line: 1, column: 1 };
         Edge { prerequisite: id(from), dependent: id(to), reason, source }
     }
 

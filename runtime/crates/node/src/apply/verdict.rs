@@ -3,12 +3,12 @@
 //! A module reports what its failure left behind, but may be wrong or lie. The host knows if it
 //! allowed any change, and corrects the report.
 
-use runtime_engine::{AttemptError, CallError, GuestChange, LifecycleError};
-use runtime_model::report::{EffectClass, Failure, Outcome, Phase};
+use runtime_engine::{AttemptError, GuestCallError, GuestChange, LifecycleError};
+use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase};
 
 /// Outcome of a resource after a failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Verdict {
+pub(super) struct FailureVerdict {
     /// [`Outcome::Failed`] or [`Outcome::Refused`].
     pub(super) outcome: Outcome,
     pub(super) failure: Failure,
@@ -16,16 +16,16 @@ pub(super) struct Verdict {
 
 /// Changes and denials that the host observed in an attempt.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct Seen {
+pub(super) struct AttemptActivity {
     /// True if the host allowed a call that changes the node.
     pub(super) changed: bool,
     /// Last denied call.
-    pub(super) denial: Option<Denial>,
+    pub(super) denial: Option<DeniedCall>,
 }
 
 /// A denied host call.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Denial {
+pub(super) struct DeniedCall {
     /// The denied call, and the rule that denied it.
     pub(super) message: String,
     /// Advice on how to allow the call.
@@ -33,7 +33,7 @@ pub(super) struct Denial {
 }
 
 /// Returns the verdict on a failed call.
-pub(super) fn of_error(module: &str, phase: Phase, error: AttemptError, seen: &Seen) -> Verdict {
+pub(super) fn of_error(module: &str, phase: ReportedPhase, error: AttemptError, seen: &AttemptActivity) -> FailureVerdict {
     match error {
         AttemptError::Call(error) => of_call(module, phase, error, seen),
         AttemptError::Module(error) => of_module(module, phase, error, seen),
@@ -42,34 +42,40 @@ pub(super) fn of_error(module: &str, phase: Phase, error: AttemptError, seen: &S
 
 /// Returns the verdict on an attempt whose module ignored the denial of a change. Later answers of
 /// the module are not trusted.
-pub(super) fn of_denial(module: &str, phase: Phase, seen: &Seen) -> Verdict {
+pub(super) fn of_denial(module: &str, phase: ReportedPhase, seen: &AttemptActivity) -> FailureVerdict {
     with_denial(refused(module, phase, "a host call that changes the node was denied".into(), None, seen), seen)
 }
 
 /// Returns the verdict on an attempt that broke a rule but reported no error.
-pub(super) fn refused(module: &str, phase: Phase, message: String, hint: Option<String>, seen: &Seen) -> Verdict {
+pub(super) fn refused(
+    module: &str,
+    phase: ReportedPhase,
+    message: String,
+    hint: Option<String>,
+    seen: &AttemptActivity,
+) -> FailureVerdict {
     let effect = effect(EffectClass::BeforeChange, seen.changed);
     let failure = Failure { module: module.into(), phase, effect, attribute: None, message, hint, limit: None };
-    Verdict { outcome: Outcome::Refused, failure }
+    FailureVerdict { outcome: Outcome::Refused, failure }
 }
 
 /// Returns the verdict on a check that requests a shared action without permission. Continuing
 /// without the action would make a change that the module did not plan.
-pub(super) fn no_such_action(module: &str, action: &str, why: &str) -> Verdict {
+pub(super) fn no_such_action(module: &str, action: &str, why: &str) -> FailureVerdict {
     let failure = Failure {
         module: module.into(),
-        phase: Phase::Check,
+        phase: ReportedPhase::Check,
         effect: EffectClass::BeforeChange,
         attribute: None,
         message: format!("the module requested the shared action `{action}`, {why}"),
         hint: Some("this is a bug in the module".into()),
         limit: None,
     };
-    Verdict { outcome: Outcome::Failed, failure }
+    FailureVerdict { outcome: Outcome::Failed, failure }
 }
 
 /// Returns the verdict on a refresh that moved the object out of its desired state.
-pub(super) fn not_as_desired(module: &str, changes: &[GuestChange]) -> Verdict {
+pub(super) fn not_as_desired(module: &str, changes: &[GuestChange]) -> FailureVerdict {
     let mut verdict = not_converged(module, changes);
     let reasons: Vec<&str> = changes.iter().map(|change| change.reason.as_str()).collect();
     verdict.failure.message = format!("no longer in the desired state after the refresh: {}", reasons.join("; "));
@@ -77,12 +83,12 @@ pub(super) fn not_as_desired(module: &str, changes: &[GuestChange]) -> Verdict {
 }
 
 /// Returns the verdict on a change after which the object still differs.
-pub(super) fn not_converged(module: &str, changes: &[GuestChange]) -> Verdict {
+pub(super) fn not_converged(module: &str, changes: &[GuestChange]) -> FailureVerdict {
     let attributes: Vec<&str> = changes.iter().map(|change| change.attribute.as_str()).collect();
     let reasons: Vec<&str> = changes.iter().map(|change| change.reason.as_str()).collect();
     let failure = Failure {
         module: module.into(),
-        phase: Phase::Verify,
+        phase: ReportedPhase::Verify,
         effect: EffectClass::PartialChange,
         attribute: attributes.first().map(ToString::to_string),
         message: format!(
@@ -95,10 +101,10 @@ pub(super) fn not_converged(module: &str, changes: &[GuestChange]) -> Verdict {
         ),
         limit: None,
     };
-    Verdict { outcome: Outcome::Failed, failure }
+    FailureVerdict { outcome: Outcome::Failed, failure }
 }
 
-fn of_call(module: &str, phase: Phase, error: CallError, seen: &Seen) -> Verdict {
+fn of_call(module: &str, phase: ReportedPhase, error: GuestCallError, seen: &AttemptActivity) -> FailureVerdict {
     let failure = Failure {
         module: module.into(),
         phase,
@@ -108,10 +114,10 @@ fn of_call(module: &str, phase: Phase, error: CallError, seen: &Seen) -> Verdict
         hint: error.fault.hint(),
         limit: error.fault.limit(),
     };
-    with_denial(Verdict { outcome: Outcome::Failed, failure }, seen)
+    with_denial(FailureVerdict { outcome: Outcome::Failed, failure }, seen)
 }
 
-fn of_module(module: &str, phase: Phase, error: LifecycleError, seen: &Seen) -> Verdict {
+fn of_module(module: &str, phase: ReportedPhase, error: LifecycleError, seen: &AttemptActivity) -> FailureVerdict {
     let failure = Failure {
         module: module.into(),
         phase,
@@ -121,12 +127,12 @@ fn of_module(module: &str, phase: Phase, error: LifecycleError, seen: &Seen) -> 
         hint: error.diagnostic.hint,
         limit: None,
     };
-    let verdict = Verdict { outcome: Outcome::Failed, failure };
+    let verdict = FailureVerdict { outcome: Outcome::Failed, failure };
     if error.denied { with_denial(verdict, seen) } else { verdict }
 }
 
 /// Turns a failure after a denial into a refusal with the host's message.
-fn with_denial(mut verdict: Verdict, seen: &Seen) -> Verdict {
+fn with_denial(mut verdict: FailureVerdict, seen: &AttemptActivity) -> FailureVerdict {
     if let Some(denial) = &seen.denial {
         verdict.outcome = Outcome::Refused;
         verdict.failure.message.clone_from(&denial.message);
@@ -147,20 +153,20 @@ fn effect(said: EffectClass, changed: bool) -> EffectClass {
 
 #[cfg(test)]
 mod tests {
-    use runtime_engine::{Diagnostic, Fault};
+    use runtime_engine::{Fault, ModuleDiagnostic};
 
     use super::*;
 
     fn module_error(effect: EffectClass, denied: bool) -> AttemptError {
-        let diagnostic = Diagnostic { attribute: Some("mode".into()), message: "no".into(), hint: None };
+        let diagnostic = ModuleDiagnostic { attribute: Some("mode".into()), message: "no".into(), hint: None };
         AttemptError::Module(LifecycleError { effect, diagnostic, denied, unsupported: false })
     }
 
     #[test]
     fn host_corrects_reported_effect() {
         let verdict = |said, changed| {
-            let seen = Seen { changed, denial: None };
-            of_error("file", Phase::Apply, module_error(said, false), &seen).failure.effect
+            let seen = AttemptActivity { changed, denial: None };
+            of_error("file", ReportedPhase::Apply, module_error(said, false), &seen).failure.effect
         };
         assert_eq!(verdict(EffectClass::BeforeChange, true), EffectClass::PartialChangeUnknown);
         assert_eq!(verdict(EffectClass::PartialChange, true), EffectClass::PartialChange);
@@ -169,12 +175,12 @@ mod tests {
 
     #[test]
     fn denial_turns_failure_into_refusal() {
-        let denial = Denial { message: "denied".into(), hint: Some("row".into()) };
-        let seen = Seen { changed: false, denial: Some(denial) };
-        let verdict = of_error("file", Phase::Apply, module_error(EffectClass::BeforeChange, true), &seen);
+        let denial = DeniedCall { message: "denied".into(), hint: Some("row".into()) };
+        let seen = AttemptActivity { changed: false, denial: Some(denial) };
+        let verdict = of_error("file", ReportedPhase::Apply, module_error(EffectClass::BeforeChange, true), &seen);
         assert_eq!((verdict.outcome, verdict.failure.hint.as_deref()), (Outcome::Refused, Some("row")));
-        let trap = CallError { module: "file".into(), function: "check", fault: Fault::Stack };
-        let verdict = of_error("file", Phase::Check, AttemptError::Call(trap), &seen);
+        let trap = GuestCallError { module: "file".into(), function: "check", fault: Fault::Stack };
+        let verdict = of_error("file", ReportedPhase::Check, AttemptError::Call(trap), &seen);
         assert_eq!(verdict.outcome, Outcome::Refused);
     }
 
@@ -193,8 +199,8 @@ mod tests {
     #[test]
     fn exceeded_limit_is_reported() {
         let fault = Fault::Deadline { limit_ms: 50 };
-        let error = AttemptError::Call(CallError { module: "file".into(), function: "check", fault });
-        let verdict = of_error("file", Phase::Check, error, &Seen::default());
+        let error = AttemptError::Call(GuestCallError { module: "file".into(), function: "check", fault });
+        let verdict = of_error("file", ReportedPhase::Check, error, &AttemptActivity::default());
         assert_eq!(verdict.failure.limit.as_deref(), Some("deadline 50ms"));
         assert_eq!(verdict.outcome, Outcome::Failed);
     }

@@ -18,10 +18,10 @@ use runtime_model::report::{Action, Outcome, ResourceReport, RunMode};
 use runtime_state::journal::JournalError;
 use tokio::runtime::Handle;
 
-use super::resource::Ended;
-use super::run::Run;
+use super::resource::TurnResult;
+use super::run::WalkState;
 use super::schedule::{Schedule, Unmet};
-use super::{Observer, resource};
+use super::{RunObserver, resource};
 use crate::resolve::{DeferredResource, NodeResource, ResolvedCatalog, ResolvedResource};
 
 /// Settings of a walk.
@@ -43,11 +43,11 @@ pub struct Pace {
 /// If a worker thread panics. The other resources in progress finish first. An open intent of the
 /// panicked resource stays on disk, as after a crash.
 pub fn walk(
-    run: &Arc<Run>,
+    run: &Arc<WalkState>,
     catalog: &Catalog,
     plan: ResolvedCatalog,
     pace: Pace,
-    observer: &dyn Observer,
+    observer: &dyn RunObserver,
     runtime: &Handle,
 ) -> Result<Vec<ResourceReport>, JournalError> {
     let count = plan.resources.len();
@@ -86,7 +86,7 @@ pub fn walk(
 
 /// Registers with the host what resources with providers may change, because a package manager can
 /// change several of them at once.
-fn declare(run: &Run, catalog: &Catalog, plan: &ResolvedCatalog) {
+fn declare(run: &WalkState, catalog: &Catalog, plan: &ResolvedCatalog) {
     let ready = plan.resources.iter().filter_map(|planned| match planned {
         NodeResource::Resolved(ready) => Some((ready.id(), ready.provider.as_ref()?)),
         NodeResource::Ended(_) | NodeResource::Deferred(_) => None,
@@ -110,7 +110,7 @@ struct Shared<'a> {
 
 impl<'a> Shared<'a> {
     /// Processes resources on one thread until none are left.
-    fn work(&self, run: &Arc<Run>, runtime: &Handle) {
+    fn work(&self, run: &Arc<WalkState>, runtime: &Handle) {
         loop {
             let _place = run.node.places().take();
             let Some(job) = self.next() else { return };
@@ -151,7 +151,7 @@ impl<'a> Shared<'a> {
 struct AtWork<'s, 'a> {
     shared: &'s Shared<'a>,
     job: Job,
-    ended: Option<Result<Ended, JournalError>>,
+    ended: Option<Result<TurnResult, JournalError>>,
 }
 
 impl Drop for AtWork<'_, '_> {
@@ -236,7 +236,7 @@ fn is_link_above(resource: &Resource, directory: &[u8]) -> bool {
 }
 
 struct Walk<'a> {
-    run: &'a Arc<Run>,
+    run: &'a Arc<WalkState>,
     catalog: &'a Catalog,
     schedule: Schedule,
     planned: Vec<Option<NodeResource>>,
@@ -254,11 +254,11 @@ struct Walk<'a> {
     changed: usize,
     /// Resources that an obstacle stopped, with their result. They
     /// are retried once all others have ended, if there were further changes.
-    postponed: VecDeque<(Job, Ended)>,
+    postponed: VecDeque<(Job, TurnResult)>,
     broken: Option<JournalError>,
     stopping: bool,
     fail_fast: bool,
-    observer: &'a dyn Observer,
+    observer: &'a dyn RunObserver,
 }
 
 impl Walk<'_> {
@@ -279,7 +279,7 @@ impl Walk<'_> {
                 NodeResource::Ended(report) => {
                     // An unsettled operation takes precedence over the result of the resolution.
                     let report = self.run.unresolved_report(&report.id).unwrap_or(report);
-                    self.ended(index, Ok(Ended { report: *report, outputs: None, has_obstacle: false }));
+                    self.ended(index, Ok(TurnResult { report: *report, outputs: None, has_obstacle: false }));
                     continue;
                 }
                 NodeResource::Resolved(ready) => Task::Resolved(ready.into()),
@@ -352,7 +352,7 @@ impl Walk<'_> {
         }
     }
 
-    fn ended(&mut self, index: usize, ended: Result<Ended, JournalError>) {
+    fn ended(&mut self, index: usize, ended: Result<TurnResult, JournalError>) {
         match ended {
             Ok(mut ended) => {
                 if self.is_unknown(&ended) && self.is_provided(index, ended.report.reason.as_deref().unwrap_or_default()) {
@@ -384,7 +384,7 @@ impl Walk<'_> {
     }
 
     /// Hides the outputs of a resource that only reads and comes after a change of this plan, because the apply may get another one.
-    fn mark_outdated_query(&self, index: usize, ended: &mut Ended) {
+    fn mark_outdated_query(&self, index: usize, ended: &mut TurnResult) {
         let only_reads = self.catalog.resources[index].all_claims().next().is_none()
             && !self.catalog.resources[index].effects.iter().any(changes);
         if !only_reads || ended.outputs.is_none() || ended.report.outcome != Outcome::Unchanged {
@@ -429,7 +429,7 @@ impl Walk<'_> {
     }
 
     /// Returns true if a plan cannot tell what the resource needs.
-    fn is_unknown(&self, ended: &Ended) -> bool {
+    fn is_unknown(&self, ended: &TurnResult) -> bool {
         self.run.mode == RunMode::Noop && ended.report.outcome == Outcome::CannotPlan
     }
 

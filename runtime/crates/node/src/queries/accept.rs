@@ -4,7 +4,7 @@ use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, Change, Outcome, ResourceReport};
 use serde_json::{Value as Json, json};
 
-use crate::apply::Observer;
+use crate::apply::RunObserver;
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::queries::export::ExportError;
@@ -13,7 +13,7 @@ use crate::request::NodeRequest;
 
 /// State of an object, compared with its declaration.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Observed {
+pub struct ObservedResource {
     pub outcome: Outcome,
     pub action: Action,
     /// Attributes that differ, with their value on the node. An object has only the members that differ. Null if it has none, or a sensitive one.
@@ -25,11 +25,11 @@ pub struct Observed {
 ///
 /// # Errors
 /// If the run is refused, or a file cannot be read.
-pub fn observe(request: &NodeRequest, id: &ResourceId) -> Result<Option<Observed>, NodeError> {
+pub fn observe(request: &NodeRequest, id: &ResourceId) -> Result<Option<ObservedResource>, NodeError> {
     let report = crate::run::plan(request, crate::context::Opened::default(), &Silent)?;
     let Some(resource) = report.resources.into_iter().find(|resource| resource.id == *id) else { return Ok(None) };
     if resource.action != Action::Update {
-        return Ok(Some(Observed { outcome: resource.outcome, action: resource.action, values: Vec::new() }));
+        return Ok(Some(ObservedResource { outcome: resource.outcome, action: resource.action, values: Vec::new() }));
     }
     let catalog = request.open_bundle()?.catalog()?;
     let declared = catalog.resources.iter().find(|resource| resource.id == *id);
@@ -53,7 +53,7 @@ pub fn observe(request: &NodeRequest, id: &ResourceId) -> Result<Option<Observed
             }),
         }
     }
-    Ok(Some(Observed { outcome: resource.outcome, action: resource.action, values }))
+    Ok(Some(ObservedResource { outcome: resource.outcome, action: resource.action, values }))
 }
 
 /// Returns the text of the file at `path`, if its difference can be shown.
@@ -72,7 +72,7 @@ fn is_masked(text: &str) -> bool {
 /// Observer that reports nothing.
 struct Silent;
 
-impl Observer for Silent {
+impl RunObserver for Silent {
     fn begun(&self, _: usize) {}
 
     fn resource(&self, _: &ResourceReport) {}

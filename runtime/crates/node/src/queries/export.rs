@@ -6,8 +6,8 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use host_functions::Node;
-use host_functions::error::CallError;
-use host_functions::files::{Inspected, Kind};
+use host_functions::error::HostCallError;
+use host_functions::files::{FileKind, Inspected};
 use host_functions::systemd::{SystemdError, UnitName};
 use runtime_language::edit::expression;
 use serde_json::{Value as Json, json};
@@ -66,7 +66,7 @@ pub enum ExportError {
     #[error("`{0}` is neither a file, a directory nor a symbolic link")]
     Special(String),
     #[error(transparent)]
-    Call(#[from] CallError),
+    Call(#[from] HostCallError),
     #[error(transparent)]
     Systemd(#[from] SystemdError),
 }
@@ -75,7 +75,10 @@ impl ExportError {
     /// Returns true if the object does not exist, or a manifest cannot contain it.
     pub fn is_about_object(&self) -> bool {
         matches!(self, Self::Missing { .. } | Self::NoText(_) | Self::Special(_))
-            || matches!(self, Self::Call(CallError::Denied(_) | CallError::UnsafePath(_) | CallError::InvalidArgument(_)))
+            || matches!(
+                self,
+                Self::Call(HostCallError::Denied(_) | HostCallError::UnsafePath(_) | HostCallError::InvalidArgument(_))
+            )
     }
 
     /// Returns advice for the user.
@@ -194,9 +197,9 @@ fn file(node: &Node, path: &str, Inspected { observation: found, content }: Insp
     };
     let mode = ("mode", json!(format!("{:04o}", found.mode)));
     let (ensure, rest) = match found.kind {
-        Kind::Symlink => (json!("symlink"), vec![("target", text(found.target)?)]),
-        Kind::Directory => (json!("directory"), vec![mode]),
-        Kind::File => (Json::Null, vec![mode, ("content", text(content)?)]),
+        FileKind::Symlink => (json!("symlink"), vec![("target", text(found.target)?)]),
+        FileKind::Directory => (json!("directory"), vec![mode]),
+        FileKind::File => (Json::Null, vec![mode, ("content", text(content)?)]),
         _ => return Err(ExportError::Special(path.to_owned())),
     };
     Ok([vec![("path", json!(path)), ("ensure", ensure), ("owner", owner), ("group", group)], rest].concat())

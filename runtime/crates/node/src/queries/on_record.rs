@@ -5,11 +5,11 @@
 
 use std::path::PathBuf;
 
-use runtime_model::catalog::Object;
+use runtime_model::catalog::ClaimedObject;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{Outcome, Report};
-use runtime_state::journal::{Entry, random_run_id};
-use runtime_state::{Holding, Location, OpenIntent, Release, Released, RunRecord, Snapshot, Store, View};
+use runtime_state::journal::{JournalEntry, random_run_id};
+use runtime_state::{Holding, OpenIntent, Release, Released, RunRecord, Snapshot, StateLocation, StateView, Store};
 
 use crate::error::NodeError;
 use crate::stored_report;
@@ -27,8 +27,8 @@ pub struct StateRequest {
 }
 
 impl StateRequest {
-    fn location(&self) -> Location {
-        Location { directory: self.state_dir.clone(), root: self.root.clone() }
+    fn location(&self) -> StateLocation {
+        StateLocation { directory: self.state_dir.clone(), root: self.root.clone() }
     }
 
     pub(crate) fn look(&self) -> Result<Snapshot, NodeError> {
@@ -52,7 +52,7 @@ pub struct RunOnRecord {
     /// Report of the run. `None` if the run ended too early, or its kind has no report.
     pub report: Option<Report>,
     /// Journal entries, in order.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<JournalEntry>,
     /// Resources with an interrupted change that is not recovered.
     pub open: Vec<ResourceId>,
 }
@@ -64,7 +64,7 @@ pub struct ReleaseRequest {
     /// Owner of the claims.
     pub owner: OwnerName,
     /// Object to release. `None` releases everything that the owner holds.
-    pub object: Option<Object>,
+    pub object: Option<ClaimedObject>,
     /// True to report the claims without releasing them.
     pub noop: bool,
 }
@@ -108,7 +108,7 @@ pub fn show(request: &StateRequest, wanted: Option<&str>) -> Result<Option<RunOn
     Ok(Some(RunOnRecord { record, report, entries, open }))
 }
 
-fn find(view: &View, wanted: Option<&str>) -> Result<Option<RunRecord>, NodeError> {
+fn find(view: &StateView, wanted: Option<&str>) -> Result<Option<RunRecord>, NodeError> {
     let Some(wanted) = wanted else { return Ok(view.runs(None, 1)?.pop()) };
     // The error message lists no more runs than this.
     let mut found = view.runs_called(wanted, 4)?;
@@ -133,7 +133,7 @@ fn find(view: &View, wanted: Option<&str>) -> Result<Option<RunRecord>, NodeErro
 pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
     let ReleaseRequest { state, owner, object, noop } = request;
     let run = random_run_id();
-    let asked = |view: &View| {
+    let asked = |view: &StateView| {
         let kept = crate::removals::last_report(view, owner)?.into_iter().filter(|report| report.outcome == Outcome::Kept);
         let undeleted = kept.map(|report| report.id).collect();
         Ok::<_, NodeError>(Release {
@@ -160,7 +160,12 @@ pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
 
 /// Returns the summary of a release. If nothing was released, checks that the owner and the object
 /// are known.
-fn summary(view: &View, request: &ReleaseRequest, run: Option<RunId>, released: Released) -> Result<ReleaseSummary, NodeError> {
+fn summary(
+    view: &StateView,
+    request: &ReleaseRequest,
+    run: Option<RunId>,
+    released: Released,
+) -> Result<ReleaseSummary, NodeError> {
     if !released.is_empty() {
         return Ok(ReleaseSummary { run, released, held_by: Vec::new() });
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use runtime_model::catalog::State;
+use runtime_model::catalog::CatalogState;
 use runtime_model::secret::SecretValue;
 use runtime_policy::Policy;
 use serde_json::json;
@@ -22,7 +22,7 @@ pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
     let bundle = request.open_bundle()?;
     let catalog = bundle.catalog()?;
     let mut needs = PolicyNeeds::of(&catalog, request.builtins);
-    if catalog.resources.iter().all(|resource| !matches!(resource.state, State::Deferred { .. })) {
+    if catalog.resources.iter().all(|resource| !matches!(resource.state, CatalogState::Deferred { .. })) {
         return Ok(needs.policy());
     }
     // Programs of deferred resources are known only after these are compiled here. Sensitive values

@@ -7,7 +7,7 @@ use runtime_model::catalog::Claim;
 use runtime_model::ids::{OwnerName, ResourceId};
 use runtime_model::key::Key;
 use runtime_model::report::{Outcome, Report};
-use runtime_state::{Holding, RUNS_KEPT, View};
+use runtime_state::{Holding, RUNS_KEPT, StateView};
 
 use crate::error::NodeError;
 use crate::queries::on_record::StateRequest;
@@ -15,7 +15,7 @@ use crate::stored_report;
 
 /// Resource that manages an object.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Managed {
+pub struct ManagedObject {
     /// Object as the resource claims it.
     pub object: Claim,
     /// Name of the manifest.
@@ -32,7 +32,7 @@ pub struct Managed {
 ///
 /// # Errors
 /// If the state cannot be used.
-pub fn why(request: &StateRequest, wanted: &str) -> Result<Vec<Managed>, NodeError> {
+pub fn why(request: &StateRequest, wanted: &str) -> Result<Vec<ManagedObject>, NodeError> {
     let snapshot = request.look()?;
     let view = snapshot.view();
     let names: Vec<String> = [wanted.to_owned()].into_iter().chain(real_path(request, wanted)).collect();
@@ -61,8 +61,8 @@ fn is_wanted(claim: &Claim, wanted: &str) -> bool {
 }
 
 /// Looks for the resource in the reports of its manifest, the newest first.
-fn managed(view: &View, Holding { owner, held }: Holding) -> Result<Managed, NodeError> {
-    let mut managed = Managed { object: held.claim, owner, resource: held.resource, source: None, changed: None };
+fn managed(view: &StateView, Holding { owner, held }: Holding) -> Result<ManagedObject, NodeError> {
+    let mut managed = ManagedObject { object: held.claim, owner, resource: held.resource, source: None, changed: None };
     let former =
         view.recorded(&managed.owner, &managed.resource)?.map(|recorded| recorded.removal.former_addresses).unwrap_or_default();
     for run in view.runs(Some(&managed.owner), RUNS_KEPT)? {

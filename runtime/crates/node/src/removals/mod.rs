@@ -17,14 +17,14 @@ use host_access::{Domain, PATH};
 use host_functions::Node;
 use host_functions::retire::{Retirement, unit_at};
 use runtime_engine::on_large_stack;
-use runtime_model::catalog::{Catalog, Claim, DIRECTORY, Edge, EdgeReason, Module, REST, Resource, State};
+use runtime_model::catalog::{Catalog, CatalogModule, CatalogState, Claim, DIRECTORY, Edge, EdgeReason, REST, Resource};
 use runtime_model::conventions::{copies_of_line, declared_lines, is_sudo_rule};
 use runtime_model::description::is_within;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
 use runtime_model::properties::Properties;
 use runtime_model::report::{Note, Outcome, ResourceReport, Severity};
 use runtime_state::journal::Recorded;
-use runtime_state::{DroppedPart, Holding, OldObjects, RUNS_KEPT, RunKind, Store, View};
+use runtime_state::{DroppedPart, Holding, OldObjects, RUNS_KEPT, RunKind, StateView, Store};
 
 use crate::admission::{Admitted, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules};
 use crate::apply::Unresolved;
@@ -43,7 +43,7 @@ const MAX_TEXT: u64 = 64 << 20;
 
 /// Objects that stay although their manifest wants them deleted.
 #[derive(Default)]
-pub(crate) struct Kept {
+pub(crate) struct KeptObjects {
     /// Resources with a note of their own.
     pub(crate) noted: BTreeSet<ResourceId>,
     /// Resources that policy keeps. They stay on record, so a later run can delete their objects.
@@ -55,7 +55,7 @@ pub(crate) struct Kept {
     pub(crate) old: OldObjects,
 }
 
-impl Kept {
+impl KeptObjects {
     fn add_undeletable(&mut self, id: &ResourceId, why: &str, owner: &OwnerName, claims: &[Claim]) {
         self.noted.insert(id.clone());
         self.denied.insert(id.clone());
@@ -78,15 +78,15 @@ struct Deletion {
 /// be deleted.
 pub(crate) fn add(
     admitted: &mut Admitted,
-    view: &View,
+    view: &StateView,
     context: &RunContext,
     unresolved: &BTreeMap<ResourceId, Unresolved>,
     limit: bool,
-) -> Result<Kept, NodeError> {
+) -> Result<KeptObjects, NodeError> {
     let owner = admitted.catalog.owner.clone();
     let left_to_rules = left_to_rules(admitted, view, || Ok(holders(view, &owner)?.0))?;
     if !view.deletes_removed(&owner)? {
-        return Ok(Kept { noted: left_to_rules, ..Kept::default() });
+        return Ok(KeptObjects { noted: left_to_rules, ..KeptObjects::default() });
     }
     let mut recorded = records(view, admitted)?.recorded;
     let (mut own, others) = holders(view, &owner)?;
@@ -131,7 +131,8 @@ pub(crate) fn add(
     let heirs = heirs(&admitted.catalog, &own, |id| recorded.contains_key(id));
     let last_addresses: BTreeSet<ResourceId> = last_report(view, &owner)?.into_iter().map(|report| report.id).collect();
     // The catalog does not say which object such a resource names.
-    let is_new_and_skipped = |resource: &&Resource| resource.state == State::Skipped && !last_addresses.contains(&resource.id);
+    let is_new_and_skipped =
+        |resource: &&Resource| resource.state == CatalogState::Skipped && !last_addresses.contains(&resource.id);
     for (&id, recorded) in &gone {
         let claims = match own.get(id) {
             Some(claims) => claims.as_slice(),
@@ -335,12 +336,12 @@ fn separate_old_objects(
     unresolved: &BTreeMap<ResourceId, Unresolved>,
     parts: Vec<DroppedPart>,
     left_to_rules: BTreeSet<ResourceId>,
-) -> Kept {
+) -> KeptObjects {
     let is_deletable = |id: &ResourceId, recorded: &Recorded| {
         recorded.removal.deletes && recorded.removal.is_created && !unresolved.contains_key(id) && !left_to_rules.contains(id)
     };
     let moved = moved(admitted, own, |id| recorded.get(id).is_some_and(|recorded| is_deletable(id, recorded)));
-    let mut kept = Kept { old: OldObjects { moved, parts }, noted: left_to_rules, ..Kept::default() };
+    let mut kept = KeptObjects { old: OldObjects { moved, parts }, noted: left_to_rules, ..KeptObjects::default() };
     rename(recorded, &kept.old.moved);
     rename(own, &kept.old.moved);
     let old_addresses: BTreeMap<_, _> = kept.old.moved.iter().map(|(id, old)| (id, old)).collect();
@@ -385,7 +386,7 @@ pub(crate) fn rename<T>(entries: &mut BTreeMap<ResourceId, T>, moved: &[(Resourc
 /// # Errors
 /// If the state cannot be read.
 pub(crate) fn renamed(
-    view: &View,
+    view: &StateView,
     admitted: &Admitted,
     moved: &[(ResourceId, ResourceId)],
 ) -> Result<Vec<(ResourceId, ResourceId)>, NodeError> {
@@ -401,7 +402,7 @@ pub(crate) fn renamed(
 ///
 /// # Errors
 /// If the state cannot be read.
-pub(crate) fn last_report(view: &View, owner: &OwnerName) -> Result<Vec<ResourceReport>, NodeError> {
+pub(crate) fn last_report(view: &StateView, owner: &OwnerName) -> Result<Vec<ResourceReport>, NodeError> {
     for run in view.runs(Some(owner), RUNS_KEPT)?.into_iter().filter(|run| run.kind == RunKind::Apply) {
         if let Some(report) = view.report(&run.run)?.and_then(|text| stored_report::decode(&run.run, &text).ok()) {
             return Ok(report.resources);
@@ -414,7 +415,7 @@ pub(crate) fn last_report(view: &View, owner: &OwnerName) -> Result<Vec<Resource
 ///
 /// # Errors
 /// If the state cannot be read.
-pub(crate) fn failed_deletions(view: &View, catalog: &Catalog) -> Result<BTreeMap<ResourceId, String>, NodeError> {
+pub(crate) fn failed_deletions(view: &StateView, catalog: &Catalog) -> Result<BTreeMap<ResourceId, String>, NodeError> {
     let deletes = catalog.resources.iter().any(|resource| resource.is_removal);
     let failed = if deletes { last_report(view, &catalog.owner)? } else { Vec::new() }
         .into_iter()
@@ -423,7 +424,7 @@ pub(crate) fn failed_deletions(view: &View, catalog: &Catalog) -> Result<BTreeMa
 }
 
 /// Returns the claims of the owner by resource, and those of all other owners.
-fn holders(view: &View, owner: &OwnerName) -> Result<(ClaimsOf, Vec<Holding>), NodeError> {
+fn holders(view: &StateView, owner: &OwnerName) -> Result<(ClaimsOf, Vec<Holding>), NodeError> {
     let (mut own, mut others) = (ClaimsOf::new(), Vec::new());
     for holding in view.holdings(None, None)? {
         match holding.owner == *owner {
@@ -534,7 +535,8 @@ fn extend(admitted: &mut Admitted, removals: Vec<Deletion>, recorded: &BTreeMap<
             edges.extend(former.map(|id| edge(id, &resource.id, EdgeReason::Require)));
         }
         catalog.edges.extend(edges);
-        let named = Module { component: module.module.digest(), schema_version: module.module.description().schema_version };
+        let named =
+            CatalogModule { component: module.module.digest(), schema_version: module.module.description().schema_version };
         catalog.modules.entry(resource.id.type_name.clone()).or_insert(named);
         admitted.modules.entry(resource.id.type_name.clone()).or_insert(module);
         if !providers.is_empty() {

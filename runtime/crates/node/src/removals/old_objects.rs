@@ -9,14 +9,14 @@ use host_functions::Node;
 use runtime_engine::declaration::comparison::Comparison;
 use runtime_engine::{Module, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Catalog, Claim, DIRECTORY, PERMISSIONS, REST, Resource, State};
+use runtime_model::catalog::{Catalog, CatalogState, Claim, DIRECTORY, PERMISSIONS, REST, Resource};
 use runtime_model::description::ABSENT;
 use runtime_model::digest::AssetDigest;
-use runtime_model::expression::Kind;
+use runtime_model::expression::ExpressionKind;
 use runtime_model::ids::ResourceId;
 use runtime_model::properties::Properties;
 use runtime_state::journal::{Recorded, Removal};
-use runtime_state::{DroppedPart, View};
+use runtime_state::{DroppedPart, StateView};
 use serde_json::Value as Json;
 
 use crate::admission::Admitted;
@@ -88,7 +88,7 @@ pub(crate) fn heirs(
 /// the same object, or the resource replaces it.
 pub(crate) fn left_to_rules(
     admitted: &Admitted,
-    view: &View,
+    view: &StateView,
     own: impl Fn() -> Result<ClaimsOf, NodeError>,
 ) -> Result<BTreeSet<ResourceId>, NodeError> {
     let (mut resources, interrupted) = (BTreeSet::new(), view.interrupted_creations(&admitted.catalog.owner)?);
@@ -122,14 +122,14 @@ pub(crate) fn left_to_rules(
 }
 
 /// Returns `last` with the values that the catalog has for a deferred state. They include all that name the object.
-fn with_literals(mut last: Json, state: &State) -> Json {
+fn with_literals(mut last: Json, state: &CatalogState) -> Json {
     for (block, attributes) in state.deferred_parts() {
         let part = match block {
             Some(block) => last.get_mut(&block.name),
             None => Some(&mut last),
         };
         let literals = attributes.iter().filter_map(|(name, it)| {
-            if let Kind::Literal(value) = &it.kind { Some((name.clone(), value.clone())) } else { None }
+            if let ExpressionKind::Literal(value) = &it.kind { Some((name.clone(), value.clone())) } else { None }
         });
         if let Some(Json::Object(fields)) = part {
             fields.extend(literals);

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use runtime_model::catalog::Removed;
 use runtime_model::digest::ComponentDigest;
-use runtime_state::View;
+use runtime_state::StateView;
 use runtime_state::undo_logs::failed;
 
 use crate::admission;
@@ -21,7 +21,7 @@ use crate::error::NodeError;
 const DIRECTORY: &str = "modules";
 
 /// Adds the stored modules of the types that the bundle no longer has, as far as the policy allows them.
-pub(crate) fn load(admitted: &mut Admitted, view: &View, context: &RunContext, state: &Path) -> Result<(), NodeError> {
+pub(crate) fn load(admitted: &mut Admitted, view: &StateView, context: &RunContext, state: &Path) -> Result<(), NodeError> {
     if !state.join(DIRECTORY).exists() {
         return Ok(());
     }
@@ -63,7 +63,7 @@ pub(crate) fn store(admitted: &Admitted, builtins: runtime_model::builtins::Buil
 }
 
 /// Removes the modules that no record names.
-pub(crate) fn prune(view: &View, state: &Path) -> Result<(), NodeError> {
+pub(crate) fn prune(view: &StateView, state: &Path) -> Result<(), NodeError> {
     for entry in fs::read_dir(state.join(DIRECTORY)).into_iter().flatten().flatten() {
         if !view.names_component(&entry.file_name().to_string_lossy())? {
             fs::remove_file(entry.path()).map_err(failed("remove", &entry.path()))?;

@@ -7,7 +7,7 @@ use runtime_model::catalog::{Claim, Removed, Resource};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, Note, Outcome, ResourceReport, Severity};
 use runtime_state::journal::{Closing, ObligationStatus, OpenObligation, Recorded};
-use runtime_state::{HeldClaim, Holding, Store, View};
+use runtime_state::{HeldClaim, Holding, StateView, Store};
 
 use crate::admission::Admitted;
 use crate::apply::Unresolved;
@@ -61,7 +61,7 @@ pub(crate) fn unresolved(admitted: &Admitted, unresolved: &BTreeMap<ResourceId, 
 
 /// Returns a note for each object that is no longer declared. The objects themselves stay unchanged.
 pub(crate) fn notes(
-    view: &View,
+    view: &StateView,
     admitted: &Admitted,
     unresolved: &BTreeMap<ResourceId, Unresolved>,
     noted: &BTreeSet<ResourceId>,
@@ -138,7 +138,7 @@ pub(crate) fn notes(
 }
 
 /// Returns true for a file that an attribute of `resource` has named in the last run, such as the key of a certificate.
-fn is_dropped_file(view: &View, admitted: &Admitted, resource: &Resource, claim: &Claim) -> Result<bool, NodeError> {
+fn is_dropped_file(view: &StateView, admitted: &Admitted, resource: &Resource, claim: &Claim) -> Result<bool, NodeError> {
     if claim.domain != PATH || !claim.qualifier.is_empty() {
         return Ok(false);
     }

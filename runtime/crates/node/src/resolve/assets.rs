@@ -16,20 +16,20 @@ use super::secrets::RunSecrets;
 /// Source of assets for host functions.
 pub struct RunAssets {
     bundle: Bundle,
-    made: RwLock<Made>,
+    made: RwLock<NodeAssets>,
     secrets: Arc<RunSecrets>,
 }
 
 /// Assets that were compiled on this node, by digest.
-pub(super) type Made = BTreeMap<AssetDigest, Arc<[u8]>>;
+pub(super) type NodeAssets = BTreeMap<AssetDigest, Arc<[u8]>>;
 
 impl RunAssets {
-    pub(super) fn new(bundle: Bundle, made: Made, secrets: Arc<RunSecrets>) -> Self {
+    pub(super) fn new(bundle: Bundle, made: NodeAssets, secrets: Arc<RunSecrets>) -> Self {
         Self { bundle, made: RwLock::new(made), secrets }
     }
 
     /// Adds the assets of a resource that was resolved during the run.
-    pub(super) fn add(&self, made: Made) {
+    pub(super) fn add(&self, made: NodeAssets) {
         self.made.write().unwrap_or_else(PoisonError::into_inner).extend(made);
     }
 

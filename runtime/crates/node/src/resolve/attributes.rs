@@ -11,7 +11,7 @@ use runtime_language::slots::{SlotPath, SlotValues};
 use runtime_language::value::{Marks, Value};
 use runtime_language::{Budget, NodeScope, evaluate_on_node, slots};
 use runtime_model::attribute_path::AttributePath;
-use runtime_model::catalog::{DeferredBlock, EdgeReason, ProviderOptions, Resource, State};
+use runtime_model::catalog::{CatalogState, DeferredBlock, EdgeReason, ProviderOptions, Resource};
 use runtime_model::description::{Attribute, Output};
 use runtime_model::digest::AssetDigest;
 use runtime_model::expression::Expression;
@@ -22,7 +22,7 @@ use serde_json::Value as Json;
 use super::error::ResolveError;
 use super::outputs::Unread;
 use super::resolved::EvaluatedInputs;
-use super::sources::Sources;
+use super::sources::ResolveInputs;
 
 /// Maximum nesting depth when exports read exports of other resources.
 const MAX_EXPORT_DEPTH: usize = 64;
@@ -30,7 +30,7 @@ const MAX_EXPORT_DEPTH: usize = 64;
 /// Facts, exports and outputs that the catalog's expressions can read while one resource is
 /// resolved.
 pub(super) struct NodeValues {
-    pub(super) sources: Arc<Sources>,
+    pub(super) sources: Arc<ResolveInputs>,
     /// Resource being resolved, which must have permission to read a secret of the node. `None` for
     /// a gate.
     pub(super) resolving: RefCell<Option<ResourceId>>,
@@ -44,7 +44,7 @@ pub(super) struct NodeValues {
 }
 
 impl NodeValues {
-    pub(super) fn new(sources: &Arc<Sources>) -> Self {
+    pub(super) fn new(sources: &Arc<ResolveInputs>) -> Self {
         Self {
             sources: Arc::clone(sources),
             resolving: RefCell::default(),
@@ -56,7 +56,7 @@ impl NodeValues {
     }
 
     /// Returns values with which attributes can read the outputs that a plan does not know.
-    pub(super) fn assuming(sources: &Arc<Sources>) -> Self {
+    pub(super) fn assuming(sources: &Arc<ResolveInputs>) -> Self {
         Self { assumed: Cell::new(Some(0)), ..Self::new(sources) }
     }
 
@@ -87,9 +87,9 @@ impl NodeValues {
 
 /// Scope of an expression. The reference count lets definitions read exports through the same
 /// values.
-pub(super) struct Scope(pub(super) Rc<NodeValues>);
+pub(super) struct AttributeScope(pub(super) Rc<NodeValues>);
 
-impl NodeScope for Scope {
+impl NodeScope for AttributeScope {
     fn budget(&self) -> &Budget {
         &self.0.sources.budget
     }
@@ -216,7 +216,7 @@ impl DeferredAttributes {
 
     fn blocks(&self) -> &[DeferredBlock] {
         match self.node.resource(&self.id).map(|resource| &resource.state) {
-            Some(State::Deferred { blocks, .. }) => blocks,
+            Some(CatalogState::Deferred { blocks, .. }) => blocks,
             _ => &[],
         }
     }
@@ -227,7 +227,7 @@ impl DeferredAttributes {
         if let Some(provider) = &self.options {
             return self.option(resource, provider, name);
         }
-        let State::Deferred { attributes, blocks, .. } = &resource.state else {
+        let CatalogState::Deferred { attributes, blocks, .. } = &resource.state else {
             return Err(self.fail(format!(
                 "the bundle does not contain the attributes of `{}`, which was compiled or skipped on the controller",
                 self.id
@@ -256,7 +256,7 @@ impl DeferredAttributes {
     fn evaluate(&self, name: &str) -> Result<Option<Json>, ParameterError> {
         let (attribute, expression) = self.attribute(name)?;
         let Some(expression) = expression else { return Ok(None) };
-        let value = evaluate_on_node(expression, &Scope(Rc::clone(&self.node)));
+        let value = evaluate_on_node(expression, &AttributeScope(Rc::clone(&self.node)));
         let settled = value.map_err(|error| self.fail(format!("{} ({})", error.summary, error.span)))?;
         let sensitive = settled.sensitive || attribute.sensitive;
         self.reads.sensitive.set(self.reads.sensitive.get() || sensitive);

@@ -5,13 +5,17 @@ use runtime_engine::declaration::compile::CompiledState;
 use runtime_model::catalog::{Edge, EdgeReason, Footprint, Resource, Semantics};
 use serde_json::Value as Json;
 
-use super::sources::Sources;
+use super::sources::ResolveInputs;
 
 /// Compares a desired state with its resource in the catalog.
 ///
 /// # Errors
 /// Returns a message about the first difference.
-pub(super) fn check_state(sources: &Sources, resource: &Resource, compiled: &CompiledState<Semantics>) -> Result<(), String> {
+pub(super) fn check_state(
+    sources: &ResolveInputs,
+    resource: &Resource,
+    compiled: &CompiledState<Semantics>,
+) -> Result<(), String> {
     check_footprint("module", &compiled.validated.footprint, &resource.footprint())?;
     actions(sources, resource, &compiled.validated.semantics.prerequisites)?;
     derived(sources, resource, &compiled.desired)
@@ -36,7 +40,7 @@ pub(super) fn check_footprint(who: &str, found: &Footprint, expected: &Footprint
 
 /// Checks that the prerequisites, which are known only now, include each shared action for which
 /// the catalog orders the resource.
-fn actions(sources: &Sources, resource: &Resource, prerequisites: &[String]) -> Result<(), String> {
+fn actions(sources: &ResolveInputs, resource: &Resource, prerequisites: &[String]) -> Result<(), String> {
     for edge in sources.actions_of(&resource.id) {
         if let EdgeReason::Action(key) = &edge.reason
             && !prerequisites.contains(key)
@@ -52,7 +56,7 @@ fn actions(sources: &Sources, resource: &Resource, prerequisites: &[String]) -> 
 
 /// Checks that the module derives no order that is missing in the catalog, now that the desired
 /// state is known. An order that is only in the catalog does no harm.
-fn derived(sources: &Sources, resource: &Resource, desired: &Json) -> Result<(), String> {
+fn derived(sources: &ResolveInputs, resource: &Resource, desired: &Json) -> Result<(), String> {
     let module = &sources.module(&resource.id).module;
     let derived = sources.relations().of(&resource.id, module, Some(desired)).map_err(|error| error_chain(&error))?;
     let edges = &sources.catalog.edges;

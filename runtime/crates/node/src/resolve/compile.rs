@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use runtime_engine::declaration::compile::{AssetNames, CompileContext, CompiledState, Definition, compile};
-use runtime_engine::{AssetRequest, AssetSource, Compiled, DefinitionError, Parameters};
+use runtime_engine::{AssetRequest, CompiledDeclaration, DefinitionError, Parameters, RequestedContent};
 use runtime_language::value::Value;
 use runtime_model::asset::AssetRef;
 use runtime_model::description::is_secret_slot;
@@ -14,7 +14,7 @@ use runtime_model::secret;
 use serde_json::Value as Json;
 use zeroize::Zeroizing;
 
-use super::assets::Made;
+use super::assets::NodeAssets;
 use super::attributes::DeferredAttributes;
 use super::error::ResolveError;
 
@@ -25,7 +25,7 @@ pub(super) fn compile_here<D: Definition>(
     id: &ResourceId,
     attributes: &Rc<DeferredAttributes>,
     sources: &BTreeMap<String, AssetDigest>,
-    made: &mut Made,
+    made: &mut NodeAssets,
 ) -> Result<CompiledState<D::Semantics>, ResolveError> {
     compile(definition, id, &mut Context { attributes, sources, made })
 }
@@ -33,7 +33,7 @@ pub(super) fn compile_here<D: Definition>(
 struct Context<'c> {
     attributes: &'c Rc<DeferredAttributes>,
     sources: &'c BTreeMap<String, AssetDigest>,
-    made: &'c mut Made,
+    made: &'c mut NodeAssets,
 }
 
 impl CompileContext for Context<'_> {
@@ -43,7 +43,7 @@ impl CompileContext for Context<'_> {
         Rc::clone(self.attributes) as Rc<dyn Parameters>
     }
 
-    fn check_reads(&self, answer: Result<Compiled, DefinitionError>) -> Result<Compiled, ResolveError> {
+    fn check_reads(&self, answer: Result<CompiledDeclaration, DefinitionError>) -> Result<CompiledDeclaration, ResolveError> {
         let compiled = answer.map_err(|error| self.failed(error))?;
         if self.attributes.has_failed() { Err(self.failed(DefinitionError::Parameter)) } else { Ok(compiled) }
     }
@@ -68,8 +68,8 @@ impl CompileContext for Context<'_> {
 impl Context<'_> {
     fn asset(&mut self, request: &AssetRequest) -> Result<AssetRef, ResolveError> {
         let text = match &request.source {
-            AssetSource::Inline(text) => text.clone(),
-            AssetSource::Parameter(path) => match self.attributes.read_path(path) {
+            RequestedContent::Inline(text) => text.clone(),
+            RequestedContent::Parameter(path) => match self.attributes.read_path(path) {
                 Ok(Some(Json::String(text))) => text,
                 Ok(Some(value)) if is_secret_slot(&value) => return self.secret_asset(request, &value),
                 Ok(_) => return Err(ResolveError::failed(format!("`{path}` is used as content, but is not text"))),
@@ -77,7 +77,7 @@ impl Context<'_> {
             },
             // The bundle contains the content, even if it came from a URL. A node downloads
             // nothing.
-            AssetSource::Local(_) | AssetSource::Url(_) => {
+            RequestedContent::Local(_) | RequestedContent::Url(_) => {
                 let missing =
                     || ResolveError::failed(format!("the bundle does not contain the file that `{}` names", request.attribute));
                 let digest = *self.sources.get(&request.attribute).ok_or_else(missing)?;

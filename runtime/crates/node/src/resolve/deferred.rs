@@ -8,13 +8,13 @@ use runtime_engine::on_large_stack;
 use runtime_model::ids::ResourceId;
 use runtime_model::report::ResourceReport;
 
-use super::assets::{Made, RunAssets};
+use super::assets::{NodeAssets, RunAssets};
 use super::attributes::NodeValues;
 use super::groups::Groups;
 use super::inspect::Inspection;
 use super::resolved::ResolvedResource;
-use super::resource::{Unresolved, resolve};
-use super::sources::Sources;
+use super::resource::{ResolveFailure, resolve};
+use super::sources::ResolveInputs;
 
 /// A resource that waits for outputs. Its claims, effects and order come from the catalog.
 pub struct DeferredResource {
@@ -25,7 +25,7 @@ pub struct DeferredResource {
 
 /// Data for resolving the deferred resources of a run.
 pub(super) struct Resolver {
-    pub(super) sources: Arc<Sources>,
+    pub(super) sources: Arc<ResolveInputs>,
     pub(super) node: Arc<Node>,
     pub(super) assets: Arc<RunAssets>,
     pub(super) groups: Groups,
@@ -43,11 +43,11 @@ impl DeferredResource {
     /// Returns the report of a resource that cannot be resolved.
     pub async fn resolve(&self) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
         let Resolver { sources, node, assets, groups } = &*self.resolver;
-        let mut made = Made::new();
+        let mut made = NodeAssets::new();
         let resolved = on_large_stack(|| resolve(NodeValues::new(sources), self.index, &mut made));
         let mut resolved = resolved.map_err(|unresolved| match unresolved {
-            Unresolved::Ended(report) => report,
-            Unresolved::Deferred(unread) => {
+            ResolveFailure::Ended(report) => report,
+            ResolveFailure::Deferred(unread) => {
                 let selectors = &sources.module(&self.id).module.description().selectors;
                 unread.report(&sources.catalog.resources[self.index], selectors)
             }
@@ -59,7 +59,7 @@ impl DeferredResource {
 
     /// Resolves the resource for a plan, with assumed values for the outputs that may change. `None` if its module rejects them.
     pub fn assume(&self) -> Option<Box<ResolvedResource>> {
-        let (Resolver { sources, assets, .. }, mut made) = (&*self.resolver, Made::new());
+        let (Resolver { sources, assets, .. }, mut made) = (&*self.resolver, NodeAssets::new());
         let resolved = on_large_stack(|| resolve(NodeValues::assuming(sources), self.index, &mut made)).ok()?;
         assets.add(made);
         Some(resolved)

@@ -1,7 +1,7 @@
 //! Errors of resolving a resource on this node.
 
 use runtime_model::catalog::Resource;
-use runtime_model::report::{Action, EffectClass, Failure, Outcome, Phase, ResourceReport};
+use runtime_model::report::{Action, EffectClass, Failure, Outcome, ReportedPhase, ResourceReport};
 use runtime_policy::Refusal;
 
 pub(super) struct ResolveError {
@@ -32,7 +32,7 @@ impl ResolveError {
     pub(super) fn report(self, resource: &Resource) -> Box<ResourceReport> {
         let failure = Failure {
             module: resource.id.type_name.to_string(),
-            phase: Phase::Resolve,
+            phase: ReportedPhase::Resolve,
             effect: EffectClass::BeforeChange,
             attribute: None,
             message: self.message,

@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
-use runtime_language::{Settled, evaluate_on_node};
+use runtime_language::{NodeValue, evaluate_on_node};
 use runtime_model::catalog::Resource;
 use runtime_model::expression::Expression;
 use runtime_model::report::{Action, Outcome, ResourceReport};
 use serde_json::Value as Json;
 
-use super::attributes::{NodeValues, Scope};
+use super::attributes::{AttributeScope, NodeValues};
 
 /// Returns the reason why the gate of `resource` is closed, or `None` if it is open.
 ///
@@ -40,11 +40,11 @@ pub(super) fn skipped(resource: &Resource, reason: String) -> Box<ResourceReport
 }
 
 fn holds(word: &str, condition: &Expression, node: &Rc<NodeValues>) -> Result<bool, String> {
-    match evaluate_on_node(condition, &Scope(Rc::clone(node))) {
+    match evaluate_on_node(condition, &AttributeScope(Rc::clone(node))) {
         Ok(settled) if settled.sensitive => {
             Err(format!("`control {{ {word} }}` cannot depend on a sensitive value ({})", condition.span))
         }
-        Ok(Settled { json: Json::Bool(holds), .. }) => Ok(holds),
+        Ok(NodeValue { json: Json::Bool(holds), .. }) => Ok(holds),
         Ok(_) => Err(format!("`control {{ {word} }}` must be true or false ({})", condition.span)),
         Err(error) => Err(format!("cannot evaluate `control {{ {word} }}`: {error}")),
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use runtime_engine::{Attempt, AttemptError, Conflict, LifecycleError, Reason, Safety};
+use runtime_engine::{Attempt, AttemptError, CompositionConflict, LifecycleError, Reason, Safety};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::{ResourceId, TypeName};
 
@@ -135,7 +135,7 @@ impl Groups {
         attempt: &mut Attempt,
         type_name: &TypeName,
         reason: &Reason,
-    ) -> Result<Vec<Conflict>, AttemptError> {
+    ) -> Result<Vec<CompositionConflict>, AttemptError> {
         let Some(group) = self.members().get(type_name).cloned() else { return Ok(Vec::new()) };
         if self.silent().1.contains(type_name) {
             return Ok(Vec::new());

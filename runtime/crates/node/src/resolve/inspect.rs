@@ -9,10 +9,12 @@ use host_access::is_qualifier;
 use host_access::text::escape;
 use host_functions::Node;
 use host_functions::trace::Trace;
-use runtime_engine::{Attempt, AttemptError, CallError, Conflict, Diagnostic, LifecycleError, Reason, Safety};
+use runtime_engine::{
+    Attempt, AttemptError, CompositionConflict, GuestCallError, LifecycleError, ModuleDiagnostic, Reason, Safety,
+};
 use runtime_model::catalog::Claim;
 use runtime_model::ids::{ResourceId, TypeName};
-use runtime_model::report::{EffectClass, Failure, Outcome, Phase, ResourceReport};
+use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase, ResourceReport};
 use runtime_policy::Refusal;
 use tokio::runtime::Handle;
 
@@ -41,7 +43,7 @@ impl<'a> Inspection<'a> {
         resources: &mut [NodeResource],
         parallelism: usize,
         runtime: &Handle,
-    ) -> (Vec<Conflict>, InspectionTraces) {
+    ) -> (Vec<CompositionConflict>, InspectionTraces) {
         let inspect = |planned: &mut NodeResource| {
             let NodeResource::Resolved(ready) = planned else { return };
             match runtime.block_on(self.safety(ready)) {
@@ -125,7 +127,7 @@ impl<'a> Inspection<'a> {
     }
 
     /// Returns the conflicts within a type. If the module fails, every resource of the type ends.
-    async fn conflicts(&self, type_name: &TypeName, resources: &mut [NodeResource]) -> Vec<Conflict> {
+    async fn conflicts(&self, type_name: &TypeName, resources: &mut [NodeResource]) -> Vec<CompositionConflict> {
         let one = resources.iter().find_map(|planned| match planned {
             NodeResource::Resolved(ready) if ready.id().type_name == *type_name => Some(ready),
             _ => None,
@@ -147,7 +149,7 @@ impl<'a> Inspection<'a> {
     }
 
     /// Returns the conflicts within the type of `ready`.
-    async fn conflicts_of_type(&self, ready: &ResolvedResource) -> Result<Vec<Conflict>, Failed> {
+    async fn conflicts_of_type(&self, ready: &ResolvedResource) -> Result<Vec<CompositionConflict>, Failed> {
         let mut attempt = self.attempt(ready).await?;
         let conflicts = self.groups.conflicts(&mut attempt, &ready.id().type_name, &Reason::default()).await;
         self.finish(ready, conflicts, &mut attempt)
@@ -227,7 +229,7 @@ impl Failed {
     fn of(&self, ready: &ResolvedResource) -> Box<ResourceReport> {
         let failure = Failure {
             module: ready.id().type_name.to_string(),
-            phase: Phase::Inspect,
+            phase: ReportedPhase::Inspect,
             effect: EffectClass::BeforeChange,
             attribute: self.attribute.clone(),
             message: self.message.clone(),
@@ -238,15 +240,15 @@ impl Failed {
     }
 }
 
-impl From<CallError> for Failed {
-    fn from(error: CallError) -> Self {
+impl From<GuestCallError> for Failed {
+    fn from(error: GuestCallError) -> Self {
         let (hint, limit) = (error.fault.hint(), error.fault.limit());
         Self { outcome: Outcome::Failed, attribute: None, message: error.to_string(), hint, limit }
     }
 }
 
-impl From<Diagnostic> for Failed {
-    fn from(Diagnostic { attribute, message, hint }: Diagnostic) -> Self {
+impl From<ModuleDiagnostic> for Failed {
+    fn from(ModuleDiagnostic { attribute, message, hint }: ModuleDiagnostic) -> Self {
         Self { outcome: Outcome::Failed, attribute, message, hint, limit: None }
     }
 }

@@ -27,7 +27,7 @@ mod sources;
 
 use std::sync::Arc;
 
-use assets::Made;
+use assets::NodeAssets;
 pub use assets::RunAssets;
 use attributes::NodeValues;
 pub use claims::RealDirectories;
@@ -37,16 +37,16 @@ pub use groups::Groups;
 use host_functions::Node;
 pub use inspect::InspectionTraces;
 pub use outputs::{Available, Outputs};
-pub use provider::SelectedProvider;
+pub use provider::ResolvedProvider;
 pub use removal::{TypeModules, denial, is_of_configuration, listed_parts, removal};
 pub use resolved::ResolvedResource;
-use resource::Unresolved;
+use resource::ResolveFailure;
 use runtime_engine::declaration::providers::NodeIdentity;
-use runtime_engine::{Conflict, on_large_stack};
+use runtime_engine::{CompositionConflict, on_large_stack};
 use runtime_model::catalog::Resource;
 use runtime_model::report::ResourceReport;
 pub use secrets::RunSecrets;
-use sources::Sources;
+use sources::ResolveInputs;
 
 use super::admission::Admitted;
 
@@ -61,7 +61,7 @@ pub struct ResolvedCatalog {
     /// Outputs of ended resources, for the resources that read them.
     pub outputs: Outputs,
     /// Resources that cannot be managed together on this node. Any conflict refuses the run.
-    pub conflicts: Vec<Conflict>,
+    pub conflicts: Vec<CompositionConflict>,
     pub inspections: InspectionTraces,
 }
 
@@ -99,8 +99,8 @@ pub fn resolve(
 ) -> ResolvedCatalog {
     let (outputs, secrets) = (Outputs::default(), Arc::new(secrets));
     let identity = NodeIdentity::new(|path| node.facts().get(path));
-    let sources = Arc::new(Sources::new(admitted, node, identity, outputs.clone(), Arc::clone(&secrets)));
-    let mut made = Made::new();
+    let sources = Arc::new(ResolveInputs::new(admitted, node, identity, outputs.clone(), Arc::clone(&secrets)));
+    let mut made = NodeAssets::new();
     let all = 0..admitted.catalog.resources.len();
     let resolved = on_large_stack(|| {
         let mut resolved: Vec<_> = all.map(|index| resource::resolve(NodeValues::new(&sources), index, &mut made)).collect();
@@ -115,8 +115,8 @@ pub fn resolve(
     let resolver = Arc::new(resolver);
     let resource = |(index, resolved)| match resolved {
         Ok(resolved) => NodeResource::Resolved(resolved),
-        Err(Unresolved::Ended(report)) => NodeResource::Ended(report),
-        Err(Unresolved::Deferred(_)) => NodeResource::Deferred(DeferredResource::new(&resolver, index)),
+        Err(ResolveFailure::Ended(report)) => NodeResource::Ended(report),
+        Err(ResolveFailure::Deferred(_)) => NodeResource::Deferred(DeferredResource::new(&resolver, index)),
     };
     let mut resources: Vec<NodeResource> = resolved.into_iter().enumerate().map(resource).collect();
     let known = || {

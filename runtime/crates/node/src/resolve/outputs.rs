@@ -9,7 +9,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use runtime_language::value::{Marks, Value};
 use runtime_model::catalog::Resource;
 use runtime_model::description::{Output, Selectors};
-use runtime_model::expression::{Expression, Kind};
+use runtime_model::expression::{Expression, ExpressionKind};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, Outcome, ResourceReport};
 use serde_json::{Value as Json, json};
@@ -153,7 +153,7 @@ impl Unread {
 fn waiting(resource: &Resource, selectors: &Selectors) -> BTreeSet<String> {
     let reads = |value: &Expression| {
         let mut reads = false;
-        value.walk(&mut |part| reads |= matches!(part.kind, Kind::Export { .. }));
+        value.walk(&mut |part| reads |= matches!(part.kind, ExpressionKind::Export { .. }));
         reads
     };
     let mut names = BTreeSet::new();

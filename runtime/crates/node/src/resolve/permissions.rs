@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use host_access::digest::Digest;
-use host_access::{AssetName, Effect, Module, Permissions, READ_SECRET_FILES, Sensitivity};
+use host_access::{AssetName, ModuleLabel, Permissions, PermittedEffect, READ_SECRET_FILES, Sensitivity};
 use runtime_engine::AttemptLimits;
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{OptionsSemantics, Resource, Semantics};
@@ -32,7 +32,7 @@ pub(crate) fn for_effects(
     Permissions {
         resource: id.to_string(),
         slots: id.slot_path(),
-        module: Module { name: id.type_name.to_string(), digest: admitted.module.digest().to_string() },
+        module: ModuleLabel { name: id.type_name.to_string(), digest: admitted.module.digest().to_string() },
         requested: Arc::clone(&admitted.requested),
         grant: Arc::clone(&admitted.grant),
         effects: effects.iter().map(host_effect).collect(),
@@ -67,7 +67,7 @@ pub(super) fn of_provider(
     Permissions {
         resource: id.to_string(),
         slots: id.slot_path(),
-        module: Module { name: admitted.provider.module_name().to_string(), digest: admitted.provider.digest().to_string() },
+        module: ModuleLabel { name: admitted.provider.module_name().to_string(), digest: admitted.provider.digest().to_string() },
         requested: Arc::clone(&admitted.requested),
         grant: Arc::clone(&admitted.grant),
         effects: effects.iter().map(host_effect).collect(),
@@ -89,8 +89,8 @@ fn memory(granted: Option<u64>) -> usize {
     granted.map_or(MEMORY_BYTES, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX))
 }
 
-fn host_effect(effect: &runtime_model::catalog::Effect) -> Effect {
-    Effect {
+fn host_effect(effect: &runtime_model::catalog::Effect) -> PermittedEffect {
+    PermittedEffect {
         domain: effect.domain.clone(),
         key: effect.key.0.clone(),
         actions: effect.actions.clone(),

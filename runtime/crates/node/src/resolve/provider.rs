@@ -9,7 +9,7 @@ use host_access::Permissions;
 use host_functions::assets::AssetSource;
 use host_functions::{HostContext, Node};
 use runtime_engine::declaration::compile::{Definition as _, Options};
-use runtime_engine::declaration::providers::{NoSelection, Statement, candidates_of, select};
+use runtime_engine::declaration::providers::{NoSelection, ProviderPreference, candidates_of, select};
 use runtime_engine::{AttemptLimits, Provider, ProviderSetup, selected_provider};
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{Effect, OptionsSemantics, ProviderOptions, Resource, Semantics};
@@ -20,7 +20,7 @@ use runtime_model::report::{Action, Outcome, ResourceReport};
 use runtime_model::secret;
 use serde_json::Value as Json;
 
-use super::assets::Made;
+use super::assets::NodeAssets;
 use super::attributes::{DeferredAttributes, NodeValues};
 use super::check_against_catalog::check_footprint;
 use super::compile::compile_here;
@@ -31,7 +31,7 @@ use crate::admission::AdmittedProvider;
 
 /// Provider of a resource, with separate permissions for its host calls.
 #[derive(Clone)]
-pub struct SelectedProvider {
+pub struct ResolvedProvider {
     pub provider: Provider,
     options: Json,
     options_text: String,
@@ -39,7 +39,7 @@ pub struct SelectedProvider {
     limits: AttemptLimits,
 }
 
-impl SelectedProvider {
+impl ResolvedProvider {
     /// Selects the provider `admitted` for one resource. `effects` are those of the resource,
     /// including the ones that the provider adds.
     ///
@@ -112,14 +112,14 @@ pub(super) fn resolve(
     node: &Rc<NodeValues>,
     resource: &Resource,
     resolved: &mut ResolvedResource,
-    made: &mut Made,
+    made: &mut NodeAssets,
 ) -> Result<(), Box<ResourceReport>> {
     let Some(providers) = &resource.providers else { return Ok(()) };
     let sources = &node.sources;
     let admitted = sources.providers(&resource.id);
     let admitted = admitted.into_iter().flatten().filter(|(name, _)| providers.candidates.contains_key(name));
     let candidates = candidates_of(admitted.map(|(_, admitted)| admitted.provider.description()));
-    let statement = Statement { forced: providers.forced.clone(), ..sources.statement(&resource.id) };
+    let statement = ProviderPreference { forced: providers.forced.clone(), ..sources.statement(&resource.id) };
     let name = select(&resource.id.type_name, &candidates, &sources.identity, &statement);
     let name = name.map_err(|why| unselected(resource, why))?;
     let options = resolve_options(node, resource, &name, &providers.candidates[&name], resolved, made);
@@ -158,7 +158,7 @@ fn resolve_options(
     name: &ProviderName,
     candidate: &ProviderOptions,
     resolved: &mut ResolvedResource,
-    made: &mut Made,
+    made: &mut NodeAssets,
 ) -> Result<(), ResolveError> {
     let admitted = node.sources.provider(&resource.id, name);
     let attributes = Rc::new(DeferredAttributes::of_options(Rc::clone(node), resource.id.clone(), name.clone()));

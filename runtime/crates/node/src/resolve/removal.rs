@@ -5,9 +5,11 @@ use std::rc::Rc;
 
 use runtime_engine::declaration::deletion::{absent_state, with_credentials};
 use runtime_engine::declaration::providers::NoOptions;
-use runtime_engine::{DefinitionError, Module, Provider, Validated, canonical_json, on_large_stack};
+use runtime_engine::{DefinitionError, Module, Provider, ValidatedState, canonical_json, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Claim, Effect, Footprint, ProviderOptions, Providers, Removed, Resource, Source, State};
+use runtime_model::catalog::{
+    CatalogState, Claim, Effect, Footprint, ProviderCandidates, ProviderOptions, Removed, Resource, SourcePosition,
+};
 use runtime_model::description::CONFIGURATION;
 use runtime_model::desired_state::DesiredState;
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
@@ -16,7 +18,7 @@ use runtime_state::journal::Recorded;
 use serde_json::Value as Json;
 
 use super::resolved::ResolvedResource;
-use super::resource::Unresolved;
+use super::resource::ResolveFailure;
 use super::secrets::RunSecrets;
 use crate::admission::{AdmittedModule, AdmittedProvider, required_access};
 
@@ -54,7 +56,7 @@ pub fn removal(id: &ResourceId, recorded: &Recorded, modules: TypeModules<'_>) -
     footprint.effects.extend(reads(recorded.effects, &footprint.effects));
     Ok(Resource {
         id: id.clone(),
-        source: Source { file: String::new(), line: 1, column: 1 },
+        source: SourcePosition { file: String::new(), line: 1, column: 1 },
         claims: footprint.claims,
         effects: footprint.effects,
         affected_paths: footprint.affected_paths,
@@ -63,7 +65,7 @@ pub fn removal(id: &ResourceId, recorded: &Recorded, modules: TypeModules<'_>) -
         health: Vec::new(),
         forbids_replacement: false,
         adopts: false,
-        state: State::Compiled { desired: canonical_json(&desired)?, semantics: validated.semantics },
+        state: CatalogState::Compiled { desired: canonical_json(&desired)?, semantics: validated.semantics },
         providers: providers.map(Box::new),
         removed: Removed::Delete,
         is_removal: true,
@@ -111,12 +113,17 @@ fn reads(mut effects: Vec<Effect>, known: &[Effect]) -> Vec<Effect> {
 }
 
 /// Returns `provider` without options, as the only one that can serve a resource.
-fn with_provider(id: &ResourceId, provider: &Provider, base: &Footprint, desired: &Json) -> Result<Providers, DefinitionError> {
+fn with_provider(
+    id: &ResourceId,
+    provider: &Provider,
+    base: &Footprint,
+    desired: &Json,
+) -> Result<ProviderCandidates, DefinitionError> {
     let options = provider.compile_options(id, Rc::new(NoOptions(provider.clone())))?.desired;
-    let Validated { footprint, semantics, .. } = provider.validate(&options, base, Some(desired))?;
+    let ValidatedState { footprint, semantics, .. } = provider.validate(&options, base, Some(desired))?;
     let name = provider.name().clone();
     let candidates = [(name.clone(), ProviderOptions::Compiled { options, semantics, added: footprint })].into();
-    Ok(Providers { forced: Some(name), candidates })
+    Ok(ProviderCandidates { forced: Some(name), candidates })
 }
 
 /// Returns the reason why policy does not let `resource` delete its object.
@@ -162,7 +169,7 @@ impl ResolvedResource {
         }
         let desired = with_credentials(own, &serde_json::from_str(&text).ok()?, description);
         let semantics = self.module().validate(&desired).ok()?.semantics;
-        let state = State::Compiled { desired: canonical_json(&desired).ok()?, semantics };
+        let state = CatalogState::Compiled { desired: canonical_json(&desired).ok()?, semantics };
         let mut configured = self.with_resource(Resource { state, ..self.resource().clone() });
         configured.secret_limit.clone_from(&sibling.secret_limit);
         Some(configured)
@@ -176,7 +183,7 @@ pub fn is_of_configuration(slot: &SecretSlot) -> bool {
 }
 
 /// Gives each deletion the current credentials of its type. Requires a large stack.
-pub(super) fn configure(resources: &mut [Result<Box<ResolvedResource>, Unresolved>], secrets: &RunSecrets) {
+pub(super) fn configure(resources: &mut [Result<Box<ResolvedResource>, ResolveFailure>], secrets: &RunSecrets) {
     let has_configuration =
         |it: &&mut Box<ResolvedResource>| it.provider.is_none() && it.module().description().block(CONFIGURATION).is_some();
     let (deletions, declared): (Vec<_>, Vec<_>) =

@@ -14,18 +14,18 @@ use host_functions::{HostContext, Node};
 use runtime_engine::{AttemptLimits, Module, Safety, canonical_json};
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Catalog, Claim, Effect, Footprint, OptionsSemantics, Removed, Resource, Semantics, State};
+use runtime_model::catalog::{Catalog, CatalogState, Claim, Effect, Footprint, OptionsSemantics, Removed, Resource, Semantics};
 use runtime_model::desired_state::DesiredState;
 use runtime_model::health::Health;
 use runtime_model::ids::{ResourceId, SecretSlot};
-use runtime_model::report::{Limits, ResourceReport};
+use runtime_model::report::{ReportedLimits, ResourceReport};
 use runtime_model::secret;
 use runtime_policy::{Refusal, RequiredAccess};
 use serde_json::Value as Json;
 
 use super::permissions;
-use super::provider::SelectedProvider;
-use super::sources::Sources;
+use super::provider::ResolvedProvider;
+use super::sources::ResolveInputs;
 use crate::admission::{AdmittedModule, AdmittedProvider};
 
 /// A resource with its desired state on this node.
@@ -43,7 +43,7 @@ pub struct ResolvedResource {
     /// Recorded form: the desired state with the provider and its options.
     pub managed: CanonicalJson,
     /// Selected provider, for types with providers.
-    pub provider: Option<Box<SelectedProvider>>,
+    pub provider: Option<Box<ResolvedProvider>>,
     /// Result of the safety inspection; `None` for most resources.
     safety: Option<Box<Safety>>,
     /// Limit for its files, because of the secrets in them.
@@ -105,8 +105,8 @@ impl ResolvedResource {
 
     pub fn semantics(&self) -> &Semantics {
         match (self.semantics.as_deref(), &self.resource().state) {
-            (Some(semantics), _) | (None, State::Compiled { semantics, .. }) => semantics,
-            (None, State::Deferred { .. } | State::Skipped) => {
+            (Some(semantics), _) | (None, CatalogState::Compiled { semantics, .. }) => semantics,
+            (None, CatalogState::Deferred { .. } | CatalogState::Skipped) => {
                 unreachable!("a state that was compiled on the node has semantics")
             }
         }
@@ -184,10 +184,10 @@ impl ResolvedResource {
     }
 
     /// Returns the limits for the report, with no memory used yet.
-    pub fn reported_limits(&self) -> Limits {
+    pub fn reported_limits(&self) -> ReportedLimits {
         let AttemptLimits { deadline, memory_bytes } = self.limits();
         let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
-        Limits { deadline_ms, memory_bytes: memory_bytes as u64, memory_used_bytes: 0 }
+        ReportedLimits { deadline_ms, memory_bytes: memory_bytes as u64, memory_used_bytes: 0 }
     }
 
     /// Returns the permissions that its host calls are checked against.
@@ -218,7 +218,7 @@ impl ResolvedResource {
 
     /// Creates the resource at `index` of the catalog. Pass `semantics` for a state that was
     /// compiled on this node.
-    pub(super) fn new(sources: &Sources, index: usize, desired: CanonicalJson, semantics: Option<Box<Semantics>>) -> Self {
+    pub(super) fn new(sources: &ResolveInputs, index: usize, desired: CanonicalJson, semantics: Option<Box<Semantics>>) -> Self {
         Self {
             catalog: Arc::clone(&sources.catalog),
             index,
@@ -248,7 +248,7 @@ impl ResolvedResource {
     ) -> Result<(), String> {
         let effects: Vec<Effect> = self.resource().effects.iter().chain(&added.effects).cloned().collect();
         let provider =
-            SelectedProvider::new(admitted, (self.id(), self.semantics()), &effects, (options, semantics), self.limits())?;
+            ResolvedProvider::new(admitted, (self.id(), self.semantics()), &effects, (options, semantics), self.limits())?;
         let managed = DesiredState { desired: self.desired.json(), provider: Some(provider.managed()) };
         self.managed = canonical_json(&managed.json())?;
         self.provider = Some(Box::new(provider));
@@ -290,6 +290,6 @@ impl ResolvedResource {
 }
 
 /// Returns the claims, effects and paths that the selected provider adds to a resource.
-fn added<'r>(resource: &'r Resource, provider: &SelectedProvider) -> Option<&'r Footprint> {
+fn added<'r>(resource: &'r Resource, provider: &ResolvedProvider) -> Option<&'r Footprint> {
     resource.providers.as_ref()?.candidates.get(provider.name())?.added()
 }

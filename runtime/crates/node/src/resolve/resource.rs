@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use runtime_engine::canonical_json;
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Resource, Semantics, State};
+use runtime_model::catalog::{CatalogState, Resource, Semantics};
 use runtime_model::digest::AssetDigest;
 use runtime_model::report::ResourceReport;
 
-use super::assets::Made;
+use super::assets::NodeAssets;
 use super::attributes::{DeferredAttributes, NodeValues};
 use super::check_against_catalog::check_state;
 use super::compile::compile_here;
@@ -20,7 +20,7 @@ use super::{gate, provider};
 use crate::admission::required_access;
 
 /// Reason why a resource is not resolved.
-pub(super) enum Unresolved {
+pub(super) enum ResolveFailure {
     /// The gate is closed, or there was an error.
     Ended(Box<ResourceReport>),
     /// The resource reads an output that is not known.
@@ -29,27 +29,31 @@ pub(super) enum Unresolved {
 
 /// Resolves the resource at `index` of the catalog, and adds the content of deferred values to
 /// `made`. Requires a large stack.
-pub(super) fn resolve(values: NodeValues, index: usize, made: &mut Made) -> Result<Box<ResolvedResource>, Unresolved> {
+pub(super) fn resolve(values: NodeValues, index: usize, made: &mut NodeAssets) -> Result<Box<ResolvedResource>, ResolveFailure> {
     let node = Rc::new(values);
     let resolved = resolve_with(&node, index, made);
     // An unknown output takes precedence, because the module may have misinterpreted the failed
     // read.
     match node.unread.take() {
-        Some(unread) => Err(Unresolved::Deferred(unread)),
-        None => resolved.map_err(Unresolved::Ended),
+        Some(unread) => Err(ResolveFailure::Deferred(unread)),
+        None => resolved.map_err(ResolveFailure::Ended),
     }
 }
 
-fn resolve_with(node: &Rc<NodeValues>, index: usize, made: &mut Made) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
+fn resolve_with(
+    node: &Rc<NodeValues>,
+    index: usize,
+    made: &mut NodeAssets,
+) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
     let resource = &node.sources.catalog.resources[index];
     if let Some(reason) = gate::closed(resource, node).map_err(|message| ResolveError::failed(message).report(resource))? {
         return Err(gate::skipped(resource, reason));
     }
     *node.resolving.borrow_mut() = Some(resource.id.clone());
     let (desired, semantics) = match &resource.state {
-        State::Compiled { desired, .. } => (desired.clone(), None),
-        State::Skipped => unreachable!("the catalog is checked: a skipped state has a closed gate"),
-        State::Deferred { sources, .. } => {
+        CatalogState::Compiled { desired, .. } => (desired.clone(), None),
+        CatalogState::Skipped => unreachable!("the catalog is checked: a skipped state has a closed gate"),
+        CatalogState::Deferred { sources, .. } => {
             let (desired, semantics) = compiled(node, resource, sources, made).map_err(|error| error.report(resource))?;
             (desired, Some(Box::new(semantics)))
         }
@@ -67,7 +71,7 @@ fn compiled(
     node: &Rc<NodeValues>,
     resource: &Resource,
     sources: &BTreeMap<String, AssetDigest>,
-    made: &mut Made,
+    made: &mut NodeAssets,
 ) -> Result<(CanonicalJson, Semantics), ResolveError> {
     let attributes = Rc::new(DeferredAttributes::new(Rc::clone(node), resource.id.clone()));
     let compiled = compile_here(node.module(&resource.id), &resource.id, &attributes, sources, made)?;

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use host_functions::Node;
 use host_functions::facts::Facts;
-use runtime_engine::declaration::providers::{NodeIdentity, Statement};
+use runtime_engine::declaration::providers::{NodeIdentity, ProviderPreference};
 use runtime_engine::declaration::relations::Relations;
 use runtime_language::Budget;
 use runtime_model::catalog::{Catalog, Edge, EdgeReason, Resource};
@@ -17,7 +17,7 @@ use super::queries::Answers;
 use super::secrets::RunSecrets;
 use crate::admission::{Admitted, AdmittedModule, AdmittedProvider, AdmittedProviders};
 
-pub(super) struct Sources {
+pub(super) struct ResolveInputs {
     pub(super) catalog: Arc<Catalog>,
     /// Catalog in the form that modules use to derive orders. Created only if a resource is
     /// compiled on this node.
@@ -27,7 +27,7 @@ pub(super) struct Sources {
     indices: BTreeMap<ResourceId, usize>,
     modules: BTreeMap<TypeName, AdmittedModule>,
     providers: AdmittedProviders,
-    statements: BTreeMap<TypeName, Statement>,
+    statements: BTreeMap<TypeName, ProviderPreference>,
     /// Properties of the node that decide which provider serves a resource.
     pub(super) identity: NodeIdentity,
     /// Edges that exist because of a shared action, by their dependent.
@@ -40,7 +40,7 @@ pub(super) struct Sources {
     pub(super) budget: Budget,
 }
 
-impl Sources {
+impl ResolveInputs {
     pub(super) fn new(
         admitted: &Admitted,
         node: &Arc<Node>,
@@ -91,7 +91,7 @@ impl Sources {
     }
 
     /// Returns the policy of this node on the providers of the resource's type.
-    pub(super) fn statement(&self, id: &ResourceId) -> Statement {
+    pub(super) fn statement(&self, id: &ResourceId) -> ProviderPreference {
         self.statements.get(&id.type_name).cloned().unwrap_or_default()
     }
 

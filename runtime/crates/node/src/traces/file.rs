@@ -11,7 +11,7 @@ use std::path::PathBuf;
 
 use runtime_engine::this_program;
 use runtime_model::ids::OwnerName;
-use runtime_state::{Location, machine};
+use runtime_state::{StateLocation, machine};
 use sha2::{Digest as _, Sha256};
 
 use super::run::RunTrace;
@@ -31,7 +31,7 @@ pub struct TraceFile {
 
 impl TraceFile {
     /// Reads the traces of `owner`. A missing file has none.
-    pub fn read(location: &Location, owner: &OwnerName) -> Self {
+    pub fn read(location: &StateLocation, owner: &OwnerName) -> Self {
         let origin = this_program().ok().zip(machine(&location.root).ok());
         let origin = origin.map(|(program, machine)| format!("{program} {machine:?} {}", location.root.display()));
         let mut file = Self { path: location.directory.join(format!("traces-{owner}")), origin, ..Self::default() };

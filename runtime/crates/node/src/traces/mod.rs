@@ -11,6 +11,6 @@ mod run;
 
 pub use checks::Traces;
 pub use file::TraceFile;
-pub use repeat::{Repeated, Repetition};
+pub use repeat::{ReplayResult, TraceReplay};
 pub use resource::{CheckTrace, arguments};
 pub use run::RunTrace;

@@ -25,7 +25,7 @@ use crate::admission::module_permissions;
 const BATCH: usize = 16;
 
 /// Request to repeat the last apply of a manifest.
-pub struct Repetition<'r> {
+pub struct TraceReplay<'r> {
     /// Receipt of that apply.
     pub receipt: &'r Receipt,
     pub policy: &'r Policy,
@@ -38,13 +38,13 @@ pub struct Repetition<'r> {
 }
 
 /// Result of a run whose host calls all gave the same answers.
-pub struct Repeated {
+pub struct ReplayResult {
     pub resources: Vec<ResourceReport>,
     /// Encoded traces that know the content of other files than before, by index. Empty in a plan.
     updated: BTreeMap<usize, Box<[u8]>>,
 }
 
-impl Repeated {
+impl ReplayResult {
     /// Writes the traces again if the run has learned the content of a file or of the bundle.
     pub fn update(&mut self, mut file: TraceFile, bundle: Option<KnownContent>) {
         let updated = std::mem::take(&mut self.updated);
@@ -55,12 +55,12 @@ impl Repeated {
     }
 }
 
-impl Repetition<'_> {
+impl TraceReplay<'_> {
     /// Returns the result of each resource. `None` as soon as an input or an answer differs.
     ///
     /// # Panics
     /// If a thread cannot start, or panics.
-    pub fn run(&self, file: &TraceFile) -> Option<Repeated> {
+    pub fn run(&self, file: &TraceFile) -> Option<ReplayResult> {
         let run = file.run.as_ref().filter(|run| run.has_inputs(self.receipt, self.policy, self.node))?;
         run.announce_packages(self.node);
         let mut permissions = BTreeMap::new();
@@ -92,7 +92,7 @@ impl Repetition<'_> {
             work();
         });
         let resources = reports.into_iter().collect::<Option<_>>()?;
-        Some(Repeated { resources, updated: updated.into_inner().unwrap_or_else(PoisonError::into_inner) })
+        Some(ReplayResult { resources, updated: updated.into_inner().unwrap_or_else(PoisonError::into_inner) })
     }
 
     /// Returns the number of threads. More than one for each processor helps only while calls wait, as
@@ -105,7 +105,7 @@ impl Repetition<'_> {
 
 /// State of one thread.
 struct Worker<'w> {
-    request: &'w Repetition<'w>,
+    request: &'w TraceReplay<'w>,
     run: &'w RunTrace,
     /// Permissions of each module, without the effects of a resource.
     permissions: &'w BTreeMap<&'w TypeName, Permissions>,

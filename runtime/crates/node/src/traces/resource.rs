@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use host_access::Effect;
+use host_access::PermittedEffect;
 use host_functions::trace::Trace;
 use runtime_model::ids::{ProviderName, ResourceId};
-use runtime_model::report::{Limits, Outcome, ResourceReport};
+use runtime_model::report::{Outcome, ReportedLimits, ResourceReport};
 use runtime_state::journal::Recorded;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -26,11 +26,11 @@ pub struct CheckTrace {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ResourceTrace {
     pub(super) check: CheckTrace,
-    pub(super) effects: Vec<Effect>,
+    pub(super) effects: Vec<PermittedEffect>,
     /// Selected provider, with its own effects.
-    pub(super) provider: Option<(ProviderName, Vec<Effect>)>,
+    pub(super) provider: Option<(ProviderName, Vec<PermittedEffect>)>,
     source: Option<String>,
-    limits: Limits,
+    limits: ReportedLimits,
 }
 
 impl ResourceTrace {

@@ -7,14 +7,14 @@ pub(crate) mod confirm;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use host_functions::undo::{NewLog, Step, StepEffect, Undo};
+use host_functions::undo::{NewLog, StepEffect, Undo, UndoStep};
 use runtime_model::digest::BundleDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{Action, Change, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
 use runtime_model::undo_limits::UndoLimits;
 use runtime_state::journal::random_run_id;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
-use runtime_state::{FingerprintKey, RunKind, RunStart, Snapshot, Store, View, secret_files};
+use runtime_state::{FingerprintKey, RunKind, RunStart, Snapshot, StateView, Store, secret_files};
 
 use crate::admission::Admitted;
 use crate::context::RunContext;
@@ -97,7 +97,7 @@ pub(crate) fn undo_locked(
     recorder.finish().map_err(failed("write", &place))?;
     let restored: BTreeSet<&String> = undo.steps.iter().filter(|step| step.is_change()).map(|step| &step.resource).collect();
     // A resource keeps its record if an object stays, or if a program has made all its changes.
-    let is_left = |step: &&Step| !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource));
+    let is_left = |step: &&UndoStep| !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource));
     store.record_inverse(&own_run)?;
     store.apply_inverse(target, &undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect())?;
     let report = selection.report(Some(id.clone()), &undo.steps, started);
@@ -258,7 +258,7 @@ impl<'l> Selection<'l> {
         Ok(Self { target, later, packages: what.packages || unfinished.is_some_and(|undo| undo.packages), interrupted })
     }
 
-    fn plan(&self, view: &View, context: &RunContext) -> Result<Undo, NodeError> {
+    fn plan(&self, view: &StateView, context: &RunContext) -> Result<Undo, NodeError> {
         let interrupted = self.interrupted.map(StoredLog::read).transpose()?;
         let mut undo =
             Undo::plan(&context.node, self.target.read()?, context.policy.denied_files(), self.packages, interrupted.as_ref());
@@ -283,11 +283,11 @@ impl<'l> Selection<'l> {
     }
 
     /// Returns the report of the undo with the id `run`, or that of its plan.
-    fn report(&self, run: Option<RunId>, steps: &[Step], started: String) -> Report {
+    fn report(&self, run: Option<RunId>, steps: &[UndoStep], started: String) -> Report {
         let LogHeader { run: target, owner, began, .. } = &self.target.header;
         let mode = if run.is_some() { RunMode::Apply } else { RunMode::Noop };
         let mut order = Vec::new();
-        let mut by_resource = BTreeMap::<&str, Vec<&Step>>::new();
+        let mut by_resource = BTreeMap::<&str, Vec<&UndoStep>>::new();
         for step in steps {
             by_resource.entry(&step.resource).or_insert_with(|| (order.push(step.resource.as_str()), Vec::new()).1).push(step);
         }
@@ -318,11 +318,11 @@ fn is_undone(logs: &[StoredLog], log: &StoredLog) -> bool {
     logs.iter().filter(undoes_it).any(|undo| undo.has_succeeded == Some(true) && !is_undone(logs, undo))
 }
 
-fn resource_report(id: ResourceId, steps: &[&Step], mode: RunMode) -> ResourceReport {
+fn resource_report(id: ResourceId, steps: &[&UndoStep], mode: RunMode) -> ResourceReport {
     /// Maximum number of reasons in the title.
     const MAX_REASONS: usize = 3;
-    let made: Vec<&Step> = steps.iter().copied().filter(|step| step.is_change()).collect();
-    let change = |step: &&Step| {
+    let made: Vec<&UndoStep> = steps.iter().copied().filter(|step| step.is_change()).collect();
+    let change = |step: &&UndoStep| {
         let after = if step.effect == StepEffect::Run { Some(step.subject.clone()) } else { step.earlier.clone() };
         let is_same = step.present == after;
         Change {
@@ -333,7 +333,7 @@ fn resource_report(id: ResourceId, steps: &[&Step], mode: RunMode) -> ResourceRe
             diff: step.diff.clone(),
         }
     };
-    let reason = |step: &&Step| match &step.effect {
+    let reason = |step: &&UndoStep| match &step.effect {
         StepEffect::Keep(reason) if step.subject.is_empty() => Some(format!("{reason}, which cannot be undone")),
         StepEffect::Keep(reason) => Some(format!("`{}` stays, because {reason}", step.subject)),
         StepEffect::Failed(message) => Some(format!("`{}`: {message}", step.subject)),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hcl_edit::Span;
 use hcl_edit::structure::{Attribute, Block};
-use host_access::{ArgumentsPattern, CONNECT, Domain, InputGrant, Interface, NamePattern, ObjectRow, PathPattern};
+use host_access::{ArgumentsPattern, CONNECT, Domain, HostInterface, InputGrant, NamePattern, ObjectRow, PathPattern};
 
 use super::Parser;
 use crate::ObjectRows;
@@ -16,15 +16,15 @@ const PROCESSES: [&str; 10] =
 
 impl Parser<'_> {
     pub(super) fn packages(&mut self, block: &Block, rows: &mut ObjectRows) {
-        self.named(block, Interface::Packages, &[("names", Domain::Package)], rows);
+        self.named(block, HostInterface::Packages, &[("names", Domain::Package)], rows);
     }
 
     pub(super) fn systemd(&mut self, block: &Block, rows: &mut ObjectRows) {
-        self.named(block, Interface::Systemd, &[("units", Domain::Unit)], rows);
+        self.named(block, HostInterface::Systemd, &[("units", Domain::Unit)], rows);
     }
 
     pub(super) fn kernel(&mut self, block: &Block, rows: &mut ObjectRows) {
-        self.named(block, Interface::Kernel, &[("parameters", Domain::Parameter), ("tables", Domain::Firewall)], rows);
+        self.named(block, HostInterface::Kernel, &[("parameters", Domain::Parameter), ("tables", Domain::Firewall)], rows);
     }
 
     /// Parses `accounts`. `read` allows lookups of all accounts. The other attributes allow
@@ -35,15 +35,15 @@ impl Parser<'_> {
         }
         if ["users", "groups", "verbs"].iter().any(|name| block.body.has_attribute(name)) || !block.body.has_attribute("read") {
             let lists = [("users", Domain::User), ("groups", Domain::Group)];
-            self.named(block, Interface::Accounts, &lists, rows);
+            self.named(block, HostInterface::Accounts, &lists, rows);
         }
     }
 
     /// Parses a block that has lists of names and one list of verbs.
-    fn named(&mut self, block: &Block, interface: Interface, lists: &[(&str, Domain)], rows: &mut ObjectRows) {
+    fn named(&mut self, block: &Block, interface: HostInterface, lists: &[(&str, Domain)], rows: &mut ObjectRows) {
         self.no_labels(block);
         let mut known: Vec<&str> = lists.iter().map(|(list, _)| *list).chain(["verbs"]).collect();
-        if interface == Interface::Accounts {
+        if interface == HostInterface::Accounts {
             known.push("read");
         }
         let kind = format!("`{}` attribute", interface.as_str());
@@ -67,7 +67,7 @@ impl Parser<'_> {
         rows.rows.extend(names.into_iter().map(|(domain, names)| ObjectRow { domain, names, verbs: verbs.clone() }));
     }
 
-    fn verbs(&mut self, attribute: &Attribute, interface: Interface) -> Vec<&'static str> {
+    fn verbs(&mut self, attribute: &Attribute, interface: HostInterface) -> Vec<&'static str> {
         let mut verbs = Vec::new();
         for (text, span) in self.texts(attribute) {
             match interface.verb(&text) {
@@ -88,7 +88,7 @@ impl Parser<'_> {
     /// Parses `processes`. The inputs that a block allows apply to its own command lines only.
     pub(super) fn processes(&mut self, block: &Block, rows: &mut ObjectRows) {
         self.no_labels(block);
-        rows.said.insert(Interface::Processes);
+        rows.said.insert(HostInterface::Processes);
         let (mut inputs, mut stdin, mut open_umask, mut commands) = (InputGrant::default(), None, None, Vec::new());
         for attribute in self.attributes(block, "`processes` attribute", &PROCESSES) {
             match attribute.key.as_str() {

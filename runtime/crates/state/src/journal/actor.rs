@@ -13,9 +13,9 @@ use super::entry::{Intention, OpenObligation, Settlement};
 use super::obligation::Closing;
 use super::status::Resolution;
 use super::token::IntentToken;
-use super::writer::{AskedClaims, Request, Write, Writer};
+use super::writer::{AskedClaims, Write, Writer, WriterRequest};
 use crate::journal::Recorded;
-use crate::{Conflicts, OpenIntent, Store, StoreError};
+use crate::{ClaimConflicts, OpenIntent, Store, StoreError};
 
 /// Reasons why the journal did not write an entry.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -57,7 +57,7 @@ pub struct Journal {
 /// A cloneable handle to a [`Journal`].
 #[derive(Debug, Clone)]
 pub struct JournalHandle {
-    requests: Sender<Request>,
+    requests: Sender<WriterRequest>,
 }
 
 impl Journal {
@@ -90,7 +90,7 @@ impl Journal {
 
     fn stop(&mut self) -> Option<Store> {
         // A send fails only if the thread has ended. `join` then returns its result.
-        let _ = self.handle.requests.send(Request::Stop);
+        let _ = self.handle.requests.send(WriterRequest::Stop);
         self.thread.take()?.join().ok()
     }
 }
@@ -165,7 +165,7 @@ impl JournalHandle {
     /// If the entries cannot be written or read.
     pub async fn owed(&self, owner: &OwnerName, subscriber: &ResourceId) -> Result<Vec<OpenObligation>, JournalError> {
         let (reply, answer) = oneshot::channel();
-        self.send(Request::Owed { owner: owner.clone(), subscriber: subscriber.clone(), reply })?;
+        self.send(WriterRequest::Owed { owner: owner.clone(), subscriber: subscriber.clone(), reply })?;
         answer.await.map_err(|_| JournalError::Closed)?
     }
 
@@ -179,10 +179,10 @@ impl JournalHandle {
         owner: &OwnerName,
         resource: &ResourceId,
         claims: Vec<Claim>,
-    ) -> Result<Conflicts, JournalError> {
+    ) -> Result<ClaimConflicts, JournalError> {
         let (reply, answer) = oneshot::channel();
         let asked = AskedClaims { owner: owner.clone(), resource: resource.clone(), claims, reply };
-        self.send(Request::AddClaims(Box::new(asked)))?;
+        self.send(WriterRequest::AddClaims(Box::new(asked)))?;
         answer.await.map_err(|_| JournalError::Closed)?
     }
 
@@ -201,19 +201,19 @@ impl JournalHandle {
 
     fn ask_intent(&self, intention: Intention) -> Result<oneshot::Receiver<Result<IntentToken, JournalError>>, JournalError> {
         let (reply, answer) = oneshot::channel();
-        self.send(Request::Intend(Box::new(intention), reply)).map(|()| answer)
+        self.send(WriterRequest::Intend(Box::new(intention), reply)).map(|()| answer)
     }
 
     fn ask_flush(&self) -> Result<oneshot::Receiver<Result<(), JournalError>>, JournalError> {
         let (reply, answer) = oneshot::channel();
-        self.send(Request::Flush(reply)).map(|()| answer)
+        self.send(WriterRequest::Flush(reply)).map(|()| answer)
     }
 
     fn write(&self, write: Write) -> Result<(), JournalError> {
-        self.send(Request::Write(Box::new(write)))
+        self.send(WriterRequest::Write(Box::new(write)))
     }
 
-    fn send(&self, request: Request) -> Result<(), JournalError> {
+    fn send(&self, request: WriterRequest) -> Result<(), JournalError> {
         self.requests.send(request).map_err(|_| JournalError::Closed)
     }
 }

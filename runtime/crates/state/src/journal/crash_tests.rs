@@ -15,7 +15,7 @@ use runtime_model::report::Summary;
 use super::tests::{begin, check_history, ended, intention, location, owner, recorded};
 use super::*;
 use crate::hazard_tests::look_at;
-use crate::{Admission, Claimed, Receipt, RunEnding, RunKind, Snapshot, Store, View};
+use crate::{Admission, Claimed, Receipt, RunEnding, RunKind, Snapshot, StateView, Store};
 
 const DIRECTORY: &str = "RUNTIME_TEST_CRASH_DIRECTORY";
 const MOMENT: &str = "RUNTIME_TEST_CRASH_MOMENT";
@@ -124,11 +124,11 @@ fn statuses(store: &Store) -> BTreeMap<IntentId, Status> {
     store.view().all_intents().into_iter().map(|(intent, status, _)| (intent, status)).collect()
 }
 
-fn entries(view: &View) -> Vec<Entry> {
+fn entries(view: &StateView) -> Vec<JournalEntry> {
     view.runs(None, 10).unwrap().iter().flat_map(|run| view.entries(&run.run).unwrap()).collect()
 }
 
-fn look_without_touching(base: &Path) -> Vec<Entry> {
+fn look_without_touching(base: &Path) -> Vec<JournalEntry> {
     let scratch = tempfile::tempdir().unwrap();
     let before = look_at(base);
     let seen = entries(Snapshot::open(&location(base), scratch.path()).unwrap().view());
@@ -138,9 +138,9 @@ fn look_without_touching(base: &Path) -> Vec<Entry> {
 
 fn check_what_it_left(store: &Store, base: &Path, moment: usize) {
     check_history(store, statuses(store));
-    let known: Vec<StagingName> = store.view().all_intents().into_iter().map(|(_, _, name)| name).collect();
+    let known: Vec<RecordedStagingName> = store.view().all_intents().into_iter().map(|(_, _, name)| name).collect();
     for entry in std::fs::read_dir(base.join("root")).unwrap() {
-        let name: StagingName = entry.unwrap().file_name().to_str().unwrap().parse().unwrap();
+        let name: RecordedStagingName = entry.unwrap().file_name().to_str().unwrap().parse().unwrap();
         assert!(known.contains(&name), "moment {moment}: a change without its intent");
     }
     let on_disk: Vec<i64> = entries(store.view()).iter().map(|entry| entry.sequence).collect();

@@ -28,7 +28,7 @@ words! {
 
 /// Purpose of a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Operation {
+pub enum IntentOperation {
     /// Brings the object to its desired state.
     Converge(Action),
     /// Refreshes the resource after a change of something that it subscribes to.
@@ -48,7 +48,7 @@ pub struct Intention {
     pub schema_version: u32,
     /// Desired state, as canonical JSON.
     pub desired: String,
-    pub operation: Operation,
+    pub operation: IntentOperation,
     /// Resources that owe a refresh if this one changes, without duplicates.
     pub subscribers: Vec<ResourceId>,
     /// Control group for the processes of the change, if any.
@@ -113,7 +113,7 @@ impl Event {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry {
+pub struct JournalEntry {
     /// Position in the order of all entries of the state directory.
     pub sequence: i64,
     pub run: RunId,
@@ -124,7 +124,7 @@ pub struct Entry {
     pub detail: Option<String>,
 }
 
-/// Time at which an [`Observer`] is called.
+/// Time at which an [`JournalObserver`] is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Moment {
     /// The entry is written but not committed. A crash now loses it.
@@ -135,7 +135,7 @@ pub enum Moment {
 
 /// Callback for every entry, called on the writer thread before and after the entry becomes
 /// durable. Tests use it to stop the process at these points.
-pub type Observer = Arc<dyn Fn(Moment, &Entry) + Send + Sync>;
+pub type JournalObserver = Arc<dyn Fn(Moment, &JournalEntry) + Send + Sync>;
 
 /// A refresh obligation that is still open.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -22,10 +22,11 @@ mod tests;
 
 pub use actor::{Journal, JournalError, JournalHandle};
 pub use entry::{
-    Action, Entry, Event, IntendedState, Intention, Moment, Observer, OpenObligation, Operation, Recorded, Removal, Settlement,
+    Action, Event, IntendedState, IntentOperation, Intention, JournalEntry, JournalObserver, Moment, OpenObligation, Recorded,
+    Removal, Settlement,
 };
 pub use obligation::{Closing, ObligationEvent, ObligationStatus, next_obligation};
-pub use staging::{StagingName, StagingNameError, random_name, random_run_id};
+pub use staging::{RecordedStagingName, RecordedStagingNameError, random_name, random_run_id};
 pub use status::{Ending, IllegalOrder, IntentEvent, IntentId, Resolution, Status, next};
 pub use token::{IntentToken, IntentWitness};
 pub use writer::RIDE;

@@ -14,16 +14,16 @@ const DIGITS: usize = 32;
 /// is `.runtime-` and 32 lower-case hex digits. Nothing else on a node uses such names, so any
 /// match is left over from an interrupted run.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct StagingName(String);
+pub struct RecordedStagingName(String);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid staging name `{}`: expected `.runtime-` and 32 lower-case hex digits", found.escape_debug())]
-pub struct StagingNameError {
+pub struct RecordedStagingNameError {
     /// Rejected text, truncated to 80 characters.
     pub found: String,
 }
 
-impl StagingName {
+impl RecordedStagingName {
     /// Returns a new name from the kernel's random numbers.
     pub fn random() -> Self {
         Self(format!("{PREFIX}{}", random_hex()))
@@ -40,15 +40,19 @@ impl StagingName {
     }
 }
 
-impl FromStr for StagingName {
-    type Err = StagingNameError;
+impl FromStr for RecordedStagingName {
+    type Err = RecordedStagingNameError;
 
-    fn from_str(text: &str) -> Result<Self, StagingNameError> {
-        if Self::is(text.as_bytes()) { Ok(Self(text.to_owned())) } else { Err(StagingNameError { found: truncate(text, 80) }) }
+    fn from_str(text: &str) -> Result<Self, RecordedStagingNameError> {
+        if Self::is(text.as_bytes()) {
+            Ok(Self(text.to_owned()))
+        } else {
+            Err(RecordedStagingNameError { found: truncate(text, 80) })
+        }
     }
 }
 
-impl fmt::Display for StagingName {
+impl fmt::Display for RecordedStagingName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -80,12 +84,12 @@ mod tests {
 
     #[test]
     fn names_are_unique_and_recognisable() {
-        let (one, two) = (StagingName::random(), StagingName::random());
+        let (one, two) = (RecordedStagingName::random(), RecordedStagingName::random());
         assert_ne!(one, two);
-        assert_eq!(one.as_str().parse::<StagingName>().unwrap(), one);
+        assert_eq!(one.as_str().parse::<RecordedStagingName>().unwrap(), one);
         assert_ne!(random_run_id(), random_run_id());
         for bad in ["", ".runtime-", ".runtime-0123", &one.as_str()[1..], &format!("{one}0"), &one.as_str().to_uppercase()] {
-            assert!(bad.parse::<StagingName>().is_err(), "{bad}");
+            assert!(bad.parse::<RecordedStagingName>().is_err(), "{bad}");
         }
     }
 }

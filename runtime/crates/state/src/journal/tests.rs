@@ -9,16 +9,16 @@ use runtime_model::report::Summary;
 
 use super::*;
 use crate::journal::Recorded;
-use crate::{Location, RunEnding, RunKind, RunStart, Store, StoreError};
+use crate::{RunEnding, RunKind, RunStart, StateLocation, Store, StoreError};
 
 pub(super) fn owner() -> OwnerName {
     "site".parse().unwrap()
 }
 
-pub(super) fn location(base: &std::path::Path) -> Location {
+pub(super) fn location(base: &std::path::Path) -> StateLocation {
     let root = base.join("root");
     std::fs::create_dir_all(&root).unwrap();
-    Location { directory: base.join("state"), root }
+    StateLocation { directory: base.join("state"), root }
 }
 
 pub(super) fn begin(store: &mut Store, kind: RunKind) -> RunId {
@@ -34,7 +34,7 @@ pub(super) fn intention(resource: &str) -> Intention {
         component: ComponentDigest::of(b"component"),
         schema_version: 1,
         desired: format!(r#"{{"path":"/{resource}"}}"#),
-        operation: Operation::Converge(Action::Create),
+        operation: IntentOperation::Converge(Action::Create),
         subscribers: Vec::new(),
         cgroup: None,
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use runtime_model::ids::ResourceId;
 
-use super::staging::StagingName;
+use super::staging::RecordedStagingName;
 use super::status::IntentId;
 
 /// Proves that an intent is on disk and not yet settled. Only the journal creates one, after its
@@ -17,12 +17,12 @@ use super::status::IntentId;
 pub struct IntentToken {
     intent: IntentId,
     resource: ResourceId,
-    staging_name: StagingName,
+    staging_name: RecordedStagingName,
     open: Arc<AtomicBool>,
 }
 
 impl IntentToken {
-    pub(super) fn new(intent: IntentId, resource: ResourceId, staging_name: StagingName) -> Self {
+    pub(super) fn new(intent: IntentId, resource: ResourceId, staging_name: RecordedStagingName) -> Self {
         Self { intent, resource, staging_name, open: Arc::new(AtomicBool::new(true)) }
     }
 
@@ -35,7 +35,7 @@ impl IntentToken {
     }
 
     /// Name under which the change stages its object.
-    pub fn staging_name(&self) -> &StagingName {
+    pub fn staging_name(&self) -> &RecordedStagingName {
         &self.staging_name
     }
 

@@ -17,11 +17,11 @@ use tokio::sync::oneshot;
 use super::actor::JournalError;
 use super::entry::{Intention, OpenObligation, Settlement};
 use super::obligation::Closing;
-use super::staging::StagingName;
+use super::staging::RecordedStagingName;
 use super::status::{Ending, IntentId, Resolution};
 use super::token::IntentToken;
 use crate::journal::Recorded;
-use crate::{Batch, Conflicts, Store, StoreError};
+use crate::{Batch, ClaimConflicts, Store, StoreError};
 
 /// Longest time that a deferred write waits for another transaction before it gets its own.
 pub const RIDE: Duration = Duration::from_millis(20);
@@ -37,7 +37,7 @@ const GIVEN_UP: &str = "cancelled before the change started";
 const MAX_ROUND: usize = 1024;
 
 /// Request to the writer thread.
-pub(super) enum Request {
+pub(super) enum WriterRequest {
     Intend(Box<Intention>, Reply<IntentToken>),
     Write(Box<Write>),
     Flush(Reply<()>),
@@ -54,7 +54,7 @@ pub(super) enum Write {
     Close { obligation: i64, closing: Closing, detail: Option<String> },
 }
 
-type Intended = Result<(IntentId, StagingName), StoreError>;
+type Intended = Result<(IntentId, RecordedStagingName), StoreError>;
 type Reply<T> = oneshot::Sender<Result<T, JournalError>>;
 type Asked = (Box<Intention>, Reply<IntentToken>);
 type AskedOwed = (OwnerName, ResourceId, Reply<Vec<OpenObligation>>);
@@ -64,13 +64,13 @@ pub(super) struct AskedClaims {
     pub(super) owner: OwnerName,
     pub(super) resource: ResourceId,
     pub(super) claims: Vec<Claim>,
-    pub(super) reply: Reply<Conflicts>,
+    pub(super) reply: Reply<ClaimConflicts>,
 }
 
 pub(super) struct Writer {
     store: Store,
     run: RunId,
-    inbox: Receiver<Request>,
+    inbox: Receiver<WriterRequest>,
     /// Deferred writes that are not yet on disk, in order of arrival. A full disk or another error
     /// keeps them here.
     riding: Vec<Write>,
@@ -100,7 +100,7 @@ impl Round {
 }
 
 impl Writer {
-    pub(super) fn new(store: Store, run: RunId, inbox: Receiver<Request>) -> Self {
+    pub(super) fn new(store: Store, run: RunId, inbox: Receiver<WriterRequest>) -> Self {
         let since = Instant::now();
         Self { store, run, inbox, riding: Vec::new(), since, at_work: HashSet::new(), trouble: None }
     }
@@ -137,7 +137,7 @@ impl Writer {
         round
     }
 
-    fn next_request(&self) -> Result<Request, RecvTimeoutError> {
+    fn next_request(&self) -> Result<WriterRequest, RecvTimeoutError> {
         if self.riding.is_empty() {
             self.inbox.recv().map_err(|_| RecvTimeoutError::Disconnected)
         } else {
@@ -145,14 +145,14 @@ impl Writer {
         }
     }
 
-    fn take_in(&mut self, request: Request, round: &mut Round) {
+    fn take_in(&mut self, request: WriterRequest, round: &mut Round) {
         match request {
-            Request::Intend(intention, reply) => round.intends.push((intention, reply)),
-            Request::Write(write) => self.ride(*write),
-            Request::Flush(reply) => round.flushes.push(reply),
-            Request::Owed { owner, subscriber, reply } => round.owed.push((owner, subscriber, reply)),
-            Request::AddClaims(asked) => round.claims.push(*asked),
-            Request::Stop => round.stop = true,
+            WriterRequest::Intend(intention, reply) => round.intends.push((intention, reply)),
+            WriterRequest::Write(write) => self.ride(*write),
+            WriterRequest::Flush(reply) => round.flushes.push(reply),
+            WriterRequest::Owed { owner, subscriber, reply } => round.owed.push((owner, subscriber, reply)),
+            WriterRequest::AddClaims(asked) => round.claims.push(*asked),
+            WriterRequest::Stop => round.stop = true,
         }
     }
 

@@ -12,9 +12,9 @@ use crate::cli::args::ModuleBuildArgs;
 use crate::cli::commands::files;
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 
-pub(in crate::cli) fn run(args: &ModuleBuildArgs, environment: &Environment) -> Result<Answer, CliError> {
+pub(in crate::cli) fn run(args: &ModuleBuildArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let variables = component_build::Environment::new(environment.variables.iter().cloned());
     let toolchain = Toolchain::find(&variables, Target::Bare)?;
     let directory = context::absolute(&args.directory)?;
@@ -28,5 +28,5 @@ pub(in crate::cli) fn run(args: &ModuleBuildArgs, environment: &Environment) -> 
     let (bytes, shown) = (component.bytes.len() as u64, line(&output.display().to_string()));
     let fields = json!({ "package": component.name, "output": shown, "digest": digest, "size": bytes });
     let remark = format!("built `{}` to `{shown}`, {}\n", line(&component.name), size(bytes));
-    Ok(Answer { remark, ..Answer::data(format!("{digest}\n"), fields) })
+    Ok(CommandResult { remark, ..CommandResult::data(format!("{digest}\n"), fields) })
 }

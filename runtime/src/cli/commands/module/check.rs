@@ -3,7 +3,7 @@
 
 use std::process::{Command, Stdio};
 
-use runtime_module_check::{CheckRequest, Elsewhere, Report, Transcript};
+use runtime_module_check::{CheckReport, CheckRequest, Elsewhere, Transcript};
 use serde_json::json;
 
 use super::subject;
@@ -11,19 +11,23 @@ use crate::cli::args::ModuleCheckArgs;
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
-use crate::cli::output::{Answer, Output};
+use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::conformance::{self, Retry};
 
 /// Environment of the second process: another time zone, number format and home directory. Results
 /// must not depend on them.
 const OTHER_ENVIRONMENT: [(&str, &str); 3] = [("TZ", "Pacific/Kiritimati"), ("LC_ALL", "de_DE.UTF-8"), ("HOME", "/nonexistent")];
 
-pub(in crate::cli) fn run(args: &ModuleCheckArgs, environment: &Environment, output: &Output) -> Result<Answer, CliError> {
+pub(in crate::cli) fn run(
+    args: &ModuleCheckArgs,
+    environment: &Environment,
+    output: &CommandOutput,
+) -> Result<CommandResult, CliError> {
     let request = request(args, environment)?;
     if args.transcript {
         let transcript = runtime_module_check::transcribe_module(&request)?;
         let text = serde_json::to_string(&transcript).expect("texts in maps have a JSON form");
-        return Ok(Answer::data(text, json!(transcript)));
+        return Ok(CommandResult::data(text, json!(transcript)));
     }
     let twin = Twin { args, environment, cache: request.cache.clone() };
     let mut report = runtime_module_check::check_module(&request, Some(&twin))?;
@@ -35,10 +39,10 @@ pub(in crate::cli) fn run(args: &ModuleCheckArgs, environment: &Environment, out
         output.record("rule", || conformance::record(rule, &retry));
     }
     let text = conformance::render(&report, &retry, &output.palette());
-    Ok(Answer { exit: exit(&report), ..Answer::data(text, conformance::summary(&report)) })
+    Ok(CommandResult { exit: exit(&report), ..CommandResult::data(text, conformance::summary(&report)) })
 }
 
-fn exit(report: &Report) -> Exit {
+fn exit(report: &CheckReport) -> Exit {
     match (report.count("failed"), report.count("not-tried")) {
         (1.., _) => Exit::Failed,
         (0, 1..) => Exit::NotConverged,

@@ -8,10 +8,10 @@ use crate::builtins;
 use crate::cli::args::ModuleInspectArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 use crate::cli::render::{description, provider};
 
-pub(in crate::cli) fn run(args: &ModuleInspectArgs, environment: &Environment) -> Result<Answer, CliError> {
+pub(in crate::cli) fn run(args: &ModuleInspectArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let bytes = subject::component(&args.subject)?;
     let (digest, described) = runtime_controller::describe_component(&bytes, builtins::ALL, environment.cache())?;
     let builtin = builtins::ALL.with_digest(&digest).is_some();
@@ -24,5 +24,5 @@ pub(in crate::cli) fn run(args: &ModuleInspectArgs, environment: &Environment) -
             (provider::render(&digest, &said, builtin), json!(said), row)
         }
     };
-    Ok(Answer::data(text, json!({ "digest": digest, "description": said, "builtin": builtin, "policy_row": row })))
+    Ok(CommandResult::data(text, json!({ "digest": digest, "description": said, "builtin": builtin, "policy_row": row })))
 }

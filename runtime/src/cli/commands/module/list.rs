@@ -7,10 +7,10 @@ use serde_json::json;
 use crate::builtins;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 use crate::cli::render::table;
 
-pub(in crate::cli) fn run(environment: &Environment) -> Result<Answer, CliError> {
+pub(in crate::cli) fn run(environment: &Environment) -> Result<CommandResult, CliError> {
     let (mut rows, mut modules) = (Vec::new(), Vec::new());
     for builtin in builtins::ALL.0 {
         let (digest, described) = runtime_controller::describe_component(builtin.bytes, builtins::ALL, environment.cache())?;
@@ -27,5 +27,5 @@ pub(in crate::cli) fn run(environment: &Environment) -> Result<Answer, CliError>
         }));
     }
     let text: String = table(&rows, "").iter().map(|row| format!("{row}\n")).collect();
-    Ok(Answer::data(text, json!({ "modules": modules })))
+    Ok(CommandResult::data(text, json!({ "modules": modules })))
 }

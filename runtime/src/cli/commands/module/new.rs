@@ -7,10 +7,10 @@ use serde_json::json;
 
 use crate::cli::args::ModuleNewArgs;
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 use crate::cli::scaffold;
 
-pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<Answer, CliError> {
+pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, CliError> {
     let directory = args.directory.clone().unwrap_or_else(|| PathBuf::from(args.name.as_str()));
     let count = scaffold::write(&args.name, &directory)?;
     let shown = line(&directory.display().to_string());
@@ -19,5 +19,5 @@ pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<Answer, CliError> {
         "wrote a crate for `{name}` to `{shown}`, {count} files\n\
          next: edit `src/lib.rs`, then run\n  cargo test --lib --manifest-path {shown}/Cargo.toml\n  runtime module build {shown} -o {name}.wasm\n"
     );
-    Ok(Answer::remark(text, json!({ "name": args.name, "directory": shown, "files": count })))
+    Ok(CommandResult::remark(text, json!({ "name": args.name, "directory": shown, "files": count })))
 }

@@ -7,14 +7,14 @@ use super::subject;
 use crate::cli::args::ModuleSchemaArgs;
 use crate::cli::context::Environment;
 use crate::cli::error::CliError;
-use crate::cli::output::Answer;
+use crate::cli::output::CommandResult;
 
-pub(in crate::cli) fn run(args: &ModuleSchemaArgs, environment: &Environment) -> Result<Answer, CliError> {
+pub(in crate::cli) fn run(args: &ModuleSchemaArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let (_, described) =
         runtime_controller::describe_component(&subject::component(&args.subject)?, crate::builtins::ALL, environment.cache())?;
     let schema = match described {
         Described::Type(description) => descriptors::schema(&description),
         Described::Provider(provider) => descriptors::options_schema(&provider),
     };
-    Ok(Answer::data(format!("{schema:#}\n"), schema))
+    Ok(CommandResult::data(format!("{schema:#}\n"), schema))
 }

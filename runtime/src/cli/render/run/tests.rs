@@ -12,8 +12,8 @@ fn run(record: RunRecord) -> RunOnRecord {
     RunOnRecord { record, report: None, entries: Vec::new(), open: Vec::new() }
 }
 
-fn entry_of(event: Event, resource: Option<&str>, detail: Option<&str>) -> Entry {
-    Entry {
+fn entry_of(event: Event, resource: Option<&str>, detail: Option<&str>) -> JournalEntry {
+    JournalEntry {
         sequence: 1,
         run: "00112233445566778899aabbccddeeff".parse().unwrap(),
         resource: resource.map(|id| id.parse().unwrap()),
@@ -23,7 +23,7 @@ fn entry_of(event: Event, resource: Option<&str>, detail: Option<&str>) -> Entry
 }
 
 fn text(run: &RunOnRecord) -> String {
-    render(run, &View { details: true, ..View::default() })
+    render(run, &ReportStyle { details: true, ..ReportStyle::default() })
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn release_lists_claims() {
 fn colours_only_add_escape_sequences() {
     let report = Some(samples::applied(vec![samples::failed()]));
     let failed = RunOnRecord { report, ..run(record(RunKind::Apply, Some(RunEnding::Failed))) };
-    let coloured = View { palette: Palette::coloured(), details: true };
+    let coloured = ReportStyle { palette: Palette::coloured(), details: true };
     let stripped = anstream::adapter::strip_str(&render(&failed, &coloured)).to_string();
     assert_eq!(stripped, text(&failed));
 }

@@ -5,7 +5,7 @@ use runtime_language::suggest;
 use runtime_model::description::{Block, BlockKind, MAX_CHILD_BLOCKS};
 
 use super::{Check, Space, first_sentence};
-use crate::manifest::{ChildBlock, Part};
+use crate::manifest::{ManifestBlock, Part};
 
 impl Check<'_> {
     pub(super) fn blocks(&mut self) {
@@ -27,7 +27,7 @@ impl Check<'_> {
         }
     }
 
-    fn unknown_block(&self, block: &ChildBlock) -> Diagnostic {
+    fn unknown_block(&self, block: &ManifestBlock) -> Diagnostic {
         let name = block.name.as_str();
         let known = self.description.blocks.iter().map(|block| block.name.as_str()).chain(["meta"]);
         let hint = match name {
@@ -45,7 +45,7 @@ impl Check<'_> {
         Diagnostic::error(&block.span, summary).hint(hint)
     }
 
-    fn block(&mut self, part: Part, block: &ChildBlock, described: &Block) {
+    fn block(&mut self, part: Part, block: &ManifestBlock, described: &Block) {
         self.labels(block, described);
         let whole = match block.labels.first() {
             Some((label, _)) => format!("the block `{} \"{label}\"`", block.name),
@@ -62,7 +62,7 @@ impl Check<'_> {
         self.attributes(&space);
     }
 
-    fn labels(&mut self, block: &ChildBlock, described: &Block) {
+    fn labels(&mut self, block: &ManifestBlock, described: &Block) {
         let name = &block.name;
         // The key is the label.
         if block.for_each.is_some() {
@@ -82,9 +82,9 @@ impl Check<'_> {
     fn occurrences(&mut self, described: &Block) {
         let declaration = self.declaration;
         let name = &described.name;
-        let mut seen: Vec<&ChildBlock> = Vec::new();
+        let mut seen: Vec<&ManifestBlock> = Vec::new();
         for (_, block) in declaration.blocks_named(name) {
-            let label = |block: &ChildBlock| block.labels.first().map(|(label, _)| label.clone());
+            let label = |block: &ManifestBlock| block.labels.first().map(|(label, _)| label.clone());
             let first = match described.kind {
                 BlockKind::Single => seen.first(),
                 BlockKind::Repeated => None,

@@ -10,14 +10,14 @@ pub(super) const MAX_EXPORTS: usize = 64;
 
 /// A local, attribute, export or `for_each` under evaluation.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum EvaluationFrame {
     Local(String),
     Attribute(ResourceId, String),
     Export(ResourceId, String),
     ForEach(ResourceId),
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for EvaluationFrame {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Local(name) => match split_local(name) {
@@ -35,12 +35,12 @@ impl fmt::Display for Step {
 /// [`super::Exports::export`] receives.
 #[derive(Debug, Clone, Default)]
 pub struct EvaluationStack {
-    steps: Vec<Step>,
+    steps: Vec<EvaluationFrame>,
     depth: u32,
 }
 
 impl EvaluationStack {
-    pub(super) fn within(&self, step: Step, depth: u32) -> Self {
+    pub(super) fn within(&self, step: EvaluationFrame, depth: u32) -> Self {
         let mut steps = self.steps.clone();
         steps.push(step);
         Self { steps, depth }
@@ -53,23 +53,25 @@ impl EvaluationStack {
     /// Returns the resource whose attribute is being evaluated.
     pub(super) fn resource(&self) -> Option<&ResourceId> {
         self.steps.iter().rev().find_map(|step| match step {
-            Step::Attribute(id, _) => Some(id),
+            EvaluationFrame::Attribute(id, _) => Some(id),
             _ => None,
         })
     }
 
     pub(super) fn exports(&self) -> usize {
-        self.steps.iter().filter(|step| matches!(step, Step::Export(..))).count()
+        self.steps.iter().filter(|step| matches!(step, EvaluationFrame::Export(..))).count()
     }
 
     /// Returns the cycle that `next` would close, as `a -> b -> a`.
-    pub(super) fn cycle(&self, next: &Step) -> Option<String> {
+    pub(super) fn cycle(&self, next: &EvaluationFrame) -> Option<String> {
         let start = self.steps.iter().position(|step| step == next)?;
         let mut names: Vec<String> = Vec::new();
-        let steps: Vec<&Step> = self.steps[start..].iter().chain([next]).collect();
+        let steps: Vec<&EvaluationFrame> = self.steps[start..].iter().chain([next]).collect();
         for (index, step) in steps.iter().enumerate() {
             // Show an export and the attribute of the same name behind it once.
-            let within_export = matches!(step, Step::Attribute(..)) && index > 0 && matches!(steps[index - 1], Step::Export(..));
+            let within_export = matches!(step, EvaluationFrame::Attribute(..))
+                && index > 0
+                && matches!(steps[index - 1], EvaluationFrame::Export(..));
             if !within_export || names.last() != Some(&step.to_string()) {
                 names.push(step.to_string());
             }

@@ -7,19 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::evaluate::{Failure, evaluate};
+use runtime_language::evaluate::{EvaluationError, evaluate};
 use runtime_language::value::{Data, Marks, Taint, Value};
 use runtime_model::description::{LABEL_RULE, is_label};
-use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::ResourceId;
 use runtime_model::node_query::NodeQuery;
 use runtime_model::secret::SECRET_FUNCTION;
 
-use super::evaluation_stack::{EvaluationStack, Step};
+use super::evaluation_stack::{EvaluationFrame, EvaluationStack};
 use super::roles::{relate_to_roles, with_member};
-use super::scope::Reader;
-use super::{Evaluation, ExportError, Exported, Exports};
-use crate::manifest::{Attribute, ChildBlock, Declaration, Manifest, Relation, Repetition, TARGET_HINT};
+use super::scope::ExpressionScope;
+use super::{Evaluation, ExportReadError, Exported, Exports};
+use crate::manifest::{Declaration, Manifest, ManifestAttribute, ManifestBlock, Relation, Repetition, TARGET_HINT};
 
 /// Maximum number of instances in a manifest.
 const MAX_INSTANCES: usize = 100_000;
@@ -29,7 +29,7 @@ const STEPS_OF_ORDER: usize = 4;
 
 /// Instances of one resource with `for_each`.
 #[derive(Clone)]
-pub(super) struct Group {
+pub(super) struct InstanceGroup {
     /// Values of `each.value` by key.
     members: Arc<BTreeMap<String, Value>>,
     /// Addresses of the instances by key.
@@ -40,7 +40,7 @@ pub(super) struct Group {
 pub(super) struct Later;
 
 impl Exports for Later {
-    fn export(&self, _resource: &ResourceId, _attribute: &str, _stack: &EvaluationStack) -> Result<Exported, ExportError> {
+    fn export(&self, _resource: &ResourceId, _attribute: &str, _stack: &EvaluationStack) -> Result<Exported, ExportReadError> {
         Ok(Exported::Deferred(Marks::default()))
     }
 }
@@ -95,7 +95,7 @@ impl Evaluation {
     }
 
     /// Removes the last resource. Those that came after it then require those that came before it.
-    fn bridge_last(&self, resources: &mut Vec<Declaration>) -> Result<(), Failure> {
+    fn bridge_last(&self, resources: &mut Vec<Declaration>) -> Result<(), EvaluationError> {
         let Some(Declaration { id, span, meta, .. }) = resources.pop() else { return Ok(()) };
         let mut earlier = [meta.require, meta.subscribe, meta.subscribe_role].concat();
         let mut later: BTreeSet<ResourceId> =
@@ -115,13 +115,17 @@ impl Evaluation {
         Ok(())
     }
 
-    fn add_instances(&self, declaration: &Declaration, resources: &mut Vec<Declaration>) -> Result<(), Failure> {
-        let reader =
-            Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
+    fn add_instances(&self, declaration: &Declaration, resources: &mut Vec<Declaration>) -> Result<(), EvaluationError> {
+        let reader = ExpressionScope {
+            evaluation: self,
+            exports: &Later,
+            stack: &EvaluationStack::default(),
+            repetition: &Repetition::Single,
+        };
         let group = self.group(&declaration.id, &reader, &declaration.span, 0)?;
         if resources.len() + group.members.len() > MAX_INSTANCES + self.manifest.resources.len() {
             let summary = format!("`for_each` creates more than {MAX_INSTANCES} resources in this manifest");
-            return Err(Failure::fatal(&declaration.span, summary));
+            return Err(EvaluationError::fatal(&declaration.span, summary));
         }
         let meta = &declaration.meta;
         let named = meta.require.len() + meta.before.len() + meta.subscribe.len() + meta.notify.len();
@@ -134,36 +138,42 @@ impl Evaluation {
         Ok(())
     }
 
-    pub(super) fn spend(&self, steps: usize, span: &SourceSpan) -> Result<(), Failure> {
-        self.budget.spend(steps as u64).map_err(|limit| Failure::fatal(span, limit))
+    pub(super) fn spend(&self, steps: usize, span: &SourceSpan) -> Result<(), EvaluationError> {
+        self.budget.spend(steps as u64).map_err(|limit| EvaluationError::fatal(span, limit))
     }
 
     /// Returns the instances of a resource with `for_each`. Errors are reported only once.
-    pub(super) fn group(&self, id: &ResourceId, reader: &Reader<'_>, span: &SourceSpan, depth: u32) -> Result<Group, Failure> {
-        let step = Step::ForEach(id.clone());
+    pub(super) fn group(
+        &self,
+        id: &ResourceId,
+        reader: &ExpressionScope<'_>,
+        span: &SourceSpan,
+        depth: u32,
+    ) -> Result<InstanceGroup, EvaluationError> {
+        let step = EvaluationFrame::ForEach(id.clone());
         if let Some(failure) = reader.cycle(&step, span) {
             return Err(failure);
         }
         if let Some(known) = self.state().groups.get(id) {
-            return known.clone().ok_or(Failure::Reported);
+            return known.clone().ok_or(EvaluationError::Reported);
         }
         let repetition = self.manifest.resource(id).map(|declaration| &declaration.repetition);
-        let Some(Repetition::Group(expression)) = repetition else { return Err(Failure::Reported) };
+        let Some(Repetition::Group(expression)) = repetition else { return Err(EvaluationError::Reported) };
         let stack = reader.stack.within(step, depth);
-        let reader = Reader { stack: &stack, repetition: &Repetition::Single, ..*reader };
+        let reader = ExpressionScope { stack: &stack, repetition: &Repetition::Single, ..*reader };
         let group = evaluate(expression, &reader, depth).and_then(|value| group_of(id, &value, &expression.span));
         let group = group.map_err(|failure| self.report(failure)).ok();
         self.state().groups.insert(id.clone(), group.clone());
-        group.ok_or(Failure::Reported)
+        group.ok_or(EvaluationError::Reported)
     }
 
     /// Replaces each child block with `for_each` by one block for each member.
-    fn repeat_blocks(&self, declaration: &mut Declaration) -> Result<(), Failure> {
+    fn repeat_blocks(&self, declaration: &mut Declaration) -> Result<(), EvaluationError> {
         if !declaration.repeats_blocks() {
             return Ok(());
         }
         let repetition = &declaration.repetition;
-        let reader = Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition };
+        let reader = ExpressionScope { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition };
         let mut blocks = Vec::new();
         for block in declaration.blocks.iter() {
             let Some(expression) = &block.for_each else {
@@ -177,11 +187,11 @@ impl Evaluation {
                     return Err(wrong(&expression.span, "a key of `for_each` cannot be the label of a block", LABEL_RULE));
                 }
                 let member = self.member(member, &expression.span);
-                let attribute = |it: &Attribute| {
-                    Box::new(Attribute { name_span: it.name_span.clone(), value: with_member(&it.value, Some(&member)) })
+                let attribute = |it: &ManifestAttribute| {
+                    Box::new(ManifestAttribute { name_span: it.name_span.clone(), value: with_member(&it.value, Some(&member)) })
                 };
                 let attributes = block.attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect();
-                blocks.push(ChildBlock { labels: vec![(member.name, expression.span.clone())], attributes, ..block.clone() });
+                blocks.push(ManifestBlock { labels: vec![(member.name, expression.span.clone())], attributes, ..block.clone() });
             }
         }
         declaration.blocks = Arc::new(blocks);
@@ -192,10 +202,10 @@ impl Evaluation {
     fn relate(&self, declaration: &mut Declaration) {
         for (relation, expression) in Arc::clone(&declaration.meta.computed).iter() {
             let repetition = &declaration.repetition;
-            let reader = Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition };
+            let reader = ExpressionScope { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition };
             let named = evaluate(expression, &reader, 0).and_then(|value| {
                 let mut named = addresses(*relation, &value, &expression.span)?;
-                if let (Kind::Group(group), true) = (&expression.kind, named.is_empty()) {
+                if let (ExpressionKind::Group(group), true) = (&expression.kind, named.is_empty()) {
                     named.insert(group.clone());
                 }
                 self.spend(STEPS_OF_ORDER * named.len(), &expression.span)?;
@@ -223,7 +233,7 @@ impl Evaluation {
 fn without_each(mut declaration: Declaration) -> Declaration {
     Arc::make_mut(&mut declaration.meta.computed).retain(|(_, expression)| {
         let mut reads_each = false;
-        expression.walk(&mut |part| reads_each |= matches!(part.kind, Kind::Each(_)));
+        expression.walk(&mut |part| reads_each |= matches!(part.kind, ExpressionKind::Each(_)));
         !reads_each
     });
     Declaration { blocks: Arc::default(), ..declaration }
@@ -231,7 +241,7 @@ fn without_each(mut declaration: Declaration) -> Declaration {
 
 /// Returns the addresses in an item of `require`, `before`, `subscribe` or `notify`. It can be one
 /// address, a list, or all instances of a `for_each`.
-fn addresses(relation: Relation, value: &Value, span: &SourceSpan) -> Result<BTreeSet<ResourceId>, Failure> {
+fn addresses(relation: Relation, value: &Value, span: &SourceSpan) -> Result<BTreeSet<ResourceId>, EvaluationError> {
     let items: Vec<&Value> = match value.data() {
         Data::List(items) => items.iter().collect(),
         Data::Object(members) => members.values().collect(),
@@ -239,15 +249,15 @@ fn addresses(relation: Relation, value: &Value, span: &SourceSpan) -> Result<BTr
     };
     let address = |item: &Value| match item.data() {
         Data::Resource(id) => Ok(id.clone()),
-        Data::Deferred(expression) if !matches!(expression.kind, Kind::Export { .. }) => {
+        Data::Deferred(expression) if !matches!(expression.kind, ExpressionKind::Export { .. }) => {
             Err(unknown(relation.as_str(), expression))
         }
-        _ => Err(Failure::Fatal(Box::new(relation.no_address(span)))),
+        _ => Err(EvaluationError::Fatal(Box::new(relation.no_address(span)))),
     };
     items.into_iter().map(address).collect()
 }
 
-fn group_of(id: &ResourceId, value: &Value, span: &SourceSpan) -> Result<Group, Failure> {
+fn group_of(id: &ResourceId, value: &Value, span: &SourceSpan) -> Result<InstanceGroup, EvaluationError> {
     let members = members(value, span)?;
     let mut instances = BTreeMap::new();
     for key in members.keys() {
@@ -261,8 +271,8 @@ fn group_of(id: &ResourceId, value: &Value, span: &SourceSpan) -> Result<Group, 
         })?;
         instances.insert(key.clone(), Value::resource(&instance));
     }
-    let instances = Value::object(instances).map_err(|error| Failure::fatal(span, error.to_string()))?;
-    Ok(Group { members: Arc::new(members), value: instances.marked(&Marks::tainted(taint_of_keys(value))) })
+    let instances = Value::object(instances).map_err(|error| EvaluationError::fatal(span, error.to_string()))?;
+    Ok(InstanceGroup { members: Arc::new(members), value: instances.marked(&Marks::tainted(taint_of_keys(value))) })
 }
 
 /// Returns the say that a host has in which instances exist.
@@ -271,7 +281,7 @@ pub(super) fn taint_of_keys(for_each: &Value) -> Taint {
 }
 
 /// Returns the members of a map. In a list, each string is its own key.
-pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<String, Value>, Failure> {
+pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<String, Value>, EvaluationError> {
     if value.own_marks().is_sensitive() {
         return Err(sensitive(value, span));
     }
@@ -285,7 +295,7 @@ pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<Strin
         Data::Null => return Err(wrong(span, "`for_each` is null", "write `[]` to declare no resources")),
         _ => {
             let summary = format!("`for_each` must be a map or a list of strings, not {}", value.type_name());
-            return Err(Failure::fatal(span, summary));
+            return Err(EvaluationError::fatal(span, summary));
         }
     };
     let mut members = BTreeMap::new();
@@ -294,7 +304,7 @@ pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<Strin
             Data::Text(_) if item.own_marks().is_sensitive() => return Err(sensitive(item, span)),
             Data::Text(key) => key.to_string(),
             Data::Deferred(expression) => return Err(unknown("for_each", expression)),
-            Data::Failed(error) => return Err(Failure::Fatal(Box::new(error.as_ref().clone()))),
+            Data::Failed(error) => return Err(EvaluationError::Fatal(Box::new(error.as_ref().clone()))),
             _ => return Err(no_key(item, span)),
         };
         if members.insert(key.clone(), tainted(item)).is_some() {
@@ -310,11 +320,11 @@ pub(super) fn key_of(key: &str, member: &Value) -> Value {
     Value::text(key).unwrap_or_else(|_| Value::null()).marked(&Marks::tainted(member.own_marks().taint()))
 }
 
-fn wrong(span: &SourceSpan, summary: &str, hint: &str) -> Failure {
-    Failure::Fatal(Box::new(Diagnostic::error(span, summary).hint(hint.to_owned())))
+fn wrong(span: &SourceSpan, summary: &str, hint: &str) -> EvaluationError {
+    EvaluationError::Fatal(Box::new(Diagnostic::error(span, summary).hint(hint.to_owned())))
 }
 
-fn no_key(item: &Value, span: &SourceSpan) -> Failure {
+fn no_key(item: &Value, span: &SourceSpan) -> EvaluationError {
     let hint = match item.data() {
         Data::Object(_) => "convert the list to a map: `{ for item in LIST : item.name => item }`",
         Data::Number(_) | Data::Bool(_) => "convert the elements to strings: `[for item in LIST : tostring(item)]`",
@@ -323,27 +333,27 @@ fn no_key(item: &Value, span: &SourceSpan) -> Failure {
     wrong(span, &format!("`for_each` must be a map or a list of strings, but the list contains {}", item.type_name()), hint)
 }
 
-fn sensitive(value: &Value, span: &SourceSpan) -> Failure {
+fn sensitive(value: &Value, span: &SourceSpan) -> EvaluationError {
     let hint = "if only the values of a map are secret, write `for_each = nonsensitive(keys(MAP))` and read `MAP[each.key]`";
     wrong(span, "the keys of `for_each` cannot be sensitive: addresses show them", hint)
         .map(|message| value.own_marks().explain(message))
 }
 
 /// Returns the error for a value that only the node knows, at the subexpression that causes it.
-fn unknown(attribute: &str, expression: &Expression) -> Failure {
+fn unknown(attribute: &str, expression: &Expression) -> EvaluationError {
     let mut found = None;
     expression.walk(&mut |part| {
         let reason = match &part.kind {
-            Kind::Fact(path) => (format!("`facts.{}` is known only on the node", path.join(".")), TARGET_HINT),
-            Kind::Export { resource, attribute } => {
+            ExpressionKind::Fact(path) => (format!("`facts.{}` is known only on the node", path.join(".")), TARGET_HINT),
+            ExpressionKind::Export { resource, attribute } => {
                 let hint = "define the value as a local, and use the local in both resources";
                 (format!("`{resource}.{attribute}` is not known yet"), hint)
             }
-            Kind::Call { name, arguments, .. } if let Some((query, _)) = NodeQuery::of_call(name, arguments) => {
+            ExpressionKind::Call { name, arguments, .. } if let Some((query, _)) = NodeQuery::of_call(name, arguments) => {
                 let hint = "use constant keys, and the function in `control`";
                 (format!("only the node can answer `{}`", query.as_str()), hint)
             }
-            Kind::Call { name, .. } if name == SECRET_FUNCTION => {
+            ExpressionKind::Call { name, .. } if name == SECRET_FUNCTION => {
                 let hint = "use constant keys, and read the secret in an attribute: `secret(each.key)`";
                 ("a secret is known only on the node".to_owned(), hint)
             }
@@ -356,5 +366,5 @@ fn unknown(attribute: &str, expression: &Expression) -> Failure {
         other => format!("the resources in `{other}` must be known when the manifest is compiled"),
     };
     let (span, (label, hint)) = found.unwrap_or_else(|| (expression.span.clone(), (String::new(), "use constants")));
-    Failure::Fatal(Box::new(Diagnostic::error(&span, summary).label(label).hint(hint.to_owned())))
+    EvaluationError::Fatal(Box::new(Diagnostic::error(&span, summary).label(label).hint(hint.to_owned())))
 }

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::evaluate::{Failure, evaluate};
+use runtime_language::evaluate::{EvaluationError, evaluate};
 use runtime_language::names::{local_of, output, parameter};
 use runtime_language::suggest;
 use runtime_language::value::{Marks, Taint, Value};
-use runtime_model::expression::{EachPart, Expression, Kind, Operator, SourceSpan};
+use runtime_model::expression::{EachPart, Expression, ExpressionKind, Operator, SourceSpan};
 use runtime_model::ids::ResourceId;
 use runtime_model::instance_key::FOR_EACH;
 use serde_json::Value as Json;
@@ -19,10 +19,10 @@ use serde_json::Value as Json;
 use super::Evaluation;
 use super::evaluation_stack::EvaluationStack;
 use super::instances::{Later, key_of, members, taint_of_keys};
-use super::scope::Reader;
+use super::scope::ExpressionScope;
 use crate::manifest::resource::joined;
 use crate::manifest::roles::{SOURCE, directory_of};
-use crate::manifest::{Attribute, AttributeMap, ChildBlock, Declaration, Gate, Manifest, Meta, Repetition};
+use crate::manifest::{AttributeMap, Declaration, Gate, Manifest, ManifestAttribute, ManifestBlock, Meta, Repetition};
 
 /// Maximum number of roles in a manifest, and of the resources and values that they add.
 const MAX_ROLES: usize = 10_000;
@@ -32,16 +32,16 @@ const MAX_ADDED: usize = 200_000;
 const BYTES_PER_STEP: usize = 2;
 
 /// A member of `for_each`.
-pub(super) struct Member {
+pub(super) struct ForEachMember {
     pub(super) name: String,
     /// Replacement for `each.key`.
-    key: Kind,
+    key: ExpressionKind,
     /// Replacement for `each.value`.
-    value: Kind,
+    value: ExpressionKind,
 }
 
 /// Address of a role, and its member if it has `for_each`.
-type Instance = (ResourceId, Option<Member>);
+type Instance = (ResourceId, Option<ForEachMember>);
 
 /// What roles have added to a manifest so far. Each role can use others twice, so the numbers can explode.
 #[derive(Default)]
@@ -63,12 +63,17 @@ impl Evaluation {
         }
     }
 
-    pub(super) fn member(&self, (name, value): (String, Value), span: &SourceSpan) -> Member {
-        Member { key: self.carried(&key_of(&name, &value), span).kind, value: self.carried(&value, span).kind, name }
+    pub(super) fn member(&self, (name, value): (String, Value), span: &SourceSpan) -> ForEachMember {
+        ForEachMember { key: self.carried(&key_of(&name, &value), span).kind, value: self.carried(&value, span).kind, name }
     }
 
     /// Adds one role. Roles in it are added to `rest`.
-    fn add_role(&mut self, role: &Declaration, rest: &mut VecDeque<Declaration>, added: &mut Added) -> Result<(), Failure> {
+    fn add_role(
+        &mut self,
+        role: &Declaration,
+        rest: &mut VecDeque<Declaration>,
+        added: &mut Added,
+    ) -> Result<(), EvaluationError> {
         // If there is no content, reading the role has already reported why.
         let body = directory_of(role).ok().and_then(|directory| self.manifest.bodies.get(&directory).cloned());
         let Some(body) = body else { return Ok(()) };
@@ -91,22 +96,22 @@ impl Evaluation {
             spent?;
             if added.is_over_limit {
                 let limits = format!("{MAX_ROLES} roles, or {MAX_ADDED} resources and values in them");
-                return Err(Failure::fatal(&role.span, format!("the manifest has more than {limits}")));
+                return Err(EvaluationError::fatal(&role.span, format!("the manifest has more than {limits}")));
             }
             self.inline(role, id, member.as_ref(), &body, rest);
         }
         if let Repetition::Group(expression) = &role.repetition {
-            let text = |text: &str| Expression::new(Kind::Literal(Json::String(text.to_owned())), &expression.span);
+            let text = |text: &str| Expression::new(ExpressionKind::Literal(Json::String(text.to_owned())), &expression.span);
             let outputs = |id: &ResourceId| {
                 let names = body.locals.keys().filter_map(|name| name.strip_prefix(&output("")));
-                let value = |name| Expression::new(Kind::Local(local_of(id, &output(name))), &expression.span);
-                Expression::new(Kind::Object(names.map(|name| (text(name), value(name))).collect()), &expression.span)
+                let value = |name| Expression::new(ExpressionKind::Local(local_of(id, &output(name))), &expression.span);
+                Expression::new(ExpressionKind::Object(names.map(|name| (text(name), value(name))).collect()), &expression.span)
             };
             let all = instances.iter().filter_map(|(id, member)| Some((text(&member.as_ref()?.name), outputs(id)))).collect();
-            let mut all = Expression::new(Kind::Object(all), &expression.span);
+            let mut all = Expression::new(ExpressionKind::Object(all), &expression.span);
             if let Some(condition) = host_decides {
                 let [condition, then, otherwise] = [condition, all, text("")].map(Box::new);
-                all = Expression::new(Kind::If { condition, then, otherwise }, &expression.span);
+                all = Expression::new(ExpressionKind::If { condition, then, otherwise }, &expression.span);
             }
             Arc::make_mut(&mut self.manifest).locals.insert(local_of(&role.id, &output("")), all);
         }
@@ -142,14 +147,18 @@ impl Evaluation {
         }
     }
 
-    fn instances_of(&self, role: &Declaration) -> Result<(Vec<Instance>, Taint), Failure> {
+    fn instances_of(&self, role: &Declaration) -> Result<(Vec<Instance>, Taint), EvaluationError> {
         let Repetition::Group(expression) = &role.repetition else { return Ok((vec![(role.id.clone(), None)], Taint::None)) };
-        let reader =
-            Reader { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
+        let reader = ExpressionScope {
+            evaluation: self,
+            exports: &Later,
+            stack: &EvaluationStack::default(),
+            repetition: &Repetition::Single,
+        };
         let for_each = evaluate(expression, &reader, 0)?;
         let instance = |(key, value): (String, Value)| match role.id.instance(&key) {
             Ok(id) => Ok((id, Some(self.member((key, value), &expression.span)))),
-            Err(_) => Err(Failure::fatal(&expression.span, "a key of `for_each` is empty or too long")),
+            Err(_) => Err(EvaluationError::fatal(&expression.span, "a key of `for_each` is empty or too long")),
         };
         let instances = members(&for_each, &expression.span)?.into_iter().map(instance).collect::<Result<_, _>>()?;
         Ok((instances, taint_of_keys(&for_each)))
@@ -160,7 +169,7 @@ impl Evaluation {
         &mut self,
         role: &Declaration,
         id: &ResourceId,
-        member: Option<&Member>,
+        member: Option<&ForEachMember>,
         body: &Manifest,
         rest: &mut VecDeque<Declaration>,
     ) {
@@ -188,7 +197,7 @@ impl Evaluation {
         let local = |(name, value): (&String, &Expression)| {
             let value = renamed(value, id).map_leaves(&mut |leaf| match leaf {
                 // An invalid value of a variable: the message names the role that got it.
-                Kind::Fail(message) => Kind::Fail(format!("`{id}`: {message}")),
+                ExpressionKind::Fail(message) => ExpressionKind::Fail(format!("`{id}`: {message}")),
                 leaf => leaf,
             });
             (local_of(id, name), value)
@@ -198,7 +207,7 @@ impl Evaluation {
         for (name, variable) in &body.variables {
             let given = role.attributes.get(name).map(|attribute| with_member(&attribute.value, member));
             let local = local_of(id, &parameter(name));
-            let missing = (!variable.has_default).then(|| Expression::new(Kind::Hole, &variable.span));
+            let missing = (!variable.has_default).then(|| Expression::new(ExpressionKind::Hole, &variable.span));
             manifest.locals.extend(given.or(missing).map(|value| (local.clone(), value)));
             manifest.parameters.insert(local, variable.clone());
         }
@@ -242,12 +251,14 @@ pub(super) fn relate_to_roles(resources: &mut [Declaration], may_add: impl Fn(us
 }
 
 /// Returns a resource of a role as a part of the manifest. `None` if its address would be too long.
-fn in_role(one: &Declaration, id: &ResourceId, role: &Declaration, member: Option<&Member>) -> Option<Declaration> {
+fn in_role(one: &Declaration, id: &ResourceId, role: &Declaration, member: Option<&ForEachMember>) -> Option<Declaration> {
     let attributes = |attributes: &AttributeMap| {
-        let attribute = |it: &Attribute| Box::new(Attribute { name_span: it.name_span.clone(), value: renamed(&it.value, id) });
+        let attribute = |it: &ManifestAttribute| {
+            Box::new(ManifestAttribute { name_span: it.name_span.clone(), value: renamed(&it.value, id) })
+        };
         attributes.iter().map(|(name, it)| (name.clone(), attribute(it))).collect()
     };
-    let block = |block: &ChildBlock| ChildBlock {
+    let block = |block: &ManifestBlock| ManifestBlock {
         for_each: block.for_each.as_ref().map(|expression| renamed(expression, id)),
         attributes: attributes(&block.attributes),
         ..block.clone()
@@ -267,7 +278,7 @@ fn in_role(one: &Declaration, id: &ResourceId, role: &Declaration, member: Optio
 }
 
 /// Returns the `meta` block of a resource, with what the one of its role adds.
-fn meta_in_role(own: &Meta, id: &ResourceId, outer: &Meta, member: Option<&Member>) -> Meta {
+fn meta_in_role(own: &Meta, id: &ResourceId, outer: &Meta, member: Option<&ForEachMember>) -> Meta {
     let related = |own: &[(ResourceId, SourceSpan)], outer: &[(ResourceId, SourceSpan)]| {
         let own = own.iter().filter_map(|(other, span)| Some((other.within(id).ok()?, span.clone())));
         own.chain(outer.iter().cloned()).collect()
@@ -304,21 +315,21 @@ fn renamed(expression: &Expression, role: &ResourceId) -> Expression {
     let within = |id: ResourceId| id.within(role).unwrap_or(id);
     expression.clone().map_leaves(&mut |leaf| match leaf {
         // Names with a dot, such as `host.name`, mean the same everywhere.
-        Kind::Variable(name) if !name.contains('.') => Kind::Local(local_of(role, &parameter(&name))),
-        Kind::Local(name) => Kind::Local(local_of(role, &name)),
-        Kind::Export { resource, attribute } => Kind::Export { resource: within(resource), attribute },
-        Kind::Address(id) => Kind::Address(within(id)),
-        Kind::Group(id) => Kind::Group(within(id)),
+        ExpressionKind::Variable(name) if !name.contains('.') => ExpressionKind::Local(local_of(role, &parameter(&name))),
+        ExpressionKind::Local(name) => ExpressionKind::Local(local_of(role, &name)),
+        ExpressionKind::Export { resource, attribute } => ExpressionKind::Export { resource: within(resource), attribute },
+        ExpressionKind::Address(id) => ExpressionKind::Address(within(id)),
+        ExpressionKind::Group(id) => ExpressionKind::Group(within(id)),
         leaf => leaf,
     })
 }
 
 /// Replaces `each` in an expression of a block with `for_each`.
-pub(super) fn with_member(expression: &Expression, member: Option<&Member>) -> Expression {
-    let Some(Member { key, value, .. }) = member else { return expression.clone() };
+pub(super) fn with_member(expression: &Expression, member: Option<&ForEachMember>) -> Expression {
+    let Some(ForEachMember { key, value, .. }) = member else { return expression.clone() };
     expression.clone().map_leaves(&mut |leaf| match leaf {
-        Kind::Each(EachPart::Key) => key.clone(),
-        Kind::Each(EachPart::Value) => value.clone(),
+        ExpressionKind::Each(EachPart::Key) => key.clone(),
+        ExpressionKind::Each(EachPart::Value) => value.clone(),
         leaf => leaf,
     })
 }

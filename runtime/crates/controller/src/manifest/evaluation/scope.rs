@@ -4,23 +4,23 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::evaluate::{Budget, Evaluated, Failure, Scope, evaluate, selects_secret};
+use runtime_language::evaluate::{Budget, Evaluated, EvaluationError, EvaluationScope, evaluate, selects_secret};
 use runtime_language::names::{host_member, local_of, output, parameter, split_local};
-use runtime_language::source::Source;
+use runtime_language::source::SourceText;
 use runtime_language::value::{Data, Marks, Taint, Value};
 use runtime_language::{Lowering, jinja, parse, suggest};
-use runtime_model::expression::{EachPart, Expression, Kind, SourceSpan};
+use runtime_model::expression::{EachPart, Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::ResourceId;
 use runtime_model::node_query::NodeQuery;
 use serde_json::Value as Json;
 
-use super::evaluation_stack::{MAX_EXPORTS, Step};
+use super::evaluation_stack::{EvaluationFrame, MAX_EXPORTS};
 use super::instances::key_of;
-use super::{Evaluation, EvaluationStack, ExportError, Exported, Exports};
-use crate::manifest::{FileError, Manifest, Repetition, Variable};
+use super::{Evaluation, EvaluationStack, ExportReadError, Exported, Exports};
+use crate::manifest::{FileError, Manifest, ManifestVariable, Repetition};
 
 /// Scope of one expression.
-pub(super) struct Reader<'e> {
+pub(super) struct ExpressionScope<'e> {
     pub(super) evaluation: &'e Evaluation,
     pub(super) exports: &'e dyn Exports,
     pub(super) stack: &'e EvaluationStack,
@@ -28,33 +28,34 @@ pub(super) struct Reader<'e> {
     pub(super) repetition: &'e Repetition,
 }
 
-impl Reader<'_> {
+impl ExpressionScope<'_> {
     /// Returns an error if `step` is already on the stack.
-    pub(super) fn cycle(&self, step: &Step, span: &SourceSpan) -> Option<Failure> {
+    pub(super) fn cycle(&self, step: &EvaluationFrame, span: &SourceSpan) -> Option<EvaluationError> {
         let cycle = self.stack.cycle(step)?;
         let message = Diagnostic::error(span, "circular reference").label("closes the cycle").note(cycle);
-        Some(Failure::Fatal(Box::new(message)))
+        Some(EvaluationError::Fatal(Box::new(message)))
     }
 
     /// Returns the path of a file relative to the manifest's directory.
-    fn located(&self, path: &str, span: &SourceSpan) -> Result<String, Failure> {
+    fn located(&self, path: &str, span: &SourceSpan) -> Result<String, EvaluationError> {
         self.evaluation.manifest.located(path, span).map_err(|error| unreadable(path, &error, span))
     }
 
-    fn parse_template(&self, source: Source, span: &SourceSpan) -> Result<Arc<Expression>, Failure> {
+    fn parse_template(&self, source: SourceText, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
         let source = Arc::new(source);
         self.evaluation.state().texts.add(source.clone());
-        let parsed = parse::template(&source).map_err(|error| Failure::Fatal(Box::new((*error).related(span, "read here"))))?;
+        let parsed =
+            parse::template(&source).map_err(|error| EvaluationError::Fatal(Box::new((*error).related(span, "read here"))))?;
         let mut lowering = Lowering::of_template(&source);
         let template = Arc::new(lowering.template_file(&parsed));
         let mut errors = lowering.into_errors().into_iter();
         let Some(first) = errors.next() else { return Ok(template) };
         errors.for_each(|error| self.evaluation.add(error));
-        Err(Failure::Fatal(Box::new(first.related(span, "read here"))))
+        Err(EvaluationError::Fatal(Box::new(first.related(span, "read here"))))
     }
 }
 
-impl Scope for Reader<'_> {
+impl EvaluationScope for ExpressionScope<'_> {
     fn budget(&self) -> &Budget {
         &self.evaluation.budget
     }
@@ -66,15 +67,15 @@ impl Scope for Reader<'_> {
                 self.local(&parameter(name), span, depth)
             }
             // The variable has no valid value. Its error is already reported.
-            None if self.evaluation.manifest.variables.contains_key(name) => Err(Failure::Reported),
-            None if name.starts_with(&host_member("")) && self.evaluation.is_draft => Err(Failure::Reported),
+            None if self.evaluation.manifest.variables.contains_key(name) => Err(EvaluationError::Reported),
+            None if name.starts_with(&host_member("")) && self.evaluation.is_draft => Err(EvaluationError::Reported),
             None if name.starts_with(&host_member("")) => {
-                let failure = Failure::fatal(span, format!("`{name}` has no value, because no host is given"));
+                let failure = EvaluationError::fatal(span, format!("`{name}` has no value, because no host is given"));
                 Err(failure.map(|message| message.hint("pass `--on NAME` or `--host NAME`".to_owned())))
             }
             None => {
                 let carried = self.evaluation.state().carried.get(name).cloned();
-                carried.ok_or_else(|| Failure::wrong(span, format!("unknown variable `{name}`")))
+                carried.ok_or_else(|| EvaluationError::wrong(span, format!("unknown variable `{name}`")))
             }
         }
     }
@@ -83,19 +84,19 @@ impl Scope for Reader<'_> {
         self.evaluation.taint(path)
     }
 
-    fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), Failure> {
-        self.evaluation.check_path(path, taint, span).map_err(Failure::Fatal)
+    fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), EvaluationError> {
+        self.evaluation.check_path(path, taint, span).map_err(EvaluationError::Fatal)
     }
 
-    fn jinja(&self, request: &jinja::Request, span: &SourceSpan) -> Result<jinja::Rendered, Failure> {
+    fn jinja(&self, request: &jinja::RenderRequest, span: &SourceSpan) -> Result<jinja::Rendered, EvaluationError> {
         let (spent, started) = (self.evaluation.state().jinja_time, Instant::now());
         let rendered = crate::jinja::render(request, spent);
         self.evaluation.state().jinja_time += started.elapsed();
-        rendered.map_err(|reason| Failure::fatal(span, format!("cannot render the template: {reason}")))
+        rendered.map_err(|reason| EvaluationError::fatal(span, format!("cannot render the template: {reason}")))
     }
 
     fn local(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
-        let step = Step::Local(name.to_owned());
+        let step = EvaluationFrame::Local(name.to_owned());
         if let Some(failure) = self.cycle(&step, span) {
             return Err(failure);
         }
@@ -105,7 +106,7 @@ impl Scope for Reader<'_> {
         let manifest = &self.evaluation.manifest;
         let expression = manifest.locals.get(name).ok_or_else(|| unknown(manifest, name, span))?;
         let stack = self.stack.within(step, depth);
-        let reader = Reader { stack: &stack, repetition: &Repetition::Single, ..*self };
+        let reader = ExpressionScope { stack: &stack, repetition: &Repetition::Single, ..*self };
         let value = evaluate(expression, &reader, depth);
         let value = match manifest.parameters.get(name) {
             Some(variable) => value.and_then(|value| accepted(variable, value, &expression.span)),
@@ -117,8 +118,8 @@ impl Scope for Reader<'_> {
 
     fn fact(&self, path: &[String], span: &SourceSpan) -> Evaluated {
         let Some(facts) = &self.evaluation.facts else {
-            let fact = Expression::new(Kind::Fact(path.to_vec()), span);
-            return Value::deferred(fact, Marks::default()).map_err(|error| Failure::fatal(span, error.to_string()));
+            let fact = Expression::new(ExpressionKind::Fact(path.to_vec()), span);
+            return Value::deferred(fact, Marks::default()).map_err(|error| EvaluationError::fatal(span, error.to_string()));
         };
         let member = |value: &'_ Value, name: &String| {
             if let Data::Object(members) = value.data() { members.get(name).cloned() } else { None }
@@ -142,37 +143,38 @@ impl Scope for Reader<'_> {
         let siblings = above.as_ref().map(Value::ordered_members).unwrap_or_default();
         self.evaluation.spend(siblings.len(), span)?;
         let hint = suggest::did_you_mean(path.last().map_or("", String::as_str), siblings.iter().map(|(name, _)| name.as_str()));
-        Err(Failure::wrong(span, format!("the target has no fact `{dotted}`")).map(|message| message.hint(hint)))
+        Err(EvaluationError::wrong(span, format!("the target has no fact `{dotted}`")).map(|message| message.hint(hint)))
     }
 
-    fn query(&self, query: NodeQuery, subject: &str, _span: &SourceSpan) -> Result<Option<Json>, Failure> {
+    fn query(&self, query: NodeQuery, subject: &str, _span: &SourceSpan) -> Result<Option<Json>, EvaluationError> {
         Ok(self.evaluation.node_state.as_ref().map(|state| state.answer(query, subject)))
     }
 
     fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, depth: u32) -> Evaluated {
         let canonical = self.exports.canonical(resource, attribute);
         let attribute = canonical.as_deref().unwrap_or(attribute);
-        let step = Step::Export(resource.clone(), attribute.to_owned());
+        let step = EvaluationFrame::Export(resource.clone(), attribute.to_owned());
         if let Some(failure) = self.cycle(&step, span) {
             return Err(failure);
         }
         if self.stack.exports() >= MAX_EXPORTS {
-            return Err(Failure::fatal(span, format!("more than {MAX_EXPORTS} resources read each other in a chain")));
+            return Err(EvaluationError::fatal(span, format!("more than {MAX_EXPORTS} resources read each other in a chain")));
         }
         let stack = self.stack.within(step, depth);
         match self.exports.export(resource, attribute, &stack) {
             Ok(Exported::Known(value)) => Ok(value),
             Ok(Exported::Deferred(marks)) => {
-                let kind = Kind::Export { resource: resource.clone(), attribute: attribute.to_owned() };
-                Value::deferred(Expression::new(kind, span), marks).map_err(|error| Failure::fatal(span, error.to_string()))
+                let kind = ExpressionKind::Export { resource: resource.clone(), attribute: attribute.to_owned() };
+                Value::deferred(Expression::new(kind, span), marks)
+                    .map_err(|error| EvaluationError::fatal(span, error.to_string()))
             }
-            Err(ExportError::NotExported { exported }) => {
+            Err(ExportReadError::NotExported { exported }) => {
                 let summary = format!("the resource type `{}` exports no attribute `{attribute}`", resource.type_name);
                 let hint = suggest::one_of(attribute, exported.iter().map(String::as_str));
-                Err(Failure::fatal(span, summary).map(|message| message.hint(hint)))
+                Err(EvaluationError::fatal(span, summary).map(|message| message.hint(hint)))
             }
-            Err(ExportError::Refused(summary)) => Err(Failure::fatal(span, summary)),
-            Err(ExportError::Reported) => Err(Failure::Reported),
+            Err(ExportReadError::Refused(summary)) => Err(EvaluationError::fatal(span, summary)),
+            Err(ExportReadError::Reported) => Err(EvaluationError::Reported),
         }
     }
 
@@ -182,7 +184,7 @@ impl Scope for Reader<'_> {
 
     fn each(&self, part: EachPart, span: &SourceSpan, depth: u32) -> Evaluated {
         let Repetition::Instance { key, value } = self.repetition else {
-            return Err(Failure::fatal(span, "`each` is not available here"));
+            return Err(EvaluationError::fatal(span, "`each` is not available here"));
         };
         match part {
             EachPart::Key => Ok(key_of(key, value)),
@@ -192,14 +194,14 @@ impl Scope for Reader<'_> {
         }
     }
 
-    fn file(&self, path: &str, span: &SourceSpan) -> Result<Arc<str>, Failure> {
+    fn file(&self, path: &str, span: &SourceSpan) -> Result<Arc<str>, EvaluationError> {
         let path = &self.located(path, span)?;
         if let Some(known) = self.evaluation.state().files.get(path) {
             return Ok(known.clone());
         }
         let bytes = self.evaluation.files.read(path).map_err(|error| unreadable(path, &error, span))?;
         let text = String::from_utf8(bytes).map_err(|_| {
-            let failure = Failure::fatal(span, format!("the file `{path}` is not UTF-8 text"));
+            let failure = EvaluationError::fatal(span, format!("the file `{path}` is not UTF-8 text"));
             failure.map(|message| message.hint("to copy the file, set its path as a source, without `file()`".to_owned()))
         })?;
         let text: Arc<str> = text.into();
@@ -207,61 +209,62 @@ impl Scope for Reader<'_> {
         Ok(text)
     }
 
-    fn file_bytes(&self, path: &str, span: &SourceSpan) -> Result<Vec<u8>, Failure> {
+    fn file_bytes(&self, path: &str, span: &SourceSpan) -> Result<Vec<u8>, EvaluationError> {
         let path = &self.located(path, span)?;
         self.evaluation.files.read(path).map_err(|error| unreadable(path, &error, span))
     }
 
-    fn file_exists(&self, path: &str, span: &SourceSpan) -> Result<bool, Failure> {
+    fn file_exists(&self, path: &str, span: &SourceSpan) -> Result<bool, EvaluationError> {
         let path = &self.located(path, span)?;
         self.evaluation.files.exists(path).map_err(|error| unreadable(path, &error, span))
     }
 
-    fn files(&self, directory: &str, span: &SourceSpan) -> Result<Vec<String>, Failure> {
+    fn files(&self, directory: &str, span: &SourceSpan) -> Result<Vec<String>, EvaluationError> {
         let directory = &self.located(directory, span)?;
         self.evaluation.files.list(directory).map_err(|error| unreadable(directory, &error, span))
     }
 
-    fn template(&self, path: &str, span: &SourceSpan) -> Result<Arc<Expression>, Failure> {
+    fn template(&self, path: &str, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
         let located = self.located(path, span)?;
         if let Some(known) = self.evaluation.state().templates.get(&located) {
             return Ok(known.clone());
         }
-        let template = self.parse_template(Source::new(&located, self.file(path, span)?.to_string()), span)?;
+        let template = self.parse_template(SourceText::new(&located, self.file(path, span)?.to_string()), span)?;
         self.evaluation.state().templates.insert(located, template.clone());
         Ok(template)
     }
 
-    fn template_string(&self, text: &str, is_sensitive: bool, span: &SourceSpan) -> Result<Arc<Expression>, Failure> {
+    fn template_string(&self, text: &str, is_sensitive: bool, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
         let (name, text) = (format!("{}({})", span.file, span.line), text.to_owned());
-        self.parse_template(if is_sensitive { Source::private(&name, text) } else { Source::new(&name, text) }, span)
+        self.parse_template(if is_sensitive { SourceText::private(&name, text) } else { SourceText::new(&name, text) }, span)
     }
 }
 
 /// Returns the error for a local that does not exist. Only outputs of roles are not checked before.
-fn unknown(manifest: &Manifest, name: &str, span: &SourceSpan) -> Failure {
-    let Some((role, own)) = split_local(name) else { return Failure::wrong(span, format!("unknown local `{name}`")) };
+fn unknown(manifest: &Manifest, name: &str, span: &SourceSpan) -> EvaluationError {
+    let Some((role, own)) = split_local(name) else { return EvaluationError::wrong(span, format!("unknown local `{name}`")) };
     if !manifest.errors.is_empty() {
         // The role may have no outputs because of another error.
-        return Failure::Reported;
+        return EvaluationError::Reported;
     }
     let (prefix, wanted) = (local_of(&role, &output("")), own.trim_start_matches(&output("")));
     let outputs: Vec<&str> = manifest.locals.keys().filter_map(|local| local.strip_prefix(&prefix)).collect();
-    let failure = Failure::fatal(span, format!("`{role}` has no output `{wanted}`"));
+    let failure = EvaluationError::fatal(span, format!("`{role}` has no output `{wanted}`"));
     failure.map(|message| message.hint(suggest::one_of(wanted, outputs.iter().copied())))
 }
 
 /// Returns the value of a variable from its default, or from a `role` block. `span` is the position of the value.
-fn accepted(variable: &Variable, value: Value, span: &SourceSpan) -> Evaluated {
+fn accepted(variable: &ManifestVariable, value: Value, span: &SourceSpan) -> Evaluated {
     if variable.sensitive && !value.marks().is_sensitive() && value.marks().is_selected() {
-        return Err(Failure::Fatal(Box::new(selects_secret(span))));
+        return Err(EvaluationError::Fatal(Box::new(selects_secret(span))));
     }
     variable.accept(value).map_err(|mismatch| {
-        let failure = Failure::fatal(span, format!("the value does not match the type `{}` of the variable", variable.type_));
+        let failure =
+            EvaluationError::fatal(span, format!("the value does not match the type `{}` of the variable", variable.type_));
         failure.map(|message| message.label(mismatch).related(&variable.span, "declared here"))
     })
 }
 
-fn unreadable(path: &str, error: &FileError, span: &SourceSpan) -> Failure {
-    Failure::fatal(span, format!("cannot read the file `{path}`")).map(|message| message.label(error.describe()))
+fn unreadable(path: &str, error: &FileError, span: &SourceSpan) -> EvaluationError {
+    EvaluationError::fatal(span, format!("cannot read the file `{path}`")).map(|message| message.label(error.describe()))
 }

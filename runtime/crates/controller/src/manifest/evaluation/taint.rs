@@ -4,7 +4,7 @@ use runtime_language::diagnostic::Diagnostic;
 use runtime_language::evaluate::selects_file;
 use runtime_language::slots::travelling;
 use runtime_language::value::{Data, FileUse, Marks, Taint, Value};
-use runtime_model::expression::{Expression, Kind, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use serde_json::Value as Json;
 
 use super::Evaluation;
@@ -62,19 +62,20 @@ impl Evaluation {
                 let carried = &mut self.state().carried;
                 let name = format!("each.{}", carried.len());
                 carried.insert(name.clone(), value.clone());
-                Kind::Variable(name)
+                ExpressionKind::Variable(name)
             }
-            Data::List(items) => Kind::List(items.iter().map(member).collect()),
+            Data::List(items) => ExpressionKind::List(items.iter().map(member).collect()),
             Data::Object(members) => {
-                let key = |name: &String| Expression::new(Kind::Literal(Json::String(name.clone())), span);
-                Kind::Object(members.iter().map(|(name, value)| (key(name), member(value))).collect())
+                let key = |name: &String| Expression::new(ExpressionKind::Literal(Json::String(name.clone())), span);
+                ExpressionKind::Object(members.iter().map(|(name, value)| (key(name), member(value))).collect())
             }
             // The marks of a condition pass to the result.
             _ => {
                 let condition = self.carried(&Value::bool(true).marked(&Marks::tainted(marks.taint())), span);
                 let [condition, then, otherwise] =
-                    [condition, travelling(value, false, span), Expression::new(Kind::Literal(Json::Null), span)].map(Box::new);
-                Kind::If { condition, then, otherwise }
+                    [condition, travelling(value, false, span), Expression::new(ExpressionKind::Literal(Json::Null), span)]
+                        .map(Box::new);
+                ExpressionKind::If { condition, then, otherwise }
             }
         };
         Expression::new(kind, span)

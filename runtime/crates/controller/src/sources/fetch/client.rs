@@ -33,7 +33,7 @@ pub(super) struct Client {
 }
 
 /// Address to fetch, with the check for redirects.
-pub(super) struct Source<'a> {
+pub(super) struct DownloadSource<'a> {
     pub(super) client: &'a Client,
     pub(super) address: &'a Address,
     pub(super) allowed: &'a dyn Fn(&Address) -> bool,
@@ -49,7 +49,7 @@ pub(super) struct Rest {
 }
 
 /// Response with a body.
-pub(super) struct Answer {
+pub(super) struct HttpResponse {
     /// Offset of this part in the whole body. 0 unless the server continues an earlier part.
     pub(super) from: u64,
     /// Size of the whole body in bytes, if the server reports it.
@@ -101,9 +101,9 @@ impl Client {
     }
 }
 
-impl Source<'_> {
+impl DownloadSource<'_> {
     /// Requests the whole body, or the rest of it.
-    pub(super) fn ask(&self, rest: Option<&Rest>, deadline: Instant) -> Result<Answer, AcquireError> {
+    pub(super) fn ask(&self, rest: Option<&Rest>, deadline: Instant) -> Result<HttpResponse, AcquireError> {
         let mut address = self.address.clone();
         for _ in 0..=MAX_REDIRECTS {
             let response = self.client.ask(&address, rest, deadline)?;
@@ -135,7 +135,7 @@ fn next(response: &Response<Body>) -> Option<String> {
     Some(location.to_owned())
 }
 
-fn answer(response: Response<Body>, rest: Option<&Rest>) -> Result<Answer, AcquireError> {
+fn answer(response: Response<Body>, rest: Option<&Rest>) -> Result<HttpResponse, AcquireError> {
     let headers = response.headers();
     let length = response.body().content_length();
     let (from, total) = match (response.status(), rest) {
@@ -148,7 +148,7 @@ fn answer(response: Response<Body>, rest: Option<&Rest>) -> Result<Answer, Acqui
         (status, _) => return Err(AcquireError::Status { status: status.as_u16() }),
     };
     let validator = validator(headers);
-    Ok(Answer { from, total, validator, body: Box::new(response.into_body().into_reader()) })
+    Ok(HttpResponse { from, total, validator, body: Box::new(response.into_body().into_reader()) })
 }
 
 /// Parses `bytes 5-9/10`. Returns the offset, and the size of the whole body.

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use runtime_model::digest::AssetDigest;
 use sha2::{Digest as _, Sha256};
 
-use super::client::{Answer, Rest, Source};
-use super::{AcquireError, Progress};
+use super::client::{DownloadSource, HttpResponse, Rest};
+use super::{AcquireError, DownloadProgress};
 use crate::sources::CHUNK;
 
 /// Maximum number of attempts to resume a download.
@@ -22,7 +22,7 @@ const FIRST_WAIT: Duration = Duration::from_millis(100);
 const TIMER_ERROR: Duration = Duration::from_millis(5);
 
 /// Limits of one download.
-pub(super) struct Limits {
+pub(super) struct DownloadLimits {
     pub(super) max_size: u64,
     pub(super) timeout: Duration,
     pub(super) deadline: Instant,
@@ -47,9 +47,9 @@ struct Received<'a> {
 
 /// Downloads to `file`, which must be empty. Returns the digest and size of the content.
 pub(super) fn run(
-    source: &Source<'_>,
-    limits: &Limits,
-    progress: &dyn Progress,
+    source: &DownloadSource<'_>,
+    limits: &DownloadLimits,
+    progress: &dyn DownloadProgress,
     file: &mut File,
 ) -> Result<(AssetDigest, u64), AcquireError> {
     let mut received = Received { file, hasher: Sha256::new(), size: 0, total: None, validator: None };
@@ -70,9 +70,9 @@ pub(super) fn run(
 }
 
 fn attempt(
-    source: &Source<'_>,
-    limits: &Limits,
-    progress: &dyn Progress,
+    source: &DownloadSource<'_>,
+    limits: &DownloadLimits,
+    progress: &dyn DownloadProgress,
     received: &mut Received<'_>,
     again: bool,
 ) -> Result<(), Stop> {
@@ -99,7 +99,12 @@ fn attempt(
     copy(answer.body, limits, progress, received)
 }
 
-fn copy(mut body: Box<dyn Read>, limits: &Limits, progress: &dyn Progress, received: &mut Received<'_>) -> Result<(), Stop> {
+fn copy(
+    mut body: Box<dyn Read>,
+    limits: &DownloadLimits,
+    progress: &dyn DownloadProgress,
+    received: &mut Received<'_>,
+) -> Result<(), Stop> {
     let mut buffer = vec![0; CHUNK];
     loop {
         let count = match body.read(&mut buffer) {
@@ -138,7 +143,7 @@ impl Received<'_> {
     }
 
     /// Starts the next part. Discards the content unless the response continues it.
-    fn begin(&mut self, answer: &Answer) -> io::Result<()> {
+    fn begin(&mut self, answer: &HttpResponse) -> io::Result<()> {
         if answer.from == 0 {
             self.file.set_len(0)?;
             self.file.seek(SeekFrom::Start(0))?;
@@ -163,7 +168,7 @@ impl Received<'_> {
     }
 }
 
-impl Limits {
+impl DownloadLimits {
     /// Returns true if the deadline has passed, or is closer than the timer tolerance.
     fn is_over(&self) -> bool {
         Instant::now() + TIMER_ERROR >= self.deadline

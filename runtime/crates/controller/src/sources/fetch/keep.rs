@@ -12,7 +12,7 @@ use runtime_model::digest::AssetDigest;
 use tempfile::{NamedTempFile, TempDir};
 
 use super::AcquireError;
-use crate::sources::{Places, hash};
+use crate::sources::{DownloadDirectories, hash};
 
 /// Subdirectory of the cache.
 const DIRECTORY: &str = "sources";
@@ -33,7 +33,7 @@ pub(super) struct Keep {
 
 impl Keep {
     /// Opens the cache. If it is not usable, logs a warning and uses a temporary directory.
-    pub(super) fn open(places: &Places) -> io::Result<Self> {
+    pub(super) fn open(places: &DownloadDirectories) -> io::Result<Self> {
         if let Some(cache) = &places.cache {
             match create_private(&cache.join(DIRECTORY)) {
                 Ok(directory) => {
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn cached_files_are_verified_before_use() {
         let directory = tempfile::tempdir().unwrap();
-        let places = Places { cache: Some(directory.path().join("cache")), scratch: directory.path().to_owned() };
+        let places = DownloadDirectories { cache: Some(directory.path().join("cache")), scratch: directory.path().to_owned() };
         let keep = Keep::open(&places).unwrap();
         let digest = AssetDigest::of(b"bytes");
         assert_eq!(keep.size(digest, 10).unwrap(), None);
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn temporary_cache_is_deleted_on_drop() {
         let directory = tempfile::tempdir().unwrap();
-        let keep = Keep::open(&Places { cache: None, scratch: directory.path().to_owned() }).unwrap();
+        let keep = Keep::open(&DownloadDirectories { cache: None, scratch: directory.path().to_owned() }).unwrap();
         drop(keep.part().unwrap());
         let path = keep.directory.clone();
         assert!(path.exists());

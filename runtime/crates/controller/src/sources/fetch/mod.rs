@@ -19,13 +19,13 @@ pub use login::Logins;
 pub use proxy::ProxySettings;
 use runtime_model::digest::AssetDigest;
 
-use super::{AcquireError, Acquired, Places, Progress, Settings, Stored};
+use super::{AcquireError, AcquiredSource, DownloadDirectories, DownloadProgress, SourceSettings, StoredSource};
 
 /// Fetches addresses. Opens the cache and loads certificates only for the first fetch.
 pub(super) struct Fetcher {
-    settings: Settings,
-    places: Places,
-    progress: Arc<dyn Progress>,
+    settings: SourceSettings,
+    places: DownloadDirectories,
+    progress: Arc<dyn DownloadProgress>,
     session: Mutex<Option<Arc<Session>>>,
 }
 
@@ -36,7 +36,7 @@ struct Session {
 }
 
 impl Fetcher {
-    pub(super) fn new(settings: Settings, places: Places, progress: Arc<dyn Progress>) -> Self {
+    pub(super) fn new(settings: SourceSettings, places: DownloadDirectories, progress: Arc<dyn DownloadProgress>) -> Self {
         Self { settings, places, progress, session: Mutex::default() }
     }
 
@@ -50,7 +50,7 @@ impl Fetcher {
         }
     }
 
-    pub(super) fn fetch(&self, text: &str, checksum: AssetDigest) -> Result<Acquired, AcquireError> {
+    pub(super) fn fetch(&self, text: &str, checksum: AssetDigest) -> Result<AcquiredSource, AcquireError> {
         // Check this before the cache. Otherwise the result would depend on earlier runs.
         let address = self.permitted(text)?;
         let session = self.session()?;
@@ -60,8 +60,8 @@ impl Fetcher {
         };
         let keep = Arc::clone(&session.keep);
         let open = move || keep.open_file(checksum);
-        let stored = Stored { path: session.keep.path(checksum), open: Arc::new(open) };
-        Ok(Acquired { digest: checksum, size, stored })
+        let stored = StoredSource { path: session.keep.path(checksum), open: Arc::new(open) };
+        Ok(AcquiredSource { digest: checksum, size, stored })
     }
 
     /// Downloads an address whose checksum is not known, and returns that.
@@ -76,14 +76,14 @@ impl Fetcher {
         address: &Address,
         checksum: Option<AssetDigest>,
     ) -> Result<(AssetDigest, u64), AcquireError> {
-        let limits = download::Limits {
+        let limits = download::DownloadLimits {
             max_size: self.settings.max_size,
             timeout: self.settings.timeout,
             deadline: Instant::now() + self.settings.timeout,
         };
         let mut part = session.keep.part().map_err(|source| AcquireError::Keep { source })?;
         let allowed = |next: &Address| self.settings.addresses.iter().any(|prefix| prefix.covers(next));
-        let source = client::Source { client: &session.client, address, allowed: &allowed };
+        let source = client::DownloadSource { client: &session.client, address, allowed: &allowed };
         let downloaded = download::run(&source, &limits, self.progress.as_ref(), part.as_file_mut());
         self.progress.ended();
         let (found, size) = downloaded?;

@@ -8,4 +8,4 @@ mod options;
 mod select;
 
 pub use options::{NoOptions, missing_option};
-pub use select::{Excluded, Exclusion, NoSelection, NodeIdentity, Statement, candidates_of, select};
+pub use select::{Excluded, Exclusion, NoSelection, NodeIdentity, ProviderPreference, candidates_of, select};

@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use crate::{Child, Diagnostic, ParameterError, Parameters, Provider};
+use crate::{Child, ModuleDiagnostic, ParameterError, Parameters, Provider};
 
 /// Empty options, for a declaration without an options block.
 pub struct NoOptions(pub Provider);
@@ -19,10 +19,10 @@ impl Parameters for NoOptions {
 }
 
 /// Returns the error for a missing options block if the provider has a required option.
-pub fn missing_option(provider: &Provider) -> Option<Diagnostic> {
+pub fn missing_option(provider: &Provider) -> Option<ModuleDiagnostic> {
     let name = provider.name();
     let option = provider.description().options.iter().find(|option| option.required)?;
     let message = format!("the provider `{name}` needs the option `{}`", option.name);
     let hint = Some(format!("write `{name} {{ {} = … }}`", option.name));
-    Some(Diagnostic { attribute: None, message, hint })
+    Some(ModuleDiagnostic { attribute: None, message, hint })
 }

@@ -44,7 +44,7 @@ impl NodeIdentity {
 
 /// Providers that the manifest and the node's policy name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Statement {
+pub struct ProviderPreference {
     /// Provider that the manifest requires for the resource.
     pub forced: Option<ProviderName>,
     /// Provider that policy sets for the resource type.
@@ -124,9 +124,9 @@ pub fn select(
     type_name: &TypeName,
     candidates: &BTreeMap<ProviderName, &ProviderDescription>,
     node: &NodeIdentity,
-    statement: &Statement,
+    statement: &ProviderPreference,
 ) -> Result<ProviderName, NoSelection> {
-    let Statement { forced, used, forbidden } = statement;
+    let ProviderPreference { forced, used, forbidden } = statement;
     if let Some(name) = forced {
         if forbidden.contains(name) {
             let message = format!("the manifest requires the provider `{name}`, which the policy of this node forbids");

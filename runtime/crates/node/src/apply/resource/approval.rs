@@ -9,7 +9,7 @@ use runtime_model::saved_plan::Premises;
 
 use super::Turn;
 use crate::apply::approval::stamp;
-use crate::apply::verdict::Verdict;
+use crate::apply::verdict::FailureVerdict;
 
 impl Turn<'_> {
     /// Notes what the planned change depends on, if the plan is saved.
@@ -27,7 +27,7 @@ impl Turn<'_> {
 
     /// Returns the verdict on a change that the saved plan of the run does not have. The plan has a
     /// replacement as one change.
-    pub(super) fn not_approved(&self) -> Option<Verdict> {
+    pub(super) fn not_approved(&self) -> Option<FailureVerdict> {
         let approval = self.run.approval.as_ref().filter(|_| !self.is_replacement && self.replaced.is_none())?;
         let mut shown = self.report.clone();
         shown.edit_texts(&mut |text| self.run.node.known_secrets().mask(text));

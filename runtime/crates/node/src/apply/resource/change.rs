@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use runtime_engine::{Attempt, AttemptError, GuestChange, Reason, Verification};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::report::{Action, EffectClass, Outcome, Phase};
-use runtime_state::journal::{Closing, Ending, IntentToken, Intention, JournalError, Operation, Settlement};
+use runtime_model::report::{Action, EffectClass, Outcome, ReportedPhase};
+use runtime_state::journal::{Closing, Ending, IntentOperation, IntentToken, Intention, JournalError, Settlement};
 use serde_json::Value as Json;
 
 use super::Turn;
@@ -26,8 +26,8 @@ enum Applied {
     },
     NotConverged(Vec<GuestChange>),
     /// The host denied a change, and the module ignored the denial.
-    Denied(Phase),
-    Failed(Phase, AttemptError),
+    Denied(ReportedPhase),
+    Failed(ReportedPhase, AttemptError),
 }
 
 impl Turn<'_> {
@@ -38,7 +38,7 @@ impl Turn<'_> {
         self.note_missing_parts().await;
         self.note_earlier_group();
         let owed = self.owed().await?;
-        let operation = Operation::Converge(journal_action(self.report.action));
+        let operation = IntentOperation::Converge(journal_action(self.report.action));
         let token = self.run.journal().intend(self.intention(operation)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
@@ -73,13 +73,13 @@ impl Turn<'_> {
     async fn apply_and_verify(&mut self, attempt: &mut Attempt, reason: &Reason) -> Applied {
         let outcome = match attempt.apply(reason).await {
             Ok(outcome) => outcome,
-            Err(error) => return Applied::Failed(Phase::Apply, error),
+            Err(error) => return Applied::Failed(ReportedPhase::Apply, error),
         };
         if attempt.host().denied_change().is_some() {
-            return Applied::Denied(Phase::Apply);
+            return Applied::Denied(ReportedPhase::Apply);
         }
         match attempt.verify(reason).await {
-            Ok(_) if attempt.host().denied_change().is_some() => Applied::Denied(Phase::Verify),
+            Ok(_) if attempt.host().denied_change().is_some() => Applied::Denied(ReportedPhase::Verify),
             Ok(Verification::Converged(observed)) => match self.check_id(outcome.outputs.as_ref()) {
                 Ok(()) => Applied::Converged {
                     outputs: outcome.outputs,
@@ -88,10 +88,10 @@ impl Turn<'_> {
                     unchanged: outcome.unchanged,
                     output: outcome.output,
                 },
-                Err(error) => Applied::Failed(Phase::Apply, error.into()),
+                Err(error) => Applied::Failed(ReportedPhase::Apply, error.into()),
             },
             Ok(Verification::NotConverged(changes)) => Applied::NotConverged(changes),
-            Err(error) => Applied::Failed(Phase::Verify, error),
+            Err(error) => Applied::Failed(ReportedPhase::Verify, error),
         }
     }
 
@@ -147,9 +147,9 @@ impl Turn<'_> {
         Settlement { ending: failure.effect.into(), record: None, detail, closes: Vec::new() }
     }
 
-    pub(super) fn intention(&self, operation: Operation) -> Intention {
+    pub(super) fn intention(&self, operation: IntentOperation) -> Intention {
         // A shared action changes no object of this resource, so it causes no refresh.
-        let changes = !matches!(operation, Operation::Perform(_));
+        let changes = !matches!(operation, IntentOperation::Perform(_));
         Intention {
             owner: self.run.owner.clone(),
             resource: self.ready.id().clone(),

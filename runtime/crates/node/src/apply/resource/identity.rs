@@ -4,16 +4,16 @@ use std::borrow::Cow;
 
 use runtime_engine::declaration::comparison::Comparison;
 use runtime_engine::declaration::deletion::with_credentials;
-use runtime_engine::{Attempt, AttemptError, CallError, CheckResult, Fault, Prior, Reading, Reason, canonical_json};
+use runtime_engine::{Attempt, AttemptError, CheckResult, Fault, GuestCallError, InSyncReading, Prior, Reason, canonical_json};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::description::{CONFIGURATION, Selectors};
-use runtime_model::report::{Action, Phase, RunMode};
+use runtime_model::report::{Action, ReportedPhase, RunMode};
 use runtime_state::journal::{JournalError, Recorded};
 use serde_json::Value as Json;
 
 use super::Turn;
 use crate::apply::verdict;
-use crate::apply::verdict::{Seen, Verdict};
+use crate::apply::verdict::{AttemptActivity, FailureVerdict};
 use crate::resolve::is_of_configuration;
 
 /// The object that a record describes, as it is now.
@@ -46,7 +46,7 @@ impl Turn<'_> {
     ///
     /// # Errors
     /// If the module cannot read it.
-    pub(super) async fn recorded_object(&self, attempt: &mut Attempt) -> Result<RecordedObject, Verdict> {
+    pub(super) async fn recorded_object(&self, attempt: &mut Attempt) -> Result<RecordedObject, FailureVerdict> {
         let Some(prior) = self.prior().filter(|_| self.recorded_id().is_some()) else { return Ok(RecordedObject::Unknown) };
         if self.would_misdirect_credentials() {
             return Ok(RecordedObject::Unknown);
@@ -57,11 +57,15 @@ impl Turn<'_> {
         } else {
             self.read_recorded(&prior).await
         };
-        Ok(match read.map_err(|error| verdict::of_error(self.module(), Phase::Check, error, &Seen::default()))? {
-            Some(observed) if self.id_in(&observed) == self.recorded_id() => RecordedObject::Same(observed),
-            Some(_) => RecordedObject::Other,
-            None => RecordedObject::Gone,
-        })
+        Ok(
+            match read
+                .map_err(|error| verdict::of_error(self.module(), ReportedPhase::Check, error, &AttemptActivity::default()))?
+            {
+                Some(observed) if self.id_in(&observed) == self.recorded_id() => RecordedObject::Same(observed),
+                Some(_) => RecordedObject::Other,
+                None => RecordedObject::Gone,
+            },
+        )
     }
 
     /// Reads the recorded object with the effects that it had. Its resource may name another one now.
@@ -134,7 +138,7 @@ impl Turn<'_> {
     pub(super) async fn record_if_created(&mut self, intended: CanonicalJson) -> Result<(), JournalError> {
         let mut record = Recorded { inputs: intended, ..self.record(None, None) };
         match self.check_intended(&record).await {
-            Some(Reading { outputs, observed, .. })
+            Some(InSyncReading { outputs, observed, .. })
                 if outputs.as_ref().and_then(|it| self.id_in(it)).is_none_or(|id| Some(id) != self.recorded_id()) =>
             {
                 record = Recorded { inputs: record.inputs, ..self.record(outputs, observed) };
@@ -156,7 +160,7 @@ impl Turn<'_> {
     }
 
     /// Returns the object that matches the state of `intended`, if there is one.
-    async fn check_intended(&self, intended: &Recorded) -> Option<Reading> {
+    async fn check_intended(&self, intended: &Recorded) -> Option<InSyncReading> {
         let removal = self.ready.removal(intended).ok().filter(|_| intended.inputs != self.ready.managed);
         let mut attempt = Turn::new(self.run, removal.as_ref().unwrap_or(self.ready), self.started).attempt().await.ok()?;
         let desired = self.with_current_credentials(self.desired_of(intended));
@@ -213,7 +217,7 @@ impl Turn<'_> {
     }
 
     /// Fails if an update has changed the stable id of the object.
-    pub(super) fn check_id(&self, outputs: Option<&Json>) -> Result<(), CallError> {
+    pub(super) fn check_id(&self, outputs: Option<&Json>) -> Result<(), GuestCallError> {
         let recorded = self.recorded_id().filter(|_| self.own_record().is_some());
         let before = self.found_id.as_deref().or(recorded).filter(|_| self.report.action == Action::Update);
         if before.is_none() || before == outputs.and_then(|outputs| self.id_in(outputs)) {
@@ -221,7 +225,7 @@ impl Turn<'_> {
         }
         let message =
             format!("an update must not change the stable id `{}`", self.selectors().stable_id.as_deref().unwrap_or_default());
-        Err(CallError { module: self.module().to_owned(), function: "work.apply", fault: Fault::Answer { message } })
+        Err(GuestCallError { module: self.module().to_owned(), function: "work.apply", fault: Fault::Answer { message } })
     }
 
     /// Returns the outputs that stay the same although the resource would change.

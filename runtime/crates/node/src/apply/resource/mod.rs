@@ -24,18 +24,18 @@ use std::time::Instant;
 
 use host_access::PATH;
 use host_functions::processes::native::ControlGroup;
-use runtime_engine::{Attempt, AttemptError, CallError, CheckResult, GuestChange, Needed, Reading, Reason};
+use runtime_engine::{Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading, Needed, Reason};
 use runtime_model::catalog::{Claim, REST};
 use runtime_model::health::{HealthReport, HealthStatus};
 use runtime_model::key::Key;
-use runtime_model::report::{Action, Change, Outcome, Phase, ResourceReport, RunMode};
+use runtime_model::report::{Action, Change, Outcome, ReportedPhase, ResourceReport, RunMode};
 use runtime_policy::Refusal;
 use runtime_state::journal::{JournalError, Recorded};
 use serde_json::Value as Json;
 pub(super) use trace::repeated_check;
 
-use super::run::Run;
-use super::verdict::Verdict;
+use super::run::WalkState;
+use super::verdict::FailureVerdict;
 use super::{denials, group, health, verdict};
 use crate::resolve::{DeferredResource, ResolvedResource};
 
@@ -43,7 +43,7 @@ use crate::resolve::{DeferredResource, ResolvedResource};
 ///
 /// # Errors
 /// If the journal cannot be written. The run then ends, and unsettled changes stay open.
-pub(super) async fn take(run: &Arc<Run>, ready: &ResolvedResource) -> Result<Ended, JournalError> {
+pub(super) async fn take(run: &Arc<WalkState>, ready: &ResolvedResource) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
     let mut turn = Turn::new(run, ready, run.started(ready.id()));
     turn.go().await?;
@@ -55,14 +55,14 @@ pub(super) async fn take(run: &Arc<Run>, ready: &ResolvedResource) -> Result<End
         turn.outputs = turn.lasting_outputs();
     }
     turn.report.duration_us = microseconds(started);
-    Ok(Ended { report: turn.report, outputs: turn.outputs, has_obstacle: turn.has_obstacle })
+    Ok(TurnResult { report: turn.report, outputs: turn.outputs, has_obstacle: turn.has_obstacle })
 }
 
 /// Resolves a deferred resource, then processes it.
 ///
 /// # Errors
 /// Same as [`take`].
-pub(super) async fn take_deferred(run: &Arc<Run>, deferred: &DeferredResource) -> Result<Ended, JournalError> {
+pub(super) async fn take_deferred(run: &Arc<WalkState>, deferred: &DeferredResource) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
     // An unsettled change blocks the resource, regardless of its new desired state.
     let resolved = match run.unresolved_report(&deferred.id) {
@@ -72,14 +72,14 @@ pub(super) async fn take_deferred(run: &Arc<Run>, deferred: &DeferredResource) -
     let mut ended = match resolved {
         Ok(ready) => take(run, &ready).await?,
         Err(report) if report.outcome == Outcome::CannotPlan => pending::compare_known_inputs(run, deferred, *report).await,
-        Err(report) => Ended { report: *report, outputs: None, has_obstacle: false },
+        Err(report) => TurnResult { report: *report, outputs: None, has_obstacle: false },
     };
     ended.report.duration_us = microseconds(started);
     Ok(ended)
 }
 
 /// Fails the `report` of the last editor of a file if one of the `earlier` ones needs a change again.
-pub(super) async fn check_again(run: &Arc<Run>, earlier: &[Arc<ResolvedResource>], report: &mut ResourceReport) {
+pub(super) async fn check_again(run: &Arc<WalkState>, earlier: &[Arc<ResolvedResource>], report: &mut ResourceReport) {
     for ready in earlier.iter().filter(|ready| !ready.is_removal()) {
         let turn = Turn::new(run, ready, Instant::now());
         let Ok(mut attempt) = turn.attempt().await else { continue };
@@ -94,7 +94,7 @@ pub(super) async fn check_again(run: &Arc<Run>, earlier: &[Arc<ResolvedResource>
 }
 
 /// Result of processing one resource. Its outputs may be sensitive, so this type has no `Debug`.
-pub(super) struct Ended {
+pub(super) struct TurnResult {
     pub(super) report: ResourceReport,
     pub(super) outputs: Option<Json>,
     /// True if nothing was changed because of an obstacle that other resources may still remove.
@@ -107,7 +107,7 @@ fn microseconds(since: Instant) -> u64 {
 }
 
 struct Turn<'a> {
-    run: &'a Arc<Run>,
+    run: &'a Arc<WalkState>,
     ready: &'a ResolvedResource,
     /// State that an earlier run has left.
     recorded: Option<Cow<'a, Recorded>>,
@@ -157,7 +157,7 @@ enum Next {
 }
 
 impl<'a> Turn<'a> {
-    fn new(run: &'a Arc<Run>, ready: &'a ResolvedResource, started: Instant) -> Self {
+    fn new(run: &'a Arc<WalkState>, ready: &'a ResolvedResource, started: Instant) -> Self {
         Self {
             run,
             ready,
@@ -195,7 +195,13 @@ impl<'a> Turn<'a> {
         }
         self.report.limits = Some(self.ready.reported_limits());
         if let Some(why) = self.run.incompatible.get(self.ready.id()) {
-            self.fail(verdict::refused(self.module(), Phase::Check, why.clone(), None, &verdict::Seen::default()));
+            self.fail(verdict::refused(
+                self.module(),
+                ReportedPhase::Check,
+                why.clone(),
+                None,
+                &verdict::AttemptActivity::default(),
+            ));
             return Ok(());
         }
         self.recover_record().await?;
@@ -210,8 +216,8 @@ impl<'a> Turn<'a> {
             let mut attempt = match self.attempt().await {
                 Ok(attempt) => attempt,
                 Err(error) => {
-                    let seen = verdict::Seen::default();
-                    self.fail(verdict::of_error(self.module(), Phase::Check, error.into(), &seen));
+                    let seen = verdict::AttemptActivity::default();
+                    self.fail(verdict::of_error(self.module(), ReportedPhase::Check, error.into(), &seen));
                     break;
                 }
             };
@@ -227,7 +233,7 @@ impl<'a> Turn<'a> {
     }
 
     /// Creates an instance of the module for the resource.
-    async fn attempt(&self) -> Result<Attempt, CallError> {
+    async fn attempt(&self) -> Result<Attempt, GuestCallError> {
         let mut host = self.run.host(self.ready, self.started);
         if let Some(group) = &self.group {
             host.set_control_group(group.clone());
@@ -294,7 +300,7 @@ impl<'a> Turn<'a> {
         }
         match result {
             Err(error) => {
-                self.fail_call(Phase::Check, error, attempt);
+                self.fail_call(ReportedPhase::Check, error, attempt);
                 self.note_obstacle();
             }
             Ok(CheckResult::InSync(reading)) => self.in_sync(attempt, reading, reason).await?,
@@ -315,7 +321,7 @@ impl<'a> Turn<'a> {
         self.has_obstacle = may_succeed && self.run.mode == RunMode::Apply;
     }
 
-    async fn in_sync(&mut self, attempt: &mut Attempt, reading: Reading, reason: Reason) -> Result<(), JournalError> {
+    async fn in_sync(&mut self, attempt: &mut Attempt, reading: InSyncReading, reason: Reason) -> Result<(), JournalError> {
         // An earlier check found differences, but a shared action has removed them.
         self.report.changes.clear();
         (self.report.action, self.report.incomplete_preview, self.report.drift) = (Action::Unchanged, None, false);
@@ -385,24 +391,30 @@ impl<'a> Turn<'a> {
         let seen = denials::of(attempt);
         let refused = |refusal: Refusal| {
             let hint = refusal.hint();
-            verdict::refused(self.module(), Phase::Inspect, refusal.reason, hint, &seen)
+            verdict::refused(self.module(), ReportedPhase::Inspect, refusal.reason, hint, &seen)
         };
         let verdict = match found {
-            Ok(_) if attempt.host().denied_change().is_some() => verdict::of_denial(self.module(), Phase::Inspect, &seen),
+            Ok(_) if attempt.host().denied_change().is_some() => verdict::of_denial(self.module(), ReportedPhase::Inspect, &seen),
             Ok((_, Some(reason))) => refused(Refusal { reason, row: None }),
             Ok((claims, None)) => match self.run.add_claims(self.ready, claims).await? {
                 Some(refusal) => refused(refusal),
                 None => return Ok(true),
             },
-            Err(error) => verdict::of_error(self.module(), Phase::Inspect, error, &seen),
+            Err(error) => verdict::of_error(self.module(), ReportedPhase::Inspect, error, &seen),
         };
         self.fail(verdict);
         Ok(false)
     }
 
     /// Returns the verdict on a change that the host does not make.
-    fn refusal(&self, message: String, hint: &str) -> Verdict {
-        verdict::refused(self.module(), Phase::Check, message, Some(hint.to_owned()), &verdict::Seen::default())
+    fn refusal(&self, message: String, hint: &str) -> FailureVerdict {
+        verdict::refused(
+            self.module(),
+            ReportedPhase::Check,
+            message,
+            Some(hint.to_owned()),
+            &verdict::AttemptActivity::default(),
+        )
     }
 
     fn module(&self) -> &str {
@@ -415,12 +427,12 @@ impl<'a> Turn<'a> {
         self.report.reason = Some(reason);
     }
 
-    fn fail_call(&mut self, phase: Phase, error: AttemptError, attempt: &mut Attempt) {
+    fn fail_call(&mut self, phase: ReportedPhase, error: AttemptError, attempt: &mut Attempt) {
         let seen = denials::of(attempt);
         self.fail(verdict::of_error(self.module(), phase, error, &seen));
     }
 
-    fn fail(&mut self, verdict: Verdict) {
+    fn fail(&mut self, verdict: FailureVerdict) {
         self.report.outcome = verdict.outcome;
         self.report.failure = Some(verdict.failure);
     }

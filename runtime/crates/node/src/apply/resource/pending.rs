@@ -8,14 +8,18 @@ use runtime_model::description::is_within;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Change, Outcome, ResourceReport};
 
-use super::{Ended, Turn};
+use super::{Turn, TurnResult};
 use crate::apply::denials;
-use crate::apply::run::Run;
+use crate::apply::run::WalkState;
 use crate::resolve::DeferredResource;
 
 /// Adds the changes that are certain to the report of a resource that is `waiting` for outputs.
-pub(super) async fn compare_known_inputs(run: &Arc<Run>, deferred: &DeferredResource, waiting: ResourceReport) -> Ended {
-    let mut ended = Ended { report: waiting, outputs: None, has_obstacle: false };
+pub(super) async fn compare_known_inputs(
+    run: &Arc<WalkState>,
+    deferred: &DeferredResource,
+    waiting: ResourceReport,
+) -> TurnResult {
+    let mut ended = TurnResult { report: waiting, outputs: None, has_obstacle: false };
     let Some(ready) = deferred.assume().filter(|ready| !run.incompatible.contains_key(ready.id())) else { return ended };
     let mut turn = Turn::new(run, &ready, Instant::now());
     // A command must not get a value that nobody has declared, not even its guard.

@@ -5,8 +5,8 @@
 //! finds out if it is still needed.
 
 use runtime_engine::{Attempt, Reason};
-use runtime_model::report::{Outcome, Phase, RunMode};
-use runtime_state::journal::{Ending, JournalError, Operation, Settlement};
+use runtime_model::report::{Outcome, ReportedPhase, RunMode};
+use runtime_state::journal::{Ending, IntentOperation, JournalError, Settlement};
 
 use super::{Next, Turn};
 use crate::apply::gate::open_gate;
@@ -41,7 +41,7 @@ impl Turn<'_> {
         if !self.may_change(attempt, &reason).await? {
             return Ok(Next::Over);
         }
-        let token = run.journal().intend(self.intention(Operation::Perform(action.clone()))).await?;
+        let token = run.journal().intend(self.intention(IntentOperation::Perform(action.clone()))).await?;
         delivery.begin();
         open_gate(attempt.host(), &token);
         let performed = attempt.perform(&action, &self.ready.desired, &reason).await;
@@ -53,11 +53,11 @@ impl Turn<'_> {
             }
             Ok(_) => {
                 let seen = denials::of(attempt);
-                self.fail(verdict::of_denial(self.module(), Phase::Perform, &seen));
+                self.fail(verdict::of_denial(self.module(), ReportedPhase::Perform, &seen));
                 self.failed_settlement()
             }
             Err(error) => {
-                self.fail_call(Phase::Perform, error, attempt);
+                self.fail_call(ReportedPhase::Perform, error, attempt);
                 self.failed_settlement()
             }
         };

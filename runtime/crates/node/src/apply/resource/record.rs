@@ -1,7 +1,7 @@
 //! Reads and writes the recorded state of a resource.
 
 use runtime_engine::declaration::comparison::Comparison;
-use runtime_engine::{Prior, Reading, canonical_json};
+use runtime_engine::{InSyncReading, Prior, canonical_json};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Removed;
 use runtime_model::conventions::have_same_effect;
@@ -77,7 +77,7 @@ impl Turn<'_> {
     }
 
     /// Records a resource that needed no change, so that the next run can detect drift.
-    pub(super) fn keep_unchanged(&mut self, reading: Reading) -> Result<(), JournalError> {
+    pub(super) fn keep_unchanged(&mut self, reading: InSyncReading) -> Result<(), JournalError> {
         if self.run.mode == RunMode::Noop || self.ready.is_removal() {
             return Ok(());
         }

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use runtime_engine::{Attempt, AttemptError, CheckResult, GuestChange, OperationReason, Reading, Reason};
+use runtime_engine::{Attempt, AttemptError, CheckResult, GuestChange, InSyncReading, OperationReason, Reason};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::ResourceId;
-use runtime_model::report::{Outcome, Phase, Refresh, RefreshEnding, RunMode};
-use runtime_state::journal::{Closing, Ending, JournalError, OpenObligation, Operation, Settlement};
+use runtime_model::report::{Outcome, Refresh, RefreshEnding, ReportedPhase, RunMode};
+use runtime_state::journal::{Closing, Ending, IntentOperation, JournalError, OpenObligation, Settlement};
 use serde_json::Value as Json;
 
 use super::Turn;
@@ -32,8 +32,8 @@ enum Refreshed {
     Idle,
     /// The refresh ran, and the object is no longer in its desired state.
     NotAsDesired(Vec<GuestChange>),
-    Denied(Phase),
-    Failed(Phase, AttemptError),
+    Denied(ReportedPhase),
+    Failed(ReportedPhase, AttemptError),
 }
 
 impl Turn<'_> {
@@ -85,7 +85,7 @@ impl Turn<'_> {
             // reports it.
             Ok(_) => Ok(()),
             Err(error) => {
-                self.fail_call(Phase::Refresh, error, attempt);
+                self.fail_call(ReportedPhase::Refresh, error, attempt);
                 Ok(())
             }
         }
@@ -110,7 +110,7 @@ impl Turn<'_> {
         }
         reason.reason = Some(OperationReason::Refresh);
         reason.changed = owed.iter().map(|owed| owed.because_of.clone()).collect();
-        let token = self.run.journal().intend(self.intention(Operation::Refresh)).await?;
+        let token = self.run.journal().intend(self.intention(IntentOperation::Refresh)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
         attempt.host().is_refreshing = true;
@@ -150,23 +150,23 @@ impl Turn<'_> {
     async fn refresh_and_check(&mut self, attempt: &mut Attempt, reason: &Reason) -> Refreshed {
         let outcome = match attempt.refresh(&self.ready.desired, reason).await {
             Ok(outcome) => outcome,
-            Err(error) => return Refreshed::Failed(Phase::Refresh, error),
+            Err(error) => return Refreshed::Failed(ReportedPhase::Refresh, error),
         };
         if attempt.host().denied_change().is_some() {
-            return Refreshed::Denied(Phase::Refresh);
+            return Refreshed::Denied(ReportedPhase::Refresh);
         }
         if !outcome.executed && !attempt.host().may_have_changed() {
             return Refreshed::Idle;
         }
         let (unchanged, output) = (outcome.unchanged, outcome.output);
         match attempt.check(&self.ready.desired, reason).await {
-            Ok(_) if attempt.host().denied_change().is_some() => Refreshed::Denied(Phase::Verify),
+            Ok(_) if attempt.host().denied_change().is_some() => Refreshed::Denied(ReportedPhase::Verify),
             Ok(CheckResult::NeedsApply(needed)) => Refreshed::NotAsDesired(needed.changes),
-            Ok(CheckResult::InSync(Reading { outputs, observed, .. })) => {
+            Ok(CheckResult::InSync(InSyncReading { outputs, observed, .. })) => {
                 Refreshed::Done { unchanged, output, outputs: outputs.or(outcome.outputs), observed }
             }
             Ok(_) => Refreshed::Done { unchanged, output, outputs: outcome.outputs, observed: None },
-            Err(error) => Refreshed::Failed(Phase::Verify, error),
+            Err(error) => Refreshed::Failed(ReportedPhase::Verify, error),
         }
     }
 

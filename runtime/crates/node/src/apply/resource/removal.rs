@@ -7,7 +7,7 @@ use host_functions::accounts::User;
 use host_functions::retire::{Retirement, unit_at};
 use runtime_engine::{CheckResult, Reason};
 use runtime_model::canonical::CanonicalJson;
-use runtime_model::catalog::{Claim, Control, Program, REST};
+use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST};
 use runtime_model::conventions::refers_to;
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
@@ -117,8 +117,9 @@ impl Turn<'_> {
 
     /// Returns true if the configuration or a program of the deletion has a sensitive value that this run does not know.
     fn lacks_secret(&self) -> bool {
-        let has_secret =
-            |program: &Program| program.line.iter().chain(program.environment.iter().map(|(_, it)| it)).any(Option::is_none);
+        let has_secret = |program: &DeclaredProgram| {
+            program.line.iter().chain(program.environment.iter().map(|(_, it)| it)).any(Option::is_none)
+        };
         let is_passed = self.ready.semantics().programs.iter().any(has_secret);
         self.ready
             .secrets

@@ -7,13 +7,13 @@ use runtime_engine::declaration::comparison::{Comparison, selected};
 use runtime_engine::{Attempt, AttemptError, CheckResult, DefinitionError};
 use runtime_model::catalog::Claim;
 use runtime_model::description::ABSENT;
-use runtime_model::report::{Action, Change, EffectClass, Outcome, Phase, RunMode};
+use runtime_model::report::{Action, Change, EffectClass, Outcome, ReportedPhase, RunMode};
 use runtime_state::journal::JournalError;
 
 use super::identity::{ADOPT, RecordedObject, other_object};
 use super::{Next, Turn};
 use crate::apply::verdict;
-use crate::apply::verdict::{Seen, Verdict};
+use crate::apply::verdict::{AttemptActivity, FailureVerdict};
 use crate::resolve::ResolvedResource;
 
 impl Turn<'_> {
@@ -25,7 +25,7 @@ impl Turn<'_> {
         &mut self,
         object: RecordedObject,
         result: &Result<CheckResult, AttemptError>,
-    ) -> Result<Vec<Change>, Verdict> {
+    ) -> Result<Vec<Change>, FailureVerdict> {
         let needed = match result {
             Ok(CheckResult::InSync(_)) => None,
             Ok(CheckResult::NeedsApply(needed)) => Some(needed),
@@ -108,7 +108,7 @@ impl Turn<'_> {
     }
 
     /// Returns true if the manifest has changed an input that replaces the recorded object.
-    fn changes_replacing_input(&self) -> Result<bool, Verdict> {
+    fn changes_replacing_input(&self) -> Result<bool, FailureVerdict> {
         let Some(prior) = self.prior().filter(|_| self.follows_rules()) else { return Ok(false) };
         let changes = Comparison(self.ready.module()).replacing(Some(&prior.inputs.json()), &self.ready.desired.json(), |_| None);
         Ok(changes.map_err(|error| self.broken_rule(&error))?.iter().any(|change| !self.is_pending(change)))
@@ -116,7 +116,7 @@ impl Turn<'_> {
 
     /// Returns the changes that replace the recorded object by one with another name, or in another place. There are none if
     /// it is gone, or if somebody else declares it now. Also returns true if both objects have the same claims.
-    fn relocating_changes(&mut self, object: &RecordedObject) -> Result<(Vec<Change>, bool), Verdict> {
+    fn relocating_changes(&mut self, object: &RecordedObject) -> Result<(Vec<Change>, bool), FailureVerdict> {
         let may_exist = self.selectors().can_replace() && matches!(object, RecordedObject::Unknown | RecordedObject::Same(_));
         let last =
             may_exist.then(|| self.prior()).flatten().map(|prior| prior.inputs.json()).filter(|last| last["ensure"] != ABSENT);
@@ -144,12 +144,16 @@ impl Turn<'_> {
         Ok((changes, left.is_empty()))
     }
 
-    fn broken_rule(&self, error: &DefinitionError) -> Verdict {
-        verdict::refused(self.module(), Phase::Check, error.to_string(), None, &Seen::default())
+    fn broken_rule(&self, error: &DefinitionError) -> FailureVerdict {
+        verdict::refused(self.module(), ReportedPhase::Check, error.to_string(), None, &AttemptActivity::default())
     }
 
     /// Fails if the manifest forbids a replacement because of these attributes, or if the object `is_foreign`.
-    fn check_replacement<'a>(&self, attributes: impl Iterator<Item = &'a String>, is_foreign: bool) -> Result<(), Verdict> {
+    fn check_replacement<'a>(
+        &self,
+        attributes: impl Iterator<Item = &'a String>,
+        is_foreign: bool,
+    ) -> Result<(), FailureVerdict> {
         let (why, hint) = match self.ready.resource().forbids_replacement {
             true => ("its `meta` block has `replace = false`", "take the change back, or remove `replace = false` for one run"),
             false if is_foreign => ("no run of this node created it", ADOPT),
@@ -158,12 +162,12 @@ impl Turn<'_> {
         Err(self.refusal(must_be_replaced(attributes, why), hint))
     }
 
-    fn cannot_replace(&self, changes: &[Change], why: &str, hint: &str) -> Verdict {
+    fn cannot_replace(&self, changes: &[Change], why: &str, hint: &str) -> FailureVerdict {
         self.refusal(must_be_replaced(changes.iter().map(|change| &change.attribute), why), hint)
     }
 
     /// Reports a replacement because of `changes`, and returns the resource that deletes the old object.
-    pub(super) fn plan_replacement(&mut self, changes: Vec<Change>) -> Result<ResolvedResource, Verdict> {
+    pub(super) fn plan_replacement(&mut self, changes: Vec<Change>) -> Result<ResolvedResource, FailureVerdict> {
         (self.report.action, self.report.changes) = (Action::Replace, changes);
         let recorded = if self.is_relocation { self.recorded() } else { self.own_record() };
         let is_foreign = !self.ready.resource().adopts && !recorded.is_some_and(|recorded| recorded.removal.is_created);

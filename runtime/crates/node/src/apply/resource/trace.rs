@@ -4,18 +4,18 @@ use std::time::Instant;
 
 use host_access::Phase;
 use host_functions::trace::Trace;
-use runtime_engine::{AttemptError, CheckResult, Reading, Reason, milliseconds_left};
+use runtime_engine::{AttemptError, CheckResult, InSyncReading, Reason, milliseconds_left};
 use runtime_model::report::{Action, Outcome, RunMode};
 use runtime_state::journal::{JournalError, Recorded};
 
 use super::Turn;
-use crate::apply::Run;
+use crate::apply::WalkState;
 use crate::resolve::ResolvedResource;
 use crate::traces::{CheckTrace, arguments};
 
 /// Returns the new trace if a check would find nothing to do: it has the same arguments as in an earlier
 /// run, and its host calls still give the same answers.
-pub(in crate::apply) fn repeated_check(run: &Run, ready: &ResolvedResource, started: Instant) -> Option<CheckTrace> {
+pub(in crate::apply) fn repeated_check(run: &WalkState, ready: &ResolvedResource, started: Instant) -> Option<CheckTrace> {
     let recorded = run.recorded.get(ready.id()).filter(|recorded| is_traceable(ready) && is_as_recorded(ready, recorded))?;
     let remaining = milliseconds_left(ready.limits().deadline.saturating_sub(started.elapsed()));
     let trace = run.traces.of(ready.id()).filter(|trace| trace.arguments == arguments(recorded, remaining))?;
@@ -54,7 +54,7 @@ impl Turn<'_> {
         }
         (self.report.outcome, self.report.action) = (Outcome::Unchanged, Action::Unchanged);
         let observed = self.recorded().and_then(|recorded| recorded.observed.clone());
-        self.keep_unchanged(Reading { observed, outputs: None, refreshable: trace.refreshable, validation: None })?;
+        self.keep_unchanged(InSyncReading { observed, outputs: None, refreshable: trace.refreshable, validation: None })?;
         if self.run.mode == RunMode::Apply {
             self.run.traces.add(self.ready, trace);
         }

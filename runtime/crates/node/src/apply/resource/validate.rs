@@ -3,16 +3,16 @@
 
 use host_access::NodePath;
 use host_access::terminal::line;
-use host_functions::error::CallError;
-use host_functions::files::Content;
-use host_functions::processes::native::{Ended, PlannedObject};
-use host_functions::processes::{Command, Text, Validated};
+use host_functions::error::HostCallError;
+use host_functions::files::FileContent;
+use host_functions::processes::native::{PlannedObject, ProcessStatus};
+use host_functions::processes::{Command, CommandText, ValidatorResult};
 use runtime_engine::{Attempt, Validation};
 use runtime_model::ids::ResourceId;
-use runtime_model::report::{EffectClass, Failure, Outcome, Phase, RunMode};
+use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase, RunMode};
 
 use super::Turn;
-use crate::apply::verdict::Verdict;
+use crate::apply::verdict::FailureVerdict;
 use crate::apply::{preview, verdict};
 
 /// `PATH` of the validation program.
@@ -27,8 +27,8 @@ impl Turn<'_> {
         &mut self,
         attempt: &mut Attempt,
         validation: &Validation,
-        planned: &[PlannedObject<Content>],
-    ) -> Result<(), Verdict> {
+        planned: &[PlannedObject<FileContent>],
+    ) -> Result<(), FailureVerdict> {
         let (mut objects, unknown) = self.run.preview.others(self.ready.id());
         let host = attempt.host();
         let own = preview::load(host, planned.to_vec(), &mut { preview::MAX_CONTENT });
@@ -43,7 +43,7 @@ impl Turn<'_> {
         let command = command(validation).map_err(|error| self.invalid(validation, error.to_string(), None))?;
         let is_plan = self.run.mode == RunMode::Noop;
         match host.validate(&command, objects) {
-            Ok(Validated { ended: Ended::Exited(0), .. }) => {
+            Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => {
                 if is_plan && !unknown.is_empty() {
                     self.report.log.push(format!("`{}` succeeded {}", validation.attribute, without(&unknown)));
                 }
@@ -55,46 +55,46 @@ impl Turn<'_> {
                 Ok(())
             }
             Ok(refused) => Err(self.invalid(validation, words(&refused), hint(&refused, &unknown))),
-            Err(CallError::NotFound) if is_plan => {
+            Err(HostCallError::NotFound) if is_plan => {
                 let program = line(validation.command.first().map(String::as_str).unwrap_or_default());
                 self.report.log.push(format!("`{}` runs during apply: `{program}` does not exist yet", validation.attribute));
                 Ok(())
             }
-            Err(CallError::Denied(denial)) => {
-                let seen = verdict::Seen::default();
-                Err(verdict::refused(self.module(), Phase::Check, denial.to_string(), denial.hint(), &seen))
+            Err(HostCallError::Denied(denial)) => {
+                let seen = verdict::AttemptActivity::default();
+                Err(verdict::refused(self.module(), ReportedPhase::Check, denial.to_string(), denial.hint(), &seen))
             }
             Err(error) => Err(self.invalid(validation, format!("cannot run the program: {error}"), None)),
         }
     }
 
-    fn invalid(&self, validation: &Validation, why: String, hint: Option<String>) -> Verdict {
+    fn invalid(&self, validation: &Validation, why: String, hint: Option<String>) -> FailureVerdict {
         let failure = Failure {
             module: self.module().into(),
-            phase: Phase::Check,
+            phase: ReportedPhase::Check,
             effect: EffectClass::BeforeChange,
             attribute: Some(validation.attribute.clone()),
             message: format!("`{}` failed: {why}", validation.attribute),
             hint,
             limit: None,
         };
-        Verdict { outcome: Outcome::Failed, failure }
+        FailureVerdict { outcome: Outcome::Failed, failure }
     }
 }
 
-fn command(validation: &Validation) -> Result<Command, CallError> {
+fn command(validation: &Validation) -> Result<Command, HostCallError> {
     let mut words = validation.command.iter().cloned();
     let program = NodePath::parse(words.next().unwrap_or_default().into_bytes())?;
-    let environment = vec![("PATH".to_owned(), Text::Plain(PATH.to_owned()))];
-    Ok(Command { environment, ..Command::new(program, words.map(Text::Plain).collect()) })
+    let environment = vec![("PATH".to_owned(), CommandText::Plain(PATH.to_owned()))];
+    Ok(Command { environment, ..Command::new(program, words.map(CommandText::Plain).collect()) })
 }
 
 /// Returns the exit status of the program and its last lines of output.
-fn words(refused: &Validated) -> String {
+fn words(refused: &ValidatorResult) -> String {
     let ended = match refused.ended {
-        Ended::Exited(code) => format!("the program exited with code {code}"),
-        Ended::Killed(signal) => format!("the program was killed by signal {signal}"),
-        Ended::TimedOut => "the program timed out".to_owned(),
+        ProcessStatus::Exited(code) => format!("the program exited with code {code}"),
+        ProcessStatus::Killed(signal) => format!("the program was killed by signal {signal}"),
+        ProcessStatus::TimedOut => "the program timed out".to_owned(),
     };
     let Some(output) = &refused.output else { return format!("{ended}; its output is hidden because it may be sensitive") };
     let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
@@ -102,7 +102,7 @@ fn words(refused: &Validated) -> String {
     [&[ended.as_str()], last].concat().join("\n")
 }
 
-fn hint(refused: &Validated, unknown: &[ResourceId]) -> Option<String> {
+fn hint(refused: &ValidatorResult, unknown: &[ResourceId]) -> Option<String> {
     if !unknown.is_empty() {
         return Some(format!(
             "the program ran {}; if it needs any of them, add their resources to `meta {{ require }}`",

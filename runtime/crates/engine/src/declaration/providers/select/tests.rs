@@ -37,7 +37,7 @@ fn node(text: &str) -> NodeIdentity {
     }
 }
 
-fn with(providers: &[&str], on: &str, statement: &Statement, type_name: &str) -> String {
+fn with(providers: &[&str], on: &str, statement: &ProviderPreference, type_name: &str) -> String {
     let providers: Vec<ProviderDescription> = providers.iter().map(|text| provider(text)).collect();
     match select(&type_name.parse().unwrap(), &candidates_of(&providers), &node(on), statement) {
         Ok(name) => name.to_string(),
@@ -49,11 +49,11 @@ const PACKAGE: [&str; 5] = ["apt: debian", "dnf: fedora, rhel", "apk: alpine", "
 const SERVICE: [&str; 2] = ["systemd: * if init:systemd", "openrc: * if init:openrc"];
 
 fn package(on: &str) -> String {
-    with(&PACKAGE, on, &Statement::default(), "package")
+    with(&PACKAGE, on, &ProviderPreference::default(), "package")
 }
 
 fn service(on: &str) -> String {
-    with(&SERVICE, on, &Statement::default(), "service")
+    with(&SERVICE, on, &ProviderPreference::default(), "service")
 }
 
 #[test]
@@ -75,7 +75,10 @@ fn unsupported_system_is_named() {
     assert_eq!(package("nixos"), "no Package provider supports ID=nixos, ID_LIKE unset");
     assert_eq!(package("linux"), "no Package provider supports ID=linux, ID_LIKE unset");
     assert_eq!(package("void like nothing known"), "no Package provider supports ID=void, ID_LIKE=nothing known");
-    assert_eq!(with(&[], "debian", &Statement::default(), "package"), "no Package provider supports ID=debian, ID_LIKE unset");
+    assert_eq!(
+        with(&[], "debian", &ProviderPreference::default(), "package"),
+        "no Package provider supports ID=debian, ID_LIKE unset"
+    );
 }
 
 #[test]
@@ -83,7 +86,7 @@ fn unmet_condition_excludes_provider() {
     assert_eq!(service("debian@12 init systemd"), "systemd");
     assert_eq!(service("alpine@3.20 init openrc"), "openrc");
     assert_eq!(
-        with(&SERVICE[..1], "alpine", &Statement::default(), "service"),
+        with(&SERVICE[..1], "alpine", &ProviderPreference::default(), "service"),
         "no Service provider on this node: systemd needs systemd as the init system"
     );
     assert_eq!(
@@ -93,37 +96,42 @@ fn unmet_condition_excludes_provider() {
     // An excluded provider leaves its level to others. An empty level leaves the choice to the
     // next.
     let two = ["a: debian if init:systemd", "b: debian"];
-    assert_eq!(with(&two, "debian", &Statement::default(), "service"), "b");
+    assert_eq!(with(&two, "debian", &ProviderPreference::default(), "service"), "b");
     let next = ["a: ubuntu if init:systemd", "b: debian"];
-    assert_eq!(with(&next, "ubuntu like debian", &Statement::default(), "service"), "b");
+    assert_eq!(with(&next, "ubuntu like debian", &ProviderPreference::default(), "service"), "b");
 }
 
 #[test]
 fn two_providers_per_level_are_ambiguous() {
     let two = ["a: debian", "b: debian", "c: *"];
     let ambiguous = |level: &str| format!("several providers support {level}: `a` and `b`");
-    assert_eq!(with(&two, "debian", &Statement::default(), "package"), ambiguous("ID=debian"));
-    assert_eq!(with(&two, "ubuntu like debian", &Statement::default(), "package"), ambiguous("ID_LIKE=debian"));
-    assert_eq!(with(&two, "arch", &Statement::default(), "package"), "c", "whoever names the system goes before one for any");
-    assert_eq!(with(&["a: *", "b: *"], "arch", &Statement::default(), "package"), ambiguous("any system"));
+    assert_eq!(with(&two, "debian", &ProviderPreference::default(), "package"), ambiguous("ID=debian"));
+    assert_eq!(with(&two, "ubuntu like debian", &ProviderPreference::default(), "package"), ambiguous("ID_LIKE=debian"));
+    assert_eq!(
+        with(&two, "arch", &ProviderPreference::default(), "package"),
+        "c",
+        "whoever names the system goes before one for any"
+    );
+    assert_eq!(with(&["a: *", "b: *"], "arch", &ProviderPreference::default(), "package"), ambiguous("any system"));
     let at_two_levels = ["a: ubuntu", "b: debian"];
-    assert_eq!(with(&at_two_levels, "ubuntu like debian", &Statement::default(), "package"), "a");
+    assert_eq!(with(&at_two_levels, "ubuntu like debian", &ProviderPreference::default(), "package"), "a");
 }
 
 #[test]
 fn versions_narrow_but_are_optional() {
     let narrow = ["old: debian@11|12", "new: debian@13"];
-    let on = |on: &str| with(&narrow, on, &Statement::default(), "package");
+    let on = |on: &str| with(&narrow, on, &ProviderPreference::default(), "package");
     assert_eq!((on("debian@12"), on("debian@13")), ("old".into(), "new".into()));
     let told = "no Package provider on this node: new supports VERSION_ID 13, not 99; old supports VERSION_ID 11, 12, not 99";
     assert_eq!(on("debian@99"), told);
-    assert_eq!(with(&narrow[..1], "debian", &Statement::default(), "package"), "old", "a system without a version");
+    assert_eq!(with(&narrow[..1], "debian", &ProviderPreference::default(), "package"), "old", "a system without a version");
 }
 
 #[test]
 fn policy_forces_or_forbids_provider() {
-    let used = |name: &str| Statement { used: Some(name.parse().unwrap()), ..Statement::default() };
-    let forbidden = |name: &str| Statement { forbidden: BTreeSet::from([name.parse().unwrap()]), ..Statement::default() };
+    let used = |name: &str| ProviderPreference { used: Some(name.parse().unwrap()), ..ProviderPreference::default() };
+    let forbidden =
+        |name: &str| ProviderPreference { forbidden: BTreeSet::from([name.parse().unwrap()]), ..ProviderPreference::default() };
     assert_eq!(with(&PACKAGE, "nixos", &used("apt"), "package"), "apt", "identification is wrong there");
     assert_eq!(with(&["a: debian", "b: debian"], "debian", &used("b"), "package"), "b");
     assert_eq!(
@@ -143,18 +151,18 @@ fn policy_forces_or_forbids_provider() {
 
 #[test]
 fn manifest_forces_provider_within_policy() {
-    let forced = |name: &str| Statement { forced: Some(name.parse().unwrap()), ..Statement::default() };
+    let forced = |name: &str| ProviderPreference { forced: Some(name.parse().unwrap()), ..ProviderPreference::default() };
     assert_eq!(with(&PACKAGE, "debian", &forced("dnf"), "package"), "dnf");
     assert_eq!(
         with(&SERVICE, "debian", &forced("systemd"), "service"),
         "no Service provider on this node: systemd needs systemd as the init system"
     );
-    let statement = Statement { forbidden: BTreeSet::from(["dnf".parse().unwrap()]), ..forced("dnf") };
+    let statement = ProviderPreference { forbidden: BTreeSet::from(["dnf".parse().unwrap()]), ..forced("dnf") };
     assert_eq!(
         with(&PACKAGE, "debian", &statement, "package"),
         "the manifest requires the provider `dnf`, which the policy of this node forbids"
     );
-    let statement = Statement { used: Some("apt".parse().unwrap()), ..forced("dnf") };
+    let statement = ProviderPreference { used: Some("apt".parse().unwrap()), ..forced("dnf") };
     assert_eq!(
         with(&PACKAGE, "debian", &statement, "package"),
         "the manifest requires the provider `dnf`, but the policy of this node requires `apt`"
