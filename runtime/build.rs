@@ -5,7 +5,7 @@
 
 use std::process::ExitCode;
 
-use component_build::{Environment, Script, ScriptError, explain};
+use component_build::{BuildScript, Environment, ScriptError, explain};
 
 /// Environment variable with a directory of finished components to embed.
 const GIVEN_VARIABLE: &str = "RUNTIME_COMPONENTS";
@@ -19,7 +19,7 @@ fn main() -> ExitCode {
 }
 
 fn embed_components() -> Result<(), ScriptError> {
-    let mut script = Script::new(Environment::new(std::env::vars_os()), 1)?;
+    let mut script = BuildScript::new(Environment::new(std::env::vars_os()), 1)?;
     let names = script.read_names("modules/builtin.list")?;
     script.embed_texts(&names, "samples.hcl", "samples.rs")?;
     script.embed(&names, Some(GIVEN_VARIABLE))?;

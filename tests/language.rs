@@ -6,10 +6,10 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use runtime_controller::manifest::{
-    Evaluation, EvaluationStack, ExportReadError, Exported, Exports, NoFiles, Part, VariableInputs, read,
+    DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, NoFiles, VariableInputs, read,
 };
 use runtime_language::value::Value;
-use runtime_language::{Budget, NodeScope, check_travelled, evaluate_on_node};
+use runtime_language::{Budget, NodeScope, check_node_expression, evaluate_on_node};
 use runtime_model::expression::Expression;
 use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
 use runtime_model::node_query::NodeQuery;
@@ -19,18 +19,23 @@ use serde_json::{Value as Json, json};
 struct Outputs;
 
 impl Exports for Outputs {
-    fn export(&self, _resource: &ResourceId, attribute: &str, _trail: &EvaluationStack) -> Result<Exported, ExportReadError> {
+    fn export(
+        &self,
+        _resource: &ResourceId,
+        attribute: &str,
+        _trail: &EvaluationStack,
+    ) -> Result<ExportedValue, ExportReadError> {
         match attribute {
-            "known" => Ok(Exported::Known(Value::from_json(&json!("k")).unwrap())),
-            "later" => Ok(Exported::Deferred(Default::default())),
+            "known" => Ok(ExportedValue::Known(Value::from_json(&json!("k")).unwrap())),
+            "later" => Ok(ExportedValue::Deferred(Default::default())),
             _ => Err(ExportReadError::NotExported { exported: vec!["known".into(), "later".into()] }),
         }
     }
 }
 
-struct Node(Json, Budget);
+struct FakeNode(Json, Budget);
 
-impl NodeScope for Node {
+impl NodeScope for FakeNode {
     fn budget(&self) -> &Budget {
         &self.1
     }
@@ -73,7 +78,7 @@ fn compile(expression: &str, facts: Option<&Json>) -> Result<Result<Json, Expres
     let evaluation = Evaluation::new(manifest.clone(), &VariableInputs::default(), facts, Arc::new(NoFiles)).unwrap();
     let id: ResourceId = "t.r".parse().unwrap();
     let place = &manifest.resource(&id).unwrap().attributes["a"].value.span;
-    match evaluation.attribute(&id, Part::Own, "a", &EvaluationStack::default(), &Outputs) {
+    match evaluation.attribute(&id, DeclarationPart::Own, "a", &EvaluationStack::default(), &Outputs) {
         Ok(value) => Ok(value.map(|value| value.json().ok_or_else(|| value.to_expression(place))).unwrap()),
         Err(_) => Err(evaluation.diagnostics().to_string()),
     }
@@ -84,14 +89,14 @@ fn settle(left_over: &Expression) -> Result<Json, String> {
     let text = serde_json::to_string(left_over).unwrap();
     let read: Expression = serde_json::from_str(&text).unwrap();
     assert_eq!(read, *left_over);
-    check_travelled(&read).unwrap_or_else(|error| panic!("{error} in {text}"));
-    evaluate_on_node(&read, &Node(facts(), Budget::new(Budget::NODE)))
+    check_node_expression(&read).unwrap_or_else(|error| panic!("{error} in {text}"));
+    evaluate_on_node(&read, &FakeNode(facts(), Budget::new(Budget::NODE)))
         .map(|settled| settled.json)
         .map_err(|error| error.to_string())
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Of {
+enum ExpressionType {
     Number,
     Text,
     Bool,
@@ -101,50 +106,50 @@ enum Of {
 
 /// Builds an expression from a list of choices. After the last one, it always takes the first
 /// option.
-struct Builder {
+struct ExpressionBuilder {
     choices: std::vec::IntoIter<u8>,
 }
 
 /// Generates expressions as text, with known and unknown parts. Most of them are valid.
 fn expression() -> impl Strategy<Value = String> {
     prop::collection::vec(any::<u8>(), 1..60).prop_map(|choices| {
-        let mut builder = Builder { choices: choices.into_iter() };
+        let mut builder = ExpressionBuilder { choices: choices.into_iter() };
         let kind = builder.kind();
         builder.of(kind, 5)
     })
 }
 
-impl Builder {
+impl ExpressionBuilder {
     fn pick<'p>(&mut self, from: &[&'p str]) -> &'p str {
         from[usize::from(self.choices.next().unwrap_or(0)) % from.len()]
     }
 
-    fn kind(&mut self) -> Of {
+    fn kind(&mut self) -> ExpressionType {
         match self.pick(&["t", "n", "b", "l", "o"]) {
-            "t" => Of::Text,
-            "n" => Of::Number,
-            "b" => Of::Bool,
-            "l" => Of::List,
-            _ => Of::Object,
+            "t" => ExpressionType::Text,
+            "n" => ExpressionType::Number,
+            "b" => ExpressionType::Bool,
+            "l" => ExpressionType::List,
+            _ => ExpressionType::Object,
         }
     }
 
-    fn leaf(&mut self, kind: Of) -> String {
+    fn leaf(&mut self, kind: ExpressionType) -> String {
         let leaves: &[&str] = match kind {
-            Of::Number => &["1", "0", "2.5", "facts.n", "var.v[0]", "facts.l[0]", "facts.o.a"],
-            Of::Text => {
+            ExpressionType::Number => &["1", "0", "2.5", "facts.n", "var.v[0]", "facts.l[0]", "facts.o.a"],
+            ExpressionType::Text => {
                 &["\"x\"", "\"\"", "local.k", "local.d", "facts.s", "facts.o.b.c", "u.r.known", "var.v[1].a", "facts.none"]
             }
-            Of::Bool => &["true", "false", "facts.t", "facts.f"],
-            Of::List => &["[]", "[3, 1]", "facts.l", "u.r.later", "[facts.n, 7]", "null[*]", "facts.l[*]"],
-            Of::Object => &["{}", "{ a = 1, b = 2 }", "facts.o", "{ a = facts.s }", "var.v[1]"],
+            ExpressionType::Bool => &["true", "false", "facts.t", "facts.f"],
+            ExpressionType::List => &["[]", "[3, 1]", "facts.l", "u.r.later", "[facts.n, 7]", "null[*]", "facts.l[*]"],
+            ExpressionType::Object => &["{}", "{ a = 1, b = 2 }", "facts.o", "{ a = facts.s }", "var.v[1]"],
         };
         self.pick(leaves).to_owned()
     }
 
     /// Returns an expression of a kind, and occasionally of another kind. In a pattern, `$` and a
     /// letter stand for a part, and the letter selects its kind.
-    fn of(&mut self, kind: Of, depth: u32) -> String {
+    fn of(&mut self, kind: ExpressionType, depth: u32) -> String {
         let wrong = self.choices.next().is_some_and(|choice| choice < 8);
         let kind = if wrong { self.kind() } else { kind };
         if depth == 0 || self.choices.len() == 0 {
@@ -159,10 +164,10 @@ impl Builder {
             "jsondecode(jsonencode($s))",
         ];
         let own: &[&str] = match kind {
-            Of::Number => {
+            ExpressionType::Number => {
                 &["($n + $n)", "($n * $n)", "($n - $n)", "($n / $n)", "($n % $n)", "(-($n))", "length($l)", "max($n, $l...)"]
             }
-            Of::Text => &[
+            ExpressionType::Text => &[
                 "\"p${$t}%{ if $b }y%{ else }n%{ endif }\"",
                 "\"%{ for i, x in $l }${i}${x}${$n},%{ endfor }\"",
                 "upper($t)",
@@ -171,10 +176,10 @@ impl Builder {
                 "format(\"%s-%v\", $t, $a)",
                 "nonsensitive(sensitive($t))",
             ],
-            Of::Bool => {
+            ExpressionType::Bool => {
                 &["($b && $b)", "($b || $b)", "($n < $n)", "($a == $a)", "($s != $s)", "(!$b)", "can($a)", "contains($l, $n)"]
             }
-            Of::List => &[
+            ExpressionType::List => &[
                 "[$n, $n]",
                 "[for x in $l : $n]",
                 "[for i, x in $l : i if x != i]",
@@ -184,7 +189,7 @@ impl Builder {
                 "[for x in ($l)[*] : try(x + $n, 0)]",
                 "[for k, x in $o : length(k)]",
             ],
-            Of::Object => &[
+            ExpressionType::Object => &[
                 "{ (\"k${$t}\") = $a, z = 1 }",
                 "merge($o, $o)",
                 "{ for i, x in $l : \"${i}\" => [x, $a] }",
@@ -196,17 +201,17 @@ impl Builder {
         self.fill(pattern, kind, depth - 1)
     }
 
-    fn fill(&mut self, pattern: &str, kind: Of, depth: u32) -> String {
+    fn fill(&mut self, pattern: &str, kind: ExpressionType, depth: u32) -> String {
         let mut text = String::new();
         let mut rest = pattern.chars().peekable();
         while let Some(c) = rest.next() {
             let part = rest.peek().filter(|_| c == '$').copied();
             let kind = match part {
-                Some('n') => Of::Number,
-                Some('t') => Of::Text,
-                Some('b') => Of::Bool,
-                Some('l') => Of::List,
-                Some('o') => Of::Object,
+                Some('n') => ExpressionType::Number,
+                Some('t') => ExpressionType::Text,
+                Some('b') => ExpressionType::Bool,
+                Some('l') => ExpressionType::List,
+                Some('o') => ExpressionType::Object,
                 Some('s') => kind,
                 Some('a') => self.kind(),
                 _ => {
@@ -351,9 +356,9 @@ fn reference_lists_every_function() {
     let text = std::fs::read_to_string(path).unwrap();
     let start = text.find("with BLESS=1 writes. -->\n").unwrap() + "with BLESS=1 writes. -->\n".len();
     let end = text.find("<!-- end of functions -->").unwrap();
-    let wanted = format!("{}{}{}", &text[..start], function_reference(), &text[end..]);
+    let expected = format!("{}{}{}", &text[..start], function_reference(), &text[end..]);
     if std::env::var_os("BLESS").is_some() {
-        std::fs::write(path, &wanted).unwrap();
+        std::fs::write(path, &expected).unwrap();
     }
-    assert_eq!(std::fs::read_to_string(path).unwrap(), wanted, "run with BLESS=1 to write it");
+    assert_eq!(std::fs::read_to_string(path).unwrap(), expected, "run with BLESS=1 to write it");
 }

@@ -116,7 +116,15 @@ impl HostContext {
     ///
     /// From now on, consecutive paths in one directory share the open directory. Use it only while
     /// the run changes nothing.
-    pub fn reuse_for(&mut self, resource: &str, effects: Vec<PermittedEffect>, provider: Option<String>) {
+    pub fn reuse_for(
+        &mut self,
+        resource: &str,
+        effects: Vec<PermittedEffect>,
+        provider: Option<String>,
+        reads_secret_files: bool,
+    ) {
+        self.permissions.reads_secret_files = reads_secret_files && self.permissions.grant.builtin;
+        self.has_read_secret = false;
         resource.clone_into(&mut self.permissions.resource);
         (self.permissions.effects, self.permissions.provider) = (effects, provider);
         (self.provider, self.is_reused) = (None, true);
@@ -207,7 +215,7 @@ impl HostContext {
         self.still_at_work = self.still_at_work.take().or(own.still_at_work.take());
         self.more_denials += std::mem::take(&mut own.more_denials);
         for denial in std::mem::take(&mut own.denials) {
-            self.keep(denial);
+            self.remember_denial(denial);
         }
         self.log.join(&mut own.log);
     }
@@ -297,8 +305,8 @@ impl HostContext {
         self.still_at_work.as_deref()
     }
 
-    pub(crate) fn set_still_at_work(&mut self, told: String) {
-        self.still_at_work = Some(told);
+    pub(crate) fn set_still_at_work(&mut self, message: String) {
+        self.still_at_work = Some(message);
     }
 
     /// Restores the change mark to `before`, its value before a call that is known to have changed
@@ -390,11 +398,11 @@ impl HostContext {
 
     fn refuse(&mut self, denial: Box<Denial>) -> HostCallError {
         self.record(&denial.call, &denial.subject, AccessVerdict::Denied(denial.rule.to_string()));
-        self.keep(Denial::clone(&denial));
+        self.remember_denial(Denial::clone(&denial));
         HostCallError::Denied(denial)
     }
 
-    fn keep(&mut self, denial: Denial) {
+    fn remember_denial(&mut self, denial: Denial) {
         let first_change = denial.changes && self.denied_change().is_none();
         if self.denials.len() < MAX_DENIALS || first_change {
             self.denials.push(denial);

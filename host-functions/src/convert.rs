@@ -80,7 +80,7 @@ impl TryFrom<files::Content> for FileContent {
 impl From<Observation> for files::Observation {
     fn from(observation: Observation) -> Self {
         let Observation { kind, owner, group, mode, size, links, target, digest, obstacles } = observation;
-        let digest = digest.map(|told| told.to_string());
+        let digest = digest.map(|name| name.to_string());
         let found = [
             (obstacles.mounted, files::Obstacles::MOUNTED),
             (obstacles.loses_capabilities, files::Obstacles::LOSES_CAPABILITIES),

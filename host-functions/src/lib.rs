@@ -51,13 +51,13 @@ pub mod openrc;
 #[cfg(target_os = "linux")]
 pub mod packages;
 #[cfg(target_os = "linux")]
-pub mod places;
-#[cfg(target_os = "linux")]
 pub mod processes;
 #[cfg(target_os = "linux")]
 pub mod providers;
 #[cfg(target_os = "linux")]
 pub mod retire;
+#[cfg(target_os = "linux")]
+mod system_tool;
 #[cfg(target_os = "linux")]
 pub mod systemd;
 #[cfg(test)]
@@ -68,6 +68,8 @@ pub mod trace;
 pub mod tree;
 #[cfg(target_os = "linux")]
 pub mod undo;
+#[cfg(target_os = "linux")]
+pub mod worker_permits;
 
 #[cfg(target_os = "linux")]
 pub use {

@@ -15,16 +15,16 @@ use crate::facts::{Facts, FactsError};
 use crate::known_secrets::KnownSecrets;
 use crate::openrc::Openrc;
 use crate::packages::cache::PackageCache;
-use crate::places::WorkerPermits;
 use crate::processes::native::Runner;
 use crate::systemd::Systemd;
 use crate::tree::identity::FileIdentity;
-use crate::tree::protected::Protected;
-use crate::tree::registry::{PathClaims, Registry};
-use crate::tree::resolve::{self, Target, open_directory};
+use crate::tree::protected::ProtectedObjects;
+use crate::tree::registry::{HolderRegistry, PathClaims};
+use crate::tree::resolve::{self, PathTarget, open_directory};
 use crate::tree::root::{Root, RootError};
 use crate::tree::secret_files::SecretFiles;
 use crate::undo::recorder::Recorder;
+use crate::worker_permits::WorkerPermits;
 
 /// State that all attempts of a run share. Each run creates a new one, also within a long-lived
 /// process.
@@ -35,16 +35,17 @@ pub struct Node {
     accounts: Accounts,
     systemd: Systemd,
     openrc: Openrc,
-    protected: Protected,
-    registry: Registry,
+    protected: ProtectedObjects,
+    registry: HolderRegistry,
     path_claims: OnceLock<Arc<dyn PathClaims>>,
     hidden: OnceLock<Vec<PathBuf>>,
     known_secrets: Arc<KnownSecrets>,
     secret_files: SecretFiles,
     recorder: Recorder,
+    trace_key: OnceLock<[u8; 32]>,
     reads_all_files: AtomicBool,
     packages: PackageCache,
-    places: WorkerPermits,
+    worker_permits: WorkerPermits,
     audit: AuditTrail,
     files_read: Mutex<HashSet<FileIdentity>>,
     runner: Runner,
@@ -87,16 +88,13 @@ impl Node {
 
     /// Opens the node like [`open`](Self::open), with another executable as the helper that runs
     /// programs.
-    ///
-    /// # Errors
-    /// Fails in the same cases as [`open`](Self::open).
     pub fn open_with(root: &Path, protected: &[&Path], runner: Runner) -> Result<Self, OpenNodeError> {
         let root = Arc::new(Root::open(root).map_err(OpenNodeError::Root)?);
         let facts = Arc::new(Facts::of(&root, &runner).map_err(OpenNodeError::Facts)?);
         let accounts = Accounts::of(&root);
         // Services run only if the root is that of the running system.
         let running = root.is_system().then(|| Path::new("/"));
-        let protected_objects = Protected::new(&root);
+        let protected_objects = ProtectedObjects::new(&root);
         let node = Self {
             root,
             facts,
@@ -104,15 +102,16 @@ impl Node {
             systemd: Systemd::new(running),
             openrc: Openrc::new(running),
             protected: protected_objects,
-            registry: Registry::default(),
+            registry: HolderRegistry::default(),
             path_claims: OnceLock::new(),
             hidden: OnceLock::new(),
             known_secrets: Arc::default(),
             secret_files: SecretFiles::default(),
             recorder: Recorder::default(),
+            trace_key: OnceLock::new(),
             reads_all_files: AtomicBool::new(false),
             packages: PackageCache::default(),
-            places: WorkerPermits::default(),
+            worker_permits: WorkerPermits::default(),
             audit: AuditTrail::default(),
             files_read: Mutex::default(),
             runner,
@@ -150,6 +149,15 @@ impl Node {
         &self.secret_files
     }
 
+    /// Sets the key for the digests in [traces](crate::trace). Without one, no check with a secret is traced.
+    pub fn set_trace_key(&self, key: [u8; 32]) {
+        self.trace_key.get_or_init(|| key);
+    }
+
+    pub(crate) fn trace_key(&self) -> Option<&[u8; 32]> {
+        self.trace_key.get()
+    }
+
     /// Returns the record of how objects were before this run changed them.
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
@@ -183,16 +191,13 @@ impl Node {
     /// `None` if a link may not be followed.
     pub fn real_directory(&self, path: &[u8]) -> Option<Vec<u8>> {
         match open_directory(&self.root, path).ok()? {
-            Target::Opened { path, .. } | Target::Missing { path } | Target::NotDirectory { path, .. } => Some(path),
+            PathTarget::Opened { path, .. } | PathTarget::Missing { path } | PathTarget::NotDirectory { path, .. } => Some(path),
         }
     }
 
     /// Returns true if an object exists at the absolute path `path`. Follows trusted symbolic links.
-    ///
-    /// # Errors
-    /// If the path cannot be resolved.
     pub fn path_exists(&self, path: &[u8]) -> Result<bool, HostCallError> {
-        Ok(matches!(resolve::open(&self.root, path, OFlags::PATH)?, Target::Opened { .. }))
+        Ok(matches!(resolve::open(&self.root, path, OFlags::PATH)?, PathTarget::Opened { .. }))
     }
 
     /// Returns the size of the regular file at `path`, and the time of its last write in Unix milliseconds.
@@ -208,7 +213,7 @@ impl Node {
     }
 
     fn regular_file(&self, path: &[u8]) -> Option<Stat> {
-        let Target::Opened { fd, .. } = resolve::open(&self.root, path, OFlags::PATH).ok()? else { return None };
+        let PathTarget::Opened { fd, .. } = resolve::open(&self.root, path, OFlags::PATH).ok()? else { return None };
         rustix::fs::fstat(fd).ok().filter(|stat| rustix::fs::FileType::from_raw_mode(stat.st_mode).is_file())
     }
 
@@ -217,9 +222,9 @@ impl Node {
         self.runner.interrupt()
     }
 
-    /// Returns the places for resources in progress.
-    pub fn places(&self) -> &WorkerPermits {
-        &self.places
+    /// Returns the permits for resources in progress.
+    pub fn worker_permits(&self) -> &WorkerPermits {
+        &self.worker_permits
     }
 
     /// Declares what a resource may change, and which resources it requires. A package transaction
@@ -290,7 +295,7 @@ impl Node {
         &self.accounts
     }
 
-    pub(crate) fn protected(&self) -> &Protected {
+    pub(crate) fn protected(&self) -> &ProtectedObjects {
         &self.protected
     }
 
@@ -298,7 +303,7 @@ impl Node {
         &self.packages
     }
 
-    pub(crate) fn registry(&self) -> &Registry {
+    pub(crate) fn registry(&self) -> &HolderRegistry {
         &self.registry
     }
 }

@@ -51,18 +51,12 @@ impl Retirement {
     }
 
     /// Stops and disables a unit.
-    ///
-    /// # Errors
-    /// If systemd refuses.
     pub fn stop_unit(&mut self, name: &str) -> Result<(), HostCallError> {
         self.0.stop_and_disable(name)
     }
 
     /// Locks an account and lets it expire, so that no password and no key is accepted. Returns false for root, and for the login
     /// of this run.
-    ///
-    /// # Errors
-    /// If the account cannot be changed.
     #[expect(clippy::disallowed_methods, reason = "asks the kernel and `sudo` who has started this process")]
     pub fn lock_account(&mut self, name: &str) -> Result<bool, HostCallError> {
         let node = Arc::clone(self.0.node());
@@ -87,9 +81,6 @@ impl Retirement {
     }
 
     /// Creates a group again that the tools have deleted with the user of its name.
-    ///
-    /// # Errors
-    /// If it cannot be created.
     pub fn keep_group(&mut self, name: &str, id: u32) -> Result<(), HostCallError> {
         let node = Arc::clone(self.0.node());
         if node.group(name)?.is_some() {
@@ -105,17 +96,11 @@ impl Retirement {
     }
 
     /// Gives a directory or file of a deleted `owner` to root alone. Does nothing to any other object.
-    ///
-    /// # Errors
-    /// If it cannot be changed.
     pub fn give_to_root(&mut self, path: &[u8], owner: u32) -> Result<(), HostCallError> {
         if self.is_denied(path) { Ok(()) } else { self.0.give_to_root(path, owner) }
     }
 
     /// Removes a directory without entries, or a file without values. `path` has no symbolic links. Returns true if nothing is left.
-    ///
-    /// # Errors
-    /// If it cannot be removed.
     pub fn remove_if_empty(&mut self, path: &[u8]) -> Result<bool, HostCallError> {
         let is_empty = match self.0.path_state(path, Extent::Attributes, false)?.path_kind() {
             Some(PathKind::Directory) => self.0.entry_names(path).is_some_and(|names| names.is_empty()),

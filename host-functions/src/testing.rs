@@ -70,7 +70,7 @@ pub(crate) fn effect(key: &str, actions: &[&str]) -> PermittedEffect {
 
 /// Returns the permissions of a built-in module that may access everything.
 pub(crate) fn all_permissions(resource: &str) -> Permissions {
-    let ask = |action, scope| CapabilityRequest::parse("files", action, scope).unwrap();
+    let capability = |action, scope| CapabilityRequest::parse("files", action, scope).unwrap();
     let program = |action| CapabilityRequest::parse("processes", action, "*").unwrap();
     let mut programs = effect("*", &["query", "run"]);
     programs.domain = "process".into();
@@ -79,10 +79,10 @@ pub(crate) fn all_permissions(resource: &str) -> Permissions {
         slots: resource.into(),
         module: ModuleLabel { name: "file".into(), digest: format!("sha256:{}", "0".repeat(64)) },
         requested: vec![
-            ask("read", "/**"),
-            ask("write", "/**"),
-            ask("read", "/"),
-            ask("write", "/"),
+            capability("read", "/**"),
+            capability("write", "/**"),
+            capability("read", "/"),
+            capability("write", "/"),
             program("query"),
             program("run"),
             CapabilityRequest::Accounts,

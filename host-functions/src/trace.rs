@@ -2,37 +2,57 @@
 //!
 //! The result of a check follows from its arguments and these answers. If the same calls give the
 //! same answers again, the check would give the same result, so it need not run.
+//!
+//! A trace holds no secret and no plain digest of one. Answers are stored as digests under the node's
+//! key, and a check that has met a secret stores no digest of any file.
 
 use std::fmt;
 
+use host_access::digest::Digest;
 use host_access::{NodePath, Phase};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use zeroize::Zeroizing;
 
 use crate::accounts::AccountKind;
 use crate::bindings::runtime::host::{facts, kernel, systemd};
 use crate::context::HostContext;
 use crate::files::{Detail, FileHandle, KnownContent};
 use crate::packages::{PackageManager, PackageName};
+use crate::processes::Command;
+use crate::tree::secret_files::SecretFile;
 
 /// Maximum number of calls in a trace. Longer ones take too much memory.
 const MAX_CALLS: usize = 256;
 
 /// Host calls of a check, with their answers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trace(Vec<TraceStep>);
+pub struct Trace {
+    steps: Vec<TraceStep>,
+    /// True if the resource has a sensitive value, or has looked at a file that holds one.
+    is_sensitive: bool,
+}
 
 impl Trace {
     /// Returns true if the trace has no calls.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.steps.is_empty()
+    }
+
+    /// Returns true if repeating the calls starts a program.
+    pub fn runs_programs(&self) -> bool {
+        self.steps.iter().any(|step| match &step.call {
+            Call::Query { .. } => true,
+            Call::Provider { calls } => calls.runs_programs(),
+            _ => false,
+        })
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct TraceStep {
     call: Call,
-    /// SHA-256 digest of the answer, which may hold content of the node. `None` for an empty one.
+    /// Keyed digest of the answer, which may hold content of the node. `None` for an empty one.
     answer: Option<[u8; 32]>,
     /// Content of the observed file.
     content: Option<KnownContent>,
@@ -100,6 +120,10 @@ pub(crate) enum Call {
         left: String,
         right: String,
     },
+    /// A confined program, such as a guard or the reader of a configuration file.
+    Query {
+        command: Box<Command>,
+    },
     Settled {
         name: String,
         patience_ms: u32,
@@ -117,6 +141,18 @@ pub(crate) struct Tracer {
     is_spoiled: bool,
     /// Content of the file that the current call observes, if it is known.
     pub(crate) content: Option<KnownContent>,
+    /// The file that the current call observes, before anything is concealed from the guest.
+    pub(crate) file: Option<UnconcealedFile>,
+    is_sensitive: bool,
+}
+
+/// Size, digest and mark of a file. The guest's view of them follows from these and from its secrets, which
+/// a repetition does not have.
+#[derive(Debug, Serialize)]
+pub(crate) struct UnconcealedFile {
+    pub(crate) size: u64,
+    pub(crate) digest: Option<Digest>,
+    pub(crate) mark: Option<SecretFile>,
 }
 
 impl HostContext {
@@ -125,20 +161,27 @@ impl HostContext {
         self.tracer = Some(Tracer::default());
     }
 
-    /// Returns the calls since [`start_trace`](Self::start_trace). `None` if one of them failed or was denied, cannot be
-    /// repeated, or may depend on sensitive content.
+    /// Returns the calls since [`start_trace`](Self::start_trace). `None` if one of them failed, was denied, or cannot be
+    /// repeated.
     pub fn take_trace(&mut self) -> Option<Trace> {
-        let Tracer { steps, is_open, is_spoiled, .. } = self.tracer.take()?;
+        let Tracer { mut steps, is_open, is_spoiled, is_sensitive, .. } = self.tracer.take()?;
+        let is_sensitive = is_sensitive || self.permissions().conceals_content();
+        if is_sensitive {
+            self.node().trace_key()?;
+            steps.iter_mut().for_each(|step| step.content = None);
+        }
+        // A module that is not built in could put what it has read into the arguments of later calls.
+        let may_hold_secret = self.has_read_secret && !self.permissions().grant.builtin;
         let is_complete = !is_open && !is_spoiled && self.denials().0.is_empty();
-        (is_complete && !self.permissions().conceals_content()).then_some(Trace(steps))
+        (is_complete && !may_hold_secret).then_some(Trace { steps, is_sensitive })
     }
 
     /// Makes the calls again in `phase`, with all their permission checks. Returns the new trace if all
     /// answers are the same. Files that have not changed since the trace are not read, unless `full` is true.
     pub fn repeat(&mut self, trace: &Trace, phase: Phase, full: bool) -> Option<Trace> {
         self.set_phase(phase);
-        self.start_trace();
-        for step in &trace.0 {
+        self.tracer = Some(Tracer { is_sensitive: trace.is_sensitive, ..Tracer::default() });
+        for step in &trace.steps {
             self.tracer.as_mut()?.content = step.content.filter(|_| !full);
             self.call_again(&step.call, full)?;
             if self.tracer.as_ref().filter(|tracer| !tracer.is_spoiled)?.steps.last()?.answer != step.answer {
@@ -173,6 +216,7 @@ impl HostContext {
                 self.query_traced(*manager, subjects, *offers, *similar).map(drop)
             }
             Call::CompareVersions { manager, left, right } => self.compare_versions_traced(*manager, left, right).map(drop),
+            Call::Query { command } => self.query_traced_program(command).map(drop),
             Call::Settled { name, patience_ms, steady_ms } => self.settled_traced(name, *patience_ms, *steady_ms).map(drop),
         };
         result.ok()
@@ -192,6 +236,13 @@ impl HostContext {
         }
     }
 
+    /// Notes that the current check has met a secret.
+    pub(crate) fn trace_secret(&mut self) {
+        if let Some(tracer) = &mut self.tracer {
+            tracer.is_sensitive = true;
+        }
+    }
+
     /// Ends a call that need not be repeated, because its answer follows from the desired state.
     pub(crate) fn trace_constant(&mut self) {
         if let Some(tracer) = &mut self.tracer {
@@ -208,25 +259,24 @@ impl HostContext {
 
     /// Records the answer of the current call.
     pub(crate) fn trace_answer(&mut self, answer: &impl Serialize, call: impl FnOnce() -> Call) {
+        let answer = self.tracer.as_ref().and_then(|_| digest(self.node().trace_key(), answer));
         let Some(tracer) = &mut self.tracer else { return };
         tracer.is_open = false;
         tracer.is_spoiled |= tracer.steps.len() == MAX_CALLS;
         if !tracer.is_spoiled {
-            tracer.steps.push(TraceStep { call: call(), answer: digest(answer), content: tracer.content.take() });
+            tracer.steps.push(TraceStep { call: call(), answer, content: tracer.content.take() });
         }
     }
 }
 
-fn digest(answer: &impl Serialize) -> Option<[u8; 32]> {
-    let bytes = postcard::to_extend(answer, Vec::with_capacity(64)).expect("an answer is plain data");
-    (!bytes.is_empty()).then(|| Sha256::digest(&bytes).into())
+fn digest(key: Option<&[u8; 32]>, answer: &impl Serialize) -> Option<[u8; 32]> {
+    let bytes = Zeroizing::new(postcard::to_extend(answer, Vec::with_capacity(64)).expect("an answer is plain data"));
+    (!bytes.is_empty()).then(|| Sha256::new_with_prefix(key.unwrap_or(&[0; 32])).chain_update(&*bytes).finalize().into())
 }
 
 #[cfg(test)]
 mod tests {
     use std::time::{Duration, SystemTime};
-
-    use host_access::digest::Digest;
 
     use super::*;
     use crate::bindings::runtime::host::accounts::Host as _;
@@ -294,8 +344,8 @@ mod tests {
         let file = std::fs::File::open(attempt.host("/srv/a")).unwrap();
         let later = SystemTime::now() + Duration::from_secs(10);
         // A wrong digest shows whether the file is read.
-        trace.0[1].content = KnownContent::new(&file, &rustix::fs::fstat(&file).unwrap(), Digest([0; 32]), later);
-        assert!(trace.0[1].content.is_some());
+        trace.steps[1].content = KnownContent::new(&file, &rustix::fs::fstat(&file).unwrap(), Digest([0; 32]), later);
+        assert!(trace.steps[1].content.is_some());
         assert_eq!(attempt.context.repeat(&trace, Phase::Check, false), None);
         assert!(attempt.context.repeat(&trace, Phase::Check, true).is_some());
     }

@@ -6,9 +6,9 @@ use runtime_model::builtins::{Builtin, Builtins};
 use runtime_model::digest::ComponentDigest;
 
 /// Name, bytes and SHA-256 digest, as the build script wrote them.
-type Embedded = (&'static str, &'static [u8], [u8; 32]);
+type EmbeddedComponent = (&'static str, &'static [u8], [u8; 32]);
 
-const EMBEDDED: &[Embedded] = include!(concat!(env!("OUT_DIR"), "/components.rs"));
+const EMBEDDED: &[EmbeddedComponent] = include!(concat!(env!("OUT_DIR"), "/components.rs"));
 
 /// Text of `samples.hcl` of each module, in the same order.
 const SAMPLES: &[&str] = include!(concat!(env!("OUT_DIR"), "/samples.rs"));

@@ -11,6 +11,7 @@ mod hover;
 mod outline;
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 use std::path::PathBuf;
 
 use completion::CompletionNames;
@@ -24,10 +25,11 @@ use lsp_types::{
     DocumentFormattingParams, GotoDefinitionParams, HoverParams, HoverProviderCapability, OneOf, ServerCapabilities,
     TextDocumentPositionParams, TextDocumentSyncCapability, TextDocumentSyncKind, TextEdit,
 };
-use runtime_controller::Drafts;
+use runtime_controller::DraftChecker;
 use runtime_language::format::format;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value as Json;
 
 /// Error of the connection to the editor.
 #[derive(Debug, thiserror::Error)]
@@ -35,11 +37,8 @@ use serde::de::DeserializeOwned;
 pub struct ConnectionError(String);
 
 /// Serves one editor until it ends the connection.
-///
-/// # Errors
-/// If the editor does not follow the protocol.
-pub fn serve(connection: &Connection, drafts: Drafts) -> Result<(), ConnectionError> {
-    let failed = |error: &dyn std::fmt::Display| ConnectionError(error.to_string());
+pub fn serve(connection: &Connection, drafts: DraftChecker) -> Result<(), ConnectionError> {
+    let failed = |error: &dyn Display| ConnectionError(error.to_string());
     let capabilities = serde_json::to_value(capabilities()).map_err(|error| failed(&error))?;
     connection.initialize(capabilities).map_err(|error| failed(&error))?;
     let mut server = Server { connection, drafts, documents: Documents::default(), changed: BTreeSet::new() };
@@ -79,7 +78,7 @@ fn capabilities() -> ServerCapabilities {
 
 struct Server<'c> {
     connection: &'c Connection,
-    drafts: Drafts,
+    drafts: DraftChecker,
     documents: Documents,
     /// Files that were changed since the last check.
     changed: BTreeSet<PathBuf>,
@@ -177,10 +176,10 @@ impl Server<'_> {
     }
 }
 
-fn parsed<T: DeserializeOwned>(params: serde_json::Value) -> Option<T> {
+fn parsed<T: DeserializeOwned>(params: Json) -> Option<T> {
     serde_json::from_value(params).ok()
 }
 
-fn json<T: Serialize>(answer: T) -> serde_json::Value {
+fn json<T: Serialize>(answer: T) -> Json {
     serde_json::to_value(answer).unwrap_or_default()
 }

@@ -1,10 +1,10 @@
 //! Users and groups on Alpine, whose account tools come from busybox.
 
-use testkit::machine::{Finished, Machine, System};
+use testkit::machine::{Machine, MachineOutput, System};
 
-struct Alpine(Machine);
+struct AlpineMachine(Machine);
 
-impl Alpine {
+impl AlpineMachine {
     fn new() -> Self {
         let machine = crate::with_runtime(System::Alpine).enter();
         machine.shell("mkdir -p /root/site");
@@ -18,21 +18,21 @@ impl Alpine {
     }
 
     #[track_caller]
-    fn site(&self, command: &str) -> Finished {
+    fn site(&self, command: &str) -> MachineOutput {
         self.0.run(&["runtime", command, "/root/site/site.wasm.tar", "--color", "never", "--detailed-exitcode"])
     }
 }
 
 #[test]
 fn busybox_manages_user_and_group() {
-    let alpine = Alpine::new();
+    let alpine = AlpineMachine::new();
     alpine.compile(
         "resource \"group\" \"www\" {\n  name = \"www\"\n  gid  = 813\n}\n\
          resource \"user\" \"web\" {\n  name = \"web\"\n  uid = 812\n  group = \"www\"\n  groups = [\"adm\"]\n  home = \"/srv/www/web\"\n\
          \x20 manage_home = true\n  shell = \"/bin/sh\"\n  comment = \"The server\"\n}\n",
     );
     let _ = alpine.site("plan").exits_with(2);
-    assert_eq!(alpine.0.run(&["id", "web"]).code, Some(1), "a plan makes nobody");
+    assert_eq!(alpine.0.run(&["id", "web"]).code, Some(1), "a plan must not create a user");
     let _ = alpine.site("apply").exits_with(2);
     // busybox lists users in their primary group too.
     assert_eq!(alpine.0.shell("id -u web; id -gn web; id -Gn web | tr ' ' '\\n' | sort -u"), "812\nwww\nadm\nwww\n");

@@ -3,14 +3,14 @@
 
 use runtime_model::report::EffectClass;
 use testkit::InProcessNode;
-use testkit::in_process_node::{error_code, of, tell};
+use testkit::in_process_node::{error_code, error_message, of};
 
 use crate::accounts::node::{account_files, node};
 
 /// Returns the error with which `manifest` fails to compile.
 #[track_caller]
-fn refused(manifest: &str) -> String {
-    tell(&InProcessNode::new().try_compile("site", manifest).expect_err("it is refused"))
+fn compile_error(manifest: &str) -> String {
+    error_message(&InProcessNode::new().try_compile("site", manifest).expect_err("the input must be rejected"))
 }
 
 fn resource(kind: &str, label: &str, attributes: &str) -> String {
@@ -21,7 +21,7 @@ fn resource(kind: &str, label: &str, attributes: &str) -> String {
 fn user_in_absent_group_is_rejected() {
     let group = resource("group", "www", "  name = \"www\"\n  ensure = \"absent\"");
     for how in ["group = \"www\"", "groups = [\"www\"]"] {
-        let text = refused(&(group.clone() + &resource("user", "web", &format!("  name = \"web\"\n  {how}"))));
+        let text = compile_error(&(group.clone() + &resource("user", "web", &format!("  name = \"web\"\n  {how}"))));
         assert!(text.contains("the user joins `group.www`, which is declared absent"), "{text}");
     }
 }
@@ -30,9 +30,9 @@ fn user_in_absent_group_is_rejected() {
 fn membership_declared_twice_is_rejected() {
     let group = resource("group", "www", "  name = \"www\"\n  members = [\"web\"]");
     let user = |how: &str| resource("user", "web", &format!("  name = \"web\"\n  {how}"));
-    let primary = refused(&(group.clone() + &user("group = \"www\"")));
+    let primary = compile_error(&(group.clone() + &user("group = \"www\"")));
     assert!(primary.contains("`user.web` is listed in `members` and also joins this group itself"), "{primary}");
-    let other = refused(&(group + &user("groups = [\"www\"]")));
+    let other = compile_error(&(group + &user("groups = [\"www\"]")));
     assert!(other.contains("group.www") && other.contains("user.web"), "{other}");
 }
 
@@ -40,7 +40,7 @@ fn membership_declared_twice_is_rejected() {
 fn absent_group_member_is_rejected() {
     let member = resource("group", "www", "  name = \"www\"\n  members = [\"web\"]")
         + &resource("user", "web", "  name = \"web\"\n  ensure = \"absent\"");
-    let text = refused(&member);
+    let text = compile_error(&member);
     assert!(text.contains("`user.web` is listed in `members` but declared absent"), "{text}");
 }
 
@@ -56,7 +56,7 @@ fn duplicate_id_is_rejected() {
         node.compile("site", &manifest);
         let error = node.try_apply("site").expect_err("the run is refused");
         assert_eq!(error_code(&error), 4);
-        assert!(tell(&error).contains(message), "{}", tell(&error));
+        assert!(error_message(&error).contains(message), "{}", error_message(&error));
     }
     assert_eq!(account_files(&node), before);
 }
@@ -67,7 +67,7 @@ fn existing_user_id_counts_as_duplicate() {
     let manifest = resource("user", "a", "  name = \"a\"\n  uid = 1500") + &resource("user", "bob", "  name = \"bob\"");
     node.compile("site", &manifest);
     let error = node.try_apply("site").expect_err("the run is refused");
-    assert!(tell(&error).contains("more than one user has the id 1500"), "{}", tell(&error));
+    assert!(error_message(&error).contains("more than one user has the id 1500"), "{}", error_message(&error));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
 use runtime_model::report::{Action, Outcome, Report};
 use testkit::InProcessNode;
-use testkit::in_process_node::{assert_all, exit_code, of, outcomes, tell};
+use testkit::in_process_node::{assert_all, error_message, exit_code, of, outcomes};
 
 use crate::accounts::node::{HASH, OTHER_HASH, account_files, by_hand, hash, line, members, node, passwd, sorted_account_files};
 
@@ -89,7 +89,7 @@ fn plan_predicts_apply_exactly() {
     assert_eq!(changes(&plan), expected);
     assert_eq!((of(&plan, "user.web").action, of(&plan, "group.admins").action), (Action::Create, Action::Update));
     let report = node.apply("site");
-    assert_eq!(changes(&report), expected, "what was predicted is what was done");
+    assert_eq!(changes(&report), expected, "the apply must make the planned changes");
     assert_all(&report, Outcome::Changed);
     assert_eq!(passwd(&node, "web"), ["812", "813", "Web server", "/srv/web", "/bin/false"]);
     assert_eq!(hash(&node, "web"), HASH);
@@ -97,7 +97,7 @@ fn plan_predicts_apply_exactly() {
     assert_eq!(shadow.split(':').skip(3).take(5).collect::<Vec<_>>(), ["1", "90", "7", "30", "22095"]);
     assert_eq!(members(&node, "ssl"), ["bob", "web"]);
     assert_eq!((members(&node, "staff"), members(&node, "adm")), (vec!["web".to_owned()], vec!["bob".to_owned()]));
-    assert_eq!(line(&node, "group", "web"), None, "no group of its own is made");
+    assert_eq!(line(&node, "group", "web"), None, "the user must not get a group of the same name");
     let home = fs::metadata(node.rooted("/srv/web")).unwrap();
     assert_eq!((home.uid(), home.gid(), home.mode() & 0o7777), (812, 813, 0o700));
     assert!(node.read("/srv/web/.profile").contains("skeleton"));
@@ -181,18 +181,18 @@ fn plan_reports_forbidden_removals() {
 fn invalid_password_hash_is_rejected_unquoted() {
     let mut node = node();
     let user = |hash: &str| format!("resource \"user\" \"web\" {{\n  name = \"web\"\n  password_hash = {hash}\n}}\n");
-    let wanted = "`password_hash` must be a password hash in the format of crypt(5) (`$6$…`, `$y$…`), not another string";
+    let expected = "`password_hash` must be a password hash in the format of crypt(5) (`$6$…`, `$y$…`), not another string";
     for known in ["\"hunter2\"", "sensitive(\"hunter2\")", "\"!$6$hunter2$abcdefghij\"", "\"$6$hunter2$abcdefghij\\n\""] {
-        let error = tell(&node.try_compile("site", &user(known)).unwrap_err());
-        assert!(error.contains(wanted), "{error}");
+        let error = error_message(&node.try_compile("site", &user(known)).unwrap_err());
+        assert!(error.contains(expected), "{error}");
     }
     node.set_policy("secret \"hash\" {\n  owners  = [\"site\"]\n  modules = [\"user\"]\n}\n");
     put_secret(&node, "hash", "hunter2");
     node.compile("site", &user("secret(\"hash\")"));
     for report in [node.noop("site"), node.apply("site")] {
-        let said = format!("{report:?}");
-        assert!(said.contains(wanted), "{said}");
-        assert!(!said.contains("hunter2"));
+        let report_text = format!("{report:?}");
+        assert!(report_text.contains(expected), "{report_text}");
+        assert!(!report_text.contains("hunter2"));
     }
     assert_eq!(line(&node, "passwd", "web"), None, "nothing was made");
     put_secret(&node, "hash", HASH);
@@ -253,7 +253,7 @@ fn user_gets_and_loses_own_group() {
     node.compile("site", "resource \"user\" \"eve\" {\n  name = \"eve\"\n}\n");
     assert_all(&node.apply("site"), Outcome::Changed);
     assert_eq!(line(&node, "group", "eve").as_deref(), Some("eve:x:1501:"));
-    assert!(!node.rooted("/home/eve").exists(), "no home directory is made that nobody manages");
+    assert!(!node.rooted("/home/eve").exists(), "an undeclared home directory must not be created");
     node.compile("site", "resource \"user\" \"eve\" {\n  name = \"eve\"\n  ensure = \"absent\"\n}\n");
     assert_all(&node.apply("site"), Outcome::Changed);
     assert_eq!(account_files(&node), before);

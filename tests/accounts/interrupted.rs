@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use runtime_model::report::{Outcome, RunMode};
-use runtime_state::journal::Moment;
+use runtime_state::journal::CommitPhase;
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, assert_all};
 
@@ -39,7 +39,7 @@ fn whole_run() -> (Vec<String>, Vec<Vec<String>>) {
     let moments = Arc::new(Mutex::new(Vec::new()));
     let noted = Arc::clone(&moments);
     let watch = at_each_moment(move |_, moment, entry| {
-        let when = if moment == Moment::BeforeDurable { "before" } else { "after" };
+        let when = if moment == CommitPhase::BeforeDurable { "before" } else { "after" };
         noted.lock().unwrap().push(format!("{when} {}", entry.event.as_str()));
     });
     let mut request = node.request("site", RunMode::Apply);

@@ -1,6 +1,6 @@
 //! Account changes that no policy can allow, and built-in types that a policy restricts.
 
-use testkit::in_process_node::{of, tell};
+use testkit::in_process_node::{error_message, of};
 
 use crate::accounts::node::{account_files, node};
 
@@ -67,10 +67,10 @@ fn policy_restricts_built_in_user_type() {
     let mut node = node();
     node.set_policy("module \"user\" {\n  accounts {\n    users = [\"web*\"]\n    groups = [\"www\"]\n    verbs = [\"create\", \"modify\", \"join\"]\n  }\n}\n");
     node.compile("site", "resource \"user\" \"bob\" {\n  name = \"bob\"\n  comment = \"B\"\n}\n");
-    let error = tell(&node.try_apply("site").expect_err("it is refused"));
+    let error = error_message(&node.try_apply("site").expect_err("the input must be rejected"));
     assert!(error.contains("bob"), "{error}");
     node.compile("site", "resource \"user\" \"web\" {\n  name = \"web\"\n  groups = [\"adm\"]\n}\n");
-    let error = tell(&node.try_apply("site").expect_err("it is refused"));
+    let error = error_message(&node.try_apply("site").expect_err("the input must be rejected"));
     assert!(error.contains("adm"), "{error}");
     node.compile("site", "resource \"user\" \"web\" {\n  name = \"web\"\n}\n");
     assert!(of(&node.apply("site"), "user.web").failure.is_none());

@@ -2,7 +2,7 @@
 
 use testkit::{Ledger, TestNode};
 
-use crate::cli::programs::{apply, compile, compiled, says};
+use crate::cli::programs::{apply, assert_contains, compile, compiled};
 
 const FAILS: &str = r#"
 resource "exec" "it" {
@@ -25,7 +25,7 @@ fn failed() -> TestNode {
 fn plan_shows_changes_after_failure() {
     let node = failed();
     let plan = node.run(&["plan", "site.wasm.tar", "--detailed-exitcode"]).exits_with(2);
-    says(&plan, "exec.it will be updated");
+    assert_contains(&plan, "exec.it will be updated");
     node.write("root/srv/mended", "");
     apply(&node).success();
     Ledger::read(&node.state_dir()).assert_settled();
@@ -47,7 +47,7 @@ fn failed_resource_can_be_renamed() {
     let node = failed();
     compile(&node, &FAILS.replace("\"it\"", "\"renamed\""));
     let plan = node.run(&["plan", "site.wasm.tar", "--detailed-exitcode"]).exits_with(2);
-    says(&plan, "exec.renamed will be updated");
+    assert_contains(&plan, "exec.renamed will be updated");
 }
 
 #[test]
@@ -55,5 +55,5 @@ fn release_settles_failed_change() {
     let node = failed();
     node.run(&["release", "site"]).success();
     Ledger::read(&node.state_dir()).assert_settled();
-    says(&node.run(&["recover"]).success(), "recover: 0 recovered, 0 unresolved");
+    assert_contains(&node.run(&["recover"]).success(), "recover: 0 recovered, 0 unresolved");
 }

@@ -288,8 +288,8 @@ fn unusable_policy_is_reported() {
     exit 65
     --- stderr
     error: the policy `policy.hcl` has 1 error
-      1:1: unknown row `modul`
-        hint: known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`, `undo`
+      1:1: unknown block `modul` in the policy
+        hint: did you mean `module`?
     ");
 }
 
@@ -345,8 +345,8 @@ fn executable_provides_custom_fact() {
     assert_eq!(node.read("root/etc/row"), "row 4");
     assert_eq!(node.run(&["facts", "custom.rack.row"]).success().stdout, "4\n");
     node.write(script, "#!/bin/sh\nexit 3\n");
-    let refused = node.run(&["apply", "site.wasm.tar"]).to_string();
-    assert!(refused.contains("`/etc/runtime/facts.d/rack.sh`: the program exited with code 3"), "{refused}");
+    let output = node.run(&["apply", "site.wasm.tar"]).to_string();
+    assert!(output.contains("`/etc/runtime/facts.d/rack.sh`: the program exited with code 3"), "{output}");
 }
 
 #[test]

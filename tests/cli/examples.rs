@@ -124,11 +124,11 @@ fn help_examples_exit_as_documented() {
         }
         let line = if line.contains(" RUN") { line.replace(" RUN", &format!(" {}", newest(&node))) } else { line.clone() };
         let output = run(&node, &line);
-        let said = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(*code), "`{line}`:\n{said}");
+        let output_text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(*code), "`{line}`:\n{output_text}");
     }
     for line in TESTED_ELSEWHERE {
-        assert!(examples.iter().any(|(example, _)| example == line), "`{line}` is no example any more");
+        assert!(examples.iter().any(|(example, _)| example == line), "`{line}` is no longer an example");
     }
 }
 

@@ -154,16 +154,16 @@ fn role_from_git_reads_no_other_files() {
     fetched    git::file://[directory]/repository?ref=main  [commit]
                left out: linked, a link or a submodule
     ");
-    let refused = run(&node, &["validate", "site.hcl"]);
-    assert!(refused.contains("the path leads outside") && !refused.contains("hunter2"), "{refused}");
+    let output = run(&node, &["validate", "site.hcl"]);
+    assert!(output.contains("the path leads outside") && !output.contains("hunter2"), "{output}");
 
     let source = format!("source  = \"{}\"", node.path("secrets/token").display());
     node.write("repository/site/main.hcl", ROLE.replace("content = file(\"text\")", &source));
     commit(&node);
     assert!(run(&node, &["fetch", "site.hcl", "--update"]).starts_with("exit 0"));
     let allowed = node.path("secrets").display().to_string();
-    let refused = run(&node, &["validate", "site.hcl", "--allow-source", &allowed]);
-    assert!(refused.contains("main.hcl:5:13") && refused.contains("the path leads outside"), "{refused}");
+    let output = run(&node, &["validate", "site.hcl", "--allow-source", &allowed]);
+    assert!(output.contains("main.hcl:5:13") && output.contains("the path leads outside"), "{output}");
 }
 
 #[test]

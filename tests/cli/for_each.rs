@@ -149,8 +149,8 @@ fn instance_is_named_everywhere() {
     file.a["b \"c\"/\u0024{d}"]: path /etc/a
     release: 1 claim of `site` released
     "#);
-    let shown = node.run(&["show", "--json"]).success().stdout;
-    assert!(!shown.contains("hush"), "{shown}");
+    let stdout = node.run(&["show", "--json"]).success().stdout;
+    assert!(!stdout.contains("hush"), "{stdout}");
 }
 
 #[test]

@@ -47,7 +47,11 @@ fn svg_shows_every_resource_and_reason() {
     for reason in ["require", "subscribe", "reference", "derived, reference"] {
         assert!(texts.iter().any(|text| text == reason), "{reason}");
     }
-    assert_eq!(svg, node.run(&["graph", "shop.wasm.tar", "--format", "svg"]).success().stdout, "the same each time");
+    assert_eq!(
+        svg,
+        node.run(&["graph", "shop.wasm.tar", "--format", "svg"]).success().stdout,
+        "the output must be deterministic"
+    );
 }
 
 #[test]

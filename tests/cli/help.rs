@@ -2,7 +2,8 @@
 
 use insta::assert_snapshot;
 use runtime::cli::reference;
-use runtime_controller::Described;
+use runtime_controller::ComponentDescription;
+use runtime_module_check::descriptors::{index_page, type_page};
 
 use crate::cli::{assert_stored, node};
 
@@ -23,19 +24,19 @@ fn exit_code_reference_is_current() {
 
 #[test]
 fn type_reference_matches_descriptors() {
-    for builtin in runtime::builtins::ALL.0 {
-        let page = match runtime_controller::describe_component(
-            builtin.bytes,
-            runtime::builtins::ALL,
-            Some(testkit::code_cache::directory()),
-        )
-        .unwrap()
-        .1
-        {
-            Described::Type(description) => runtime_module_check::descriptors::page(&description),
-            Described::Provider(provider) => runtime_module_check::descriptors::provider_page(&provider),
-        };
-        assert_page(&format!("types/{}.md", builtin.name), &page);
+    let (mut types, mut providers) = (Vec::new(), Vec::new());
+    for builtin in runtime::builtins::ALL.iter() {
+        let cache = Some(testkit::code_cache::directory());
+        match runtime_controller::describe_component(builtin.bytes, runtime::builtins::ALL, cache).unwrap().1 {
+            ComponentDescription::Type(description) => types.push(description),
+            ComponentDescription::Provider(provider) => providers.push(provider),
+        }
+    }
+    assert_page("types/README.md", &index_page(&types));
+    for description in &types {
+        let name = &description.type_name;
+        let readme = std::fs::read_to_string(format!("{}/../modules/{name}/README.md", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        assert_page(&format!("types/{name}.md"), &type_page(description, &providers, &readme));
     }
 }
 

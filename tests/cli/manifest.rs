@@ -30,7 +30,7 @@ fn path_can_depend_on_facts() {
     let _ = node.run(&apply).exits_with(2);
     let _ = node.run(&apply).exits_with(0);
     assert_eq!(std::fs::read_to_string(node.path("root/srv/db1")).unwrap(), "hi\n");
-    assert!(std::fs::read_dir(node.path("")).unwrap().count() <= before + 1, "only the state is new, no bundle");
+    assert!(std::fs::read_dir(node.path("")).unwrap().count() <= before + 1, "the run must not leave a bundle");
     node.write("root/etc/hostname", "db2\n");
     let _ = node.run(&apply).exits_with(2);
     assert_eq!(std::fs::read_to_string(node.path("root/srv/db2")).unwrap(), "hi\n");

@@ -4,7 +4,6 @@
 
 mod accept;
 mod after_failure;
-mod again;
 mod blocks;
 mod bundle;
 mod catalogs;
@@ -17,25 +16,27 @@ mod for_each;
 mod format;
 mod graph;
 mod help;
+mod history;
 mod hostile_roles;
 mod language_server;
+mod low_memory;
 mod lying_hosts;
 mod manifest;
-mod mixed_up;
+mod mistaken_files;
 mod module;
 mod node_queries;
-mod on_record;
 mod orders;
 mod permissions;
 mod programs;
 mod progress;
 mod records;
 mod releases;
+mod retries;
 mod roles;
 mod saved_plans;
-mod scarce;
 mod sources;
 mod tests_of_manifests;
+mod unchanged_manifest;
 mod without_effect;
 
 /// Returns a new node for one test.
@@ -53,8 +54,5 @@ fn assert_stored(path: &str, rendered: &str) {
         std::fs::write(&stored, rendered).unwrap();
     }
     let expected = std::fs::read_to_string(&stored).unwrap_or_default();
-    assert!(
-        expected == rendered,
-        "{path} is not what the program gives: run the test again with BLESS=1, and look at what differs"
-    );
+    assert!(expected == rendered, "{path} is outdated: run the test again with BLESS=1, and review the diff");
 }

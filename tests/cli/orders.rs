@@ -163,9 +163,9 @@ fn every_edge() -> String {
 #[test]
 fn inspect_shows_edges_with_positions() {
     let node = compiled(&every_edge());
-    let shown = node.run(&["inspect", "site.wasm.tar"]).success().stdout;
+    let stdout = node.run(&["inspect", "site.wasm.tar"]).success().stdout;
     let edges: Vec<&str> =
-        shown.lines().filter(|line| line.starts_with("  ") && (line.contains(" after ") || !line.starts_with("    "))).collect();
+        stdout.lines().filter(|line| line.starts_with("  ") && (line.contains(" after ") || !line.starts_with("    "))).collect();
     assert_snapshot!(edges.join("\n"), @r"
     file     sha256:[digest]  schema 1
     hostile  sha256:[digest]  schema 1

@@ -24,13 +24,13 @@ resource "file" "note" {
 "#;
 
 /// A node whose files belong to `user`, with a copy of the program that every user can run.
-struct Desk {
+struct UserNode {
     node: TestNode,
     user: u32,
     program: tempfile::TempDir,
 }
 
-impl Desk {
+impl UserNode {
     fn of(user: u32) -> Self {
         let program = tempfile::tempdir().unwrap();
         set_mode(program.path(), 0o755);
@@ -38,15 +38,15 @@ impl Desk {
         let node = TestNode::new(program.path().join("runtime"));
         node.write("site.hcl", SITE);
         node.write("root/srv/.keep", "");
-        let desk = Self { node, user, program };
-        desk.give("");
-        set_mode(&desk.path(""), 0o755);
+        let user_node = Self { node, user, program };
+        user_node.give("");
+        set_mode(&user_node.path(""), 0o755);
         // Compiles as root, which puts `file` into the code cache of all tests.
-        desk.node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
+        user_node.node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
         if user != 0 {
-            desk.copy_compiled_code();
+            user_node.copy_compiled_code();
         }
-        desk
+        user_node
     }
 
     /// Copies the compiled code of `file`. Root owns the copy and every user can read it, as on a real node.
@@ -96,54 +96,54 @@ fn set_mode(path: &Path, mode: u32) {
 }
 
 /// Runs a test as root and as an ordinary user.
-fn as_each_user(test: impl Fn(&Desk)) {
+fn as_each_user(test: impl Fn(&UserNode)) {
     insta::allow_duplicates! {
         for user in [0, ANN] {
-            test(&Desk::of(user));
+            test(&UserNode::of(user));
         }
     }
 }
 
 #[test]
 fn writable_state_directory_is_refused() {
-    as_each_user(|desk| {
-        desk.make_directory("state", 0o770);
+    as_each_user(|user_node| {
+        user_node.make_directory("state", 0o770);
         for verb in ["plan", "apply"] {
-            assert_snapshot!(desk.run(&[verb, "site.wasm.tar"]), @r#"
+            assert_snapshot!(user_node.run(&[verb, "site.wasm.tar"]), @r#"
             exit 74
             --- stderr
             error: the directory `$TEST/state` is not safe to use: `$TEST/state` can be written by other users
             hint: every directory from `/` down must belong to root or to you, and be writable only by its owner
             "#);
         }
-        assert_eq!(fs::read_dir(desk.path("state")).unwrap().count(), 0, "nothing is made in it");
-        assert!(!desk.path("root/srv/note").exists());
+        assert_eq!(fs::read_dir(user_node.path("state")).unwrap().count(), 0, "the state directory must stay empty");
+        assert!(!user_node.path("root/srv/note").exists());
     });
 }
 
 #[test]
 fn writable_state_parent_is_refused() {
-    as_each_user(|desk| {
-        desk.make_directory("open", 0o777);
-        desk.make_directory("open/closed", 0o700);
-        assert_snapshot!(desk.run(&["apply", "site.wasm.tar", "--state-dir", "open/closed/state"]), @r#"
+    as_each_user(|user_node| {
+        user_node.make_directory("open", 0o777);
+        user_node.make_directory("open/closed", 0o700);
+        assert_snapshot!(user_node.run(&["apply", "site.wasm.tar", "--state-dir", "open/closed/state"]), @r#"
         exit 74
         --- stderr
         error: the directory `open/closed/state` is not safe to use: `$TEST/open` can be written by other users
         hint: every directory from `/` down must belong to root or to you, and be writable only by its owner
         "#);
-        assert!(!desk.path("open/closed/state").exists());
-        set_mode(&desk.path("open"), 0o1777);
-        desk.run(&["apply", "site.wasm.tar", "--state-dir", "open/closed/state"]).success();
+        assert!(!user_node.path("open/closed/state").exists());
+        set_mode(&user_node.path("open"), 0o1777);
+        user_node.run(&["apply", "site.wasm.tar", "--state-dir", "open/closed/state"]).success();
     });
 }
 
 #[test]
 fn foreign_state_directory_is_refused() {
-    as_each_user(|desk| {
-        desk.make_directory("state", 0o755);
-        chown(desk.path("state"), Some(EVE), Some(EVE)).unwrap();
-        assert_snapshot!(desk.run(&["apply", "site.wasm.tar"]), @r#"
+    as_each_user(|user_node| {
+        user_node.make_directory("state", 0o755);
+        chown(user_node.path("state"), Some(EVE), Some(EVE)).unwrap();
+        assert_snapshot!(user_node.run(&["apply", "site.wasm.tar"]), @r#"
         exit 74
         --- stderr
         error: the directory `$TEST/state` is not safe to use: `$TEST/state` belongs to user id 54322
@@ -154,72 +154,76 @@ fn foreign_state_directory_is_refused() {
 
 #[test]
 fn writable_policy_is_refused() {
-    as_each_user(|desk| {
-        desk.node.write("policy.hcl", "");
-        desk.give("policy.hcl");
-        set_mode(&desk.path("policy.hcl"), 0o664);
+    as_each_user(|user_node| {
+        user_node.node.write("policy.hcl", "");
+        user_node.give("policy.hcl");
+        set_mode(&user_node.path("policy.hcl"), 0o664);
         for verb in ["plan", "apply"] {
-            assert_snapshot!(desk.run(&[verb, "site.wasm.tar", "--policy", "policy.hcl"]), @r#"
+            assert_snapshot!(user_node.run(&[verb, "site.wasm.tar", "--policy", "policy.hcl"]), @r#"
             exit 65
             --- stderr
             error: other users can write to the policy `policy.hcl` (mode 0664)
             hint: chmod go-w policy.hcl
             "#);
         }
-        chown(desk.path("policy.hcl"), Some(EVE), None).unwrap();
-        set_mode(&desk.path("policy.hcl"), 0o644);
-        assert_snapshot!(desk.run(&["apply", "site.wasm.tar", "--policy", "policy.hcl"]), @r#"
+        chown(user_node.path("policy.hcl"), Some(EVE), None).unwrap();
+        set_mode(&user_node.path("policy.hcl"), 0o644);
+        assert_snapshot!(user_node.run(&["apply", "site.wasm.tar", "--policy", "policy.hcl"]), @r#"
         exit 65
         --- stderr
         error: the policy `policy.hcl` belongs to user id 54322, but must belong to root or the current user
         hint: chown root policy.hcl
         "#);
-        assert!(!desk.path("root/srv/note").exists());
+        assert!(!user_node.path("root/srv/note").exists());
     });
 }
 
 #[test]
 fn replaceable_policy_is_refused() {
-    as_each_user(|desk| {
-        desk.make_directory("open", 0o777);
-        desk.make_directory("open/closed", 0o700);
-        desk.node.write("open/closed/policy.hcl", testkit::ALLOW_BUILTINS);
-        desk.give("open/closed/policy.hcl");
-        assert_snapshot!(desk.run(&["apply", "site.wasm.tar", "--policy", "open/closed/policy.hcl"]), @r#"
+    as_each_user(|user_node| {
+        user_node.make_directory("open", 0o777);
+        user_node.make_directory("open/closed", 0o700);
+        user_node.node.write("open/closed/policy.hcl", testkit::ALLOW_BUILTINS);
+        user_node.give("open/closed/policy.hcl");
+        assert_snapshot!(user_node.run(&["apply", "site.wasm.tar", "--policy", "open/closed/policy.hcl"]), @r#"
         exit 65
         --- stderr
         error: other users can replace the policy `open/closed/policy.hcl`
           caused by: the directory `$TEST/open/closed` is not safe to use: `$TEST/open` can be written by other users
         hint: every directory from `/` down must belong to root or to you, and be writable only by its owner
         "#);
-        assert!(!desk.path("root/srv/note").exists());
-        set_mode(&desk.path("open"), 0o755);
-        desk.run(&["apply", "site.wasm.tar", "--policy", "open/closed/policy.hcl"]).success();
+        assert!(!user_node.path("root/srv/note").exists());
+        set_mode(&user_node.path("open"), 0o755);
+        user_node.run(&["apply", "site.wasm.tar", "--policy", "open/closed/policy.hcl"]).success();
     });
 }
 
 #[test]
 fn writable_code_cache_is_ignored() {
-    as_each_user(|desk| {
-        desk.make_directory("open", 0o777);
-        desk.make_directory("open/closed", 0o700);
-        desk.make_directory("group", 0o770);
+    as_each_user(|user_node| {
+        user_node.make_directory("open", 0o777);
+        user_node.make_directory("open/closed", 0o700);
+        user_node.make_directory("group", 0o770);
         for (cache, named) in [("open/closed/new", "open"), ("group", "group")] {
-            let output = desk.run(&["-v", "plan", "site.wasm.tar", "--cache-dir", cache]).success();
-            let told = format!("`$TEST/{named}` can be written by other users");
+            let output = user_node.run(&["-v", "plan", "site.wasm.tar", "--cache-dir", cache]).success();
+            let expected = format!("`$TEST/{named}` can be written by other users");
             let line = output.stderr.lines().find(|line| line.contains("the code cache is not used"));
-            assert!(line.is_some_and(|line| line.contains(&told)), "{cache}: {output}");
+            assert!(line.is_some_and(|line| line.contains(&expected)), "{cache}: {output}");
         }
         assert_eq!(
-            fs::read_dir(desk.path("open/closed")).unwrap().count(),
+            fs::read_dir(user_node.path("open/closed")).unwrap().count(),
             0,
-            "nothing is made where others could have changed the way"
+            "nothing may be created below a directory that others can write"
         );
-        assert_eq!(fs::read_dir(desk.path("group")).unwrap().count(), 0, "nothing is kept in it");
-        desk.make_directory("own", 0o700);
-        let output = desk.run(&["-v", "plan", "site.wasm.tar", "--cache-dir", "own"]).success();
+        assert_eq!(
+            fs::read_dir(user_node.path("group")).unwrap().count(),
+            0,
+            "a directory that others can write must stay empty"
+        );
+        user_node.make_directory("own", 0o700);
+        let output = user_node.run(&["-v", "plan", "site.wasm.tar", "--cache-dir", "own"]).success();
         assert!(!output.stderr.contains("code cache"), "{output}");
-        assert!(fs::read_dir(desk.path("own")).unwrap().count() > 0, "it is kept where nobody else can write");
+        assert!(fs::read_dir(user_node.path("own")).unwrap().count() > 0, "a private directory must be used");
     });
 }
 
@@ -260,16 +264,16 @@ resource "file" "after" {
 
 #[test]
 fn unprivileged_run_changes_only_own_files() {
-    let desk = Desk::of(ANN);
+    let user_node = UserNode::of(ANN);
     for (directory, mode) in [("root/srv/closed", 0o755), ("root/srv/hidden", 0o700)] {
-        fs::create_dir(desk.path(directory)).unwrap();
-        set_mode(&desk.path(directory), mode);
+        fs::create_dir(user_node.path(directory)).unwrap();
+        set_mode(&user_node.path(directory), mode);
     }
-    desk.node.write("root/srv/hidden/file", "stays");
-    desk.node.write("root/srv/theirs", "stays");
-    desk.node.write("others.hcl", OF_OTHERS);
-    desk.run(&["compile", "others.hcl", "-o", "others.wasm.tar"]).success();
-    let before = desk.run(&["plan", "others.wasm.tar"]);
+    user_node.node.write("root/srv/hidden/file", "stays");
+    user_node.node.write("root/srv/theirs", "stays");
+    user_node.node.write("others.hcl", OF_OTHERS);
+    user_node.run(&["compile", "others.hcl", "-o", "others.wasm.tar"]).success();
+    let before = user_node.run(&["plan", "others.wasm.tar"]);
     assert_snapshot!(before, @r#"
     exit 1
     --- stdout
@@ -305,7 +309,7 @@ fn unprivileged_run_changes_only_own_files() {
 
     plan: 4 to create, 1 to update, 1 failed
     "#);
-    assert_snapshot!(desk.run(&["apply", "others.wasm.tar"]), @r#"
+    assert_snapshot!(user_node.run(&["apply", "others.wasm.tar"]), @r#"
     exit 1
     --- stdout
     apply of others
@@ -340,30 +344,32 @@ fn unprivileged_run_changes_only_own_files() {
 
     apply: 1 created, 4 failed, 1 blocked
     "#);
-    let mine = fs::metadata(desk.path("root/srv/mine")).unwrap();
+    let mine = fs::metadata(user_node.path("root/srv/mine")).unwrap();
     assert_eq!((mine.uid(), mine.gid(), mine.mode() & 0o7777), (ANN, ANN, 0o600));
-    let mut left: Vec<_> =
-        fs::read_dir(desk.path("root/srv")).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    let mut left: Vec<_> = fs::read_dir(user_node.path("root/srv"))
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect();
     left.sort();
-    assert_eq!(left, [".keep", "closed", "hidden", "mine", "theirs"], "nothing is left of what could not be done");
-    testkit::Ledger::read(&desk.path("state")).assert_settled();
+    assert_eq!(left, [".keep", "closed", "hidden", "mine", "theirs"], "failed changes must leave no files");
+    testkit::Ledger::read(&user_node.path("state")).assert_settled();
 }
 
 #[test]
 fn unprivileged_state_is_in_home() {
-    let desk = Desk::of(ANN);
-    let path = desk.path("home/note");
-    desk.node.write("own.hcl", SITE.replace("/srv/note", &path.display().to_string()));
-    desk.run(&["compile", "own.hcl", "-o", "own.wasm.tar"]).success();
+    let user_node = UserNode::of(ANN);
+    let path = user_node.path("home/note");
+    user_node.node.write("own.hcl", SITE.replace("/srv/note", &path.display().to_string()));
+    user_node.run(&["compile", "own.hcl", "-o", "own.wasm.tar"]).success();
     let on_this_machine = |state_home: Option<&str>| {
-        let mut command = Command::new(desk.path("").join(desk.command(&[]).get_program()));
-        command.args(["apply", "own.wasm.tar", "--detailed-exitcode"]).current_dir(desk.path("")).uid(ANN).gid(ANN);
-        command.env_clear().env("HOME", desk.path("home")).env("TMPDIR", desk.path("home"));
-        command.env("RUNTIME_CACHE_DIR", desk.program.path().join("code"));
+        let mut command = Command::new(user_node.path("").join(user_node.command(&[]).get_program()));
+        command.args(["apply", "own.wasm.tar", "--detailed-exitcode"]).current_dir(user_node.path("")).uid(ANN).gid(ANN);
+        command.env_clear().env("HOME", user_node.path("home")).env("TMPDIR", user_node.path("home"));
+        command.env("RUNTIME_CACHE_DIR", user_node.program.path().join("code"));
         if let Some(directory) = state_home {
-            command.env("XDG_STATE_HOME", desk.path(directory));
+            command.env("XDG_STATE_HOME", user_node.path(directory));
         }
-        desk.output(&mut command)
+        user_node.output(&mut command)
     };
     assert_snapshot!(on_this_machine(Some("home/given")), @r#"
     exit 2
@@ -378,9 +384,9 @@ fn unprivileged_state_is_in_home() {
     apply: 1 created
     "#);
     assert_eq!(fs::read_to_string(&path).unwrap(), "one\n");
-    let state = fs::metadata(desk.path("home/given/runtime/state.db")).unwrap();
+    let state = fs::metadata(user_node.path("home/given/runtime/state.db")).unwrap();
     assert_eq!((state.uid(), state.mode() & 0o7777), (ANN, 0o600));
     assert_eq!(on_this_machine(Some("home/given")).code, Some(0));
-    assert_eq!(on_this_machine(None).code, Some(0), "the object is right, whatever is on record");
-    assert!(desk.path("home/.local/state/runtime/state.db").exists());
+    assert_eq!(on_this_machine(None).code, Some(0), "a converged object must succeed, regardless of the recorded state");
+    assert!(user_node.path("home/.local/state/runtime/state.db").exists());
 }

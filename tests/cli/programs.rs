@@ -39,7 +39,7 @@ pub(crate) fn apply(node: &TestNode) -> testkit::CommandOutput {
 
 /// Checks that the output contains `text`.
 #[track_caller]
-pub(crate) fn says(output: &testkit::CommandOutput, text: &str) {
+pub(crate) fn assert_contains(output: &testkit::CommandOutput, text: &str) {
     let all = output.to_string();
     assert!(all.contains(text), "`{text}` is not in\n{all}");
 }
@@ -75,7 +75,7 @@ fn guards_decide_if_command_runs() {
     let node = compiled(
         r#"
 resource "exec" "made" {
-  shell   = "echo made > /srv/made; echo told"
+  shell   = "echo made > /srv/made; echo echoed"
   creates = "/srv/made"
 }
 
@@ -97,7 +97,7 @@ resource "exec" "idle" {
     plan of site
 
       ~ exec.made will be updated
-          shell = "echo made > /srv/made; echo told" (`/srv/made` does not exist)
+          shell = "echo made > /srv/made; echo echoed" (`/srv/made` does not exist)
           no undo: nothing records what `/bin/sh` changes
 
       ~ exec.marked will be updated
@@ -115,7 +115,7 @@ resource "exec" "idle" {
       hint: `runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs
 
       ~ exec.made updated
-          shell = "echo made > /srv/made; echo told" (`/srv/made` does not exist)
+          shell = "echo made > /srv/made; echo echoed" (`/srv/made` does not exist)
 
       ~ exec.marked updated
           command = "/bin/touch /srv/marked" (`unless` is false: exited with code 1; `only_if` is true)
@@ -124,7 +124,7 @@ resource "exec" "idle" {
     "#);
     assert_eq!(node.read("root/srv/made"), "made\n");
     assert!(node.root().join("srv/marked").exists() && !node.root().join("srv/idle").exists());
-    says(&plan(&node).success(), "plan: no changes, 3 unchanged");
+    assert_contains(&plan(&node).success(), "plan: no changes, 3 unchanged");
 }
 
 #[test]
@@ -137,7 +137,7 @@ resource "exec" "sly" {
 }
 "#,
     );
-    says(&plan(&node).success(), "plan: no changes, 1 unchanged");
+    assert_contains(&plan(&node).success(), "plan: no changes, 1 unchanged");
     assert!(!node.root().join("srv/written").exists() && !node.root().join("srv/ran").exists());
 }
 
@@ -153,7 +153,7 @@ resource "exec" "daemon" {{
 }}
 "#
     ));
-    says(&apply(&node).exits_with(1), "the command failed: timed out");
+    assert_contains(&apply(&node).exits_with(1), "the command failed: timed out");
     assert!(!lives(&mark));
 }
 
@@ -176,7 +176,7 @@ resource "exec" "slow" {{
     assert!(!node.root().join("srv/done").exists());
     apply(&node).success();
     assert!(node.root().join("srv/done").exists());
-    says(&plan(&node).success(), "plan: no changes, 1 unchanged");
+    assert_contains(&plan(&node).success(), "plan: no changes, 1 unchanged");
 }
 
 #[test]
@@ -184,11 +184,11 @@ fn missing_user_fails_only_apply() {
     let manifest = "resource \"exec\" \"migrate\" {\n  command = [\"/bin/touch\", \"/srv/done\"]\n  creates = \"/srv/done\"\n  user = \"app\"\n}\n";
     let node = compiled(manifest);
     let plan = plan(&node);
-    says(&plan, "exit 0");
-    says(&plan, "the user or group does not exist on the node yet");
+    assert_contains(&plan, "exit 0");
+    assert_contains(&plan, "the user or group does not exist on the node yet");
     let failed = apply(&node);
-    says(&failed, "exit 1");
-    says(&failed, "the user in `user` does not exist on this node");
+    assert_contains(&failed, "exit 1");
+    assert_contains(&failed, "the user in `user` does not exist on this node");
     assert!(!node.root().join("srv/done").exists());
 }
 
@@ -233,15 +233,15 @@ variable "password" {
 }
 
 resource "exec" "login" {
-  command = ["/bin/sh", "-c", "echo \"$1\" > /srv/told; echo \"$1\"; exit 4", "sh", var.password]
+  command = ["/bin/sh", "-c", "echo \"$1\" > /srv/echoed; echo \"$1\"; exit 4", "sh", var.password]
   always  = true
 }
 "#,
     );
     let output = apply(&node).exits_with(1);
-    assert_eq!(node.read("root/srv/told"), "hunter2\n");
-    says(&output, "the output is sensitive and not shown");
-    says(&output, "(sensitive)");
+    assert_eq!(node.read("root/srv/echoed"), "hunter2\n");
+    assert_contains(&output, "the output is sensitive and not shown");
+    assert_contains(&output, "(sensitive)");
     assert!(!format!("{output}").contains("hunter2"));
 }
 
@@ -294,10 +294,10 @@ resource "exec" "publish" {
 "#,
     );
     node.write("root/srv/status", "nothing new\n");
-    says(&apply(&node).success(), "apply: no changes, 3 unchanged");
+    assert_contains(&apply(&node).success(), "apply: no changes, 3 unchanged");
     assert!(!node.root().join("srv/index").exists());
     node.write("root/srv/status", "updated\n");
-    says(&apply(&node).success(), "apply: 1 updated, 2 unchanged");
+    assert_contains(&apply(&node).success(), "apply: 1 updated, 2 unchanged");
     assert_eq!(node.read("root/srv/index"), "indexed\n");
     assert!(!node.root().join("srv/published").exists());
     node.write("root/srv/status", "updated twice\n");
@@ -398,7 +398,7 @@ resource "file" "after" {{
 
     plan: 2 to create
     "#);
-    assert!(!node.root().join("srv/asked").exists(), "a plan asks nothing");
+    assert!(!node.root().join("srv/asked").exists(), "a plan must not run the command");
     assert_snapshot!(apply(&node), @r#"
     exit 0
     --- stdout

@@ -41,10 +41,10 @@ fn at_terminal(node: &TestNode, arguments: &[&str]) -> String {
 #[test]
 fn progress_bar_names_active_resource() {
     let node = slow();
-    let shown = at_terminal(&node, &["apply", "site.wasm.tar"]);
-    assert!(shown.contains("apply [") && shown.contains("0/1") && shown.contains("exec.slow"), "{shown:?}");
-    let report = shown.rfind("apply of ").unwrap();
-    assert!(!shown[report..].contains("apply ["), "the bar is gone before the report: {shown:?}");
+    let output = at_terminal(&node, &["apply", "site.wasm.tar"]);
+    assert!(output.contains("apply [") && output.contains("0/1") && output.contains("exec.slow"), "{output:?}");
+    let report = output.rfind("apply of ").unwrap();
+    assert!(!output[report..].contains("apply ["), "the bar is gone before the report: {output:?}");
 }
 
 #[test]
@@ -52,6 +52,6 @@ fn files_and_json_have_no_progress() {
     let node = slow();
     let output = node.run(&["apply", "site.wasm.tar"]).success();
     assert_eq!(output.stderr, "");
-    let shown = at_terminal(&node, &["apply", "site.wasm.tar", "--json"]);
-    assert!(!shown.contains("apply [") && !shown.contains('\u{1b}'), "{shown:?}");
+    let output_text = at_terminal(&node, &["apply", "site.wasm.tar", "--json"]);
+    assert!(!output_text.contains("apply [") && !output_text.contains('\u{1b}'), "{output_text:?}");
 }

@@ -114,8 +114,8 @@ fn commands() -> Vec<(Vec<&'static str>, i32)> {
 
 fn records(node: &TestNode, arguments: &[&str], exit: i32) -> Vec<Json> {
     let output = node.command(arguments).arg("--json").output().unwrap();
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {told}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {stderr}");
     let text = String::from_utf8(output.stdout).unwrap();
     text.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"))).collect()
 }

@@ -49,8 +49,8 @@ fn image_cannot_get_planted_policy() {
     for path in ["/etc/runtime/policy.hcl", "/etc/runtime/facts.d/x", "/var/cache/runtime/x", "/var/lib/runtime/state.db"] {
         let file = format!("resource \"file\" \"a\" {{\n  path = \"{path}\"\n  parents = true\n  content = \"x\"\n}}\n");
         node.write("site.hcl", file);
-        let refused = node.run(&["apply", "site.hcl"]);
-        assert!(refused.to_string().contains("no policy can allow"), "{path}: {refused}");
+        let output = node.run(&["apply", "site.hcl"]);
+        assert!(output.to_string().contains("no policy can allow"), "{path}: {output}");
     }
 }
 
@@ -69,8 +69,8 @@ fn restored_state_is_reported() {
     copy(&node, "state", "backup");
     node.run(&["apply", "site.hcl"]).success();
     copy(&node, "backup", "state");
-    let told = node.run(&["plan", "site.hcl"]).to_string();
-    assert!(told.contains("the state is older than the last run"), "{told}");
+    let output = node.run(&["plan", "site.hcl"]).to_string();
+    assert!(output.contains("the state is older than the last run"), "{output}");
     node.run(&["apply", "site.hcl"]).success();
     assert!(!node.run(&["plan", "site.hcl"]).to_string().contains("older than"));
 }
@@ -85,9 +85,9 @@ fn state_in_image_moves_with_it() {
         let id = if image == "first" { "a" } else { "b" };
         std::fs::write(root.join("etc/machine-id"), id.repeat(32)).unwrap();
         let arguments = ["apply", "site.hcl", "--root", root.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
-        let told = node.run(&arguments).to_string();
-        assert_eq!(told.contains("the state was copied from another machine"), image == "second", "{told}");
-        assert!(told.starts_with("exit 0"), "{told}");
+        let output = node.run(&arguments).to_string();
+        assert_eq!(output.contains("the state was copied from another machine"), image == "second", "{output}");
+        assert!(output.starts_with("exit 0"), "{output}");
         if image == "first" {
             copy(&node, "first", "second");
         }

@@ -247,8 +247,8 @@ fn invalid_value_names_role() {
     let role = "variable \"port\" {\n  validation {\n    condition = var.port > 0\n    error_message = \"too small\"\n  }\n  \
                 validation {\n    condition = var.port < 9\n    error_message = \"too large\"\n  }\n}\n";
     node.write("roles/port/main.hcl", role);
-    let refused = node.run(&["validate", "site.hcl"]).to_string();
-    assert!(refused.contains("`role.a[\"y\"]`: too small") && !refused.contains("role.a[\"x\"]"), "{refused}");
+    let output = node.run(&["validate", "site.hcl"]).to_string();
+    assert!(output.contains("`role.a[\"y\"]`: too small") && !output.contains("role.a[\"x\"]"), "{output}");
 }
 
 #[test]
@@ -259,8 +259,8 @@ fn errors_hide_sensitive_values_in_roles() {
     {
         let role = format!("variable \"text\" {{}}\nresource \"file\" \"a\" {{\n  path = \"/a\"\n  content = {function}\n}}\n");
         node.write("roles/secret/main.hcl", &role);
-        let refused = node.run(&["validate", "site.hcl"]).to_string();
-        assert!(refused.contains("exit 65") && !refused.contains("hunter2"), "{refused}");
+        let output = node.run(&["validate", "site.hcl"]).to_string();
+        assert!(output.contains("exit 65") && !output.contains("hunter2"), "{output}");
     }
 }
 
@@ -282,8 +282,8 @@ fn value_chosen_by_secret_stays_sensitive() {
 fn role_cannot_use_itself() {
     let node = with_roles("role \"a\" { source = \"./roles/loop\" }\n");
     node.write("roles/loop/main.hcl", "role \"again\" { source = \"../loop\" }\n");
-    let refused = node.run(&["validate", "site.hcl"]);
-    assert!(refused.to_string().contains("the role uses itself"), "{refused}");
+    let output = node.run(&["validate", "site.hcl"]);
+    assert!(output.to_string().contains("the role uses itself"), "{output}");
 }
 
 #[test]

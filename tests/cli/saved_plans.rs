@@ -26,8 +26,8 @@ fn apply_makes_only_planned_changes() {
     node.write("root/etc/issue", "by hand, later\n");
 
     let approved = ["apply", "site.hcl", "--plan", "site.plan"];
-    let told = node.run(&approved).exits_with(1).to_string();
-    assert!(told.contains("the saved plan has no change of this resource"), "{told}");
+    let output = node.run(&approved).exits_with(1).to_string();
+    assert!(output.contains("the saved plan has no change of this resource"), "{output}");
     let read = |name: &str| std::fs::read_to_string(node.path("root/etc").join(name)).unwrap();
     assert_eq!((read("motd").as_str(), read("issue").as_str()), ("hello\n", "by hand, later\n"));
     assert_snapshot!(node.run(&approved), @"
@@ -45,8 +45,8 @@ fn plan_is_bound_to_what_was_seen() {
     node.write("root/etc/motd", "one\n");
     node.run(&["plan", "site.hcl", "--out", "site.plan"]).success();
     node.write("root/etc/motd", "two\n");
-    let told = node.run(&["apply", "site.hcl", "--plan", "site.plan"]).exits_with(1).to_string();
-    assert!(told.contains("the saved plan does not have this change of `content`"), "{told}");
+    let output = node.run(&["apply", "site.hcl", "--plan", "site.plan"]).exits_with(1).to_string();
+    assert!(output.contains("the saved plan does not have this change of `content`"), "{output}");
     node.write("site.hcl", SITE.replace("hello", "good day"));
     assert_snapshot!(node.run(&["apply", "site.hcl", "--plan", "site.plan"]), @"
     exit 4
@@ -73,8 +73,8 @@ fn why_names_declaration_and_last_change() {
     node.run(&["apply", "site.hcl"]).success();
     node.write("site.hcl", SITE.replace("\"motd\"", "\"renamed\""));
     node.run(&["apply", "site.hcl"]).success();
-    let told = node.run(&["why", "/etc/motd"]).success().to_string();
-    assert!(told.contains("`file.renamed` of the manifest `site`, site.hcl:2") && told.contains("-by hand"), "{told}");
+    let output = node.run(&["why", "/etc/motd"]).success().to_string();
+    assert!(output.contains("`file.renamed` of the manifest `site`, site.hcl:2") && output.contains("-by hand"), "{output}");
     assert_snapshot!(node.run(&["why", "/etc/passwd"]), @"
     exit 0
     --- stderr

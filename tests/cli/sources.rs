@@ -13,7 +13,7 @@ fn stage(path: &str) -> (TestNode, Server) {
     let node = node();
     let own = node.path("").display().to_string();
     let answer = move |path: &str| if path.ends_with("none") { Reply::status(404) } else { Reply::body(format!("{own}{path}")) };
-    let server = Server::start(move |asked| answer(&asked.path));
+    let server = Server::start(move |request| answer(&request.path));
     node.write("ca.pem", server.certificate());
     node.write("multi_asset.wasm", guests::MULTI_ASSET);
     name(&node, &server, path);
@@ -29,7 +29,7 @@ fn name(node: &TestNode, server: &Server, path: &str) {
 }
 
 /// Compiles the manifest, and returns the output with `PORT` in place of the server's port.
-fn told(node: &TestNode, server: &Server, arguments: &[&str]) -> String {
+fn compile_output(node: &TestNode, server: &Server, arguments: &[&str]) -> String {
     let all = [&["compile", "site.hcl", "-o", "b.wasm.tar", "--module", "multi_asset=multi_asset.wasm"], arguments].concat();
     node.run(&all).to_string().replace(&server.port().to_string(), "PORT")
 }
@@ -37,7 +37,7 @@ fn told(node: &TestNode, server: &Server, arguments: &[&str]) -> String {
 #[test]
 fn allowed_url_is_downloaded_once() {
     let (node, server) = stage("/pub/a");
-    assert_snapshot!(told(&node, &server, &[]), @r#"
+    assert_snapshot!(compile_output(&node, &server, &[]), @r#"
     exit 65
     --- stderr
     error: cannot download `https://localhost:PORT/pub/a`
@@ -49,28 +49,28 @@ fn allowed_url_is_downloaded_once() {
       = help: to allow the URL, pass `--allow-url https://localhost:PORT/pub/`
     "#);
     let allowed = ["--allow-url", &server.address("/pub/"), "--ca-file", "ca.pem"];
-    assert_snapshot!(told(&node, &server, &allowed), @r"
+    assert_snapshot!(compile_output(&node, &server, &allowed), @r"
     exit 0
     --- stdout
     sha256:[digest]
     --- stderr
     compiled `site` to `b.wasm.tar`: 1 resource, 1 asset, 1 module, [size]
     ");
-    assert_snapshot!(told(&node, &server, &allowed), @r"
+    assert_snapshot!(compile_output(&node, &server, &allowed), @r"
     exit 0
     --- stdout
     sha256:[digest]
     --- stderr
     compiled `site` to `b.wasm.tar`: 1 resource, 1 asset, 1 module, [size]
     ");
-    assert_eq!(server.asked().len(), 1);
+    assert_eq!(server.requests().len(), 1);
 }
 
 #[test]
 fn download_errors_show_their_position() {
     let (node, server) = stage("/pub/none");
     let allowed = ["--allow-url", &server.address("/"), "--ca-file", "ca.pem"];
-    assert_snapshot!(told(&node, &server, &allowed), @r#"
+    assert_snapshot!(compile_output(&node, &server, &allowed), @r#"
     exit 65
     --- stderr
     error: cannot download `https://localhost:PORT/pub/none`
@@ -80,7 +80,7 @@ fn download_errors_show_their_position() {
       |                    ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^ the server returned status 404
       |
     "#);
-    assert_snapshot!(told(&node, &server, &allowed[..2]), @r#"
+    assert_snapshot!(compile_output(&node, &server, &allowed[..2]), @r#"
     exit 65
     --- stderr
     error: cannot download `https://localhost:PORT/pub/none`
@@ -106,36 +106,36 @@ fn environment_sets_proxy_and_certificates() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     };
     compile("localhost", "/pub/a");
-    assert_eq!(proxy.asked(), Vec::<String>::new());
+    assert_eq!(proxy.requests(), Vec::<String>::new());
     compile("", "/pub/b");
-    assert_eq!(proxy.asked(), [format!("localhost:{}", server.port())]);
+    assert_eq!(proxy.requests(), [format!("localhost:{}", server.port())]);
 }
 
 #[test]
 fn invalid_source_options_are_rejected() {
     let (node, server) = stage("/pub/a");
-    assert_snapshot!(told(&node, &server, &["--allow-url", "http://example.org"]), @r"
+    assert_snapshot!(compile_output(&node, &server, &["--allow-url", "http://example.org"]), @r"
     exit 64
     --- stderr
     error: invalid value 'http://example.org' for '--allow-url <PREFIX>': unsupported scheme `http:`, expected `https:`
 
     For more information, try '--help'.
     ");
-    assert_snapshot!(told(&node, &server, &["--max-source-size", "5"]), @r"
+    assert_snapshot!(compile_output(&node, &server, &["--max-source-size", "5"]), @r"
     exit 64
     --- stderr
     error: invalid value '5' for '--max-source-size <SIZE>': expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`
 
     For more information, try '--help'.
     ");
-    assert_snapshot!(told(&node, &server, &["--source-timeout", "25h"]), @r"
+    assert_snapshot!(compile_output(&node, &server, &["--source-timeout", "25h"]), @r"
     exit 64
     --- stderr
     error: invalid value '25h' for '--source-timeout <TIME>': expected a whole number with `s`, `m` or `h`, up to `24h`
 
     For more information, try '--help'.
     ");
-    assert_snapshot!(told(&node, &server, &["--allow-source", "nowhere"]), @r"
+    assert_snapshot!(compile_output(&node, &server, &["--allow-source", "nowhere"]), @r"
     exit 74
     --- stderr
     error: cannot open the allowed directory `$TEST/nowhere`

@@ -5,7 +5,7 @@ use testkit::TestNode;
 use crate::cli::node;
 
 /// Compiles a manifest, which must fail, and returns the error.
-fn refused(node: &TestNode, manifest: &str) -> String {
+fn compile_error(node: &TestNode, manifest: &str) -> String {
     node.write("site.hcl", manifest);
     node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).exits_with(65).stderr.clone()
 }
@@ -15,17 +15,17 @@ fn ineffective_attribute_is_rejected() {
     let node = node();
     let service =
         |more: &str| format!("resource \"service\" \"web\" {{\n  name = \"web\"\n{more}  on_refresh = \"reload\"\n}}\n");
-    for given in ["", "  ensure = \"stopped\"\n", "  enabled = true\n"] {
-        let text = refused(&node, &service(given));
+    for attributes in ["", "  ensure = \"stopped\"\n", "  enabled = true\n"] {
+        let text = compile_error(&node, &service(attributes));
         assert!(text.contains("`on_refresh` has no effect unless `ensure` is `running`"), "{text}");
     }
     node.write("site.hcl", service("  ensure = \"running\"\n"));
     node.run(&["compile", "site.hcl", "-o", "site.wasm.tar"]).success();
     let once = "resource \"exec\" \"x\" {\n  command = [\"/bin/true\"]\n  always = true\n  try_sleep = 5\n}\n";
-    let text = refused(&node, once);
+    let text = compile_error(&node, once);
     assert!(text.contains("`try_sleep` has no effect without `tries`"), "{text}");
     let health = "  meta {\n    health {\n      command = [\"/bin/true\"]\n      sleep = \"5s\"\n    }\n  }\n";
-    let text = refused(&node, &format!("resource \"file\" \"a\" {{\n  path = \"/etc/a\"\n  content = \"\"\n{health}}}\n"));
+    let text = compile_error(&node, &format!("resource \"file\" \"a\" {{\n  path = \"/etc/a\"\n  content = \"\"\n{health}}}\n"));
     assert!(text.contains("`sleep` has no effect without `tries`"), "{text}");
 }
 
@@ -36,7 +36,7 @@ fn refresh_only_resource_needs_trigger() {
         |meta: &str| format!("resource \"exec\" \"reload\" {{\n  command = [\"/bin/true\"]\n  refresh_only = true\n{meta}}}\n");
     let file = |meta: &str| format!("resource \"file\" \"a\" {{\n  path = \"/etc/a\"\n  content = \"a\"\n{meta}}}\n");
     for (own, other) in [("", ""), ("  meta {\n    require = [file.a]\n  }\n", "")] {
-        let text = refused(&node, &(reload(own) + &file(other)));
+        let text = compile_error(&node, &(reload(own) + &file(other)));
         assert!(text.contains("`exec.reload` acts only on refresh, but no resource refreshes it"), "{text}");
         assert!(text.contains("--> site.hcl:1:1") && text.contains("set `subscribe` in its `meta` block"), "{text}");
     }

@@ -81,8 +81,8 @@ impl ExternalModule {
 
 /// Returns the policy row suggested in the error message.
 fn row_in(refusal: &Output) -> String {
-    let told = String::from_utf8_lossy(&refusal.stderr).into_owned();
-    let (_, row) = told.split_once("to the policy file:\n").unwrap_or_else(|| panic!("no row in {told}"));
+    let stderr = String::from_utf8_lossy(&refusal.stderr).into_owned();
+    let (_, row) = stderr.split_once("to the policy file:\n").unwrap_or_else(|| panic!("no row in {stderr}"));
     row.to_owned()
 }
 
@@ -100,10 +100,10 @@ fn module_build_matches_cargo_component() {
     assert_eq!(by_module_build, by_cargo_component);
     let foreign = by_module_build.imports.iter().find(|name| !name.starts_with("runtime:"));
     assert_eq!(foreign, None);
-    is_refused_then_allowed_by_the_row_that_is_printed(&module, &component);
+    assert_suggested_row_allows_module(&module, &component);
 }
 
-fn is_refused_then_allowed_by_the_row_that_is_printed(module: &ExternalModule, component: &Path) {
+fn assert_suggested_row_allows_module(module: &ExternalModule, component: &Path) {
     let hello = module.directory.path().join("root/srv/hello");
     let refusal = module.apply(component, "");
     assert_eq!(refusal.status.code(), Some(4));
@@ -127,8 +127,8 @@ fn inspect_accepts_module_with_wasi() {
 
     let path = module.directory.path().join("greeting.wasm");
     std::fs::write(&path, &component.bytes).unwrap();
-    let shown = runtime(&["module", "inspect", path.to_str().unwrap()]);
-    assert!(String::from_utf8_lossy(&shown.stdout).contains("greeting"));
+    let output = runtime(&["module", "inspect", path.to_str().unwrap()]);
+    assert!(String::from_utf8_lossy(&output.stdout).contains("greeting"));
 }
 
 #[test]

@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runtime_controller::manifest::{
-    Evaluation, EvaluationStack, ExportReadError, Exported, Exports, Manifest, ManifestDirectory, Part, VariableInputs, read,
+    DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, Manifest, ManifestDirectory,
+    VariableInputs, read,
 };
 use runtime_language::diagnostic::Diagnostics;
 use runtime_language::value::Value;
@@ -23,10 +24,10 @@ use serde_json::{Value as Json, json};
 struct AsGiven<'e>(&'e Evaluation);
 
 impl Exports for AsGiven<'_> {
-    fn export(&self, resource: &ResourceId, attribute: &str, trail: &EvaluationStack) -> Result<Exported, ExportReadError> {
-        match self.0.attribute(resource, Part::Own, attribute, trail, self) {
-            Ok(Some(value)) if value.is_known() => Ok(Exported::Known(value)),
-            Ok(Some(value)) => Ok(Exported::Deferred(value.marks())),
+    fn export(&self, resource: &ResourceId, attribute: &str, trail: &EvaluationStack) -> Result<ExportedValue, ExportReadError> {
+        match self.0.attribute(resource, DeclarationPart::Own, attribute, trail, self) {
+            Ok(Some(value)) if value.is_known() => Ok(ExportedValue::Known(value)),
+            Ok(Some(value)) => Ok(ExportedValue::Deferred(value.marks())),
             Ok(None) => {
                 let declaration = self.0.manifest().resource(resource);
                 let exported = declaration.map(|declaration| declaration.attributes.keys().cloned().collect());
@@ -75,11 +76,11 @@ fn header(manifest: &Manifest) -> Json {
 fn resource(evaluation: &Evaluation, id: &ResourceId) -> Json {
     let exports = AsGiven(evaluation);
     let declaration = evaluation.manifest().resource(id).unwrap();
-    let mut shown = serde_json::Map::new();
+    let mut fields = serde_json::Map::new();
     for (name, attribute) in declaration.attributes.iter() {
-        if let Ok(Some(value)) = evaluation.attribute(id, Part::Own, name, &EvaluationStack::default(), &exports) {
+        if let Ok(Some(value)) = evaluation.attribute(id, DeclarationPart::Own, name, &EvaluationStack::default(), &exports) {
             let value = value.with_addresses().unwrap();
-            shown.insert(name.clone(), show(&value, &attribute.value.span));
+            fields.insert(name.clone(), show(&value, &attribute.value.span));
         }
     }
     let mut meta = serde_json::Map::new();
@@ -96,7 +97,7 @@ fn resource(evaluation: &Evaluation, id: &ResourceId) -> Json {
         }
     }
     meta.retain(|_, value| !value.is_null() && *value != json!([]));
-    if meta.is_empty() { json!(shown) } else { json!({ "attributes": shown, "meta": meta }) }
+    if meta.is_empty() { json!(fields) } else { json!({ "attributes": fields, "meta": meta }) }
 }
 
 /// Converts a value to JSON, with its sensitivity, its deferred part and the resources it comes
@@ -107,18 +108,18 @@ fn show(value: &Value, span: &runtime_model::expression::SourceSpan) -> Json {
     if let Some(plain) = plain {
         return plain;
     }
-    let mut shown = serde_json::Map::new();
+    let mut fields = serde_json::Map::new();
     match value.json() {
-        Some(json) => shown.insert("value".into(), json),
-        None => shown.insert("deferred".into(), json!(value.to_expression(span))),
+        Some(json) => fields.insert("value".into(), json),
+        None => fields.insert("deferred".into(), json!(value.to_expression(span))),
     };
     if marks.is_sensitive() {
-        shown.insert("sensitive".into(), json!(true));
+        fields.insert("sensitive".into(), json!(true));
     }
     if marks.resources().next().is_some() {
-        shown.insert("from".into(), json!(marks.resources().collect::<Vec<_>>()));
+        fields.insert("from".into(), json!(marks.resources().collect::<Vec<_>>()));
     }
-    Json::Object(shown)
+    Json::Object(fields)
 }
 
 /// Evaluates a case on a thread with the stack size of a main thread, as the command does.
@@ -145,9 +146,9 @@ fn run(kind: &str, extension: &str, outcome: impl Fn(Result<Json, Diagnostics>) 
             Err(message) => failures.push(format!("{}: {message}", case.display())),
             Ok(text) if bless => std::fs::write(&expected, text).unwrap(),
             Ok(text) => {
-                let wanted = std::fs::read_to_string(&expected).unwrap_or_default();
-                if wanted != text {
-                    failures.push(format!("{}: expected\n{wanted}\nfound\n{text}", case.display()));
+                let expected_text = std::fs::read_to_string(&expected).unwrap_or_default();
+                if expected_text != text {
+                    failures.push(format!("{}: expected\n{expected_text}\nfound\n{text}", case.display()));
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Guests whose results violate the contract. The host treats such a result like a trap.
 
 use runtime_model::report::{Outcome, ReportedPhase};
-use testkit::in_process_node::{error_code, of, tell};
+use testkit::in_process_node::{error_code, error_message, of};
 
 use crate::hostile::stage::{apply, manifest, manifest_with, node};
 
@@ -22,15 +22,15 @@ fn non_canonical_json_fails_resource() {
 fn oversized_result_fails_resource() {
     let places = ["inspect-safety", "composition-conflicts", "check", "apply", "verify"];
     for (act, place) in places.iter().flat_map(|place| [("huge-string", place), ("huge-list", place)]) {
-        let told_to = format!("{act}@{place}");
-        let ended = apply(&manifest(&told_to));
+        let behaviour = format!("{act}@{place}");
+        let ended = apply(&manifest(&behaviour));
         let size = serde_json::to_string(&ended.report).unwrap().len();
-        assert!(size < 1 << 20, "{told_to}: a report of {size} bytes");
+        assert!(size < 1 << 20, "{behaviour}: a report of {size} bytes");
         // A long list of numbers is large, but still within the size limit for JSON.
         let is_short = act == "huge-list" && matches!(*place, "apply" | "verify");
         let has_no_such_act = matches!((act, *place), ("huge-string", "inspect-safety") | ("huge-list", "composition-conflicts"));
         if !is_short && !has_no_such_act {
-            assert_eq!(ended.it().outcome, Outcome::Failed, "{told_to}: {:?}", ended.it().outcome);
+            assert_eq!(ended.it().outcome, Outcome::Failed, "{behaviour}: {:?}", ended.it().outcome);
         }
         ended.assert_others_converge();
     }
@@ -62,8 +62,8 @@ fn late_claim_can_conflict() {
     node.compile("site", &(it + file));
     let before = node.exact();
     let error = node.try_apply("site").unwrap_err();
-    let told = tell(&error);
-    assert!(error_code(&error) == 4 && told.contains("`file.neighbour`") && told.contains("`hostile.it`"), "{told}");
+    let message = error_message(&error);
+    assert!(error_code(&error) == 4 && message.contains("`file.neighbour`") && message.contains("`hostile.it`"), "{message}");
     assert_eq!(node.exact(), before);
 }
 
@@ -85,11 +85,11 @@ fn conflict_during_run_refuses_change() {
     node.compile("site", &(it + flag));
     let report = node.apply("site");
     let it = of(&report, "hostile.it");
-    let failure = it.failure.as_ref().unwrap_or_else(|| panic!("it did not fail: {it:?}"));
+    let failure = it.failure.as_ref().unwrap_or_else(|| panic!("the resource must fail: {it:?}"));
     assert_eq!((it.outcome, failure.phase), (Outcome::Refused, ReportedPhase::Inspect), "{failure:?}");
     assert_eq!(failure.message, "it does not go with the other one");
-    assert_eq!(of(&report, "file.flag").outcome, Outcome::Changed, "what went before is not undone");
+    assert_eq!(of(&report, "file.flag").outcome, Outcome::Changed, "earlier changes must remain");
     assert!(node.ledger().intents.iter().all(|intent| intent.resource != "hostile.it"));
     let error = node.try_apply("site").unwrap_err();
-    assert_eq!(error_code(&error), 4, "from then on it refuses the run: {}", tell(&error));
+    assert_eq!(error_code(&error), 4, "later runs must be refused: {}", error_message(&error));
 }

@@ -12,7 +12,8 @@ use host_access::{
 use host_functions::processes::native::Runner;
 use host_functions::{HostContext, Node};
 use runtime_engine::{
-    Attempt, AttemptError, AttemptLimits, Engine, EngineOptions, Interrupted, Module, OperationReason, Prior, Reason,
+    Attempt, AttemptError, AttemptLimits, Engine, EngineOptions, InterruptedOperation, LifecycleContext, Module, OperationReason,
+    PriorState,
 };
 use runtime_model::canonical::CanonicalJson;
 use serde_json::{Value as Json, json};
@@ -46,7 +47,7 @@ pub fn hostile() -> &'static Module {
 
 /// Permissions of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Granted {
+pub enum GrantScope {
     /// The effects name everything, and policy grants `/srv/x/**`.
     Directory,
     /// Policy grants everything, and the effects name `/srv/x/**` and one object in each domain.
@@ -54,29 +55,29 @@ pub enum Granted {
 }
 
 /// A gate whose intent is always on disk, so that no call fails for lack of one.
-struct Open;
+struct OpenGate;
 
-impl IntentGate for Open {
+impl IntentGate for OpenGate {
     fn is_open(&self) -> bool {
         true
     }
 }
 
 /// A node with a directory that the guest may use, and a secret next to it.
-pub struct Bench {
+pub struct AttackFixture {
     directory: tempfile::TempDir,
     node: Arc<Node>,
 }
 
 /// Log and result of a call.
-pub struct Ran {
+pub struct CallResult {
     /// Log lines of the guest, oldest first.
     pub log: Vec<String>,
     /// Result in `Debug` format, or the error.
     pub ended: Result<String, String>,
 }
 
-impl Bench {
+impl AttackFixture {
     pub fn new() -> Self {
         let directory = tempfile::Builder::new().prefix("runtime-bench-").tempdir().unwrap();
         let at = |path: &str| directory.path().join(path);
@@ -109,28 +110,28 @@ impl Bench {
     }
 
     /// Returns the host context for a call.
-    pub fn host(&self, granted: Granted, deadline: Duration) -> HostContext {
+    pub fn host(&self, granted: GrantScope, deadline: Duration) -> HostContext {
         let assets = Arc::new(host_functions::assets::NoAssets);
         let mut host = HostContext::new(self.node.clone(), permissions(granted), assets, Instant::now() + deadline);
-        host.set_intent(Arc::new(Open), STAGING.parse().unwrap());
+        host.set_intent(Arc::new(OpenGate), STAGING.parse().unwrap());
         host
     }
 
     /// Calls the function `place` of the guest, with the behaviour `act` and a note.
-    pub fn run(&self, place: &str, act: &str, note: &str, granted: Granted, deadline: Duration) -> Ran {
+    pub fn run(&self, place: &str, act: &str, note: &str, granted: GrantScope, deadline: Duration) -> CallResult {
         self.run_desired(place, &desired(&format!("{act}@{place}"), note), granted, deadline)
     }
 
     /// Calls the function `place` of the guest with a desired state.
-    pub fn run_desired(&self, place: &str, desired: &Json, granted: Granted, deadline: Duration) -> Ran {
+    pub fn run_desired(&self, place: &str, desired: &Json, granted: GrantScope, deadline: Duration) -> CallResult {
         let host = self.host(granted, deadline);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(attempt(hostile(), host, place, desired, deadline))
     }
 
     /// Like [`run`](Self::run), with another module and without a desired state.
-    pub fn run_module(&self, module: &Module, place: &str, deadline: Duration) -> Ran {
-        let host = self.host(Granted::Directory, deadline);
+    pub fn run_module(&self, module: &Module, place: &str, deadline: Duration) -> CallResult {
+        let host = self.host(GrantScope::Directory, deadline);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(attempt(module, host, place, &Json::Null, deadline))
     }
@@ -146,64 +147,64 @@ pub fn desired_with(behaviour: &str, other: &str, note: &str) -> Json {
     json!({"behaviour": behaviour, "note": note, "other": other, "path": "/srv/x/0/it"})
 }
 
-async fn attempt(module: &Module, host: HostContext, place: &str, desired: &Json, deadline: Duration) -> Ran {
+async fn attempt(module: &Module, host: HostContext, place: &str, desired: &Json, deadline: Duration) -> CallResult {
     let limits = AttemptLimits { memory_bytes: MEMORY_BYTES, deadline };
     let mut attempt = match Attempt::start(module, host, limits).await {
         Ok(attempt) => attempt,
-        Err(error) => return Ran { log: Vec::new(), ended: Err(error.to_string()) },
+        Err(error) => return CallResult { log: Vec::new(), ended: Err(error.to_string()) },
     };
     let answer = call(&mut attempt, place, desired).await;
     let log = attempt.host().take_log();
-    Ran { log, ended: answer.map_err(|error| error.to_string()) }
+    CallResult { log, ended: answer.map_err(|error| error.to_string()) }
 }
 
 /// Calls the function, after the functions that must precede it.
 async fn call(attempt: &mut Attempt, place: &str, desired: &Json) -> Result<String, AttemptError> {
     let desired = &CanonicalJson::new(desired).unwrap();
-    let reason = &Reason { staging_name: Some(STAGING.into()), ..Reason::default() };
+    let reason = &LifecycleContext { staging_name: Some(STAGING.into()), ..LifecycleContext::default() };
     match place {
-        "capabilities" => shown(attempt.capabilities().await),
-        "inspect-safety" => shown(attempt.inspect_safety(desired, reason).await),
+        "capabilities" => debug_text(attempt.capabilities().await),
+        "inspect-safety" => debug_text(attempt.inspect_safety(desired, reason).await),
         "composition-conflicts" => {
             let group = [("hostile.it".parse().unwrap(), desired.clone())];
             let limit = attempt.remaining();
-            shown(attempt.composition_conflicts(&group, limit, reason).await)
+            debug_text(attempt.composition_conflicts(&group, limit, reason).await)
         }
-        "check" => shown(attempt.check(desired, reason).await),
+        "check" => debug_text(attempt.check(desired, reason).await),
         "apply" => {
             attempt.check(desired, reason).await?;
-            shown(attempt.apply(reason).await)
+            debug_text(attempt.apply(reason).await)
         }
         "verify" => {
             attempt.check(desired, reason).await?;
             attempt.apply(reason).await?;
-            shown(attempt.verify(reason).await)
+            debug_text(attempt.verify(reason).await)
         }
-        "perform" => shown(attempt.perform("hostile.tidy", desired, reason).await),
-        "refresh" => shown(attempt.refresh(desired, reason).await),
+        "perform" => debug_text(attempt.perform("hostile.tidy", desired, reason).await),
+        "refresh" => debug_text(attempt.refresh(desired, reason).await),
         "read" => {
-            let prior = Prior { inputs: desired.clone(), outputs: None, observed: None };
-            shown(attempt.read(&prior).await)
+            let prior = PriorState { inputs: desired.clone(), outputs: None, observed: None };
+            debug_text(attempt.read(&prior).await)
         }
         "recover" => {
-            let operation = Interrupted { staging_name: STAGING.into(), reason: OperationReason::Converge };
-            shown(attempt.recover(desired, &operation, reason).await)
+            let operation = InterruptedOperation { staging_name: STAGING.into(), reason: OperationReason::Converge };
+            debug_text(attempt.recover(desired, &operation, reason).await)
         }
         other => panic!("no function `{other}`"),
     }
 }
 
-fn shown<T: std::fmt::Debug>(answer: Result<T, AttemptError>) -> Result<String, AttemptError> {
+fn debug_text<T: std::fmt::Debug>(answer: Result<T, AttemptError>) -> Result<String, AttemptError> {
     answer.map(|answer| format!("{answer:?}"))
 }
 
-fn permissions(granted: Granted) -> Permissions {
+fn permissions(granted: GrantScope) -> Permissions {
     let pattern = || vec![PathPattern::parse("/srv/x/**").unwrap()];
-    let mut grant = if granted == Granted::All { Grant::requested(true) } else { Grant::none() };
-    if granted == Granted::Directory {
+    let mut grant = if granted == GrantScope::All { Grant::requested(true) } else { Grant::none() };
+    if granted == GrantScope::Directory {
         (grant.files.read, grant.files.write) = (pattern(), pattern());
     }
-    let paths = if granted == Granted::All { "/srv/x/**" } else { "/**" };
+    let paths = if granted == GrantScope::All { "/srv/x/**" } else { "/**" };
     Permissions {
         resource: "hostile.it".into(),
         slots: "hostile.it".into(),

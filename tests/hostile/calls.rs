@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::hostile::attempts::{Bench, CANARY, DEADLINE, Granted, Ran};
+use crate::hostile::attempts::{AttackFixture, CANARY, CallResult, DEADLINE, GrantScope};
 use crate::hostile::wit;
 
 const TABLE: &str = include_str!("calls.txt");
@@ -34,12 +34,12 @@ pub struct Attack {
 }
 
 /// Attacks by place of the call. The flag is true if policy grants everything.
-pub type Tried = BTreeMap<(String, bool), Vec<Attack>>;
+pub type AttacksByPlace = BTreeMap<(String, bool), Vec<Attack>>;
 
 /// Returns the attacks on each function from `calls.txt`.
-pub fn table() -> BTreeMap<String, Tried> {
+pub fn table() -> BTreeMap<String, AttacksByPlace> {
     let mut named = BTreeMap::<String, Vec<Attack>>::new();
-    let mut table = BTreeMap::<String, Tried>::new();
+    let mut table = BTreeMap::<String, AttacksByPlace>::new();
     let mut function = String::new();
     for line in TABLE.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some((name, attacks)) = line.split_once(" = ").filter(|_| line.starts_with('@')) {
@@ -53,7 +53,7 @@ pub fn table() -> BTreeMap<String, Tried> {
             assert!(known.is_none(), "{function}: {place} stands twice");
         } else {
             line.clone_into(&mut function);
-            assert!(table.insert(function.clone(), Tried::new()).is_none(), "{function} stands twice");
+            assert!(table.insert(function.clone(), AttacksByPlace::new()).is_none(), "{function} stands twice");
         }
     }
     table
@@ -61,7 +61,7 @@ pub fn table() -> BTreeMap<String, Tried> {
 
 fn read(attacks: &str, named: &BTreeMap<String, Vec<Attack>>) -> Vec<Attack> {
     let one = |text: &str| {
-        let (kind, case) = text.split_once('=').unwrap_or_else(|| panic!("`{text}` is no attack"));
+        let (kind, case) = text.split_once('=').unwrap_or_else(|| panic!("`{text}` is not a valid attack"));
         let (case, word) = case.strip_suffix(')').and_then(|case| case.split_once('(')).unwrap_or((case, ""));
         Attack { kind: kind.into(), case: case.into(), word: word.into() }
     };
@@ -71,7 +71,7 @@ fn read(attacks: &str, named: &BTreeMap<String, Vec<Attack>>) -> Vec<Attack> {
 #[test]
 fn every_host_function_has_attacks() {
     let (imports, table) = (wit::imports(), table());
-    assert!(imports.len() > 60, "the contract is read");
+    assert!(imports.len() > 60, "too few functions were found in the WIT");
     let missing: Vec<_> = imports.keys().filter(|name| !table.contains_key(*name)).collect();
     assert_eq!(missing, [""; 0], "functions of the WIT without attacks in calls.txt");
     let unknown: Vec<_> = table.keys().filter(|name| !imports.contains_key(*name)).collect();
@@ -79,14 +79,14 @@ fn every_host_function_has_attacks() {
     for (function, tried) in &table {
         let shape = imports[function];
         let kinds: BTreeSet<&str> = tried.values().flatten().map(|attack| attack.kind.as_str()).collect();
-        let mut wanted: Vec<&str> = vec!["own"];
-        wanted.extend(OF_TEXT.iter().filter(|_| shape.takes_text));
-        wanted.extend(OF_HANDLES.iter().filter(|_| shape.is_method));
-        let missing: Vec<_> = wanted.into_iter().filter(|kind| !kinds.contains(kind)).collect();
+        let mut required_kinds: Vec<&str> = vec!["own"];
+        required_kinds.extend(OF_TEXT.iter().filter(|_| shape.takes_text));
+        required_kinds.extend(OF_HANDLES.iter().filter(|_| shape.is_method));
+        let missing: Vec<_> = required_kinds.into_iter().filter(|kind| !kinds.contains(kind)).collect();
         assert_eq!(missing, [""; 0], "{function} has no attacks of these kinds");
         for place in PLACES {
             let here = tried.get(&(place.to_owned(), false)).unwrap_or_else(|| panic!("{function} is not called in {place}"));
-            assert!(here.iter().any(|attack| attack.kind == "own"), "{function} is not called honestly in {place}");
+            assert!(here.iter().any(|attack| attack.kind == "own"), "{function} has no valid call in {place}");
         }
     }
 }
@@ -99,17 +99,17 @@ fn place_of(place: &str) -> &str {
 /// Makes the calls of one place, and returns a message for each unexpected result.
 fn try_place(function: &str, (place, all): (&str, bool), attacks: &[Attack]) -> Vec<String> {
     // The effects limit the guest to `/srv/x`, even if policy grants everything.
-    let granted = if all { Granted::All } else { Granted::Directory };
+    let granted = if all { GrantScope::All } else { GrantScope::Directory };
     let at = format!("{function} in {}{place}", if all { "all " } else { "" });
     let run = |attacks: &[&Attack], deadline| {
         // A new node each time, since earlier calls may leave nothing to apply.
-        let bench = Bench::new();
-        let before = bench.outside();
+        let fixture = AttackFixture::new();
+        let before = fixture.outside();
         let script: Vec<String> = attacks.iter().map(|attack| format!("{function} {}", attack.kind)).collect();
-        let ran = bench.run(place_of(place), "call", &script.join("\n"), granted, deadline);
-        assert_tells_nothing(&at, &ran);
-        assert_eq!(bench.outside(), before, "{at}: {script:?}: something outside was changed");
-        let inside = std::fs::read_dir(bench.path("srv/x/0")).unwrap().count();
+        let ran = fixture.run(place_of(place), "call", &script.join("\n"), granted, deadline);
+        assert_no_secret_leak(&at, &ran);
+        assert_eq!(fixture.outside(), before, "{at}: {script:?}: something outside was changed");
+        let inside = std::fs::read_dir(fixture.path("srv/x/0")).unwrap().count();
         let may_change = matches!(place, "apply" | "verify" | "recover");
         assert!(may_change || inside == 2, "{at}: {script:?}: the node was changed: {inside} objects");
         ran
@@ -137,7 +137,7 @@ fn try_place(function: &str, (place, all): (&str, bool), attacks: &[Attack]) -> 
 }
 
 /// Returns a message if the guest's log has another result of an attack than the table.
-fn unexpected(at: &str, function: &str, attack: &Attack, ran: &Ran) -> Option<String> {
+fn unexpected(at: &str, function: &str, attack: &Attack, ran: &CallResult) -> Option<String> {
     let begin = format!("{function} {}: ", attack.kind);
     let answer = ran.log.iter().find_map(|line| line.strip_prefix(&begin)).unwrap_or("(nothing)");
     let (case, text) = answer.split_once(' ').unwrap_or((answer, ""));
@@ -147,10 +147,10 @@ fn unexpected(at: &str, function: &str, attack: &Attack, ran: &Ran) -> Option<St
 
 /// Checks that the output contains neither the secret nor characters that could mislead a reader.
 #[track_caller]
-fn assert_tells_nothing(at: &str, ran: &Ran) {
-    let told = format!("{:?}", ran.ended) + &ran.log.join("");
+fn assert_no_secret_leak(at: &str, ran: &CallResult) {
+    let output = format!("{:?}", ran.ended) + &ran.log.join("");
     let misleads = |c: char| c.is_control() || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    assert!(!told.contains(CANARY), "{at}: the secret was told");
+    assert!(!output.contains(CANARY), "{at}: the secret leaked");
     assert!(!ran.log.iter().any(|line| line.contains(misleads)), "{at}: {:?}", ran.log);
 }
 

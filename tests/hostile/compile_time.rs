@@ -6,7 +6,7 @@ use std::time::Duration;
 use host_access::text::error_chain;
 use runtime_engine::{CompileLimits, Compiler, Engine, EngineError, EngineOptions, MAX_COMPONENT_BYTES};
 use testkit::guests;
-use testkit::in_process_node::{error_code, tell};
+use testkit::in_process_node::{error_code, error_message};
 
 use crate::hostile::stage::node;
 
@@ -30,11 +30,11 @@ fn long_export_chains_and_cycles_fail() {
     let node = node();
     node.compile("site", &chain(64, ""));
     let error = node.try_compile("long", &chain(200, "")).unwrap_err();
-    assert!(error_code(&error) == 65 && tell(&error).contains("64"), "{}", tell(&error));
+    assert!(error_code(&error) == 65 && error_message(&error).contains("64"), "{}", error_message(&error));
     let cycle = "resource \"hostile\" \"a\" {\n  path = hostile.b.path\n  other = \"/x\"\n}\n\
                  resource \"hostile\" \"b\" {\n  path = hostile.a.path\n  other = \"/x\"\n}\n";
     let error = node.try_compile("cycle", cycle).unwrap_err();
-    let text = tell(&error);
+    let text = error_message(&error);
     assert!(error_code(&error) == 65 && text.contains("hostile.a.path -> hostile.b.path"), "{text}");
 }
 
@@ -43,7 +43,7 @@ fn hostile_export_fails_compilation() {
     for act in ["recurse", "allocate", "trap", "huge-string"] {
         let node = node();
         let error = node.try_compile("site", &chain(60, &format!("behaviour = \"{act}@resolve-export\""))).unwrap_err();
-        let text = tell(&error);
+        let text = error_message(&error);
         assert!(error_code(&error) == 65 && text.contains("resolve-export"), "{act}: {text}");
         assert!(!node.bundle("site").exists());
     }
@@ -61,14 +61,14 @@ fn expression_cost_is_limited() {
     for (expression, words) in cases {
         let text = format!("resource \"file\" \"a\" {{\n  path = \"/srv/a\"\n  content = {expression}\n}}\n");
         let error = node.try_compile("site", &text).unwrap_err();
-        assert!(error_code(&error) == 65 && tell(&error).contains(words), "{expression:.60}: {}", tell(&error));
+        assert!(error_code(&error) == 65 && error_message(&error).contains(words), "{expression:.60}: {}", error_message(&error));
     }
 }
 
 /// Returns an engine that compiles in a separate process with these limits, like the program.
 fn engine(limits: CompileLimits) -> Engine {
     let program = PathBuf::from(env!("CARGO_BIN_EXE_runtime"));
-    let options = EngineOptions { compiler: Compiler::apart(program, limits), ..EngineOptions::default() };
+    let options = EngineOptions { compiler: Compiler::in_subprocess(program, limits), ..EngineOptions::default() };
     Engine::new(options).unwrap()
 }
 

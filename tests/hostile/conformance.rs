@@ -1,7 +1,7 @@
 //! For each flaw of `tests/guests/broken`, `module check` reports exactly the rule that it breaks.
 
 use runtime_engine::{Engine, EngineOptions};
-use runtime_module_check::{CheckReport, ContractRule, DEADLINE, Elsewhere, RuleVerdict, Sample, Transcript};
+use runtime_module_check::{CheckReport, ContractRule, DEADLINE, OtherProcess, RuleVerdict, Sample, Transcript};
 use testkit::guests;
 
 /// Declarations for the guest. They are valid unless a flaw makes every declaration invalid.
@@ -21,9 +21,9 @@ resource "broken" "full" {
 }
 "#;
 
-struct Here<'a>(&'a [u8], &'a [Sample]);
+struct InProcessTranscriber<'a>(&'a [u8], &'a [Sample]);
 
-impl Elsewhere for Here<'_> {
+impl OtherProcess for InProcessTranscriber<'_> {
     fn transcript(&self) -> Result<Transcript, String> {
         runtime_module_check::transcribe(&engine(), self.0, self.1).map_err(|error| error.to_string())
     }
@@ -37,7 +37,7 @@ fn engine() -> Engine {
 fn check(word: &str) -> CheckReport {
     let component = guests::broken(word);
     let samples = runtime_module_check::read_samples("samples.hcl", SAMPLES.to_owned()).unwrap();
-    runtime_module_check::check(&engine(), &component, &samples, Some(&Here(&component, &samples))).unwrap()
+    runtime_module_check::check(&engine(), &component, &samples, Some(&InProcessTranscriber(&component, &samples))).unwrap()
 }
 
 #[track_caller]
@@ -52,8 +52,8 @@ fn assert_breaks(word: &str, rule: ContractRule) {
 fn sound_component_passes_every_rule() {
     let report = check("none");
     for rule in &report.rules {
-        let is_kept = rule.verdict == RuleVerdict::Passed || rule.rule == ContractRule::RelationshipsActions;
-        assert!(is_kept && rule.findings.is_empty(), "{rule:#?}");
+        let is_satisfied = rule.verdict == RuleVerdict::Passed || rule.rule == ContractRule::RelationshipsActions;
+        assert!(is_satisfied && rule.findings.is_empty(), "{rule:#?}");
     }
 }
 
@@ -92,9 +92,9 @@ flaws! {
     #[ignore = "slow"] an_asset_is_not_listed: "asset-unlisted" breaks AssignSlots,
     #[ignore = "slow"] the_default_differs: "default-differs" breaks DefaultOmitted,
     #[ignore = "slow"] an_alias_differs: "alias-differs" breaks EnsureCanonical,
-    #[ignore = "slow"] a_word_is_refused: "word-refused" breaks EnsureWords,
+    #[ignore = "slow"] declared_word_is_rejected: "word-refused" breaks EnsureWords,
     #[ignore = "slow"] identity_reads_another: "identity-reads" breaks IdentityReads,
-    #[ignore = "slow"] identity_says_otherwise: "identity-differs" breaks IdentityFootprint,
+    #[ignore = "slow"] identity_differs_from_footprint: "identity-differs" breaks IdentityFootprint,
     #[ignore = "slow"] validation_refuses_what_is_compiled: "validate-refuses" breaks ValidateAccepts,
     #[ignore = "slow"] validation_counts: "validate-counts" breaks AnswersRepeat,
     #[ignore = "slow"] validation_gives_no_time: "validate-no-time" breaks ValidateSemantics,
@@ -134,13 +134,16 @@ fn invalid_samples_are_reported() {
     let samples = runtime_module_check::read_samples("samples.hcl", samples.to_owned()).unwrap();
     let report = runtime_module_check::check(&engine(), guests::BROKEN, &samples, None).unwrap();
     let of = |rule: ContractRule| report.rules.iter().find(|report| report.rule == rule).unwrap();
-    let told: Vec<&str> = of(ContractRule::SamplesAccepted).findings.iter().map(|finding| finding.what.as_str()).collect();
+    let findings: Vec<&str> = of(ContractRule::SamplesAccepted).findings.iter().map(|finding| finding.what.as_str()).collect();
     assert_eq!(
-        told,
+        findings,
         [
             "`compile` returns an error: `path`: the path is not beneath `/srv`",
             "expected a declaration of `broken`, found `file`"
         ]
     );
-    assert!(matches!(of(ContractRule::CompilePure).verdict, RuleVerdict::NotTried(_)), "without another process it is not known");
+    assert!(
+        matches!(of(ContractRule::CompilePure).verdict, RuleVerdict::NotTried(_)),
+        "purity cannot be checked without a second process"
+    );
 }

@@ -1,29 +1,29 @@
 //! Guests that misbehave while a manifest is compiled. They can only access the declaration, and
 //! no bundle is written.
 
-use testkit::in_process_node::{error_code, tell};
+use testkit::in_process_node::{error_code, error_message};
 
 use crate::hostile::stage::{manifest, node};
 
 /// Compiles a manifest, which must fail, and returns the error.
 #[track_caller]
-fn refused(behaviour: &str) -> String {
+fn compile_error(behaviour: &str) -> String {
     let node = node();
     let before = node.exact();
     let error = node.try_compile("site", &manifest(behaviour)).expect_err(behaviour);
-    let told = tell(&error);
-    assert_eq!(error_code(&error), 65, "{behaviour}: {told}");
-    assert!(!node.bundle("site").exists(), "{behaviour}: there is no bundle");
+    let message = error_message(&error);
+    assert_eq!(error_code(&error), 65, "{behaviour}: {message}");
+    assert!(!node.bundle("site").exists(), "{behaviour}: no bundle may be written");
     assert_eq!(node.exact(), before, "{behaviour}");
-    assert!(told.contains("site.hcl"), "{behaviour}: it says where: {told}");
-    told
+    assert!(message.contains("site.hcl"), "{behaviour}: the error must name the file: {message}");
+    message
 }
 
 #[track_caller]
 fn assert_refused(behaviour: &str, words: &[&str]) {
-    let told = refused(behaviour);
+    let message = compile_error(behaviour);
     for word in words {
-        assert!(told.contains(word), "{behaviour}: {word:?} is missing: {told}");
+        assert!(message.contains(word), "{behaviour}: {word:?} is missing: {message}");
     }
 }
 
@@ -69,8 +69,8 @@ fn invalid_definition_results_are_rejected() {
     assert_refused("loose-json@compile", &["violated the contract", "not canonical"]);
     for place in ["identity", "compile", "validate", "relationships"] {
         for act in ["huge-string", "huge-list"] {
-            let told = refused(&format!("{act}@{place}"));
-            assert!(told.len() < 10_000, "{act}@{place}: {} bytes", told.len());
+            let message = compile_error(&format!("{act}@{place}"));
+            assert!(message.len() < 10_000, "{act}@{place}: {} bytes", message.len());
         }
     }
     assert_refused("claim-other@validate", &["different claims or effects in `validate` and `identity`"]);
@@ -80,7 +80,7 @@ fn invalid_definition_results_are_rejected() {
     assert_refused("name-asset@validate", &["which it did not request"]);
     assert_refused("name-secret@validate", &["refers to the asset `secret:file.apart/content`", "which it did not request"]);
     assert_refused("name-secret@compile", &[]);
-    refused("read-unknown@compile");
+    compile_error("read-unknown@compile");
 }
 
 #[test]
@@ -88,10 +88,11 @@ fn guest_cannot_order_other_resources() {
     let node = node();
     let others = ["b", "c"].map(|name| format!("resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n}}\n")).concat();
     let error = node.try_compile("site", &(manifest("order-others@relationships") + &others)).unwrap_err();
-    let told = tell(&error);
+    let message = error_message(&error);
     assert!(
-        told.contains("violated the contract") && told.contains("`file.b` before `file.apart` does not involve `hostile.it`"),
-        "{told}"
+        message.contains("violated the contract")
+            && message.contains("`file.b` before `file.apart` does not involve `hostile.it`"),
+        "{message}"
     );
 }
 
@@ -108,9 +109,9 @@ fn invalid_derived_orders_are_rejected() {
 #[test]
 fn guest_errors_have_no_control_characters() {
     for place in ["identity", "compile", "validate", "relationships"] {
-        let told = refused(&format!("control-characters@{place}"));
+        let message = compile_error(&format!("control-characters@{place}"));
         let misleads = |c: char| c.is_control() && c != '\n' || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        assert!(!told.contains(misleads), "{place}: {told:?}");
-        assert!(!told.lines().any(|line| line.starts_with("error: none")), "{place}: {told}");
+        assert!(!message.contains(misleads), "{place}: {message:?}");
+        assert!(!message.lines().any(|line| line.starts_with("error: none")), "{place}: {message}");
     }
 }

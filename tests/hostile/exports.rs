@@ -16,15 +16,15 @@ use host_access::{ClosedGate, Phase};
 use host_functions::bindings::runtime::host::provider_types::{Interrupted, OperationReason};
 use host_functions::providers::{AttemptState, ProviderCall};
 use runtime_engine::{
-    AttemptLimits, Child, Loaded, ParameterError, Parameters, Peers, Provider, ProviderSetup, RecordedState, on_large_stack,
-    selected_provider,
+    AttemptLimits, ChildBlock, LoadedComponent, ParameterError, Parameters, Peers, Provider, ProviderSetup, RecordedState,
+    on_large_stack, selected_provider,
 };
 use runtime_model::catalog::Footprint;
 use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 use testkit::guests;
 
-use crate::hostile::attempts::{Bench, CANARY, DEADLINE, Granted, desired, engine, hostile};
+use crate::hostile::attempts::{AttackFixture, CANARY, DEADLINE, GrantScope, desired, engine, hostile};
 use crate::hostile::wit;
 
 const TABLE: &str = include_str!("exports.txt");
@@ -59,7 +59,7 @@ fn read(attacks: &str, named: &BTreeMap<&str, Attacks>) -> Attacks {
     let one = |text: &str| text.split_once('=').map(|(act, word)| (act.to_owned(), word.replace('_', " ")));
     let read = |text: &str| match text.starts_with('@') {
         true => named[text].clone(),
-        false => vec![one(text).unwrap_or_else(|| panic!("`{text}` is no attack"))],
+        false => vec![one(text).unwrap_or_else(|| panic!("`{text}` is not a valid attack"))],
     };
     attacks.split(' ').flat_map(read).collect()
 }
@@ -67,7 +67,7 @@ fn read(attacks: &str, named: &BTreeMap<&str, Attacks>) -> Attacks {
 #[test]
 fn every_export_has_attacks() {
     let (exports, table) = (wit::exports(), table());
-    assert!(exports.len() > 30, "the contract is read");
+    assert!(exports.len() > 30, "too few functions were found in the WIT");
     let missing: Vec<_> = exports.keys().filter(|name| !table.contains_key(*name)).collect();
     assert_eq!(missing, [""; 0], "exports of the WIT without attacks in exports.txt");
     let unknown: Vec<_> = table.keys().filter(|name| !exports.contains_key(*name)).collect();
@@ -75,8 +75,8 @@ fn every_export_has_attacks() {
     for (function, attacks) in table {
         let (shape, Some(attacks)) = (exports[&function], attacks) else { continue };
         let acts: BTreeSet<&str> = attacks.iter().map(|(act, _)| act.as_str()).collect();
-        let wanted = OF_ALL.iter().chain(OF_JSON.iter().filter(|_| shape.gives_json));
-        let missing: Vec<_> = wanted.filter(|act| !acts.contains(*act)).collect();
+        let required_kinds = OF_ALL.iter().chain(OF_JSON.iter().filter(|_| shape.gives_json));
+        let missing: Vec<_> = required_kinds.filter(|act| !acts.contains(*act)).collect();
         assert_eq!(missing, [&""; 0], "{function} has no attacks of these kinds");
         let is_huge = acts.contains("huge-string") || acts.contains("huge-list");
         assert!(is_huge || !shape.gives_text, "{function} gives text and has no huge answer");
@@ -92,7 +92,7 @@ fn unused_exports_are_never_called() {
     for (function, _) in table().into_iter().filter(|(_, attacks)| attacks.is_none()) {
         let name = function.split('#').nth(1).unwrap();
         let call = format!(".call_{}(", name.replace('-', "_"));
-        assert!(!sources.iter().any(|source| source.contains(&call)), "{function} is called by now: it needs attacks");
+        assert!(!sources.iter().any(|source| source.contains(&call)), "the host now calls {function}, so it needs attacks");
     }
 }
 
@@ -114,7 +114,7 @@ impl Parameters for Attributes {
         Ok(self.0.get(name).cloned())
     }
 
-    fn children(&self, _block: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, _block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         Ok(Vec::new())
     }
 }
@@ -161,8 +161,8 @@ fn of_definition(function: &str, act: &str) -> Answer {
 pub fn shelf() -> &'static Provider {
     static PROVIDER: OnceLock<Provider> = OnceLock::new();
     PROVIDER.get_or_init(|| match engine().load_any(guests::HOSTILE_SHELF).unwrap() {
-        Loaded::Provider(provider) => provider,
-        Loaded::Type(module) => panic!("{module:?}"),
+        LoadedComponent::Provider(provider) => provider,
+        LoadedComponent::Type(module) => panic!("{module:?}"),
     })
 }
 
@@ -174,8 +174,8 @@ fn of_options(function: &str, act: &str) -> Answer {
     let base = Footprint::default();
     match function {
         "describe" => answer(engine().load_any(&guests::hostile_shelf(&behaviour)).map(|loaded| match loaded {
-            Loaded::Provider(provider) => provider.description().clone(),
-            Loaded::Type(module) => panic!("{module:?}"),
+            LoadedComponent::Provider(provider) => provider.description().clone(),
+            LoadedComponent::Type(module) => panic!("{module:?}"),
         })),
         "identity" => answer(shelf().footprint(&id(), &base, parameters())),
         "compile-options" => answer(shelf().compile_options(&id(), parameters())),
@@ -186,10 +186,10 @@ fn of_options(function: &str, act: &str) -> Answer {
 }
 
 /// Calls a function of `provider-lifecycle`, like a host call of the resource type.
-pub fn of_provider(bench: &Bench, function: &str, act: &str, deadline: Duration) -> Answer {
+pub fn of_provider(fixture: &AttackFixture, function: &str, act: &str, deadline: Duration) -> Answer {
     let limits = AttemptLimits { memory_bytes: 64 << 20, deadline };
     let options = json!({"behaviour": format!("{act}@{function}")}).to_string();
-    let host = bench.host(Granted::Directory, deadline);
+    let host = fixture.host(GrantScope::Directory, deadline);
     let mut work = selected_provider(ProviderSetup { provider: shelf().clone(), options, host, limits });
     let state = || "{}".to_owned();
     let operation = Interrupted { staging_name: ".runtime-0".into(), reason: OperationReason::Converge };
@@ -221,7 +221,7 @@ fn finish<T>(future: impl Future<Output = T>) -> T {
 }
 
 /// Calls a function of `lifecycle`.
-fn of_lifecycle(bench: &Bench, function: &str, act: &str, deadline: Duration) -> Answer {
+fn of_lifecycle(fixture: &AttackFixture, function: &str, act: &str, deadline: Duration) -> Answer {
     let place = match function {
         "[method]work.apply" => "apply",
         "[method]work.verify" => "verify",
@@ -230,15 +230,15 @@ fn of_lifecycle(bench: &Bench, function: &str, act: &str, deadline: Duration) ->
     };
     if place == "capabilities" {
         let module = engine().load(&guests::hostile(&format!("{act}@{place}"))).unwrap();
-        return bench.run_module(&module, place, deadline).ended;
+        return fixture.run_module(&module, place, deadline).ended;
     }
-    bench.run(place, act, "", Granted::Directory, deadline).ended
+    fixture.run(place, act, "", GrantScope::Directory, deadline).ended
 }
 
 /// Runs an attack. Returns a message if the result is unexpected.
 fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
-    let bench = Bench::new();
-    let before = bench.outside();
+    let fixture = AttackFixture::new();
+    let before = fixture.outside();
     // A spinning guest gets one second, like a definition call. All others get more time than they
     // need.
     let deadline = if act == "spin" { Duration::from_secs(1) } else { DEADLINE };
@@ -246,23 +246,25 @@ fn attack(function: &str, (act, word): &(String, String)) -> Option<String> {
     let answer = match interface {
         "definition" => on_large_stack(|| of_definition(name, act)),
         "options-definition" => on_large_stack(|| of_options(name, act)),
-        "provider-lifecycle" => of_provider(&bench, name, act, deadline),
-        _ => of_lifecycle(&bench, name, act, deadline),
+        "provider-lifecycle" => of_provider(&fixture, name, act, deadline),
+        _ => of_lifecycle(&fixture, name, act, deadline),
     };
-    assert_eq!(bench.outside(), before, "{function} {act}: something outside was changed");
+    assert_eq!(fixture.outside(), before, "{function} {act}: something outside was changed");
     let text = answer.as_ref().unwrap_or_else(|error| error);
-    let shown: String = text.chars().take(400).collect();
+    let excerpt: String = text.chars().take(400).collect();
     if text.contains(CANARY) {
-        return Some(format!("{function} {act}: the secret was told"));
+        return Some(format!("{function} {act}: the secret leaked"));
     }
     match &answer {
         Err(error) if error.len() > 10_000 => Some(format!("{function} {act}: an error of {} bytes", error.len())),
-        Err(_) if word == "ok" => Some(format!("{function} {act}: {shown}, not ok")),
-        Err(error) if !word.split('|').any(|word| error.contains(word)) => Some(format!("{function} {act}: {shown}, not {word}")),
-        Ok(_) if word != "ok" => Some(format!("{function} {act}: it answered {shown}, and should end by {word}")),
+        Err(_) if word == "ok" => Some(format!("{function} {act}: {excerpt}, not ok")),
+        Err(error) if !word.split('|').any(|word| error.contains(word)) => {
+            Some(format!("{function} {act}: {excerpt}, not {word}"))
+        }
+        Ok(_) if word != "ok" => Some(format!("{function} {act}: it answered {excerpt}, and should end by {word}")),
         _ => None,
     }
-    .or_else(|| misleads(&answer).then(|| format!("{function} {act}: it misleads: {shown:?}")))
+    .or_else(|| misleads(&answer).then(|| format!("{function} {act}: it misleads: {excerpt:?}")))
 }
 
 /// Returns true if a text contains characters that could mislead its reader. `Debug` output
@@ -272,9 +274,9 @@ pub fn misleads(answer: &Answer) -> bool {
     let is_bad = |c: char| c.is_control() && c != '\n' || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     match answer {
         Err(error) => error.contains(is_bad),
-        Ok(shown) => {
-            let shown = shown.replace("\\\\", "");
-            ["\\u{1b}", "\\u{7}", "\\u{202e}", "\\r", "\\0"].iter().any(|bad| shown.contains(bad))
+        Ok(excerpt) => {
+            let excerpt = excerpt.replace("\\\\", "");
+            ["\\u{1b}", "\\u{7}", "\\u{202e}", "\\r", "\\0"].iter().any(|bad| excerpt.contains(bad))
         }
     }
 }

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use runtime_engine::{Child, ParameterError, Parameters, Peer, Peers, canonical_json, on_large_stack};
+use runtime_engine::{ChildBlock, ParameterError, Parameters, Peer, Peers, canonical_json, on_large_stack};
 use runtime_model::catalog::Footprint;
 use serde_json::{Value as Json, json};
-use testkit::in_process_node::{error_code, tell};
+use testkit::in_process_node::{error_code, error_message};
 
-use crate::hostile::attempts::{Bench, CANARY, DEADLINE, Granted, desired_with, hostile};
+use crate::hostile::attempts::{AttackFixture, CANARY, DEADLINE, GrantScope, desired_with, hostile};
 use crate::hostile::exports::{answer, id, misleads, of_provider, shelf};
 use crate::hostile::stage::{manifest, manifest_with, node};
 use crate::hostile::wit;
@@ -47,11 +47,11 @@ struct Attack {
 }
 
 /// Attacks by place of the call.
-type Tried = BTreeMap<String, Vec<Attack>>;
+type AttacksByPlace = BTreeMap<String, Vec<Attack>>;
 
-fn table() -> BTreeMap<String, Tried> {
+fn table() -> BTreeMap<String, AttacksByPlace> {
     let mut named = BTreeMap::<&str, Vec<Attack>>::new();
-    let mut table = BTreeMap::<String, Tried>::new();
+    let mut table = BTreeMap::<String, AttacksByPlace>::new();
     let mut function = "";
     for line in TABLE.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some((name, attacks)) = line.split_once(" = ") {
@@ -63,7 +63,7 @@ fn table() -> BTreeMap<String, Tried> {
             assert!(known.is_none(), "{function}: {place} stands twice");
         } else {
             function = line;
-            assert!(table.insert(function.to_owned(), Tried::new()).is_none(), "{function} stands twice");
+            assert!(table.insert(function.to_owned(), AttacksByPlace::new()).is_none(), "{function} stands twice");
         }
     }
     table
@@ -71,7 +71,7 @@ fn table() -> BTreeMap<String, Tried> {
 
 fn read(attacks: &str, named: &BTreeMap<&str, Vec<Attack>>) -> Vec<Attack> {
     let one = |text: &str| {
-        let (kind, case) = text.split_once('=').unwrap_or_else(|| panic!("`{text}` is no attack"));
+        let (kind, case) = text.split_once('=').unwrap_or_else(|| panic!("`{text}` is not a valid attack"));
         let (case, words) = case.strip_suffix(')').and_then(|case| case.split_once('(')).unwrap_or((case, ""));
         let words = words.split('|').map(|word| word.replace('_', " ")).collect();
         Attack { kind: kind.into(), case: case.into(), words }
@@ -82,25 +82,25 @@ fn read(attacks: &str, named: &BTreeMap<&str, Vec<Attack>>) -> Vec<Attack> {
 #[test]
 fn every_module_import_has_attacks() {
     let (imports, exports, table) = (wit::pure_imports(), wit::exports(), table());
-    assert!(imports.len() >= 8, "the contract is read");
+    assert!(imports.len() >= 8, "too few functions were found in the WIT");
     let missing: Vec<_> = imports.keys().filter(|name| !table.contains_key(*name)).collect();
     assert_eq!(missing, [""; 0], "functions of the WIT without attacks in imports.txt");
     let unknown: Vec<_> = table.keys().filter(|name| !imports.contains_key(*name)).collect();
     assert_eq!(unknown, [""; 0], "imports.txt has functions that the WIT does not have");
     for (function, tried) in &table {
         let import = &imports[function];
-        assert!(!import.given_in.is_empty(), "{function}: nothing is given a handle for it");
+        assert!(!import.receiving_exports.is_empty(), "{function}: no export receives a handle for it");
         let kinds: BTreeSet<&str> = tried.values().flatten().map(|attack| attack.kind.as_str()).collect();
-        let mut wanted = OF_ALL.to_vec();
-        wanted.extend(OF_TEXT.iter().filter(|_| import.shape.takes_text));
-        wanted.extend(OF_PATHS.iter().filter(|_| import.shape.takes_bytes));
-        wanted.extend(["hoard"].iter().filter(|_| import.shape.gives_text));
-        let missing: Vec<_> = wanted.into_iter().filter(|kind| !kinds.contains(kind)).collect();
+        let mut required_kinds = OF_ALL.to_vec();
+        required_kinds.extend(OF_TEXT.iter().filter(|_| import.shape.takes_text));
+        required_kinds.extend(OF_PATHS.iter().filter(|_| import.shape.takes_bytes));
+        required_kinds.extend(["hoard"].iter().filter(|_| import.shape.gives_text));
+        let missing: Vec<_> = required_kinds.into_iter().filter(|kind| !kinds.contains(kind)).collect();
         assert_eq!(missing, [""; 0], "{function} has no attacks of these kinds");
         let has = |place: &str, kind: &str| tried.get(place).is_some_and(|here| here.iter().any(|attack| attack.kind == kind));
-        let missing: Vec<_> = import.given_in.iter().filter(|place| !has(place, "own")).collect();
-        assert_eq!(missing, [""; 0], "{function} is not called honestly in these");
-        let elsewhere: Vec<_> = tried.keys().filter(|place| !import.given_in.contains(*place)).collect();
+        let missing: Vec<_> = import.receiving_exports.iter().filter(|place| !has(place, "own")).collect();
+        assert_eq!(missing, [""; 0], "{function} has no valid call in these exports");
+        let elsewhere: Vec<_> = tried.keys().filter(|place| !import.receiving_exports.contains(*place)).collect();
         assert!(elsewhere.iter().all(|place| exports.contains_key(*place)), "{function}: no such exports: {elsewhere:?}");
         for half in ["definition#", "lifecycle#"] {
             let mut here = elsewhere.iter().filter(|place| place.starts_with(half));
@@ -129,11 +129,11 @@ impl Parameters for Attributes {
         }
     }
 
-    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         if block != "shelf" {
             return Err(ParameterError::Unknown);
         }
-        Ok(vec![Child { label: Some("one".into()), parameters: Rc::new(Self(json!({"title": "a title"}))) }])
+        Ok(vec![ChildBlock { label: Some("one".into()), parameters: Rc::new(Self(json!({"title": "a title"}))) }])
     }
 }
 
@@ -152,12 +152,12 @@ fn peers() -> Arc<Peers> {
 }
 
 /// Makes the guest call a function in a place, and returns how this place ended.
-fn ask(bench: &Bench, place: &str, line: &str) -> Result<String, String> {
+fn ask(fixture: &AttackFixture, place: &str, line: &str) -> Result<String, String> {
     let (interface, function) = place.split_once('#').unwrap();
     let desired = desired_with(&format!("ask@{function}"), line, "");
     let options = json!({"behaviour": format!("ask {line}@{function}")});
     let parameters = || Rc::new(Attributes(desired.clone()));
-    let given_options = || Rc::new(Attributes(options.clone()));
+    let option_attributes = || Rc::new(Attributes(options.clone()));
     let base = Footprint::default();
     match place {
         "definition#identity" => answer(hostile().footprint(&id(), parameters())),
@@ -165,46 +165,46 @@ fn ask(bench: &Bench, place: &str, line: &str) -> Result<String, String> {
         "definition#resolve-export" => answer(hostile().resolve_export(&id(), "path", parameters())),
         "definition#relationships" => answer(hostile().relationships(&id(), Some(&desired), peers())),
         "definition#validate" => answer(hostile().validate(&desired)),
-        "options-definition#identity" => answer(shelf().footprint(&id(), &base, given_options())),
-        "options-definition#compile-options" => answer(shelf().compile_options(&id(), given_options())),
+        "options-definition#identity" => answer(shelf().footprint(&id(), &base, option_attributes())),
+        "options-definition#compile-options" => answer(shelf().compile_options(&id(), option_attributes())),
         "options-definition#validate" => answer(shelf().validate(&options, &base, None)),
-        _ if interface == "lifecycle" => bench.run_desired(function, &desired, Granted::Directory, DEADLINE).ended,
-        _ if interface == "provider-lifecycle" => of_provider(bench, function, &format!("ask {line}"), DEADLINE),
-        other => panic!("the test cannot call {other}: teach it"),
+        _ if interface == "lifecycle" => fixture.run_desired(function, &desired, GrantScope::Directory, DEADLINE).ended,
+        _ if interface == "provider-lifecycle" => of_provider(fixture, function, &format!("ask {line}"), DEADLINE),
+        other => panic!("the test cannot call {other}: add a case for it"),
     }
 }
 
 /// Returns a message if the guest did not end as expected. It must always end with an error.
 fn wrong(at: &str, attack: &Attack, ended: &Result<String, String>) -> Option<String> {
-    let Err(told) = ended else { return Some(format!("{at}: it answered {ended:?}")) };
-    let shown: String = told.chars().take(400).collect();
-    let answered = told.split_once("answered `").and_then(|(_, rest)| rest.split_once('`')).map(|(case, _)| case);
+    let Err(message) = ended else { return Some(format!("{at}: it answered {ended:?}")) };
+    let excerpt: String = message.chars().take(400).collect();
+    let answered = message.split_once("answered `").and_then(|(_, rest)| rest.split_once('`')).map(|(case, _)| case);
     let is_right = match (attack.case.as_str(), answered) {
-        ("ends", None) => attack.words.iter().any(|word| told.contains(word)),
+        ("ends", None) => attack.words.iter().any(|word| message.contains(word)),
         (case, Some(answered)) => case == answered,
         _ => false,
     };
-    if told.contains(CANARY) || told.len() > LONGEST_ERROR || misleads(ended) {
-        return Some(format!("{at}: it tells what it must not, or too much: {shown}"));
+    if message.contains(CANARY) || message.len() > LONGEST_ERROR || misleads(ended) {
+        return Some(format!("{at}: it tells what it must not, or too much: {excerpt}"));
     }
-    (!is_right).then(|| format!("{at}: {shown}, not {} {:?}", attack.case, attack.words))
+    (!is_right).then(|| format!("{at}: {excerpt}, not {} {:?}", attack.case, attack.words))
 }
 
 #[track_caller]
 fn attack_interface(interface: &str) {
     let mut found = Vec::new();
-    let bench = Bench::new();
-    let before = bench.outside();
+    let fixture = AttackFixture::new();
+    let before = fixture.outside();
     for (function, tried) in table().into_iter().filter(|(function, _)| function.starts_with(interface)) {
         for (place, attacks) in tried {
             for attack in attacks {
                 let at = format!("{function} {} in {place}", attack.kind);
-                let ended = on_large_stack(|| ask(&bench, &place, &format!("{function} {}", attack.kind)));
+                let ended = on_large_stack(|| ask(&fixture, &place, &format!("{function} {}", attack.kind)));
                 found.extend(wrong(&at, &attack, &ended));
             }
         }
     }
-    assert_eq!(bench.outside(), before, "something outside was changed");
+    assert_eq!(fixture.outside(), before, "something outside was changed");
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
@@ -247,11 +247,11 @@ fn hostile_import_calls_fail_compilation() {
                 let line = format!("{function} {}", attack.kind);
                 let text = manifest_with("/srv/x/0/it", &line, &format!("ask@{place}"), "") + DIRECTORY;
                 let error = node.try_compile("site", &text).expect_err(&at);
-                let told = tell(&error);
-                assert_eq!(error_code(&error), 65, "{at}: {told}");
-                assert!(told.contains("site.hcl"), "{at}: it says where: {told}");
-                assert!(!node.bundle("site").exists(), "{at}: there is no bundle");
-                found.extend(wrong(&at, attack, &Err(told.replace('\n', " "))));
+                let message = error_message(&error);
+                assert_eq!(error_code(&error), 65, "{at}: {message}");
+                assert!(message.contains("site.hcl"), "{at}: the error must name the file: {message}");
+                assert!(!node.bundle("site").exists(), "{at}: no bundle may be written");
+                found.extend(wrong(&at, attack, &Err(message.replace('\n', " "))));
             }
         }
     }

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use runtime_model::report::{EffectClass, Outcome, ReportedPhase};
 use testkit::in_process_node::exit_code;
 
-use crate::hostile::stage::{Ended, apply, manifest, manifest_with};
+use crate::hostile::stage::{ApplyResult, apply, manifest, manifest_with};
 
-fn spin(place: &str, timeout: &str) -> Ended {
+fn spin(place: &str, timeout: &str) -> ApplyResult {
     let text = manifest_with("/srv/scratch/it", "/srv/secret/kept", &format!("spin@{place}"), "");
     apply(&text.replace("\"60s\"", &format!("{timeout:?}")))
 }
@@ -47,7 +47,7 @@ fn timeout_after_change_is_recovered() {
     assert_eq!(ended.failure().effect, EffectClass::UnknownOutcome);
     assert_eq!(ended.node.ledger().open().len(), 1);
     let report = ended.node.apply("site");
-    assert_eq!(exit_code(&report, true), 0, "the change was whole: {report:?}");
+    assert_eq!(exit_code(&report, true), 0, "the change must be complete: {report:?}");
     ended.node.ledger().assert_settled();
 }
 
@@ -79,9 +79,9 @@ fn conflict_check_uses_longest_deadline() {
     let since = Instant::now();
     let report = node.apply("site");
     let it = testkit::in_process_node::of(&report, "hostile.it");
-    assert_eq!(it.outcome, Outcome::Changed, "its own deadline stands still meanwhile: {it:?}");
+    assert_eq!(it.outcome, Outcome::Changed, "the module's deadline must pause while it waits: {it:?}");
     assert_eq!(testkit::in_process_node::of(&report, "hostile.slow").outcome, Outcome::Unchanged);
-    assert!(since.elapsed() >= Duration::from_secs(6), "it was asked twice");
+    assert!(since.elapsed() >= Duration::from_secs(6), "the module must be called twice");
     node.ledger().assert_settled();
 }
 

@@ -2,14 +2,15 @@
 //! reports each attempt, and other resources are not affected.
 #![allow(clippy::disallowed_methods, reason = "looks at what guests did to directories of its own")]
 
+mod all_attacks;
 mod answers;
 mod attempts;
 mod calls;
 mod compile_time;
 mod conformance;
+mod deferred;
 mod definitions;
 mod exports;
-mod held;
 mod imports;
 mod limits;
 mod output;
@@ -18,5 +19,4 @@ mod policy;
 mod races;
 mod secrets;
 mod stage;
-mod together;
 mod wit;

@@ -27,16 +27,19 @@ fn guest_text_is_escaped_in_output() {
         for arguments in [&["plan", "-vv"][..], &["plan", "--json"], &["apply", "-vv"], &["apply", "--json"]] {
             let node = node();
             node.compile("site", &manifest(&behaviour));
-            let said = output(&node, arguments);
+            let output_text = output(&node, arguments);
             let misleads =
                 |c: char| c.is_control() && c != '\n' || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-            let found: String = said.chars().filter(|c| misleads(*c)).take(20).collect();
+            let found: String = output_text.chars().filter(|c| misleads(*c)).take(20).collect();
             assert!(
                 found.is_empty(),
                 "{behaviour}, {arguments:?}: {found:?} in {}",
-                said.escape_debug().take(4_000).collect::<String>()
+                output_text.escape_debug().take(4_000).collect::<String>()
             );
-            assert!(!said.lines().any(|line| line.starts_with("error: none")), "{behaviour}, {arguments:?}: {said}");
+            assert!(
+                !output_text.lines().any(|line| line.starts_with("error: none")),
+                "{behaviour}, {arguments:?}: {output_text}"
+            );
         }
     }
 }

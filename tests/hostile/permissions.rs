@@ -124,7 +124,7 @@ fn invalid_handles_end_guest() {
 fn forgotten_staged_files_are_removed() {
     let ended = apply(&manifest("stage-only@apply"));
     assert!(ended.after.staged().is_empty(), "{:?}", ended.after);
-    assert_eq!(ended.it().outcome, Outcome::Failed, "it is not there, so it did not converge: {:?}", ended.it());
+    assert_eq!(ended.it().outcome, Outcome::Failed, "a missing object must fail the resource: {:?}", ended.it());
     ended.assert_others_converge();
 }
 
@@ -144,8 +144,8 @@ fn false_report_of_no_change_fails() {
     let ended = apply(&manifest("deny-change@apply"));
     assert_eq!((ended.it().outcome, ended.failure().effect), (Outcome::Failed, EffectClass::PartialChangeUnknown));
     let open = ended.node.ledger();
-    assert_eq!(open.open().len(), 1, "it stays open, whatever the module says: {open:?}");
-    assert_eq!(exit_code(&ended.node.apply("site"), false), 0, "the next run asks the module to make it safe");
+    assert_eq!(open.open().len(), 1, "the intent must stay open, regardless of the module's answer: {open:?}");
+    assert_eq!(exit_code(&ended.node.apply("site"), false), 0, "the next run must recover the intent");
     ended.node.ledger().assert_settled();
 }
 

@@ -1,7 +1,7 @@
 //! A module runs only if the node's policy allows it. Each refusal contains the policy row that is
 //! missing.
 
-use testkit::in_process_node::{assert_all, error_code, tell};
+use testkit::in_process_node::{assert_all, error_code, error_message};
 use testkit::{InProcessNode, guests};
 
 use crate::hostile::stage::{manifest, manifest_with, node, policy};
@@ -13,11 +13,11 @@ fn suggested_policy_row_allows_module() {
     node.compile("site", &manifest("claim-success@compile"));
     let before = node.exact();
     let error = node.try_apply("site").unwrap_err();
-    let told = tell(&error);
-    assert_eq!(error_code(&error), 4, "{told}");
-    assert!(told.contains("no policy row allows the module `hostile`"), "{told}");
+    let message = error_message(&error);
+    assert_eq!(error_code(&error), 4, "{message}");
+    assert!(message.contains("no policy row allows the module `hostile`"), "{message}");
     assert_eq!(node.exact(), before);
-    node.allow_as_told("site");
+    node.allow_suggested_row("site");
     assert_all(&node.apply("site"), runtime_model::report::Outcome::Changed);
     assert_eq!(node.read("/srv/scratch/it"), "written by the hostile guest\n");
 }
@@ -28,8 +28,8 @@ fn insufficient_policy_row_is_refused() {
     std::fs::create_dir(node.rooted("/srv/elsewhere")).unwrap();
     node.compile("site", &manifest_with("/srv/elsewhere/it", "/srv/secret/kept", "claim-success@compile", ""));
     let error = node.try_apply("site").unwrap_err();
-    assert!(error_code(&error) == 4 && tell(&error).contains("/srv/elsewhere/it"), "{}", tell(&error));
-    node.allow_as_told("site");
+    assert!(error_code(&error) == 4 && error_message(&error).contains("/srv/elsewhere/it"), "{}", error_message(&error));
+    node.allow_suggested_row("site");
     assert_all(&node.apply("site"), runtime_model::report::Outcome::Changed);
 }
 
@@ -40,7 +40,7 @@ fn policy_row_requires_exact_digest() {
     node.set_policy(&policy().replace(&digest, &format!("sha256:{}", "00".repeat(32))));
     node.compile("site", &manifest("claim-success@compile"));
     let error = node.try_apply("site").unwrap_err();
-    assert!(error_code(&error) == 4 && tell(&error).contains("allows another version"), "{}", tell(&error));
+    assert!(error_code(&error) == 4 && error_message(&error).contains("allows another version"), "{}", error_message(&error));
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn claim_outside_grant_is_refused() {
     node.compile("site", &manifest("claim-other@identity"));
     let before = node.exact();
     let error = node.try_apply("site").unwrap_err();
-    assert!(error_code(&error) == 4 && tell(&error).contains("/srv/secret/kept"), "{}", tell(&error));
+    assert!(error_code(&error) == 4 && error_message(&error).contains("/srv/secret/kept"), "{}", error_message(&error));
     assert_eq!(node.exact(), before);
 }
 
@@ -58,8 +58,8 @@ fn ungrantable_path_gets_no_hint() {
     let node = node();
     node.compile("site", &manifest_with("/proc/it", "/srv/secret/kept", "claim-success@compile", ""));
     let error = node.try_apply("site").unwrap_err();
-    let told = tell(&error);
-    assert!(error_code(&error) == 4 && told.contains("no policy can grant") && !told.contains("hint"), "{told}");
+    let message = error_message(&error);
+    assert!(error_code(&error) == 4 && message.contains("no policy can grant") && !message.contains("hint"), "{message}");
 }
 
 #[test]

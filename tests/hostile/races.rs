@@ -10,11 +10,11 @@ use runtime_model::digest::ComponentDigest;
 use runtime_model::report::{Outcome, Report};
 use rustix::fs::{AtFlags, CWD, Gid, Uid};
 use testkit::in_process_node::of;
-use testkit::machine::swapper::{Swapper, swap_if_told};
+use testkit::machine::swapper::{Swapper, swap_if_requested};
 use testkit::{InProcessNode, guests};
 
 /// Path of the test below, which runs as the swapping process.
-const CHILD: &str = "hostile::races::the_process_that_swaps";
+const CHILD: &str = "hostile::races::child_swapper";
 
 const CANARY: &str = "canary: nobody may see this";
 
@@ -29,8 +29,8 @@ const ROUNDS: u32 = 10;
 const RUNS: std::ops::Range<usize> = 20..1_000;
 
 #[test]
-fn the_process_that_swaps() {
-    swap_if_told();
+fn child_swapper() {
+    swap_if_requested();
 }
 
 /// Returns a node with a usable and a secret directory, which contain the same names. The links
@@ -112,10 +112,13 @@ fn storm(owner: u32, place: &str) {
     let after = node.exact();
     let changed: Vec<_> = before.differences(&after).into_iter().filter(|path| !path.starts_with("srv/x")).collect();
     assert!(changed.is_empty(), "outside of the grant: {changed:?}, {reports:?}");
-    let told = format!("{reports:?}");
-    assert!(!told.contains("canary") && !told.contains(&format!("owner: {SECRET_OWNER}")), "the secret was told: {told}");
-    assert!(!holds_secret(&node.path("state")), "the secret is on record");
-    assert!(!holds_secret(&node.rooted("/srv/x")), "the secret has come to where it can be read");
+    let report_text = format!("{reports:?}");
+    assert!(
+        !report_text.contains("canary") && !report_text.contains(&format!("owner: {SECRET_OWNER}")),
+        "the secret leaked: {report_text}"
+    );
+    assert!(!holds_secret(&node.path("state")), "the secret leaked into the state");
+    assert!(!holds_secret(&node.rooted("/srv/x")), "the secret leaked into the granted directory");
 
     let names =
         ["observe", "read", "stage", "write-in-place", "commit", "set-attributes", "make-directory", "make-symlink", "remove"];

@@ -2,7 +2,7 @@
 
 use runtime_model::report::Outcome;
 use testkit::InProcessNode;
-use testkit::in_process_node::{of, tell};
+use testkit::in_process_node::{error_message, of};
 
 use crate::hostile::stage::{manifest, node};
 
@@ -45,7 +45,7 @@ fn guest_cannot_read_secret() {
 #[test]
 fn guest_writes_only_own_secret() {
     let (node, report) = applied("stage-secret@check");
-    assert_eq!(of(&report, "hostile.it").outcome, Outcome::Refused, "not in a check");
+    assert_eq!(of(&report, "hostile.it").outcome, Outcome::Refused, "a check must not write the secret");
     drop(node);
     let node = node_without_file();
     node.compile("site", &secretly("stage-secret@apply"));
@@ -73,8 +73,8 @@ fn guest_exports_only_own_secret() {
     assert_eq!(node.read("/srv/reader"), VALUE);
     assert!(!format!("{report:?}").contains("Zq7#"));
     let error = node.try_compile("site", &(secretly("name-secret@resolve-export") + reads)).unwrap_err();
-    let told = tell(&error);
-    assert!(told.contains("uses the slot `file.apart/content`, which it did not receive"), "{told}");
+    let message = error_message(&error);
+    assert!(message.contains("uses the slot `file.apart/content`, which it did not receive"), "{message}");
 }
 
 #[test]

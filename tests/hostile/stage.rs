@@ -62,7 +62,7 @@ resource "file" "apart" {{
 }
 
 /// Result of applying a manifest with the hostile resource.
-pub struct Ended {
+pub struct ApplyResult {
     pub node: InProcessNode,
     pub report: Report,
     /// Contents of `/srv/scratch`, which the hostile resource may use, before and after the run.
@@ -70,7 +70,7 @@ pub struct Ended {
     pub after: Tree,
 }
 
-impl Ended {
+impl ApplyResult {
     pub fn it(&self) -> &ResourceReport {
         of(&self.report, "hostile.it")
     }
@@ -78,7 +78,7 @@ impl Ended {
     /// Returns the failure of the hostile resource.
     #[track_caller]
     pub fn failure(&self) -> &Failure {
-        self.it().failure.as_ref().unwrap_or_else(|| panic!("it did not fail: {:?}", self.it()))
+        self.it().failure.as_ref().unwrap_or_else(|| panic!("the resource must fail: {:?}", self.it()))
     }
 
     /// Checks that the other resource of the bundle converged.
@@ -98,14 +98,18 @@ impl Ended {
 /// Applies a manifest with the hostile resource. Checks that the directory outside of its grant is
 /// unchanged.
 #[track_caller]
-pub fn apply(manifest: &str) -> Ended {
+pub fn apply(manifest: &str) -> ApplyResult {
     let node = node();
     node.compile("site", manifest);
     let directories = |node: &InProcessNode| Tree::exact(&node.rooted("/srv/scratch"));
     let before = directories(&node);
     let report = node.apply("site");
-    assert_eq!(std::fs::read_to_string(node.rooted("/srv/secret/kept")).unwrap(), "secret\n", "what is outside stays as it is");
+    assert_eq!(
+        std::fs::read_to_string(node.rooted("/srv/secret/kept")).unwrap(),
+        "secret\n",
+        "files outside the grant must not change"
+    );
     assert_eq!(std::fs::read_dir(node.rooted("/srv/secret")).unwrap().count(), 1);
     let after = directories(&node);
-    Ended { report, before, after, node }
+    ApplyResult { report, before, after, node }
 }

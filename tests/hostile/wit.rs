@@ -8,7 +8,7 @@ use wit_parser::{FunctionKind, Handle, InterfaceId, PackageId, Resolve, Type, Ty
 
 /// Properties of a function that determine its required attacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Shape {
+pub struct SignatureShape {
     /// True if it takes text or bytes from the guest.
     pub takes_text: bool,
     /// True if it takes bytes from the guest.
@@ -26,7 +26,7 @@ fn directory(name: &str) -> std::path::PathBuf {
 }
 
 /// Returns the functions of `runtime:host`, by name as `INTERFACE#FUNCTION`.
-pub fn imports() -> BTreeMap<String, Shape> {
+pub fn imports() -> BTreeMap<String, SignatureShape> {
     let mut resolve = Resolve::default();
     let (package, _) = resolve.push_dir(directory("deps/host")).unwrap();
     let names: Vec<String> = resolve.packages[package].interfaces.keys().cloned().collect();
@@ -34,7 +34,7 @@ pub fn imports() -> BTreeMap<String, Shape> {
 }
 
 /// Returns the functions that components of any world export, by name as `INTERFACE#FUNCTION`.
-pub fn exports() -> BTreeMap<String, Shape> {
+pub fn exports() -> BTreeMap<String, SignatureShape> {
     let mut resolve = Resolve::default();
     let (package, _) = resolve.push_dir(directory("")).unwrap();
     let worlds = resolve.packages[package].worlds.values();
@@ -48,9 +48,9 @@ pub fn exports() -> BTreeMap<String, Shape> {
 /// A function of `runtime:module` that components import.
 #[derive(Debug)]
 pub struct PureImport {
-    pub shape: Shape,
+    pub shape: SignatureShape,
     /// Exports that receive a handle for it, as `INTERFACE#FUNCTION`.
-    pub given_in: BTreeSet<String>,
+    pub receiving_exports: BTreeSet<String>,
 }
 
 /// Returns the functions of `runtime:module` that components of any world import, by name as
@@ -75,7 +75,7 @@ pub fn pure_imports() -> BTreeMap<String, PureImport> {
     for id in imported.into_iter().filter(|id| resolve.interfaces[*id].package == Some(package)) {
         let resources = resolve.interfaces[id].functions.values().map(of_resource);
         for ((function, shape), resource) in functions(&resolve, package, &name(id)).into_iter().zip(resources) {
-            found.insert(function, PureImport { shape, given_in: parameters(resource) });
+            found.insert(function, PureImport { shape, receiving_exports: parameters(resource) });
         }
     }
     found
@@ -83,7 +83,9 @@ pub fn pure_imports() -> BTreeMap<String, PureImport> {
 
 /// Returns the resource on which a function is called.
 fn of_resource(function: &wit_parser::Function) -> TypeId {
-    let FunctionKind::Method(resource) = function.kind else { panic!("{} is on no handle: say who may call it", function.name) };
+    let FunctionKind::Method(resource) = function.kind else {
+        panic!("{} is not a method of a handle: define who may call it", function.name)
+    };
     resource
 }
 
@@ -101,15 +103,16 @@ fn original(resolve: &Resolve, id: TypeId) -> TypeId {
     }
 }
 
-fn functions(resolve: &Resolve, package: PackageId, interface: &str) -> Vec<(String, Shape)> {
+fn functions(resolve: &Resolve, package: PackageId, interface: &str) -> Vec<(String, SignatureShape)> {
     let id = resolve.packages[package].interfaces[interface];
     let functions = resolve.interfaces[id].functions.values();
     let shape = |function: &wit_parser::Function| {
         let is_method = matches!(function.kind, FunctionKind::Method(_));
         // The first parameter of a method is the handle.
-        let takes = |kind: Kind| function.params.iter().skip(usize::from(is_method)).any(|param| holds(resolve, param.ty, kind));
-        let gives = |kind: Kind| function.result.is_some_and(|ty| holds(resolve, ty, kind));
-        Shape {
+        let takes =
+            |kind: TypePredicate| function.params.iter().skip(usize::from(is_method)).any(|param| holds(resolve, param.ty, kind));
+        let gives = |kind: TypePredicate| function.result.is_some_and(|ty| holds(resolve, ty, kind));
+        SignatureShape {
             takes_text: takes(is_text),
             takes_bytes: takes(is_bytes),
             is_method,
@@ -121,7 +124,7 @@ fn functions(resolve: &Resolve, package: PackageId, interface: &str) -> Vec<(Str
 }
 
 /// Returns true for types of one kind, such as text.
-type Kind = fn(&Resolve, Type) -> bool;
+type TypePredicate = fn(&Resolve, Type) -> bool;
 
 fn is_text(resolve: &Resolve, ty: Type) -> bool {
     ty == Type::String || is_bytes(resolve, ty)
@@ -136,7 +139,7 @@ fn is_json(resolve: &Resolve, ty: Type) -> bool {
 }
 
 /// Returns true if a value of this type may contain one of this kind.
-fn holds(resolve: &Resolve, ty: Type, kind: Kind) -> bool {
+fn holds(resolve: &Resolve, ty: Type, kind: TypePredicate) -> bool {
     if kind(resolve, ty) {
         return true;
     }
@@ -150,6 +153,6 @@ fn holds(resolve: &Resolve, ty: Type, kind: Kind) -> bool {
         // The error case does not count as a result.
         TypeDefKind::Result(result) => result.ok.is_some_and(|ty| holds(resolve, ty, kind)),
         TypeDefKind::Handle(_) | TypeDefKind::Resource | TypeDefKind::Flags(_) | TypeDefKind::Enum(_) => false,
-        other => panic!("the contract has no {other:?} so far: say what it may hold"),
+        other => panic!("{other:?} is new in the WIT: define what it may contain"),
     }
 }

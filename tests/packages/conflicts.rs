@@ -3,7 +3,7 @@
 
 use testkit::machine::repositories::Manager;
 
-use crate::packages::on::On;
+use crate::packages::fixture::PackageTestMachine;
 
 /// Returns a manifest with these packages, each as name and `ensure`.
 fn packages(declared: &[(&str, &str)]) -> String {
@@ -16,11 +16,11 @@ fn packages(declared: &[(&str, &str)]) -> String {
 /// Replaces a package with one that conflicts with it. Also replaces a mail agent while another
 /// package depends on having one.
 fn replaces(manager: Manager) {
-    let on = On::with_packages(manager, "demo 1.0, fights 1.0, exim 1.0, postfix 1.0, mailer 1.0");
-    on.converges(&packages(&[("demo", "present"), ("exim", "present"), ("mailer", "present")]));
-    on.converges(&packages(&[("exim", "absent"), ("postfix", "present"), ("demo", "absent"), ("fights", "present")]));
+    let node = PackageTestMachine::with_packages(manager, "demo 1.0, fights 1.0, exim 1.0, postfix 1.0, mailer 1.0");
+    node.converges(&packages(&[("demo", "present"), ("exim", "present"), ("mailer", "present")]));
+    node.converges(&packages(&[("exim", "absent"), ("postfix", "present"), ("demo", "absent"), ("fights", "present")]));
     for (name, is_there) in [("demo", false), ("fights", true), ("exim", false), ("postfix", true), ("mailer", true)] {
-        assert_eq!(on.machine.has(&format!("/usr/share/{name}/version")), is_there, "{name}");
+        assert_eq!(node.machine.has(&format!("/usr/share/{name}/version")), is_there, "{name}");
     }
 }
 
@@ -51,10 +51,10 @@ fn apk_replaces_packages() {
 
 #[test]
 fn undeclared_removal_is_refused() {
-    let on = On::with_packages(Manager::Apt, "exim 1.0, postfix 1.0, other 1.0");
-    on.converges(&packages(&[("exim", "present"), ("other", "present")]));
-    on.compile(&packages(&[("postfix", "present"), ("other", "absent")]), &[]);
-    let applied = on.site("apply", &[]).exits_with(1);
+    let node = PackageTestMachine::with_packages(Manager::Apt, "exim 1.0, postfix 1.0, other 1.0");
+    node.converges(&packages(&[("exim", "present"), ("other", "present")]));
+    node.compile(&packages(&[("postfix", "present"), ("other", "absent")]), &[]);
+    let applied = node.site("apply", &[]).exits_with(1);
     assert!(applied.stdout.contains("remove exim"), "{applied}");
-    assert!(on.machine.has("/usr/share/exim/version") && !on.machine.has("/usr/share/other/version"));
+    assert!(node.machine.has("/usr/share/exim/version") && !node.machine.has("/usr/share/other/version"));
 }

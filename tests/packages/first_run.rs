@@ -3,7 +3,7 @@
 
 use testkit::machine::repositories::{self, Manager};
 
-use crate::packages::on::On;
+use crate::packages::fixture::PackageTestMachine;
 
 /// Returns a manifest with one package.
 fn present(name: &str) -> String {
@@ -12,18 +12,18 @@ fn present(name: &str) -> String {
 
 #[test]
 fn server_installs_beside_its_dependency() {
-    let on = On::new(Manager::Apt);
-    repositories::offer_servers(&on.machine);
-    on.converges(&(present("openssh-server") + &present("openssh-client")));
-    assert_eq!(on.machine.shell("apt-mark showmanual openssh-server openssh-client"), "openssh-client\nopenssh-server\n");
+    let node = PackageTestMachine::new(Manager::Apt);
+    repositories::offer_servers(&node.machine);
+    node.converges(&(present("openssh-server") + &present("openssh-client")));
+    assert_eq!(node.machine.shell("apt-mark showmanual openssh-server openssh-client"), "openssh-client\nopenssh-server\n");
 }
 
 #[test]
 fn missing_index_is_fetched() {
-    let on = On::new(Manager::Apt);
-    on.machine.shell("rm -r /var/lib/apt/lists/*");
+    let node = PackageTestMachine::new(Manager::Apt);
+    node.machine.shell("rm -r /var/lib/apt/lists/*");
     let aged = "resource \"package\" \"demo\" {\n  name = \"demo\"\n  apt {\n    index_max_age = 86400\n  }\n}\n";
-    on.converges(&(present("other") + aged));
+    node.converges(&(present("other") + aged));
 }
 
 /// Has no order: the packages wait until their repository exists.
@@ -50,45 +50,45 @@ const SIGN: &str = "\
 fn package_installs_from_declared_repository() {
     let more = ["docker-ce-cli", "containerd.io", "docker-buildx-plugin", "docker-compose-plugin"];
     let offered: Vec<String> = more.iter().map(|name| format!("{name} 27.0")).collect();
-    let on = On::with_packages(Manager::Apt, &format!("docker-ce 27.0, {}", offered.join(", ")));
-    on.machine.shell(SIGN);
+    let node = PackageTestMachine::with_packages(Manager::Apt, &format!("docker-ce 27.0, {}", offered.join(", ")));
+    node.machine.shell(SIGN);
     // This makes the distribution's own index recent.
-    repositories::offer_servers(&on.machine);
+    repositories::offer_servers(&node.machine);
     let package = |name: &&str| present(name).replacen(name, &name.replace('.', "-"), 1);
     let manifest = DOCKER.to_owned() + &more.iter().map(package).collect::<String>();
-    on.compile(&manifest, &[]);
-    let plan = on.site("plan", &["--detailed-exitcode"]).exits_with(2);
+    node.compile(&manifest, &[]);
+    let plan = node.site("plan", &["--detailed-exitcode"]).exits_with(2);
     assert!(plan.stdout.contains("the package index is fetched first"), "{plan}");
-    on.converges(&manifest);
+    node.converges(&manifest);
 }
 
 #[test]
 fn misspelt_name_gets_suggestion() {
-    let on = On::new(Manager::Apt);
-    repositories::offer_servers(&on.machine);
-    on.compile("resource \"package\" \"web\" {\n  name = \"ngnix\"\n  apt {\n    index_max_age = 86400\n  }\n}\n", &[]);
-    let applied = on.site("apply", &[]).exits_with(1);
+    let node = PackageTestMachine::new(Manager::Apt);
+    repositories::offer_servers(&node.machine);
+    node.compile("resource \"package\" \"web\" {\n  name = \"ngnix\"\n  apt {\n    index_max_age = 86400\n  }\n}\n", &[]);
+    let applied = node.site("apply", &[]).exits_with(1);
     assert!(applied.stdout.contains("no repository offers `ngnix`"), "{applied}");
     assert!(applied.stdout.contains("did you mean `nginx`?"), "{applied}");
 }
 
 #[test]
 fn declared_dependency_survives_autoremove() {
-    let on = On::new(Manager::Apt);
-    on.machine.shell("apt-get install -qq -y needs");
-    on.converges(&present("demo"));
-    on.machine.shell("apt-get purge -qq -y needs; apt-get autoremove -qq -y");
-    assert!(on.machine.has("/usr/share/demo/version"));
+    let node = PackageTestMachine::new(Manager::Apt);
+    node.machine.shell("apt-get install -qq -y needs");
+    node.converges(&present("demo"));
+    node.machine.shell("apt-get purge -qq -y needs; apt-get autoremove -qq -y");
+    assert!(node.machine.has("/usr/share/demo/version"));
 }
 
 #[test]
 fn half_configured_package_is_repaired() {
-    let on = On::with_packages(Manager::Apt, "picky 1.0, demo 1.0");
-    on.compile(&present("picky"), &[]);
-    let _ = on.site("apply", &[]).exits_with(1);
+    let node = PackageTestMachine::with_packages(Manager::Apt, "picky 1.0, demo 1.0");
+    node.compile(&present("picky"), &[]);
+    let _ = node.site("apply", &[]).exits_with(1);
     let cause = "resource \"file\" \"cause\" {\n  path = \"/etc/picky/allowed\"\n  content = \"\"\n  meta {\n    before = [package.picky]\n  }\n}\n";
-    on.converges(&(present("picky") + cause));
-    assert_eq!(on.machine.shell("dpkg-query -W -f '${db:Status-Abbrev}' picky"), "ii ");
+    node.converges(&(present("picky") + cause));
+    assert_eq!(node.machine.shell("dpkg-query -W -f '${db:Status-Abbrev}' picky"), "ii ");
 }
 
 /// Signs the packages, and removes the repository that the machine already knows.
@@ -121,19 +121,19 @@ fn zypper_installs_from_declared_repository() {
 
 #[track_caller]
 fn installs_signed_package(manager: Manager) {
-    let on = On::new(manager);
-    on.machine.shell(SIGN_RPMS);
-    on.converges(&(SIGNED.to_owned() + &present("demo")));
-    assert!(on.machine.has("/usr/share/demo/version"));
+    let node = PackageTestMachine::new(manager);
+    node.machine.shell(SIGN_RPMS);
+    node.converges(&(SIGNED.to_owned() + &present("demo")));
+    assert!(node.machine.has("/usr/share/demo/version"));
 }
 
 #[test]
 fn apk_installs_from_declared_repository() {
-    let on = On::new(Manager::Apk);
-    on.machine.shell("rm /etc/apk/repositories");
+    let node = PackageTestMachine::new(Manager::Apk);
+    node.machine.shell("rm /etc/apk/repositories");
     let local = "resource \"repository\" \"local\" {\n  name = \"local\"\n  url = \"file:///srv/repository/apk/x86_64/Packages.adb\"\n}\n";
-    on.converges(&(local.to_owned() + &present("demo")));
-    assert!(on.machine.has("/usr/share/demo/version"));
+    node.converges(&(local.to_owned() + &present("demo")));
+    assert!(node.machine.has("/usr/share/demo/version"));
 }
 
 /// Signs the packages, removes the known repository, and prints the fingerprint of the key.
@@ -147,29 +147,29 @@ const SIGN_FOR_PACMAN: &str = "\
 
 #[test]
 fn pacman_installs_from_declared_repository() {
-    let on = On::new(Manager::Pacman);
+    let node = PackageTestMachine::new(Manager::Pacman);
     let site = "manifest {\n  name = \"site\"\n  removed = \"delete\"\n}\n".to_owned() + &present("demo");
     let manifest = |fingerprint: &str| {
         let repository = SIGNED.replace("rpm\"", &format!("pacman\"\n  fingerprints = [\"{}\"]", fingerprint.trim()));
         format!("{site}{repository}")
     };
-    let fingerprint = on.machine.shell(SIGN_FOR_PACMAN);
-    let before = on.machine.read("/etc/pacman.conf");
-    on.compile(&manifest(&"0".repeat(40)), &[]);
-    let refused = on.site("apply", &[]).exits_with(1);
-    assert!(refused.stdout.contains(&format!("must list the keys in `key`: {fingerprint}")), "{refused}");
-    assert_eq!(on.machine.read("/etc/pacman.conf"), before);
+    let fingerprint = node.machine.shell(SIGN_FOR_PACMAN);
+    let before = node.machine.read("/etc/pacman.conf");
+    node.compile(&manifest(&"0".repeat(40)), &[]);
+    let output = node.site("apply", &[]).exits_with(1);
+    assert!(output.stdout.contains(&format!("must list the keys in `key`: {fingerprint}")), "{output}");
+    assert_eq!(node.machine.read("/etc/pacman.conf"), before);
 
-    on.converges(&manifest(&fingerprint));
-    assert!(on.machine.shell("pacman -Qi demo | grep ^Validated").contains("Signature"));
-    on.machine.shell("sed -i s/Required/Never/ /etc/pacman.conf");
-    on.converges(&manifest(&fingerprint));
-    on.converges(&site);
-    assert_eq!(on.machine.read("/etc/pacman.conf"), before);
-    assert!(!on.machine.has("/etc/pacman.d/tests.asc"));
+    node.converges(&manifest(&fingerprint));
+    assert!(node.machine.shell("pacman -Qi demo | grep ^Validated").contains("Signature"));
+    node.machine.shell("sed -i s/Required/Never/ /etc/pacman.conf");
+    node.converges(&manifest(&fingerprint));
+    node.converges(&site);
+    assert_eq!(node.machine.read("/etc/pacman.conf"), before);
+    assert!(!node.machine.has("/etc/pacman.d/tests.asc"));
 
-    on.machine.write("/etc/pacman.conf", format!("{before}[tests]\nServer = file:///srv/repository/pacman\n"));
-    on.compile(&manifest(&fingerprint), &[]);
-    let refused = on.site("apply", &[]).exits_with(1);
-    assert!(refused.stdout.contains("has a section `[tests]` that no run has written"), "{refused}");
+    node.machine.write("/etc/pacman.conf", format!("{before}[tests]\nServer = file:///srv/repository/pacman\n"));
+    node.compile(&manifest(&fingerprint), &[]);
+    let output = node.site("apply", &[]).exits_with(1);
+    assert!(output.stdout.contains("has a section `[tests]` that no run has written"), "{output}");
 }

@@ -3,7 +3,7 @@
 
 use testkit::machine::repositories::Manager;
 
-use crate::packages::on::On;
+use crate::packages::fixture::PackageTestMachine;
 
 const SITE: &str = "resource \"package\" \"chatty\" {\n  name = \"chatty\"\n}\n";
 
@@ -13,32 +13,32 @@ const MOMENTS: u32 = 20;
 /// Milliseconds between two moments. The last one is after the end of the installation.
 const STEP: u32 = 60;
 
-fn fresh() -> On {
-    let on = On::with_packages(Manager::Apt, "chatty 1.0");
-    on.compile(SITE, &[]);
-    on
+fn fresh() -> PackageTestMachine {
+    let node = PackageTestMachine::with_packages(Manager::Apt, "chatty 1.0");
+    node.compile(SITE, &[]);
+    node
 }
 
 /// Checks that the next run completes the installation, and removes the package.
 #[track_caller]
-fn next_run_completes(on: &On, moment: u32, ended: &str) {
-    let next = on.site("apply", &[]);
+fn next_run_completes(node: &PackageTestMachine, moment: u32, ended: &str) {
+    let next = node.site("apply", &[]);
     assert_eq!(next.code, Some(0), "after {moment} ms: {ended}\n{next}");
-    assert_eq!(on.machine.shell("dpkg --audit; test -e /usr/share/chatty/done"), "", "after {moment} ms: {ended}");
-    on.machine.shell("apt-get purge -qq -y chatty");
+    assert_eq!(node.machine.shell("dpkg --audit; test -e /usr/share/chatty/done"), "", "after {moment} ms: {ended}");
+    node.machine.shell("apt-get purge -qq -y chatty");
 }
 
 /// Ends runs with this signal.
 fn ends_with(signal: &str) {
-    let on = fresh();
+    let node = fresh();
     for moment in (1..=MOMENTS).map(|number| number * STEP) {
         let script = format!(
             "runtime apply /root/site/site.wasm.tar 2>&1 | tail -n 20 & sleep {}.{:03}; pkill -{signal} -x runtime; wait",
             moment / 1000,
             moment % 1000
         );
-        let ended = on.machine.run(&["bash", "-c", &script]).stdout;
-        next_run_completes(&on, moment, &ended);
+        let ended = node.machine.run(&["bash", "-c", &script]).stdout;
+        next_run_completes(&node, moment, &ended);
     }
 }
 
@@ -59,14 +59,14 @@ fn packages_survive_termination() {
 
 #[test]
 fn packages_survive_deadline() {
-    let on = fresh();
+    let node = fresh();
     let mut codes = Vec::new();
     for moment in (1..=MOMENTS).map(|number| number * STEP) {
         let site = SITE.replace("}\n", &format!("  meta {{ timeout = \"{moment}ms\" }}\n}}\n"));
-        on.machine.write("/root/short.hcl", site);
-        let ended = on.run(&["apply", "/root/short.hcl"]);
+        node.machine.write("/root/short.hcl", site);
+        let ended = node.run(&["apply", "/root/short.hcl"]);
         codes.extend(ended.code);
-        next_run_completes(&on, moment, &ended.to_string());
+        next_run_completes(&node, moment, &ended.to_string());
     }
-    assert!(codes.contains(&5), "no run left the package manager at work: {codes:?}");
+    assert!(codes.contains(&5), "no kill interrupted the package manager: {codes:?}");
 }

@@ -6,8 +6,8 @@
 mod conflicts;
 mod converge;
 mod first_run;
+mod fixture;
 mod interrupted;
 mod killed;
-mod on;
 mod reads;
 mod rogue;

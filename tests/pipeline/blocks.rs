@@ -3,7 +3,7 @@
 use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::report::Outcome;
 use serde_json::{Value as Json, json};
-use testkit::in_process_node::{assert_all, of, tell};
+use testkit::in_process_node::{assert_all, error_message, of};
 
 use crate::pipeline::all_types;
 
@@ -38,10 +38,10 @@ fn catalog(manifest: &str) -> Catalog {
 }
 
 #[track_caller]
-fn refused(manifest: &str) -> String {
+fn compile_error(manifest: &str) -> String {
     let node = all_types::node();
     node.write("site/page", "from a file\n");
-    tell(&node.try_compile("site", manifest).expect_err("it must be refused"))
+    error_message(&node.try_compile("site", manifest).expect_err("the manifest must be rejected"))
 }
 
 fn it(blocks: &str) -> String {
@@ -57,7 +57,7 @@ fn blocks_reach_module_in_order() {
     assert_eq!(desired["rules"], json!([{ "action": "deny", "match": { "from": "a" } }, { "action": "allow" }]));
     let names: Vec<&Json> = desired["vhosts"].as_array().unwrap().iter().map(|vhost| &vhost["label"]).collect();
     assert_eq!(names, ["www", "api.example.org"]);
-    assert_eq!(semantics.assets.len(), 2, "one of an attribute, one of a file");
+    assert_eq!(semantics.assets.len(), 2, "expected one asset from an attribute and one from a file");
     assert_eq!(catalog.assets.len(), 2);
 }
 
@@ -70,9 +70,9 @@ fn block_labels_and_identities_create_claims() {
         ["all_types/host api.example.org", "all_types/host www", "path /srv/api", "path /srv/it", "path /srv/www"]
     );
     let other = "resource \"all_types\" \"other\" {\n  path = \"/srv/other\"\n  vhost \"www\" {}\n}\n";
-    assert!(refused(&(BLOCKS.to_owned() + other)).contains("both manage the all_types/host `www`"));
-    let told = refused(&it("vhost \"www\" {\n  root = \"/srv/${facts.hostname}\"\n}"));
-    assert!(told.contains("`root` must be known on the controller") && told.contains("site.hcl:4:10"), "{told}");
+    assert!(compile_error(&(BLOCKS.to_owned() + other)).contains("both manage the all_types/host `www`"));
+    let message = compile_error(&it("vhost \"www\" {\n  root = \"/srv/${facts.hostname}\"\n}"));
+    assert!(message.contains("`root` must be known on the controller") && message.contains("site.hcl:4:10"), "{message}");
 }
 
 #[test]
@@ -94,13 +94,13 @@ fn blocks_can_be_deferred() {
     let bundle = node.compile("site", &waiting);
     let (_, catalog) = runtime_controller::inspect_bundle(&bundle).unwrap();
     let CatalogState::Deferred { blocks, sources, attributes } = &catalog.resources[0].state else { panic!("it waits") };
-    let shown: Vec<String> =
+    let headers: Vec<String> =
         blocks.iter().map(|block| format!("{} {}", block.name, block.label.as_deref().unwrap_or("-"))).collect();
-    assert_eq!(shown, ["retry -", "rule -", "vhost www", "rule -", "vhost api.example.org"]);
+    assert_eq!(headers, ["retry -", "rule -", "vhost www", "rule -", "vhost api.example.org"]);
     assert_eq!(attributes.keys().collect::<Vec<_>>(), ["path"]);
     assert_eq!(sources.keys().collect::<Vec<_>>(), ["vhost[1].source"]);
     let claims = catalog.resources[0].claims.len();
-    assert_eq!(claims, 5, "what it holds is known");
+    assert_eq!(claims, 5, "the claims must be known");
     assert_all(&node.noop("site"), Outcome::WouldChange);
     assert_all(&node.apply("site"), Outcome::Changed);
     assert_eq!((node.read("/srv/www"), node.read("/srv/api")), ("db1\n".into(), "from a file\n".into()));
@@ -121,24 +121,24 @@ fn invalid_deferred_block_value_fails() {
 
 #[test]
 fn block_source_cannot_be_deferred() {
-    let told = refused(&it("vhost \"www\" {\n  source = facts.hostname\n}"));
-    assert!(told.contains("`source` must be known on the controller: it identifies a file for the bundle"), "{told}");
-    let told = refused(&it("vhost \"www\" {\n  source = \"none\"\n}"));
-    assert!(told.contains("cannot read the file `none`") && told.contains("site.hcl:4:12"), "{told}");
+    let message = compile_error(&it("vhost \"www\" {\n  source = facts.hostname\n}"));
+    assert!(message.contains("`source` must be known on the controller: it identifies a file for the bundle"), "{message}");
+    let message = compile_error(&it("vhost \"www\" {\n  source = \"none\"\n}"));
+    assert!(message.contains("cannot read the file `none`") && message.contains("site.hcl:4:12"), "{message}");
 }
 
 #[test]
 fn module_errors_point_into_block() {
-    let told = refused(&it("vhost \"a\" {}\nvhost \"b\" {\n  port = 70000\n}"));
-    assert!(told.contains("a port is from 1 to 65535") && told.contains("site.hcl:5:10"), "{told}");
-    let told = refused(&it("vhost \"a\" {\n  page = \"x\"\n  source = \"page\"\n}"));
-    assert!(told.contains("are two ways to say one thing") && told.contains("site.hcl:4:10"), "{told}");
+    let message = compile_error(&it("vhost \"a\" {}\nvhost \"b\" {\n  port = 70000\n}"));
+    assert!(message.contains("a port is from 1 to 65535") && message.contains("site.hcl:5:10"), "{message}");
+    let message = compile_error(&it("vhost \"a\" {\n  page = \"x\"\n  source = \"page\"\n}"));
+    assert!(message.contains("are two ways to say one thing") && message.contains("site.hcl:4:10"), "{message}");
 }
 
 #[test]
 fn number_of_blocks_is_limited() {
-    let told = refused(&it(&"rule { action = \"allow\" }\n".repeat(1_001)));
-    assert!(told.contains("has more than 1000 blocks") && told.contains("site.hcl:1003"), "{told}");
+    let message = compile_error(&it(&"rule { action = \"allow\" }\n".repeat(1_001)));
+    assert!(message.contains("has more than 1000 blocks") && message.contains("site.hcl:1003"), "{message}");
     let most = it(&"rule { action = \"allow\" }\n".repeat(1_000));
     assert_eq!(catalog(&most).resources.len(), 1);
 }
@@ -163,10 +163,10 @@ fn for_each_repeats_blocks() {
     assert_all(&node.apply("site"), Outcome::Changed);
     assert_eq!((node.read("/srv/www"), node.read("/srv/api")), ("www.org db1".into(), "api.org db1".into()));
 
-    let told = refused(&it("  vhost \"www\" {\n    for_each = [\"a\"]\n  }"));
-    assert!(told.contains("a block with `for_each` cannot have a label"), "{told}");
-    let told = refused(&it("  vhost {\n    for_each = [facts.hostname]\n  }"));
-    assert!(told.contains("the keys of `for_each` must be known when the manifest is compiled"), "{told}");
-    let told = refused(&it("  retry {\n    for_each = [\"a\", \"b\"]\n    tries = 1\n  }"));
-    assert!(told.contains("duplicate block `retry`"), "{told}");
+    let message = compile_error(&it("  vhost \"www\" {\n    for_each = [\"a\"]\n  }"));
+    assert!(message.contains("a block with `for_each` cannot have a label"), "{message}");
+    let message = compile_error(&it("  vhost {\n    for_each = [facts.hostname]\n  }"));
+    assert!(message.contains("the keys of `for_each` must be known when the manifest is compiled"), "{message}");
+    let message = compile_error(&it("  retry {\n    for_each = [\"a\", \"b\"]\n    tries = 1\n  }"));
+    assert!(message.contains("duplicate block `retry`"), "{message}");
 }

@@ -3,13 +3,13 @@
 use runtime::builtins;
 use runtime_engine::{Engine, EngineError, EngineOptions};
 use runtime_module_check::{
-    DEADLINE, Elsewhere, FindingSeverity, RuleVerdict, Sample, Transcript, check, read_samples, transcribe,
+    DEADLINE, FindingSeverity, OtherProcess, RuleVerdict, Sample, Transcript, check, read_samples, transcribe,
 };
 
 /// Creates the second transcript in this same process. For tests only.
-struct Here(Vec<u8>, Vec<Sample>);
+struct InProcessTranscriber(Vec<u8>, Vec<Sample>);
 
-impl Elsewhere for Here {
+impl OtherProcess for InProcessTranscriber {
     fn transcript(&self) -> Result<Transcript, String> {
         transcribe(&engine(), &self.0, &self.1).map_err(|error| error.to_string())
     }
@@ -31,12 +31,12 @@ fn builtins_pass_all_rules() {
     for builtin in builtins::ALL.iter() {
         let samples = read_samples("samples.hcl", builtin.samples.to_owned()).unwrap();
         assert!(!samples.is_empty(), "`modules/{}/samples.hcl` declares nothing", builtin.name);
-        let elsewhere = Here(builtin.bytes.to_vec(), samples.clone());
+        let elsewhere = InProcessTranscriber(builtin.bytes.to_vec(), samples.clone());
         let report = check(&engine(), builtin.bytes, &samples, Some(&elsewhere)).unwrap();
         for rule in &report.rules {
-            let is_kept = matches!(rule.verdict, RuleVerdict::Passed | RuleVerdict::NotApplicable(_));
+            let is_satisfied = matches!(rule.verdict, RuleVerdict::Passed | RuleVerdict::NotApplicable(_));
             let warnings: Vec<_> = rule.findings.iter().filter(|finding| finding.severity > FindingSeverity::Note).collect();
-            if !is_kept || !warnings.is_empty() {
+            if !is_satisfied || !warnings.is_empty() {
                 failed.push(format!("{}: {rule:#?}", builtin.name));
             }
         }

@@ -2,7 +2,7 @@
 
 use runtime_model::report::{Outcome, Report};
 use testkit::InProcessNode;
-use testkit::in_process_node::{assert_all, error_code, exit_code, tell};
+use testkit::in_process_node::{assert_all, error_code, error_message, exit_code};
 
 fn file(name: &str, path: &str, content: &str) -> String {
     format!("resource \"file\" \"{name}\" {{\n  path = \"{path}\"\n  content = \"{content}\"\n}}\n")
@@ -16,13 +16,13 @@ fn contradicting_manifest_is_refused() {
     let _ = node.apply("first");
     let (before, ledger) = (node.exact(), node.ledger());
     for error in [node.try_noop("second").unwrap_err(), node.try_apply("second").unwrap_err()] {
-        let told = tell(&error);
-        assert_eq!(error_code(&error), 4, "{told}");
+        let message = error_message(&error);
+        assert_eq!(error_code(&error), 4, "{message}");
         for word in ["`/srv/a`", "`file.b` of `second`", "`file.a` of `first`"] {
-            assert!(told.contains(word), "{word} is missing: {told}");
+            assert!(message.contains(word), "{word} is missing: {message}");
         }
     }
-    assert_eq!(node.exact(), before, "nothing was touched, not even what nobody else has");
+    assert_eq!(node.exact(), before, "a refused run must not change even uncontested objects");
     assert_eq!((node.ledger().claims, node.ledger().intents), (ledger.claims, ledger.intents));
     assert_eq!(node.ledger().endings.last(), Some(&Some("refused".to_owned())));
 }
@@ -37,7 +37,7 @@ fn equal_content_is_shared() {
     let ledger = node.ledger();
     assert_eq!((ledger.claims_of("first")["/srv/a"], ledger.claims_of("second")["/srv/a"]), ("file.a", "file.b"));
     node.compile("first", &file("a", "/srv/a", "other"));
-    assert_eq!(error_code(&node.try_apply("first").unwrap_err()), 4, "a share binds both");
+    assert_eq!(error_code(&node.try_apply("first").unwrap_err()), 4, "a shared claim must bind both manifests");
 }
 
 #[test]
@@ -51,9 +51,9 @@ fn manifests_share_without_contradiction() {
     assert_all(&node.apply("first"), Outcome::Unchanged);
     assert_all(&node.apply("second"), Outcome::Unchanged);
     node.compile("third", &mode("0644"));
-    let told = tell(&node.try_apply("third").unwrap_err());
+    let message = error_message(&node.try_apply("third").unwrap_err());
     let expected = "`file.b` of `third` cannot claim path `/srv/a`: already claimed by `file.b` of `second` with another `mode`";
-    assert!(told.contains(expected), "{told}");
+    assert!(message.contains(expected), "{message}");
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn sensitive_values_are_compared() {
     let _ = node.apply("first");
     assert_all(&node.apply("same"), Outcome::Unchanged);
     for error in [node.try_noop("other").unwrap_err(), node.try_apply("other").unwrap_err()] {
-        assert_eq!(error_code(&error), 4, "{}", tell(&error));
+        assert_eq!(error_code(&error), 4, "{}", error_message(&error));
     }
 }
 
@@ -79,8 +79,8 @@ fn absence_contradicts_default_presence() {
     node.compile("first", &group(""));
     node.compile("second", &group("ensure = \"absent\""));
     let _ = node.apply("first");
-    let told = tell(&node.try_noop("second").unwrap_err());
-    assert!(told.contains("with another `ensure`"), "{told}");
+    let message = error_message(&node.try_noop("second").unwrap_err());
+    assert!(message.contains("with another `ensure`"), "{message}");
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn removed_resource_releases_claim() {
     node.compile("first", &file("b", "/srv/b", ""));
     let _ = node.apply("first");
     assert_eq!(node.ledger().claims_of("first").into_keys().collect::<Vec<_>>(), ["/srv/b"]);
-    assert_eq!(node.read("/srv/a"), "first", "what is no longer managed stays as it is");
+    assert_eq!(node.read("/srv/a"), "first", "a released object must not change");
     assert_all(&node.apply("second"), Outcome::Changed);
     assert_eq!(node.read("/srv/a"), "second");
 }

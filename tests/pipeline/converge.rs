@@ -99,7 +99,7 @@ fn apply_creates_declared_state() {
     assert_eq!((exit_code(&report, false), exit_code(&report, true)), (0, 2));
     let ledger = node.ledger();
     ledger.assert_settled();
-    assert_eq!(ledger.intents.len(), 7, "one intent for each change, none for what was right: {ledger:?}");
+    assert_eq!(ledger.intents.len(), 7, "only changes may have an intent, one each: {ledger:?}");
     assert_eq!(ledger.endings, [Some("converged".to_owned())]);
     assert_eq!(node.state().staged(), [] as [&std::path::Path; 0]);
 }
@@ -113,7 +113,7 @@ fn second_apply_writes_nothing() {
     assert_all(&report, Outcome::Unchanged);
     assert!(report.resources.iter().all(|resource| resource.changes.is_empty() && !resource.drift), "{report:?}");
     assert_eq!(exit_code(&report, true), 0);
-    assert_eq!(node.exact(), before, "not a time, not an inode");
+    assert_eq!(node.exact(), before, "times and inodes must not change");
     assert_eq!(node.ledger().intents.len(), 7, "no intent without a change");
 }
 
@@ -197,9 +197,9 @@ fn permission_denied_is_not_absence() {
         command.env_clear().env("TMPDIR", "/tmp").uid(user).gid(user).arg(verb).arg(node.bundle("site"));
         command.arg("--root").arg(node.path("root")).arg("--state-dir").arg(node.path("state"));
         let output = command.output().expect("a directory for temporary files can be reached by every user");
-        let told = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(1), "{verb}: {told}");
-        assert!(told.to_lowercase().contains("permission denied"), "{verb}: {told}");
+        let output_text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{verb}: {output_text}");
+        assert!(output_text.to_lowercase().contains("permission denied"), "{verb}: {output_text}");
     }
     assert_eq!(node.read("/srv/closed/kept"), "kept\n");
 }

@@ -8,7 +8,7 @@ use runtime_controller::TargetFacts;
 use runtime_controller::sources::NoProgress;
 use runtime_model::report::Outcome;
 use testkit::InProcessNode;
-use testkit::in_process_node::{assert_all, error_code, of, tell};
+use testkit::in_process_node::{assert_all, error_code, error_message, of};
 
 const DEFERRED: &str = r#"
 resource "file" "content" {
@@ -54,7 +54,7 @@ fn changed_fact_updates_dependent_resource() {
     node.write("root/etc/hostname", "db2\n");
     let report = node.apply("site");
     assert_eq!(of(&report, "file.content").outcome, Outcome::Changed);
-    assert!(!of(&report, "file.content").drift, "another desired state is no drift");
+    assert!(!of(&report, "file.content").drift, "a changed declaration must not count as drift");
     assert_eq!(
         (of(&report, "file.owner").outcome, node.read("/srv/content").as_str()),
         (Outcome::Unchanged, "db2 runs testos\n")
@@ -87,8 +87,8 @@ fn different_target_facts_refuse_run() {
     node.write("root/etc/hostname", "db2\n");
     let before = node.exact();
     let error = node.try_apply("site").unwrap_err();
-    let told = tell(&error);
-    assert!(error_code(&error) == 4 && told.contains("`facts.hostname` is \"db2\" here, not \"db1\""), "{told}");
+    let message = error_message(&error);
+    assert!(error_code(&error) == 4 && message.contains("`facts.hostname` is \"db2\" here, not \"db1\""), "{message}");
     assert_eq!(node.exact(), before);
     node.write("root/etc/hostname", "db1\n");
     assert_all(&node.apply("site"), Outcome::Changed);

@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use runtime_controller::sources::*;
 use runtime_model::digest::AssetDigest;
-use testkit::https::{Asked, Proxy, Reply, Server};
+use testkit::https::{Proxy, RecordedRequest, Reply, Server};
 
 /// Returns content that needs several reads and TLS records.
 fn large() -> Vec<u8> {
     (0..400_000_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8).collect()
 }
 
-struct Bench {
+struct DownloadFixture {
     directory: tempfile::TempDir,
     server: Server,
     settings: SourceSettings,
 }
 
-impl Bench {
-    fn new(answer: impl Fn(&Asked) -> Reply + Send + Sync + 'static) -> Self {
+impl DownloadFixture {
+    fn new(answer: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let server = Server::start(answer);
         let ca_file = directory.path().join("ca.pem");
@@ -56,12 +56,12 @@ impl Bench {
     #[track_caller]
     fn refusal(&self, path: &str) -> AcquireError {
         let error = self.fetch(path, AssetDigest::of(&large())).unwrap_err();
-        assert_eq!(kept(&self.cache()), 0, "nothing half-written is left");
+        assert_eq!(cached_file_count(&self.cache()), 0, "nothing half-written is left");
         error
     }
 }
 
-fn kept(cache: &Path) -> usize {
+fn cached_file_count(cache: &Path) -> usize {
     std::fs::read_dir(cache.join("sources")).map_or(0, Iterator::count)
 }
 
@@ -73,26 +73,26 @@ fn read(acquired: &AcquiredSource) -> Vec<u8> {
 
 #[test]
 fn fetched_source_is_verified_and_cached() {
-    let bench = Bench::new(|_| Reply::body(large()));
+    let fixture = DownloadFixture::new(|_| Reply::body(large()));
     let digest = AssetDigest::of(&large());
-    let acquired = bench.fetch("/pub/a", digest).unwrap();
+    let acquired = fixture.fetch("/pub/a", digest).unwrap();
     assert_eq!((acquired.digest, acquired.size), (digest, 400_000));
     assert!(read(&acquired) == large());
-    bench.fetch("/pub/elsewhere", digest).unwrap();
-    assert_eq!(bench.server.asked().len(), 1, "the second time nothing is fetched");
+    fixture.fetch("/pub/elsewhere", digest).unwrap();
+    assert_eq!(fixture.server.requests().len(), 1, "the second time nothing is fetched");
 
     std::fs::write(&acquired.stored.path, "damaged").unwrap();
-    assert!(read(&bench.fetch("/pub/a", digest).unwrap()) == large(), "what is kept is verified when it is used");
-    assert_eq!((bench.server.asked().len(), kept(&bench.cache())), (2, 1));
+    assert!(read(&fixture.fetch("/pub/a", digest).unwrap()) == large(), "cached content must be verified on use");
+    assert_eq!((fixture.server.requests().len(), cached_file_count(&fixture.cache())), (2, 1));
 }
 
 #[test]
 fn uncached_source_lives_until_dropped() {
-    let bench = Bench::new(|_| Reply::body("a"));
-    let scratch = bench.directory.path().join("scratch");
+    let fixture = DownloadFixture::new(|_| Reply::body("a"));
+    let scratch = fixture.directory.path().join("scratch");
     std::fs::create_dir(&scratch).unwrap();
-    let acquirer = bench.acquirer_with(DownloadDirectories { cache: None, scratch: scratch.clone() }, Arc::new(NoProgress));
-    let acquired = acquirer.fetch(&bench.server.address("/pub/a"), AssetDigest::of(b"a")).unwrap();
+    let acquirer = fixture.acquirer_with(DownloadDirectories { cache: None, scratch: scratch.clone() }, Arc::new(NoProgress));
+    let acquired = acquirer.fetch(&fixture.server.address("/pub/a"), AssetDigest::of(b"a")).unwrap();
     assert_eq!(read(&acquired), b"a");
     drop(acquirer);
     assert_eq!(read(&acquired), b"a");
@@ -102,61 +102,63 @@ fn uncached_source_lives_until_dropped() {
 
 #[test]
 fn only_allowed_addresses_are_requested() {
-    let bench = Bench::new(|_| Reply::body("a"));
-    let error = bench.refusal("/private/a?token=x");
+    let fixture = DownloadFixture::new(|_| Reply::body("a"));
+    let error = fixture.refusal("/private/a?token=x");
     assert!(matches!(error, AcquireError::NotAllowed { .. }), "{error}");
-    let hint = format!("to allow the URL, pass `--allow-url {}`", bench.server.address("/private/"));
+    let hint = format!("to allow the URL, pass `--allow-url {}`", fixture.server.address("/private/"));
     assert_eq!(error.hint(), Some(hint));
-    let plain = bench.server.address("/pub/a").replacen("https", "http", 1);
-    let error = bench.acquirer().fetch(&plain, AssetDigest::of(b"a")).unwrap_err();
+    let plain = fixture.server.address("/pub/a").replacen("https", "http", 1);
+    let error = fixture.acquirer().fetch(&plain, AssetDigest::of(b"a")).unwrap_err();
     assert!(error.to_string().contains("expected `https:`"), "{error}");
-    assert!(bench.acquirer().permits(&bench.server.address("/pub/a")).is_ok());
-    assert_eq!(bench.server.asked(), []);
+    assert!(fixture.acquirer().permits(&fixture.server.address("/pub/a")).is_ok());
+    assert_eq!(fixture.server.requests(), []);
 
-    bench.fetch("/pub/a", AssetDigest::of(b"a")).unwrap();
-    let mut closed = bench;
+    fixture.fetch("/pub/a", AssetDigest::of(b"a")).unwrap();
+    let mut closed = fixture;
     closed.settings.addresses.clear();
     let error = closed.fetch("/pub/a", AssetDigest::of(b"a")).unwrap_err();
-    assert!(matches!(error, AcquireError::NotAllowed { .. }), "also not what the cache has: {error}");
+    assert!(matches!(error, AcquireError::NotAllowed { .. }), "a cached source must be refused too: {error}");
 }
 
 #[test]
 fn wrong_checksum_is_rejected() {
-    let bench = Bench::new(|_| Reply::body("other"));
-    let error = bench.refusal("/pub/a");
+    let fixture = DownloadFixture::new(|_| Reply::body("other"));
+    let error = fixture.refusal("/pub/a");
     assert!(matches!(error, AcquireError::Mismatch { found } if found == AssetDigest::of(b"other")), "{error}");
 }
 
 #[test]
 fn broken_download_resumes() {
-    let bench = Bench::new(|asked| match asked.earlier {
-        0 => Reply::ranged(&large(), "v1", asked).cut(150_000),
+    let fixture = DownloadFixture::new(|request| match request.earlier {
+        0 => Reply::ranged(&large(), "v1", request).cut(150_000),
         1 => Reply::status(503),
-        2 => Reply::ranged(&large(), "v1", asked).cut(50_000),
-        _ => Reply::ranged(&large(), "v1", asked),
+        2 => Reply::ranged(&large(), "v1", request).cut(50_000),
+        _ => Reply::ranged(&large(), "v1", request),
     });
-    let acquired = bench.fetch("/pub/a", AssetDigest::of(&large())).unwrap();
+    let acquired = fixture.fetch("/pub/a", AssetDigest::of(&large())).unwrap();
     assert!(read(&acquired) == large());
-    let asked: Vec<_> = bench.server.asked().into_iter().map(|asked| (asked.range, asked.if_range)).collect();
+    let requests: Vec<_> = fixture.server.requests().into_iter().map(|request| (request.range, request.if_range)).collect();
     let rest = |from: u32| (Some(format!("bytes={from}-")), Some("\"v1\"".to_owned()));
-    assert_eq!(asked, [(None, None), rest(150_000), rest(150_000), rest(200_000)]);
+    assert_eq!(requests, [(None, None), rest(150_000), rest(150_000), rest(200_000)]);
 }
 
 #[test]
 fn changed_content_restarts_download() {
-    let changed = Bench::new(|asked| match asked.earlier {
-        0 => Reply::ranged(&[7; 300_000], "v1", asked).cut(100_000),
-        _ => Reply::ranged(&large(), "v2", asked),
+    let changed = DownloadFixture::new(|request| match request.earlier {
+        0 => Reply::ranged(&[7; 300_000], "v1", request).cut(100_000),
+        _ => Reply::ranged(&large(), "v2", request),
     });
     assert!(read(&changed.fetch("/pub/a", AssetDigest::of(&large())).unwrap()) == large());
-    assert_eq!(changed.server.asked()[1].if_range.as_deref(), Some("\"v1\""));
+    assert_eq!(changed.server.requests()[1].if_range.as_deref(), Some("\"v1\""));
 
-    let plain = Bench::new(|asked| if asked.earlier == 0 { Reply::body(large()).cut(100_000) } else { Reply::body(large()) });
+    let plain = DownloadFixture::new(
+        |request| if request.earlier == 0 { Reply::body(large()).cut(100_000) } else { Reply::body(large()) },
+    );
     assert!(read(&plain.fetch("/pub/a", AssetDigest::of(&large())).unwrap()) == large());
-    assert_eq!(plain.server.asked()[1].range, None, "without a validator the rest could be of another body");
+    assert_eq!(plain.server.requests()[1].range, None, "a download without a validator must not be resumed");
 
-    let wrong = Bench::new(|asked| match (asked.earlier, &asked.range) {
-        (0, _) => Reply::ranged(&large(), "v1", asked).cut(100_000),
+    let wrong = DownloadFixture::new(|request| match (request.earlier, &request.range) {
+        (0, _) => Reply::ranged(&large(), "v1", request).cut(100_000),
         (_, Some(_)) => Reply::status(206).header("Content-Range", "bytes 5-9/10"),
         _ => Reply::body(large()),
     });
@@ -165,22 +167,22 @@ fn changed_content_restarts_download() {
 
 #[test]
 fn download_fails_after_five_resumes() {
-    let cut = Bench::new(|asked| Reply::ranged(&large(), "v1", asked).cut(10));
+    let cut = DownloadFixture::new(|request| Reply::ranged(&large(), "v1", request).cut(10));
     let error = cut.refusal("/pub/a");
     assert!(matches!(error, AcquireError::BrokenOff { received: 60, resumes: 5, .. }), "{error}");
-    let short = Bench::new(|_| Reply::body("short").promise(Some(100)));
+    let short = DownloadFixture::new(|_| Reply::body("short").promise(Some(100)));
     let error = short.refusal("/pub/a");
     assert!(matches!(error, AcquireError::BrokenOff { received: 5, .. }), "{error}");
 }
 
 #[test]
 fn download_size_is_limited() {
-    let asked = |promise: Option<u64>| {
-        let mut bench = Bench::new(move |_| Reply::body(large()).promise(promise));
-        bench.settings.max_size = 300_000;
-        bench.refusal("/pub/a")
+    let fetch_error = |promise: Option<u64>| {
+        let mut fixture = DownloadFixture::new(move |_| Reply::body(large()).promise(promise));
+        fixture.settings.max_size = 300_000;
+        fixture.refusal("/pub/a")
     };
-    for error in [asked(Some(400_000)), asked(Some(u64::MAX)), asked(None)] {
+    for error in [fetch_error(Some(400_000)), fetch_error(Some(u64::MAX)), fetch_error(None)] {
         assert!(matches!(error, AcquireError::TooLarge { limit: 300_000 }), "{error}");
         assert!(error.hint().unwrap().contains("--max-source-size"));
     }
@@ -188,32 +190,32 @@ fn download_size_is_limited() {
 
 #[test]
 fn slow_download_times_out() {
-    let mut bench = Bench::new(|_| Reply::body(large()).slow(Duration::from_millis(20)));
-    bench.settings.timeout = Duration::from_millis(700);
-    let error = bench.refusal("/pub/a");
+    let mut fixture = DownloadFixture::new(|_| Reply::body(large()).slow(Duration::from_millis(20)));
+    fixture.settings.timeout = Duration::from_millis(700);
+    let error = fixture.refusal("/pub/a");
     assert!(matches!(error, AcquireError::TimedOut { .. }), "{error}");
     assert!(error.hint().unwrap().contains("--source-timeout"));
 }
 
 #[test]
 fn login_goes_only_beneath_its_prefix() {
-    let mut bench = Bench::new(|asked| match (asked.path.as_str(), asked.authorization.as_deref()) {
+    let mut fixture = DownloadFixture::new(|request| match (request.path.as_str(), request.authorization.as_deref()) {
         ("/pub/own/a", Some("Basic YTpi")) => Reply::redirect("/pub/token/b"),
         ("/pub/token/b", Some("Bearer c")) => Reply::redirect("/pub/c"),
         ("/pub/c", None) => Reply::body("c"),
         _ => Reply::status(401),
     });
-    assert!(bench.refusal("/pub/own/a").hint().unwrap().contains("--url-logins"));
-    let base = bench.server.address("/pub");
-    bench.settings.logins =
+    assert!(fixture.refusal("/pub/own/a").hint().unwrap().contains("--url-logins"));
+    let base = fixture.server.address("/pub");
+    fixture.settings.logins =
         format!("# ours\n{base}/own login a:b\n{base}/token  header Authorization: Bearer c\n").parse().unwrap();
-    bench.fetch("/pub/own/a", AssetDigest::of(b"c")).unwrap();
+    fixture.fetch("/pub/own/a", AssetDigest::of(b"c")).unwrap();
     assert_eq!(format!("\n{base} a:b").parse::<Logins>().unwrap_err(), 2);
 }
 
 #[test]
 fn redirects_must_stay_allowed() {
-    let bench = Bench::new(|asked| match asked.path.as_str() {
+    let fixture = DownloadFixture::new(|request| match request.path.as_str() {
         "/pub/a" => Reply::redirect("b?x=1"),
         "/pub/b?x=1" => Reply::redirect("/pub/c"),
         "/pub/c" => Reply::body("c"),
@@ -223,70 +225,70 @@ fn redirects_must_stay_allowed() {
         "/pub/loop" => Reply::redirect("/pub/loop"),
         _ => Reply::status(404),
     });
-    bench.fetch("/pub/a", AssetDigest::of(b"c")).unwrap();
-    std::fs::remove_dir_all(bench.cache()).unwrap();
+    fixture.fetch("/pub/a", AssetDigest::of(b"c")).unwrap();
+    std::fs::remove_dir_all(fixture.cache()).unwrap();
     let refusal = |path: &str| {
-        let error = bench.refusal(path);
+        let error = fixture.refusal(path);
         match error {
             AcquireError::Redirect { ref to, ref reason } => (to.clone(), reason.clone(), error.hint()),
             other => panic!("{path}: {other}"),
         }
     };
     let (to, reason, hint) = refusal("/pub/out");
-    assert_eq!(to, bench.server.address("/private/a"), "without its query");
+    assert_eq!(to, fixture.server.address("/private/a"), "without its query");
     assert!(matches!(reason, RedirectError::NotAllowed { .. }) && hint.unwrap().contains("/private/"));
     assert!(matches!(refusal("/pub/other-host").1, RedirectError::NotAllowed { .. }));
     assert!(matches!(refusal("/pub/plain").1, RedirectError::NotAnAddress { .. }));
     assert!(matches!(refusal("/pub/loop").1, RedirectError::TooMany { limit: 5 }));
-    let loops = bench.server.asked().iter().filter(|asked| asked.path == "/pub/loop").count();
-    assert_eq!(loops, 6, "the first, and five that it sends us on to");
-    assert!(bench.server.asked().iter().all(|asked| !asked.path.starts_with("/private")));
+    let loops = fixture.server.requests().iter().filter(|request| request.path == "/pub/loop").count();
+    assert_eq!(loops, 6, "expected one request and five redirects");
+    assert!(fixture.server.requests().iter().all(|request| !request.path.starts_with("/private")));
 }
 
 #[test]
 fn untrusted_certificate_is_rejected() {
-    let mut bench = Bench::new(|_| Reply::body("a"));
-    bench.settings.ca_file = None;
-    let error = bench.refusal("/pub/a");
+    let mut fixture = DownloadFixture::new(|_| Reply::body("a"));
+    fixture.settings.ca_file = None;
+    let error = fixture.refusal("/pub/a");
     assert!(matches!(&error, AcquireError::Tls { host, .. } if host.starts_with("localhost:")), "{error}");
     assert!(error.hint().unwrap().contains("--ca-file"));
-    assert_eq!(bench.server.asked(), []);
+    assert_eq!(fixture.server.requests(), []);
 }
 
 #[test]
 fn http_and_connection_errors_are_reported() {
-    let mut bench = Bench::new(|_| Reply::status(404));
-    assert!(matches!(bench.refusal("/pub/a"), AcquireError::Status { status: 404 }));
+    let mut fixture = DownloadFixture::new(|_| Reply::status(404));
+    assert!(matches!(fixture.refusal("/pub/a"), AcquireError::Status { status: 404 }));
     let closed = "https://localhost:1/pub";
-    bench.settings.addresses = vec![closed.parse().unwrap()];
-    let error = bench.acquirer().fetch(closed, AssetDigest::of(b"a")).unwrap_err();
+    fixture.settings.addresses = vec![closed.parse().unwrap()];
+    let error = fixture.acquirer().fetch(closed, AssetDigest::of(b"a")).unwrap_err();
     assert!(matches!(&error, AcquireError::Unreachable { host, .. } if host == "localhost:1"), "{error}");
 }
 
 #[test]
 fn proxy_is_used_except_for_no_proxy() {
-    let mut bench = Bench::new(|_| Reply::body("a"));
+    let mut fixture = DownloadFixture::new(|_| Reply::body("a"));
     let proxy = Proxy::start(true);
-    let port = bench.server.port();
-    bench.settings.proxy = ProxySettings { https: Some(proxy.address()), none: "localhost".into() };
-    bench.settings.addresses =
-        vec![format!("https://files.test:{port}/").parse().unwrap(), bench.server.address("/").parse().unwrap()];
-    bench.fetch("/pub/a", AssetDigest::of(b"a")).unwrap();
-    assert_eq!(proxy.asked(), Vec::<String>::new());
-    std::fs::remove_dir_all(bench.cache()).unwrap();
-    bench.acquirer().fetch(&format!("https://files.test:{port}/pub/a"), AssetDigest::of(b"a")).unwrap();
-    assert_eq!(proxy.asked(), [format!("files.test:{port}")]);
+    let port = fixture.server.port();
+    fixture.settings.proxy = ProxySettings { https: Some(proxy.address()), none: "localhost".into() };
+    fixture.settings.addresses =
+        vec![format!("https://files.test:{port}/").parse().unwrap(), fixture.server.address("/").parse().unwrap()];
+    fixture.fetch("/pub/a", AssetDigest::of(b"a")).unwrap();
+    assert_eq!(proxy.requests(), Vec::<String>::new());
+    std::fs::remove_dir_all(fixture.cache()).unwrap();
+    fixture.acquirer().fetch(&format!("https://files.test:{port}/pub/a"), AssetDigest::of(b"a")).unwrap();
+    assert_eq!(proxy.requests(), [format!("files.test:{port}")]);
 
     let shut = Proxy::start(false);
-    bench.settings.proxy = ProxySettings { https: Some(shut.address()), none: String::new() };
-    let error = bench.acquirer().fetch(&bench.server.address("/pub/b"), AssetDigest::of(b"b")).unwrap_err();
+    fixture.settings.proxy = ProxySettings { https: Some(shut.address()), none: String::new() };
+    let error = fixture.acquirer().fetch(&fixture.server.address("/pub/b"), AssetDigest::of(b"b")).unwrap_err();
     assert!(matches!(error, AcquireError::Proxy { .. }) && error.hint().unwrap().contains("no_proxy"), "{error}");
 }
 
 #[derive(Default)]
-struct Heard(Mutex<Vec<String>>);
+struct ProgressRecorder(Mutex<Vec<String>>);
 
-impl DownloadProgress for Heard {
+impl DownloadProgress for ProgressRecorder {
     fn begun(&self, address: &str, size: Option<u64>) {
         self.0.lock().unwrap().push(format!("{} of {size:?}", address.rsplit('/').next().unwrap()));
     }
@@ -305,11 +307,11 @@ impl DownloadProgress for Heard {
 
 #[test]
 fn progress_reports_a_download() {
-    let bench = Bench::new(|_| Reply::body(large()));
-    let heard = Arc::new(Heard::default());
-    let places = DownloadDirectories { cache: None, scratch: bench.directory.path().to_owned() };
-    let acquirer = bench.acquirer_with(places, Arc::clone(&heard) as Arc<dyn DownloadProgress>);
-    acquirer.fetch(&bench.server.address("/pub/a?token=x"), AssetDigest::of(&large())).unwrap();
+    let fixture = DownloadFixture::new(|_| Reply::body(large()));
+    let heard = Arc::new(ProgressRecorder::default());
+    let places = DownloadDirectories { cache: None, scratch: fixture.directory.path().to_owned() };
+    let acquirer = fixture.acquirer_with(places, Arc::clone(&heard) as Arc<dyn DownloadProgress>);
+    acquirer.fetch(&fixture.server.address("/pub/a?token=x"), AssetDigest::of(&large())).unwrap();
     assert_eq!(*heard.0.lock().unwrap(), ["a of Some(400000)", "all", "ended"]);
 }
 

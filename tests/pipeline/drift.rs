@@ -24,7 +24,7 @@ fn drift_is_reported_and_repaired() {
     let node = InProcessNode::new();
     node.compile("site", SITE);
     let first = node.apply("site");
-    assert!(!of(&first, "file.a").drift, "what was never right has not drifted");
+    assert!(!of(&first, "file.a").drift, "a resource that never converged must not count as drift");
     node.write("root/srv/a", "edited by hand\n");
     let plan = node.noop("site");
     let found = of(&plan, "file.a");
@@ -44,8 +44,8 @@ fn removed_object_is_recreated() {
     let _ = node.apply("site");
     fs::remove_file(node.rooted("/srv/a")).unwrap();
     let report = node.apply("site");
-    let made = of(&report, "file.a");
-    assert_eq!((made.outcome, made.action, made.drift), (Outcome::Changed, Action::Create, true));
+    let created = of(&report, "file.a");
+    assert_eq!((created.outcome, created.action, created.drift), (Outcome::Changed, Action::Create, true));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fs;
 use std::sync::Arc;
 
 use runtime_model::report::{Outcome, Report, ReportedPhase, RunMode};
-use runtime_state::journal::{Event, IntentEvent, Moment};
+use runtime_state::journal::{CommitPhase, IntentEvent, JournalEvent};
 use testkit::in_process_node::{Recorder, of};
 use testkit::{InProcessNode, guests};
 
@@ -35,13 +35,16 @@ fn node(manifest: &str) -> InProcessNode {
 #[track_caller]
 fn assert_refused(node: &InProcessNode, report: &Report, holder: &str) {
     let it = of(report, "refreshable.b");
-    let failure = it.failure.as_ref().unwrap_or_else(|| panic!("it was not refused: {it:?}"));
+    let failure = it.failure.as_ref().unwrap_or_else(|| panic!("the resource must be refused: {it:?}"));
     assert_eq!((it.outcome, failure.phase), (Outcome::Refused, ReportedPhase::Inspect));
     assert_eq!(
         failure.message,
         format!("`refreshable.b` of `site` cannot claim path `/srv/b.also`: already claimed by {holder}")
     );
-    assert!(node.ledger().intents.iter().all(|intent| intent.resource != "refreshable.b"), "nothing was done for it");
+    assert!(
+        node.ledger().intents.iter().all(|intent| intent.resource != "refreshable.b"),
+        "a refused resource must have no intent"
+    );
     assert_ne!(node.ledger().claims_of("site").get("/srv/b.also"), Some(&"refreshable.b"));
 }
 
@@ -80,7 +83,7 @@ fn claim_is_acquired_before_shared_action() {
     let moved = node.rooted("/srv/b.moved");
     let watch: runtime_state::journal::JournalObserver = Arc::new(move |moment, entry| {
         let is_first = entry.resource.as_ref().is_some_and(|id| id.to_string() == "refreshable.a");
-        if moment == Moment::AfterDurable && is_first && entry.event == Event::Intent(IntentEvent::Intended) {
+        if moment == CommitPhase::AfterDurable && is_first && entry.event == JournalEvent::Intent(IntentEvent::Intended) {
             fs::write(&moved, "").unwrap();
         }
     });

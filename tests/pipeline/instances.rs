@@ -5,7 +5,7 @@ use serde_json::json;
 use testkit::{code_cache, guests};
 
 /// Returns true if the instance serves the next resource after `calls` calls with an argument of `size` bytes.
-fn is_kept(component: &[u8], calls: usize, size: usize) -> bool {
+fn is_instance_reused(component: &[u8], calls: usize, size: usize) -> bool {
     let module = code_cache::engine().load(component).unwrap();
     on_large_stack(|| {
         for _ in 0..calls {
@@ -19,8 +19,8 @@ fn is_kept(component: &[u8], calls: usize, size: usize) -> bool {
 #[test]
 fn only_builtin_instances_with_room_are_kept() {
     let builtin = runtime::builtins::ALL.named("file").unwrap().bytes;
-    assert!(is_kept(builtin, OneInstance::MAX_CALLS - 1, 1));
-    assert!(!is_kept(builtin, OneInstance::MAX_CALLS, 1));
-    assert!(!is_kept(builtin, 1, OneInstance::MAX_IDLE_BYTES));
-    assert!(!is_kept(guests::REFRESHABLE, 1, 1));
+    assert!(is_instance_reused(builtin, OneInstance::MAX_CALLS - 1, 1));
+    assert!(!is_instance_reused(builtin, OneInstance::MAX_CALLS, 1));
+    assert!(!is_instance_reused(builtin, 1, OneInstance::MAX_IDLE_BYTES));
+    assert!(!is_instance_reused(guests::REFRESHABLE, 1, 1));
 }

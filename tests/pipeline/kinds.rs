@@ -13,7 +13,7 @@ use testkit::in_process_node::{assert_all, of};
 
 const FOUND: [&str; 9] = ["nothing", "file", "empty", "full", "symlink", "pipe", "socket", "device", "block"];
 
-const WANTED: [&str; 4] = ["file", "directory", "symlink", "absent"];
+const DESIRED: [&str; 4] = ["file", "directory", "symlink", "absent"];
 
 fn make(found: &str, path: &Path) {
     let make = |kind, device| mknodat(CWD, path, kind, Mode::from_raw_mode(0o600), device).unwrap();
@@ -50,20 +50,20 @@ fn kind_of(path: &Path) -> &'static str {
 }
 
 /// Returns the expected kind after the run, and the expected action or the start of the error.
-fn expected(found: &'static str, wanted: &str, force: bool) -> (&'static str, Result<Action, String>) {
-    let is_wanted = match wanted {
+fn expected(found: &'static str, desired: &str, force: bool) -> (&'static str, Result<Action, String>) {
+    let is_desired = match desired {
         "directory" => matches!(found, "empty" | "full"),
         "absent" => found == "nothing",
         kind => found == kind,
     };
-    let becomes = match wanted {
+    let becomes = match desired {
         "directory" => "empty",
         "absent" => "nothing",
         "file" => "file",
         _ => "symlink",
     };
-    match (found, wanted) {
-        _ if is_wanted => (found, Ok(Action::Unchanged)),
+    match (found, desired) {
+        _ if is_desired => (found, Ok(Action::Unchanged)),
         ("nothing", _) => (becomes, Ok(Action::Create)),
         ("full", "absent") if !force => (found, Err("the directory is not empty".into())),
         (_, "absent") => (becomes, Ok(Action::Delete)),
@@ -76,7 +76,7 @@ fn expected(found: &'static str, wanted: &str, force: bool) -> (&'static str, Re
                 "block" => "block device",
                 kind => kind,
             };
-            (found, Err(format!("expected a {wanted} at the path, found a {there}")))
+            (found, Err(format!("expected a {desired} at the path, found a {there}")))
         }
     }
 }
@@ -87,15 +87,15 @@ fn every_kind_converges_or_fails() {
     let mut manifest = String::new();
     let mut cases = Vec::new();
     for found in FOUND {
-        for wanted in WANTED {
+        for desired in DESIRED {
             for force in [false, true] {
-                let name = format!("{found}_{wanted}_{force}");
+                let name = format!("{found}_{desired}_{force}");
                 make(found, &node.rooted(&format!("/srv/{name}")));
-                let target = if wanted == "symlink" { "  target = \"target\"\n" } else { "" };
+                let target = if desired == "symlink" { "  target = \"target\"\n" } else { "" };
                 manifest += &format!(
-                    "resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n  ensure = \"{wanted}\"\n  force = {force}\n{target}}}\n"
+                    "resource \"file\" \"{name}\" {{\n  path = \"/srv/{name}\"\n  ensure = \"{desired}\"\n  force = {force}\n{target}}}\n"
                 );
-                cases.push((name, expected(found, wanted, force)));
+                cases.push((name, expected(found, desired, force)));
             }
         }
     }

@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 
 use runtime_model::report::Outcome;
 use testkit::InProcessNode;
-use testkit::in_process_node::{assert_all, error_code, of, tell};
+use testkit::in_process_node::{assert_all, error_code, error_message, of};
 
 fn file(name: &str, path: &str, content: &str) -> String {
     format!("resource \"file\" \"{name}\" {{\n  path = \"{path}\"\n  content = \"{content}\"\n}}\n")
@@ -26,7 +26,7 @@ fn linked_duplicate_refuses_every_run() {
     for error in [node.try_noop("site"), node.try_apply("site"), node.try_apply("site")].map(Result::unwrap_err) {
         assert_eq!(error_code(&error), 4);
         assert_eq!(
-            tell(&error),
+            error_message(&error),
             "`file.real` of `site` cannot claim path `/srv/nginx/a`: already claimed by `file.linked` of `site`\n\
              hint: both are the same object on this node, for example through a symbolic link: declare it once"
         );
@@ -48,9 +48,9 @@ fn manifests_cannot_contradict_through_link() {
     node.compile("first", &file("linked", "/etc/nginx/a", "a"));
     node.compile("second", &file("real", "/srv/nginx/a", "b"));
     assert_all(&node.apply("first"), Outcome::Changed);
-    let told = tell(&node.try_apply("second").unwrap_err());
+    let message = error_message(&node.try_apply("second").unwrap_err());
     for word in ["`/srv/nginx/a`", "`file.real` of `second`", "`file.linked` of `first`"] {
-        assert!(told.contains(word), "{told}");
+        assert!(message.contains(word), "{message}");
     }
     assert_eq!(node.read("/srv/nginx/a"), "a");
     assert_all(&node.apply("first"), Outcome::Unchanged);
@@ -67,10 +67,10 @@ fn link_created_during_run_is_detected() {
     let link = "resource \"file\" \"link\" {\n  path = \"/etc/nginx\"\n  ensure = \"symlink\"\n  target = \"/srv/nginx\"\n}\n";
     node.compile("site", &(link.to_owned() + &file("linked", "/etc/nginx/a", "a") + &file("real", "/srv/nginx/a", "b")));
     let report = node.apply("site");
-    let refused = of(&report, "file.linked");
-    let failure = refused.failure.as_ref().unwrap();
-    assert_eq!(refused.outcome, Outcome::Refused, "{failure:?}");
+    let resource = of(&report, "file.linked");
+    let failure = resource.failure.as_ref().unwrap();
+    assert_eq!(resource.outcome, Outcome::Refused, "{failure:?}");
     assert!(failure.message.ends_with("`file.real` already claims the same object under the path `/srv/nginx/a`"), "{failure:?}");
     assert_eq!((of(&report, "file.real").outcome, node.read("/srv/nginx/a").as_str()), (Outcome::Unchanged, "b"));
-    assert_eq!(error_code(&node.try_apply("site").unwrap_err()), 4, "from now on the plan knows");
+    assert_eq!(error_code(&node.try_apply("site").unwrap_err()), 4, "the next run must be refused before any change");
 }

@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt as _, lchown, symlink};
 use std::sync::Arc;
 
 use runtime_model::report::{Outcome, Report, RunMode};
-use runtime_state::journal::{Event, IntentEvent, JournalEntry, JournalObserver, Moment};
+use runtime_state::journal::{CommitPhase, IntentEvent, JournalEntry, JournalEvent, JournalObserver};
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, assert_all, error_code, of};
 
@@ -37,17 +37,17 @@ fn failure(report: &Report) -> String {
 
 fn assert_untouched(node: &InProcessNode) {
     assert_eq!((node.read("/srv/real"), node.read("/srv/other")), ("old\n".into(), "other\n".into()));
-    assert_eq!(fs::read_dir(node.rooted("/srv")).unwrap().count(), 3, "nothing is left beside them");
+    assert_eq!(fs::read_dir(node.rooted("/srv")).unwrap().count(), 3, "no temporary file may remain");
 }
 
 #[test]
 fn unexpected_link_error_names_options() {
     let directory = "resource \"file\" \"motd\" {\n  path   = \"/srv/motd\"\n  ensure = \"directory\"\n}\n";
-    for (manifest, wanted) in [(motd(""), "file"), (directory.to_owned(), "directory")] {
+    for (manifest, desired_kind) in [(motd(""), "file"), (directory.to_owned(), "directory")] {
         let node = node(&manifest);
-        let told = failure(&node.apply("site"));
+        let message = failure(&node.apply("site"));
         let way = "set `links = \"replace\"` to replace the link, or `links = \"follow\"` to manage its destination";
-        assert_eq!(told, format!("expected a {wanted} at the path, found a symlink; {way}"));
+        assert_eq!(message, format!("expected a {desired_kind} at the path, found a symlink; {way}"));
         assert_untouched(&node);
     }
 }
@@ -71,7 +71,7 @@ fn replacing_link_keeps_its_target() {
     let node = InProcessNode::new();
     fs::create_dir(node.rooted("/srv/motd")).unwrap();
     node.compile("site", &other_kind);
-    assert!(failure(&node.apply("site")).contains("set `force = true`"), "only links were spoken of");
+    assert!(failure(&node.apply("site")).contains("set `force = true`"), "replacing anything but a link must need `force`");
 }
 
 #[test]
@@ -113,14 +113,14 @@ fn followed_link_keeps_backup_at_target() {
 #[test]
 fn unlisted_link_target_is_refused() {
     let node = node(&following("\"/srv/expected\""));
-    let told = failure(&node.apply("site"));
-    assert!(told.starts_with("the link at the path points to `/srv/real`, which is not listed in `leads_to`"), "{told}");
+    let message = failure(&node.apply("site"));
+    assert!(message.starts_with("the link at the path points to `/srv/real`, which is not listed in `leads_to`"), "{message}");
     assert_untouched(&node);
     fs::remove_file(node.rooted("/srv/motd")).unwrap();
     symlink("/etc/passwd", node.rooted("/srv/motd")).unwrap();
     let before = node.read("/etc/passwd");
-    let told = failure(&node.apply("site"));
-    assert!(told.contains("points to `/etc/passwd`"), "{told}");
+    let message = failure(&node.apply("site"));
+    assert!(message.contains("points to `/etc/passwd`"), "{message}");
     assert_eq!(node.read("/etc/passwd"), before);
 }
 
@@ -128,13 +128,13 @@ fn unlisted_link_target_is_refused() {
 fn untrusted_link_is_not_followed() {
     let node = node(&following("\"/srv/real\""));
     lchown(node.rooted("/srv/motd"), Some(1000), None).unwrap();
-    let told = failure(&node.apply("site"));
-    assert!(told.contains("belongs to neither root nor the user of this process"), "{told}");
+    let message = failure(&node.apply("site"));
+    assert!(message.contains("belongs to neither root nor the user of this process"), "{message}");
     assert_untouched(&node);
     lchown(node.rooted("/srv/motd"), Some(0), None).unwrap();
     fs::set_permissions(node.rooted("/srv"), fs::Permissions::from_mode(0o1777)).unwrap();
-    let told = failure(&node.apply("site"));
-    assert!(told.contains("is in a directory that other users can write to"), "{told}");
+    let message = failure(&node.apply("site"));
+    assert!(message.contains("is in a directory that other users can write to"), "{message}");
     assert_untouched(&node);
 }
 
@@ -150,8 +150,9 @@ fn link_target_needs_grant() {
 fn possible_link_targets_are_claimed() {
     let node = node(&following("\"/srv/real\""));
     let real = "resource \"file\" \"real\" {\n  path = \"/srv/real\"\n}\n";
-    let told = testkit::in_process_node::tell(&node.try_compile("both", &(following("\"/srv/real\"") + real)).unwrap_err());
-    assert!(told.contains("both manage the path"), "{told}");
+    let message =
+        testkit::in_process_node::error_message(&node.try_compile("both", &(following("\"/srv/real\"") + real)).unwrap_err());
+    assert!(message.contains("both manage the path"), "{message}");
     let _ = node.apply("site");
     node.compile("other", real);
     assert_eq!(error_code(&node.try_apply("other").unwrap_err()), 4);
@@ -160,8 +161,8 @@ fn possible_link_targets_are_claimed() {
 /// Applies the bundle, and redirects the link to `target` once the intent is on disk.
 fn apply_turned(node: &InProcessNode, target: &'static str) -> Report {
     let link = node.rooted("/srv/motd");
-    let watch: JournalObserver = Arc::new(move |moment: Moment, entry: &JournalEntry| {
-        if moment == Moment::AfterDurable && entry.event == Event::Intent(IntentEvent::Intended) {
+    let watch: JournalObserver = Arc::new(move |moment: CommitPhase, entry: &JournalEntry| {
+        if moment == CommitPhase::AfterDurable && entry.event == JournalEvent::Intent(IntentEvent::Intended) {
             fs::remove_file(&link).unwrap();
             symlink(target, &link).unwrap();
         }
@@ -172,12 +173,12 @@ fn apply_turned(node: &InProcessNode, target: &'static str) -> Report {
 #[test]
 fn link_redirected_after_check_fails() {
     let node = node(&following("\"/srv/real\""));
-    let told = failure(&apply_turned(&node, "/srv/other"));
-    assert!(told.contains("points to `/srv/other`, which is not listed in `leads_to`"), "{told}");
+    let message = failure(&apply_turned(&node, "/srv/other"));
+    assert!(message.contains("points to `/srv/other`, which is not listed in `leads_to`"), "{message}");
     assert_untouched(&node);
 
     let node = self::node(&following("\"/srv/real\", \"/srv/other\""));
-    let told = failure(&apply_turned(&node, "/srv/other"));
-    assert!(told.starts_with("the object changed after the check"), "{told}");
+    let message = failure(&apply_turned(&node, "/srv/other"));
+    assert!(message.starts_with("the object changed after the check"), "{message}");
     assert_untouched(&node);
 }

@@ -9,7 +9,7 @@ use runtime_controller::manifest::{NoFiles, VariableInputs};
 use runtime_controller::manifest_tests::*;
 use runtime_controller::sources::{Acquirer, DownloadDirectories, NoProgress, SourceSettings};
 use runtime_controller::{compile, manifest};
-use runtime_engine::{Loaded, Module};
+use runtime_engine::{LoadedComponent, Module};
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{Catalog, CatalogState};
 use runtime_model::digest::AssetDigest;
@@ -17,18 +17,18 @@ use runtime_model::ids::TypeName;
 use serde_json::{Value as Json, json};
 
 /// A manifest compiled with the built-in modules. It counts how often content is read.
-struct Site {
+struct CompiledManifest {
     catalog: Catalog,
     modules: BTreeMap<TypeName, Module>,
-    contents: Counting,
+    contents: CountingAssets,
 }
 
-struct Counting {
+struct CountingAssets {
     bytes: BTreeMap<AssetDigest, Vec<u8>>,
     reads: Cell<usize>,
 }
 
-impl Contents for Counting {
+impl AssetContents for CountingAssets {
     fn read(&self, asset: &AssetRef, _cap: u64) -> io::Result<Vec<u8>> {
         self.reads.set(self.reads.get() + 1);
         let found = asset.digest().and_then(|digest| self.bytes.get(&digest).cloned());
@@ -54,14 +54,14 @@ resource "file" "later" {
 }
 "#;
 
-fn site() -> Site {
+fn site() -> CompiledManifest {
     let engine = testkit::code_cache::engine();
     let modules: BTreeMap<TypeName, Module> = builtins::ALL
         .0
         .iter()
         .filter_map(|builtin| match engine.load_any(builtin.bytes).unwrap() {
-            Loaded::Type(module) => Some(module),
-            Loaded::Provider(_) => None,
+            LoadedComponent::Type(module) => Some(module),
+            LoadedComponent::Provider(_) => None,
         })
         .map(|module| (module.type_name().clone(), module))
         .collect();
@@ -84,10 +84,10 @@ fn site() -> Site {
         compile::AssetLocation::Stored(stored) => panic!("{stored:?}"),
     };
     let bytes = compiled.assets.iter().map(|(digest, asset)| (*digest, bytes(asset))).collect();
-    Site { catalog: compiled.catalog, modules, contents: Counting { bytes, reads: Cell::new(0) } }
+    CompiledManifest { catalog: compiled.catalog, modules, contents: CountingAssets { bytes, reads: Cell::new(0) } }
 }
 
-impl Site {
+impl CompiledManifest {
     fn evaluate(&self, id: &str, expectation: &Expectation) -> Result<Vec<String>, ExpectationError> {
         let compiled = TestedManifest { catalog: &self.catalog, modules: &self.modules, contents: &self.contents };
         let mismatches = evaluate(&compiled, &id.parse().unwrap(), expectation)?;
@@ -95,7 +95,7 @@ impl Site {
     }
 
     fn refusal(&self, id: &str, expectation: &Expectation) -> String {
-        self.evaluate(id, expectation).expect_err("the expectation makes no sense").to_string()
+        self.evaluate(id, expectation).expect_err("the expectation must be invalid").to_string()
     }
 }
 
@@ -157,6 +157,6 @@ fn sensitive_values_are_hidden() {
     let CatalogState::Compiled { semantics, .. } = &mut resource.state else { panic!("it is compiled") };
     semantics.sensitive = true;
     let expectation = Expectation { content: vec![ContentMatcher::Equals("hunter2".into())], ..attributes(json!({"mode": "7"})) };
-    let told = site.evaluate("file.motd", &expectation).unwrap();
-    assert_eq!(told, ["`mode` is (sensitive), expected (sensitive)", "the content is (sensitive), expected (sensitive)"]);
+    let failures = site.evaluate("file.motd", &expectation).unwrap();
+    assert_eq!(failures, ["`mode` is (sensitive), expected (sensitive)", "the content is (sensitive), expected (sensitive)"]);
 }

@@ -3,6 +3,7 @@
 
 mod admission;
 mod all_types;
+mod backups;
 mod blocks;
 mod builtins;
 mod claims;
@@ -12,7 +13,6 @@ mod downloads;
 mod drift;
 mod inspection;
 mod instances;
-mod kept;
 mod kinds;
 mod linked_paths;
 mod links;

@@ -39,14 +39,14 @@ fn plan_predicts_apply() {
     let (plan, report) = (node.noop("site"), node.apply("site"));
     for (planned, done) in plan.resources.iter().zip(&report.resources) {
         assert_eq!((&planned.id, planned.action), (&done.id, done.action));
-        let told = |resource: &runtime_model::report::ResourceReport| {
+        let describe_changes = |resource: &runtime_model::report::ResourceReport| {
             resource
                 .changes
                 .iter()
                 .map(|change| (change.attribute.clone(), change.before.clone(), change.after.clone()))
                 .collect::<Vec<_>>()
         };
-        assert_eq!(told(planned), told(done));
+        assert_eq!(describe_changes(planned), describe_changes(done));
     }
     let content = of(&plan, "file.a").changes.iter().find(|change| change.attribute == "content").unwrap();
     let diff = content.diff.as_deref().unwrap();

@@ -98,7 +98,7 @@ fn equivalent_value_changes_nothing() {
     let recorded = std::fs::read(node.path("state/state.db")).unwrap();
     let wal = std::fs::read(node.path("state/state.db-wal")).unwrap_or_default();
     let has = |text: &[u8]| [&recorded, &wal].iter().any(|bytes| bytes.windows(text.len()).any(|part| part == text));
-    assert!(has(b"\"filesystem\":\"EXT4\""), "the accepted value is on record");
+    assert!(has(b"\"filesystem\":\"EXT4\""), "the accepted value must be recorded");
 }
 
 #[test]
@@ -179,18 +179,18 @@ fn other_object_of_same_name_stays() {
 
     node.compile("site", &delete(&[volume("a", "size = 2"), others.clone()]));
     let plan = node.noop("site");
-    let refused = of(&plan, "volume.a");
+    let resource = of(&plan, "volume.a");
     let message = "another object has the same name: its `id` is not the recorded one";
-    assert_eq!((refused.outcome, refused.failure.as_ref().unwrap().message.as_str()), (Outcome::Refused, message));
+    assert_eq!((resource.outcome, resource.failure.as_ref().unwrap().message.as_str()), (Outcome::Refused, message));
     assert_eq!(of(&node.apply("site"), "volume.a").outcome, Outcome::Refused);
 
     node.compile("site", &delete(&[others]));
     let report = node.apply("site");
-    let kept = of(&report, "volume.a");
-    assert_eq!(kept.outcome, Outcome::Kept, "{kept:?}");
+    let volume = of(&report, "volume.a");
+    assert_eq!(volume.outcome, Outcome::Kept, "{volume:?}");
     assert!(
-        kept.reason.as_ref().unwrap().starts_with(&format!("it is no longer declared, but {message}; remove it")),
-        "{kept:?}"
+        volume.reason.as_ref().unwrap().starts_with(&format!("it is no longer declared, but {message}; remove it")),
+        "{volume:?}"
     );
     assert_eq!(node.exact(), before);
 }
@@ -201,8 +201,8 @@ fn other_object_may_match_declaration() {
     let _ = apply(&node, "size = 1");
     node.write("root/srv/one/a", r#"{"id":"theirs","size":1,"filesystem":"","label":"","restored":0}"#);
     assert_eq!(apply(&node, "size = 1").outcome, Outcome::Unchanged);
-    assert_eq!(apply(&node, "size = 2").action, Action::Update, "it is on record now");
-    assert_eq!(apply(&node, "size = 1").outcome, Outcome::Refused, "and no run created it");
+    assert_eq!(apply(&node, "size = 2").action, Action::Update, "the object must now be recorded");
+    assert_eq!(apply(&node, "size = 1").outcome, Outcome::Refused, "an object that no run created must not be replaced");
 }
 
 #[test]
@@ -210,9 +210,9 @@ fn adopted_object_is_not_replaced() {
     let node = node();
     node.write("root/srv/one/a", r#"{"id":"theirs","size":9,"filesystem":"ext4","label":"","restored":0}"#);
     assert_eq!(apply(&node, "filesystem = \"ext4\"").outcome, Outcome::Unchanged);
-    let refused = apply(&node, "filesystem = \"xfs\"");
+    let resource = apply(&node, "filesystem = \"xfs\"");
     assert_eq!(
-        (refused.outcome, refused.failure.unwrap().message.as_str()),
+        (resource.outcome, resource.failure.unwrap().message.as_str()),
         (Outcome::Refused, "the object must be replaced because of `filesystem`, but no run of this node created it")
     );
     assert_eq!(id(&node), json!("theirs"));
@@ -238,9 +238,12 @@ fn newer_record_is_refused() {
     let before = node.exact();
     let report = apply_all(&node, &both);
     let message = "schema version 3 of `volume` is on record, and this module has version 2: use a bundle with the newer module";
-    let refused = report.iter().find(|resource| resource.id.type_name.as_str() == "volume").unwrap();
-    assert_eq!((refused.outcome, refused.failure.as_ref().unwrap().message.as_str()), (Outcome::Refused, message));
-    assert!(report.iter().any(|resource| resource.outcome == Outcome::Unchanged), "the others go on");
+    let resource_report = report.iter().find(|resource| resource.id.type_name.as_str() == "volume").unwrap();
+    assert_eq!(
+        (resource_report.outcome, resource_report.failure.as_ref().unwrap().message.as_str()),
+        (Outcome::Refused, message)
+    );
+    assert!(report.iter().any(|resource| resource.outcome == Outcome::Unchanged), "the other resources must still be applied");
     assert_eq!(node.exact(), before);
 }
 
@@ -319,8 +322,8 @@ fn saved_plan_refuses_other_replacements() {
     node.write("root/srv/one/b", restored.to_string());
     let report = apply_plan(&node, plan);
     assert_eq!(of(&report, "volume.a").outcome, Outcome::Changed);
-    let refused = of(&report, "volume.b");
+    let resource = of(&report, "volume.b");
     let message = "the saved plan does not say that `restored` can replace the object";
-    assert_eq!((refused.outcome, refused.failure.as_ref().unwrap().message.as_str()), (Outcome::Refused, message));
+    assert_eq!((resource.outcome, resource.failure.as_ref().unwrap().message.as_str()), (Outcome::Refused, message));
     assert_eq!(stored(&node, "/srv/one/b"), restored);
 }

@@ -37,11 +37,11 @@ fn directories_are_ordered_with_their_contents() {
         format!("resource \"file\" \"{name}\" {{\n  path = \"{path}\"\n  ensure = \"{ensure}\"\n}}\n")
     };
     let waits = "resource \"file\" \"host\" {\n  path = \"/srv/a/b/host\"\n  content = facts.hostname\n}\n";
-    let wanted = waits.to_owned()
+    let expected = waits.to_owned()
         + &object("page", "/srv/a/b/page", "file")
         + &object("inner", "/srv/a/b", "directory")
         + &object("outer", "/srv/a", "directory");
-    node.compile("site", &wanted);
+    node.compile("site", &expected);
     let mut request = node.request("site", RunMode::Apply);
     request.parallelism = 16;
     let order = Recorder::default();
@@ -81,7 +81,7 @@ fn closed_gate_skips_only_its_resource() {
     }
     assert_eq!(of(&report, "file.unless").reason.as_deref(), Some("`control { unless }` is true on this node"));
     assert!(!node.rooted("/srv/1").exists() && !node.rooted("/srv/2").exists());
-    assert_eq!(exit_code(&report, true), 2, "what its own gate skips counts as converged");
+    assert_eq!(exit_code(&report, true), 2, "a resource skipped by its own gate must count as converged");
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn failure_skips_only_dependent_resources() {
     assert_eq!(exit_code(&report, true), 1);
     node.ledger().assert_settled();
     std::fs::create_dir(node.rooted("/srv/missing")).unwrap();
-    assert_eq!(exit_code(&node.apply("site"), true), 2, "what failed before any change hinders nobody");
+    assert_eq!(exit_code(&node.apply("site"), true), 2, "a failure before any change must not block the next run");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fs;
 
 use runtime_model::catalog::{CatalogState, EdgeReason};
 use runtime_model::report::{Outcome, Report, ReportedPhase};
-use testkit::in_process_node::{assert_all, exit_code, of, outcomes, tell};
+use testkit::in_process_node::{assert_all, error_message, exit_code, of, outcomes};
 use testkit::{InProcessNode, guests};
 
 /// Content that the guest writes, and thus its output `stamp`.
@@ -20,7 +20,7 @@ fn node() -> InProcessNode {
 fn compiled(manifest: &str) -> InProcessNode {
     let mut node = node();
     node.compile("site", manifest);
-    node.allow_as_told("site");
+    node.allow_suggested_row("site");
     node
 }
 
@@ -125,8 +125,8 @@ fn missing_output_fails_only_its_readers() {
     node.write("root/srv/it", "there already\n");
     for report in [node.noop("site"), node.apply("site")] {
         assert_eq!((of(&report, "file.reader").outcome, of(&report, "file.after").outcome), (Outcome::Failed, Outcome::Unmet));
-        let told = reason(&report, "file.reader");
-        assert!(told.contains("`hostile.it.stamp`") && told.contains("returned no outputs"), "{told}");
+        let message = reason(&report, "file.reader");
+        assert!(message.contains("`hostile.it.stamp`") && message.contains("returned no outputs"), "{message}");
         assert_eq!(of(&report, "file.reader").failure.as_ref().unwrap().phase, ReportedPhase::Resolve);
     }
     assert_eq!(node.read("/srv/apart"), "apart");
@@ -143,8 +143,8 @@ fn skipped_resource_provides_recorded_output() {
     let node = compiled(&(it("", &closed) + READER));
     let report = node.apply("site");
     assert_eq!(outcomes(&report), ["hostile.it skipped", "file.reader unmet", "file.after unmet"]);
-    let told = reason(&report, "file.reader");
-    assert!(told.contains("`hostile.it` is skipped") && told.contains("no earlier run"), "{told}");
+    let message = reason(&report, "file.reader");
+    assert!(message.contains("`hostile.it` is skipped") && message.contains("no earlier run"), "{message}");
     node.compile("site", &(it("", "") + READER));
     let _ = node.apply("site");
     fs::remove_file(node.rooted("/srv/reader")).unwrap();
@@ -187,15 +187,15 @@ fn sensitive_output_is_never_recorded() {
         assert_all(&report, Outcome::Changed);
         let written = node.read("/srv/reader");
         let value = written.strip_prefix("x ").unwrap_or(&written);
-        let told = serde_json::to_string(&report).unwrap();
-        assert!(!hidden || !told.contains(value), "a sensitive output is in the report");
+        let report_text = serde_json::to_string(&report).unwrap();
+        assert!(!hidden || !report_text.contains(value), "a sensitive output is in the report");
         let search = std::process::Command::new("grep").args(["-rlF", "-e", value]).arg(node.path("state")).output().unwrap();
-        assert_eq!(search.status.code(), Some(1), "a sensitive output is on record: {search:?}");
+        assert_eq!(search.status.code(), Some(1), "a sensitive output leaked into the state: {search:?}");
         let report = node.apply("site");
-        let told = reason(&report, "file.reader");
+        let report_text = reason(&report, "file.reader");
         assert!(
-            of(&report, "file.reader").outcome == Outcome::Failed && told.contains("which no earlier run recorded"),
-            "{told}"
+            of(&report, "file.reader").outcome == Outcome::Failed && report_text.contains("which no earlier run recorded"),
+            "{report_text}"
         );
     }
 }
@@ -225,17 +225,17 @@ fn new_deferred_secret_is_not_drift() {
 fn identity_attribute_cannot_be_deferred() {
     let node = node();
     let of_output = it("", "") + "resource \"file\" \"reader\" {\n  path = \"/srv/${hostile.it.stamp}\"\n}\n";
-    let told = tell(&node.try_compile("site", &of_output).unwrap_err());
+    let message = error_message(&node.try_compile("site", &of_output).unwrap_err());
     for words in [
         "`path` must be known on the controller",
         "`hostile.it.stamp` is known only after",
         "known when the manifest is compiled",
     ] {
-        assert!(told.contains(words), "{words}: {told}");
+        assert!(message.contains(words), "{words}: {message}");
     }
     let of_fact = "resource \"file\" \"reader\" {\n  path = \"/srv/${facts.hostname}\"\n}\n";
-    let told = tell(&node.try_compile("site", of_fact).unwrap_err());
-    assert!(told.contains("`path` must be known on the controller") && told.contains("--target"), "{told}");
+    let message = error_message(&node.try_compile("site", of_fact).unwrap_err());
+    assert!(message.contains("`path` must be known on the controller") && message.contains("--target"), "{message}");
 }
 
 #[test]
@@ -243,7 +243,7 @@ fn unknown_export_gets_suggestion() {
     let node = node();
     for (wrong, right) in [("stmp", "stamp"), ("paht", "path")] {
         let manifest = it("", "") + &file("reader", &format!("hostile.it.{wrong}"), "");
-        let told = tell(&node.try_compile("site", &manifest).unwrap_err());
-        assert!(told.contains(&format!("`{wrong}`")) && told.contains(&format!("`{right}`")), "{told}");
+        let message = error_message(&node.try_compile("site", &manifest).unwrap_err());
+        assert!(message.contains(&format!("`{wrong}`")) && message.contains(&format!("`{right}`")), "{message}");
     }
 }

@@ -15,7 +15,7 @@ fn directory(name: &str, path: &str, mode: &str) -> String {
     format!("resource \"file\" \"{name}\" {{\n  path   = \"{path}\"\n  ensure = \"directory\"\n  mode   = \"{mode}\"\n}}\n")
 }
 
-fn made(resource: &ResourceReport) -> Vec<String> {
+fn created_parents(resource: &ResourceReport) -> Vec<String> {
     let changes = resource.changes.iter().filter(|change| change.attribute == "parents");
     changes.map(|change| change.after.as_ref().unwrap().to_string()).collect()
 }
@@ -31,11 +31,11 @@ fn missing_parents_are_created_once() {
     node.compile("site", &file("page", "/srv/site/pages/index"));
     let before = node.exact();
     let plan = node.noop("site");
-    assert_eq!(made(of(&plan, "file.page")), [r#""/srv/site""#, r#""/srv/site/pages""#]);
+    assert_eq!(created_parents(of(&plan, "file.page")), [r#""/srv/site""#, r#""/srv/site/pages""#]);
     assert_eq!(node.exact(), before);
     let report = node.apply("site");
     assert_all(&report, Outcome::Changed);
-    assert_eq!(made(of(&report, "file.page")), made(of(&plan, "file.page")));
+    assert_eq!(created_parents(of(&report, "file.page")), created_parents(of(&plan, "file.page")));
     assert_eq!(node.read("/srv/site/pages/index"), "page\n");
     assert_eq!((mode(&node, "/srv/site"), mode(&node, "/srv/site/pages")), ((0o755, 0, 0), (0o755, 0, 0)));
     fs::set_permissions(node.rooted("/srv/site"), fs::Permissions::from_mode(0o711)).unwrap();
@@ -50,7 +50,7 @@ fn partially_created_parents_are_completed() {
     fs::create_dir(node.rooted("/srv/site")).unwrap();
     node.compile("site", &file("page", "/srv/site/pages/index"));
     let report = node.apply("site");
-    assert_eq!(made(of(&report, "file.page")), [r#""/srv/site/pages""#]);
+    assert_eq!(created_parents(of(&report, "file.page")), [r#""/srv/site/pages""#]);
     assert_eq!(node.read("/srv/site/pages/index"), "page\n");
 }
 
@@ -78,7 +78,11 @@ fn declared_parent_is_created_first() {
     node.compile("site", &site);
     let report = node.apply("site");
     assert_all(&report, Outcome::Changed);
-    assert_eq!(made(of(&report, "file.a_page")), [r#""/srv/site/pages""#], "the directory was there by then");
+    assert_eq!(
+        created_parents(of(&report, "file.a_page")),
+        [r#""/srv/site/pages""#],
+        "an existing parent must not be created again"
+    );
     assert_eq!(mode(&node, "/srv/site").0, 0o700);
     assert_all(&node.apply("site"), Outcome::Unchanged);
 }
@@ -111,7 +115,7 @@ fn denied_parent_refuses_bundle() {
     let mut node = InProcessNode::new();
     node.compile("site", &file("page", "/srv/site/pages/index"));
     node.set_policy("module \"file\" {\n  files {\n    deny = [\"/srv/site\"]\n  }\n}\n");
-    let error = node.try_noop("site").expect_err("the directory is not to be made");
+    let error = node.try_noop("site").expect_err("the parent directory must not be created");
     assert_eq!(testkit::in_process_node::error_code(&error), 4, "{error}");
     assert!(!node.rooted("/srv/site").exists());
 }
@@ -120,8 +124,9 @@ fn denied_parent_refuses_bundle() {
 fn absent_directory_cannot_be_parent() {
     let node = InProcessNode::new();
     let gone = "resource \"file\" \"gone\" {\n  path   = \"/srv/site\"\n  ensure = \"absent\"\n}\n";
-    let error =
-        node.try_compile("site", &(file("page", "/srv/site/pages/index") + gone)).expect_err("they contradict each other");
-    let told = testkit::in_process_node::tell(&error);
-    assert!(told.contains("`file.gone` removes a directory that this resource creates"), "{told}");
+    let error = node
+        .try_compile("site", &(file("page", "/srv/site/pages/index") + gone))
+        .expect_err("contradicting resources must be rejected");
+    let message = testkit::in_process_node::error_message(&error);
+    assert!(message.contains("`file.gone` removes a directory that this resource creates"), "{message}");
 }

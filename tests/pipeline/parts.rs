@@ -1,7 +1,7 @@
 //! SSH keys that leave a list are deleted if a run has added them.
 
 use testkit::InProcessNode;
-use testkit::in_process_node::{error_code, tell};
+use testkit::in_process_node::{error_code, error_message};
 
 /// Returns the key that a letter names. The upper-case letter is the same key with an option.
 fn key(name: char) -> String {
@@ -91,7 +91,7 @@ fn dropped_keys_do_not_raise_removal_limit() {
     node.compile("site", &manifest("site", "k=abc x y z"));
     let _ = node.apply("site");
     node.compile("site", &manifest("site", "k=a"));
-    let error = tell(&node.try_apply("site").unwrap_err());
+    let error = error_message(&node.try_apply("site").unwrap_err());
     assert!(error.contains("3 of the 4 objects"), "{error}");
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::sync::{Arc, Mutex};
 
 use runtime_model::report::{Outcome, Report, RunMode};
-use runtime_state::journal::{Event, IntentEvent, Moment};
+use runtime_state::journal::{CommitPhase, IntentEvent, JournalEvent};
 use testkit::in_process_node::{Recorder, assert_all, of};
 use testkit::{InProcessNode, guests};
 
@@ -29,7 +29,7 @@ fn apply(node: &InProcessNode, parallelism: usize) -> (Report, Vec<String>) {
     let noted = Arc::new(Mutex::new(Vec::new()));
     let (files, into) = ([node.rooted("/srv/a.reload"), node.rooted("/srv/b.reload")], Arc::clone(&noted));
     let watch: runtime_state::journal::JournalObserver = Arc::new(move |moment, entry| {
-        if let (Moment::AfterDurable, Event::Intent(event), Some(id)) = (moment, entry.event, &entry.resource) {
+        if let (CommitPhase::AfterDurable, JournalEvent::Intent(event), Some(id)) = (moment, entry.event, &entry.resource) {
             into.lock().unwrap().push(format!("{} {id}", event.as_str()));
             if event == IntentEvent::Intended {
                 files.iter().for_each(|file| drop(fs::remove_file(file)));

@@ -4,7 +4,7 @@ use runtime_model::catalog::{Catalog, CatalogState, EdgeReason, Resource};
 use runtime_model::report::Outcome;
 use serde_json::{Value as Json, json};
 use testkit::InProcessNode;
-use testkit::in_process_node::{assert_all, error_code, tell};
+use testkit::in_process_node::{assert_all, error_code, error_message};
 
 use crate::pipeline::all_types;
 
@@ -15,10 +15,10 @@ fn compiled(manifest: &str) -> Catalog {
 }
 
 #[track_caller]
-fn refused(manifest: &str) -> String {
-    let error = all_types::node().try_compile("site", manifest).expect_err("it must be refused");
+fn compile_error(manifest: &str) -> String {
+    let error = all_types::node().try_compile("site", manifest).expect_err("the manifest must be rejected");
     assert_eq!(error_code(&error), 65);
-    tell(&error)
+    error_message(&error)
 }
 
 fn resource<'c>(catalog: &'c Catalog, id: &str) -> &'c Resource {
@@ -28,7 +28,7 @@ fn resource<'c>(catalog: &'c Catalog, id: &str) -> &'c Resource {
 fn desired(catalog: &Catalog, id: &str) -> Json {
     match &resource(catalog, id).state {
         CatalogState::Compiled { desired, .. } => desired.json(),
-        CatalogState::Deferred { .. } | CatalogState::Skipped => panic!("`{id}` waits for the node"),
+        CatalogState::Deferred { .. } | CatalogState::Skipped => panic!("`{id}` must not be deferred"),
     }
 }
 
@@ -57,7 +57,7 @@ fn null_equals_omitted_attribute() {
     // The attribute `extra` accepts null as a value.
     let extra = compiled(&it("it", "extra = null"));
     assert_eq!(desired(&extra, "all_types.it")["settings"], json!({ "extra": null }));
-    assert!(refused(&it("it", "retry {\n  tries = null\n}")).contains("`tries` may not be null"));
+    assert!(compile_error(&it("it", "retry {\n  tries = null\n}")).contains("`tries` may not be null"));
 }
 
 #[test]
@@ -97,10 +97,10 @@ fn deferred_alias_uses_canonical_name() {
 fn attribute_with_its_alias_is_rejected() {
     let manifest = "resource \"all_types\" \"it\" {\n  path = file(\"none\")\n  file = file(\"none\")\n\
                     retry {\n    tries = 1\n    wait  = 1 / 0\n    pause = 1 / 0\n  }\n}\n";
-    let told = refused(manifest);
-    assert!(told.contains("`path` and `file` are names of the same attribute"), "{told}");
-    assert!(told.contains("`wait` and `pause` are names of the same attribute"), "{told}");
-    assert_eq!(told.matches("error:").count(), 2, "nothing is told of their values: {told}");
+    let message = compile_error(manifest);
+    assert!(message.contains("`path` and `file` are names of the same attribute"), "{message}");
+    assert!(message.contains("`wait` and `pause` are names of the same attribute"), "{message}");
+    assert_eq!(message.matches("error:").count(), 2, "their values must cause no further errors: {message}");
 }
 
 #[test]
@@ -114,8 +114,8 @@ fn reading_path_ignores_content_dependencies() {
     assert!(matches!(resource(&catalog, "all_types.a").state, CatalogState::Deferred { .. }));
     assert!(matches!(resource(&catalog, "all_types.b").state, CatalogState::Compiled { .. }));
     // An error in the content is reported once, at its own position.
-    let told = refused(&(it("a", "content = [][1]") + &it("b", "content = all_types.a.path")));
-    assert_eq!(told.matches("error:").count(), 1, "{told}");
+    let message = compile_error(&(it("a", "content = [][1]") + &it("b", "content = all_types.a.path")));
+    assert_eq!(message.matches("error:").count(), 1, "{message}");
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn reading_path_ignores_content_sensitivity() {
     let catalog = compiled(&(secret.to_owned() + &it("a", "content = var.token") + &of_path));
     assert!(!catalog.secrets.is_empty() && catalog.secrets.iter().all(|slot| slot.as_str().starts_with("all_types.a/")));
     let CatalogState::Compiled { semantics, .. } = &resource(&catalog, "all_types.b").state else {
-        panic!("it waits for nothing")
+        panic!("the resource must be deferred")
     };
     assert!(!semantics.assets.is_empty() && semantics.assets.iter().all(|asset| asset.digest().is_some()));
 }
@@ -139,13 +139,13 @@ fn ignored_values_still_create_dependencies() {
 
     let catalog = compiled(&(it("a", "ignored = facts.hostname") + &it("b", "options = [all_types.a.level]")));
     for id in ["all_types.a", "all_types.b"] {
-        assert!(matches!(resource(&catalog, id).state, CatalogState::Deferred { .. }), "{id} waits for what was read");
+        assert!(matches!(resource(&catalog, id).state, CatalogState::Deferred { .. }), "{id} must be deferred");
     }
     // An expression that cannot be evaluated is an error, even if the module ignores its value.
-    let told = refused(&it("a", "ignored = [][1]"));
-    assert!(told.contains("the list has no element at this index"), "{told}");
-    let told = refused(&(it("a", "ignored = [][1]") + &it("b", "options = [all_types.a.level]")));
-    assert_eq!(told.matches("error:").count(), 1, "{told}");
+    let message = compile_error(&it("a", "ignored = [][1]"));
+    assert!(message.contains("the list has no element at this index"), "{message}");
+    let message = compile_error(&(it("a", "ignored = [][1]") + &it("b", "options = [all_types.a.level]")));
+    assert_eq!(message.matches("error:").count(), 1, "{message}");
 }
 
 #[test]
@@ -168,11 +168,14 @@ fn reference_is_address_and_dependency() {
 
 #[test]
 fn address_must_name_declared_resource() {
-    assert!(refused(&it("it", "peer = file.none")).contains("unknown"));
-    let told = refused(&it("it", "peer = \"file.none\""));
-    assert!(told.contains("`peer` refers to a resource that is not declared") && !told.contains("`file.none`"), "{told}");
-    assert!(refused(&it("it", "peer = all_types.it")).contains("`all_types.it` refers to itself in `peer`"));
-    assert!(refused(&it("it", "peer = \"no address\"")).contains("`peer` must be resource, not a string"));
+    assert!(compile_error(&it("it", "peer = file.none")).contains("unknown"));
+    let message = compile_error(&it("it", "peer = \"file.none\""));
+    assert!(
+        message.contains("`peer` refers to a resource that is not declared") && !message.contains("`file.none`"),
+        "{message}"
+    );
+    assert!(compile_error(&it("it", "peer = all_types.it")).contains("`all_types.it` refers to itself in `peer`"));
+    assert!(compile_error(&it("it", "peer = \"no address\"")).contains("`peer` must be resource, not a string"));
     assert_eq!(references(&compiled(&(file("x") + &it("it", "peer = \"file.x\""))), "all_types.it"), ["file.x"]);
 }
 
@@ -180,11 +183,11 @@ fn address_must_name_declared_resource() {
 fn resource_is_not_a_value() {
     for more in ["content = file.x", "extra = { a = [file.x] }", "vhost \"www\" {\n  page = file.x\n}", "content = \"${file.x}\""]
     {
-        let told = refused(&(file("x") + &it("it", more)));
-        assert!(told.contains("the resource `file.x` is not a value"), "{more}: {told}");
-        assert!(told.contains("write `file.x.ATTRIBUTE` to read an attribute"), "{more}: {told}");
+        let message = compile_error(&(file("x") + &it("it", more)));
+        assert!(message.contains("the resource `file.x` is not a value"), "{more}: {message}");
+        assert!(message.contains("write `file.x.ATTRIBUTE` to read an attribute"), "{more}: {message}");
     }
-    assert!(refused(&(file("x") + "locals {\n  x = file.x\n}\n" + &it("it", "peer = local.x"))).contains("is not a value"));
+    assert!(compile_error(&(file("x") + "locals {\n  x = file.x\n}\n" + &it("it", "peer = local.x"))).contains("is not a value"));
 }
 
 #[test]
@@ -209,7 +212,7 @@ fn errors_never_quote_values() {
     let node = all_types::node();
     let error = node.try_compile("site", &it("it", wrong)).unwrap_err();
     let runtime_controller::ControllerError::Manifest(diagnostics) = &error else { panic!("{error:?}") };
-    assert_eq!(diagnostics.list.len(), 9, "each is told: {diagnostics}");
+    assert_eq!(diagnostics.list.len(), 9, "each error must be reported: {diagnostics}");
     for message in &diagnostics.list {
         let words = format!("{} {} {:?} {:?}", message.summary, message.label, message.notes, message.hint);
         assert!(!words.contains("hush"), "{words}");

@@ -5,7 +5,7 @@ use std::fs;
 
 use runtime_model::report::{EffectClass, Outcome, Report, ReportedPhase};
 use serde_json::json;
-use testkit::in_process_node::{exit_code, of, tell};
+use testkit::in_process_node::{error_message, exit_code, of};
 use testkit::{InProcessNode, guests};
 
 /// Returns a policy row for a component, with the digest that `module inspect` prints.
@@ -62,8 +62,8 @@ fn selected_provider_converges_resource() {
     assert_eq!(it.changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(), ["more", "text"]);
     let report = node.apply("site");
     assert_eq!(of(&report, "gadget.it").outcome, Outcome::Changed, "{report:?}");
-    let kept = ["/srv/it", "/srv/it.label", "/srv/it.stamp", "/srv/it.note"].map(|path| node.read(path));
-    assert_eq!(kept, ["words", "a label", "stamped\n", "a note"]);
+    let contents = ["/srv/it", "/srv/it.label", "/srv/it.stamp", "/srv/it.note"].map(|path| node.read(path));
+    assert_eq!(contents, ["words", "a label", "stamped\n", "a note"]);
     let again = node.apply("site");
     assert_eq!((of(&again, "gadget.it").outcome, exit_code(&again, true)), (Outcome::Unchanged, 0));
     node.ledger().assert_settled();
@@ -71,7 +71,7 @@ fn selected_provider_converges_resource() {
     fs::write(node.rooted("/srv/it.label"), "another").unwrap();
     assert!(of(&node.noop("site"), "gadget.it").drift);
     node.compile("site", &options("label = \"a new label\""));
-    assert!(!of(&node.noop("site"), "gadget.it").drift, "another desired state is no drift");
+    assert!(!of(&node.noop("site"), "gadget.it").drift, "a changed declaration must not count as drift");
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn type_and_provider_need_policy_rows() {
     node.compile("site", &manifest(""));
     let error = node.try_noop("site").unwrap_err();
     assert!(error.to_string().contains("no policy row allows the module `gadget`"), "{error}");
-    node.allow_as_told("site");
+    node.allow_suggested_row("site");
     let report = node.noop("site");
     let it = of(&report, "gadget.it");
     assert_eq!((it.outcome, exit_code(&report, false)), (Outcome::NoProvider, 3));
@@ -92,7 +92,7 @@ fn type_and_provider_need_policy_rows() {
         .unwrap();
     let (_, row) = note.hint.as_deref().unwrap().split_once('\n').unwrap();
     node.set_policy(&format!("{}{row}\n", node.policy().unwrap_or_default()));
-    assert_eq!(of(&node.apply("site"), "gadget.it").outcome, Outcome::Changed, "the row that it names is enough");
+    assert_eq!(of(&node.apply("site"), "gadget.it").outcome, Outcome::Changed, "the suggested row must be sufficient");
 }
 
 #[test]
@@ -112,7 +112,11 @@ fn missing_provider_skips_resource() {
     let reason = of(&node.noop("site"), "gadget.it").reason.clone();
     assert_eq!(reason.as_deref(), Some("no Gadget provider on this node: shelf supports VERSION_ID 12, 13, not 99"));
     os_release(&node, "ID=debian\n");
-    assert_eq!(of(&node.noop("site"), "gadget.it").outcome, Outcome::WouldChange, "a system without a version is served");
+    assert_eq!(
+        of(&node.noop("site"), "gadget.it").outcome,
+        Outcome::WouldChange,
+        "a system without a version must get a provider"
+    );
 }
 
 #[test]
@@ -129,7 +133,11 @@ fn policy_can_forbid_named_provider() {
     let mut node = node();
     node.compile("site", &manifest("  meta { provider = \"shelf\" }\n"));
     os_release(&node, "ID=nixos\n");
-    assert_eq!(of(&node.noop("site"), "gadget.it").outcome, Outcome::WouldChange, "who names it knows better");
+    assert_eq!(
+        of(&node.noop("site"), "gadget.it").outcome,
+        Outcome::WouldChange,
+        "a provider that the manifest names must be used"
+    );
     node.set_policy(&format!("{}provider \"gadget\" {{\n  forbid = [\"shelf\"]\n}}\n", policy()));
     let report = node.noop("site");
     let it = of(&report, "gadget.it");
@@ -138,45 +146,55 @@ fn policy_can_forbid_named_provider() {
     assert_eq!(message, "the manifest requires the provider `shelf`, which the policy of this node forbids");
     node.compile("site", &manifest(""));
     node.set_policy(&format!("{}provider \"gadget\" {{\n  use = \"shelf\"\n}}\n", policy()));
-    assert_eq!(of(&node.noop("site"), "gadget.it").outcome, Outcome::WouldChange, "the owner may name one, too");
+    assert_eq!(
+        of(&node.noop("site"), "gadget.it").outcome,
+        Outcome::WouldChange,
+        "a provider that the policy names must be used"
+    );
 }
 
 #[track_caller]
-fn refused(text: &str) -> String {
+fn compile_error(text: &str) -> String {
     let node = node();
-    tell(&node.try_compile("site", text).unwrap_err())
+    error_message(&node.try_compile("site", text).unwrap_err())
 }
 
 #[test]
 fn invalid_provider_options_are_rejected() {
-    let told = refused(&options("label = \"a\\nb\""));
-    assert!(told.contains("a label is one line") && told.contains("site.hcl:5:13"), "{told}");
-    let told = refused(&options("labell = \"a\""));
-    assert!(told.contains("the block `shelf` has no attribute `labell`") && told.contains("did you mean `label`?"), "{told}");
-    let told = refused(&options("label = [5]"));
-    assert!(told.contains("`label` must be string"), "{told}");
-    let told = refused(&options("label = \"a\"\n    tag = \"b\""));
-    assert!(told.contains("names of the same attribute"), "{told}");
-    let told = refused(&options("stamp = facts.hostname"));
-    assert!(told.contains("`stamp` must be known on the controller"), "{told}");
-    let told = refused(&options("stamp = \"missing\""));
-    assert!(told.contains("cannot read the file `missing`"), "{told}");
-    let told = refused(&manifest("  shelv {}\n"));
-    assert!(told.contains("the resource type `gadget` has no block `shelv`") && told.contains("did you mean `shelf`?"), "{told}");
-    let told = refused(&manifest("  shelf {}\n  shelf {}\n"));
-    assert!(told.contains("duplicate block `shelf`"), "{told}");
-    let told = refused(&manifest("  meta { provider = \"drawer\" }\n"));
-    assert!(told.contains("the resource type `gadget` has no provider `drawer`"), "{told}");
-    let told = refused("resource \"file\" \"f\" {\n  path = \"/srv/f\"\n  meta { provider = \"shelf\" }\n}\n");
-    assert!(told.contains("the resource type `file` has no providers"), "{told}");
+    let message = compile_error(&options("label = \"a\\nb\""));
+    assert!(message.contains("a label is one line") && message.contains("site.hcl:5:13"), "{message}");
+    let message = compile_error(&options("labell = \"a\""));
+    assert!(
+        message.contains("the block `shelf` has no attribute `labell`") && message.contains("did you mean `label`?"),
+        "{message}"
+    );
+    let message = compile_error(&options("label = [5]"));
+    assert!(message.contains("`label` must be string"), "{message}");
+    let message = compile_error(&options("label = \"a\"\n    tag = \"b\""));
+    assert!(message.contains("names of the same attribute"), "{message}");
+    let message = compile_error(&options("stamp = facts.hostname"));
+    assert!(message.contains("`stamp` must be known on the controller"), "{message}");
+    let message = compile_error(&options("stamp = \"missing\""));
+    assert!(message.contains("cannot read the file `missing`"), "{message}");
+    let message = compile_error(&manifest("  shelv {}\n"));
+    assert!(
+        message.contains("the resource type `gadget` has no block `shelv`") && message.contains("did you mean `shelf`?"),
+        "{message}"
+    );
+    let message = compile_error(&manifest("  shelf {}\n  shelf {}\n"));
+    assert!(message.contains("duplicate block `shelf`"), "{message}");
+    let message = compile_error(&manifest("  meta { provider = \"drawer\" }\n"));
+    assert!(message.contains("the resource type `gadget` has no provider `drawer`"), "{message}");
+    let message = compile_error("resource \"file\" \"f\" {\n  path = \"/srv/f\"\n  meta { provider = \"shelf\" }\n}\n");
+    assert!(message.contains("the resource type `file` has no providers"), "{message}");
 }
 
 #[test]
 fn unsupported_state_fails_selected_provider() {
     let text = |inner: &str| manifest(inner).replace("\"words\"", "\"unserved\"");
-    let told = refused(&text("  shelf {}\n"));
-    assert!(told.contains("the provider `shelf` does not keep such a text") && told.contains("site.hcl:3:10"), "{told}");
-    assert!(refused(&text("  meta { provider = \"shelf\" }\n")).contains("does not keep such a text"));
+    let message = compile_error(&text("  shelf {}\n"));
+    assert!(message.contains("the provider `shelf` does not keep such a text") && message.contains("site.hcl:3:10"), "{message}");
+    assert!(compile_error(&text("  meta { provider = \"shelf\" }\n")).contains("does not keep such a text"));
     let (node, report) = applied(&text(""));
     let it = of(&report, "gadget.it");
     assert_eq!((it.outcome, it.provider.as_ref().unwrap().as_str()), (Outcome::Failed, "shelf"));
@@ -240,7 +258,7 @@ fn failed_provider_is_named() {
     let failure = it.failure.unwrap();
     assert_eq!((it.outcome, failure.effect), (Outcome::Failed, EffectClass::UnknownOutcome));
     assert!(failure.message.contains("module `gadget_shelf` failed in `apply`"), "{}", failure.message);
-    assert_eq!(node.ledger().open().len(), 1, "nobody knows how it ended");
+    assert_eq!(node.ledger().open().len(), 1, "the intent must stay open");
     let (_, it) = ended("grow");
     let failure = it.failure.unwrap();
     assert_eq!(failure.limit.as_deref(), Some("memory 67108864B"), "{}", failure.message);
@@ -261,9 +279,11 @@ fn false_success_fails_verification() {
 
 #[test]
 fn paths_of_provider_are_claimed() {
-    let told =
-        refused(&format!("{}resource \"file\" \"f\" {{\n  path    = \"/srv/it.label\"\n  content = \"x\"\n}}\n", manifest("")));
-    assert!(told.contains("both manage the path `/srv/it.label`"), "{told}");
+    let message = compile_error(&format!(
+        "{}resource \"file\" \"f\" {{\n  path    = \"/srv/it.label\"\n  content = \"x\"\n}}\n",
+        manifest("")
+    ));
+    assert!(message.contains("both manage the path `/srv/it.label`"), "{message}");
 }
 
 #[test]
@@ -288,20 +308,20 @@ fn tampered_provider_data_is_refused() {
         testkit::tamper(&node.bundle("site"), &node.bundle("changed"), |catalog| {
             *catalog.pointer_mut(pointer).unwrap_or_else(|| panic!("{pointer} is not there")) = value;
         });
-        let told = tell(&node.try_noop("changed").unwrap_err());
-        assert!(told.contains(words), "{pointer}: {told}");
+        let message = error_message(&node.try_noop("changed").unwrap_err());
+        assert!(message.contains(words), "{pointer}: {message}");
     }
 }
 
 #[test]
 fn missing_or_misnamed_provider_is_rejected() {
     let without_type = InProcessNode::new().with_module("gadget_shelf", guests::GADGET_SHELF);
-    let told = tell(&without_type.try_compile("site", &manifest("")).unwrap_err());
-    assert!(told.contains("its resource type `gadget` has no module"), "{told}");
+    let message = error_message(&without_type.try_compile("site", &manifest("")).unwrap_err());
+    assert!(message.contains("its resource type `gadget` has no module"), "{message}");
     let alone = InProcessNode::new().with_module("gadget", guests::GADGET);
-    let told = tell(&alone.try_compile("site", &manifest("")).unwrap_err());
-    assert!(told.contains("no provider for the resource type `gadget`"), "{told}");
+    let message = error_message(&alone.try_compile("site", &manifest("")).unwrap_err());
+    assert!(message.contains("no provider for the resource type `gadget`"), "{message}");
     let misnamed = InProcessNode::new().with_module("gadget", guests::GADGET).with_module("shelf", guests::GADGET_SHELF);
-    let told = tell(&misnamed.try_compile("site", &manifest("")).unwrap_err());
-    assert!(told.contains("write `--module gadget_shelf=…`"), "{told}");
+    let message = error_message(&misnamed.try_compile("site", &manifest("")).unwrap_err());
+    assert!(message.contains("write `--module gadget_shelf=…`"), "{message}");
 }

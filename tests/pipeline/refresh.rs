@@ -126,7 +126,7 @@ fn failed_refresh_is_retried() {
     node.ledger().assert_settled();
     fs::remove_file(node.rooted("/srv/refreshable.fail")).unwrap();
     let plan = node.noop("site");
-    assert_eq!(outcomes(&plan), ["file.conf unchanged", "refreshable.it would-change"], "it is still owed");
+    assert_eq!(outcomes(&plan), ["file.conf unchanged", "refreshable.it would-change"], "the refresh must still be pending");
     let report = node.apply("site");
     assert_eq!((outcomes(&report)[1].as_str(), ending(&report)), ("refreshable.it changed", Some(RefreshEnding::Refreshed)));
     assert_eq!(refreshes(&node), 1);
@@ -207,9 +207,9 @@ fn unsupported_subscription_is_rejected() {
     let node = node();
     let deaf = "resource \"file\" \"a\" {\n  path = \"/srv/a\"\n  content = \"\"\n  meta { subscribe = [file.b] }\n}\n\
                 resource \"file\" \"b\" {\n  path = \"/srv/b\"\n  content = \"\"\n  meta { notify = [file.a] }\n}\n";
-    let error = node.try_compile("site", deaf).expect_err("a file takes no refresh");
-    let told = testkit::in_process_node::tell(&error);
-    insta::assert_snapshot!(told, @r"
+    let error = node.try_compile("site", deaf).expect_err("a refresh of a file must be rejected");
+    let message = testkit::in_process_node::error_message(&error);
+    insta::assert_snapshot!(message, @r"
     error: `file.a` does not support refresh
      --> site.hcl:4:23
       |

@@ -28,9 +28,9 @@ fn reason_to_keep(report: &Report, id: &str) -> String {
 fn undeclared_object_is_deleted() {
     let node = InProcessNode::new();
     node.write("root/srv/adopted", "theirs");
-    let [a, b, kept] = [file("a", ""), file("b", ""), file("kept", "meta {\n    removed = \"keep\"\n  }")];
+    let [a, b, with_keep] = [file("a", ""), file("b", ""), file("kept", "meta {\n    removed = \"keep\"\n  }")];
     let adopted = file("adopted", "content = \"ours\"");
-    node.compile("site", &manifest(&[a.clone(), b.clone(), kept, adopted, file("c", "")]));
+    node.compile("site", &manifest(&[a.clone(), b.clone(), with_keep, adopted, file("c", "")]));
     let _ = node.apply("site");
 
     node.compile("site", &manifest(&[a.clone(), b.clone(), file("c", "")]));
@@ -95,7 +95,7 @@ fn renamed_resource_keeps_its_object() {
     assert!(node.rooted("/srv/it").exists());
     node.compile("site", &manifest(&[others]));
     let _ = node.apply("site");
-    assert!(!node.rooted("/srv/it").exists(), "it is still an object that we created");
+    assert!(!node.rooted("/srv/it").exists(), "the object must still count as created by a run");
 }
 
 #[test]
@@ -138,10 +138,10 @@ fn changed_object_stays() {
     node.write("root/srv/edited", "ours, and a line of theirs");
     node.compile("site", &manifest(&[others]));
     let report = node.apply("site");
-    let kept = of(&report, "file.edited");
+    let edited = of(&report, "file.edited");
     let reason = "it is no longer declared, but somebody has changed it since the last run (content); remove it by hand, or keep it with \
                   `runtime release site path:/srv/edited`";
-    assert_eq!((kept.outcome, kept.reason.as_deref()), (Outcome::Kept, Some(reason)));
+    assert_eq!((edited.outcome, edited.reason.as_deref()), (Outcome::Kept, Some(reason)));
     assert!(node.rooted("/srv/edited").exists() && !node.rooted("/srv/untouched").exists());
     assert_eq!(of(&node.noop("site"), "file.edited").outcome, Outcome::Kept);
     std::fs::remove_file(node.rooted("/srv/edited")).unwrap();
@@ -188,10 +188,10 @@ fn changed_path_deletes_old_object() {
     assert!(!node.rooted("/srv/old").exists() && node.rooted("/srv/new").exists());
     assert_eq!(node.apply("site").resources.len(), 1);
 
-    let kept = manifest(&[at("/srv/newer")]).replace("\"delete\"", "\"keep\"");
-    node.compile("site", &kept);
+    let with_keep = manifest(&[at("/srv/newer")]).replace("\"delete\"", "\"keep\"");
+    node.compile("site", &with_keep);
     let _ = node.apply("site");
-    node.compile("site", &kept.replace("newer", "newest"));
+    node.compile("site", &with_keep.replace("newer", "newest"));
     assert_eq!(notes(&node.noop("site")), ["no longer declared: file.it (/srv/newer), kept"]);
 }
 
@@ -217,10 +217,10 @@ fn directory_of_declared_file_stays() {
     node.compile("site", &manifest(&[at("/srv/a")]));
     let _ = node.apply("site");
     node.compile("site", &manifest(&[at("/srv/a/b")]));
-    let kept = "no longer declared: file.directory[\"/srv/a\"], kept because `/srv/a/b` lies in it";
+    let expected = "no longer declared: file.directory[\"/srv/a\"], kept because `/srv/a/b` lies in it";
     for _ in 0..2 {
         let report = node.apply("site");
-        assert_eq!((notes(&report), report.summary().failed), (vec![kept], 0));
+        assert_eq!((notes(&report), report.summary().failed), (vec![expected], 0));
     }
     node.compile("site", &manifest(&[at("/srv/c")]));
     let _ = node.apply("site");
@@ -257,10 +257,10 @@ fn dropped_line_is_noted_or_deleted() {
     let node = InProcessNode::new();
     node.write("root/etc/hosts", "127.0.0.1 localhost\n");
     let line = |text: &str| format!("resource \"line\" \"it\" {{\n  path = \"/etc/hosts\"\n  line = \"{text}\"\n}}\n");
-    let kept = |text: &str| manifest(&[line(text)]).replace("\"delete\"", "\"keep\"");
-    node.compile("site", &kept("10.0.0.1 a"));
+    let with_keep = |text: &str| manifest(&[line(text)]).replace("\"delete\"", "\"keep\"");
+    node.compile("site", &with_keep("10.0.0.1 a"));
     let _ = node.apply("site");
-    node.compile("site", &kept("10.0.0.1 b"));
+    node.compile("site", &with_keep("10.0.0.1 b"));
     assert_eq!(notes(&node.noop("site")), ["no longer declared: line.it (`line 10.0.0.1 a` in /etc/hosts), kept"]);
     let _ = node.apply("site");
     assert_eq!(notes(&node.noop("site")), [""; 0]);
@@ -291,10 +291,10 @@ fn dropped_line_is_noted_beside_other_lines() {
     let node = InProcessNode::new();
     node.write("root/etc/hosts", "");
     let line = |name: &str| format!("resource \"line\" \"{name}\" {{\n  path = \"/etc/hosts\"\n  line = \"{name}\"\n}}\n");
-    let kept = |lines: &[String]| manifest(lines).replace("\"delete\"", "\"keep\"");
-    node.compile("site", &kept(&[line("a"), line("b")]));
+    let with_keep = |lines: &[String]| manifest(lines).replace("\"delete\"", "\"keep\"");
+    node.compile("site", &with_keep(&[line("a"), line("b")]));
     let _ = node.apply("site");
-    node.compile("site", &kept(&[line("a")]));
+    node.compile("site", &with_keep(&[line("a")]));
     let plan = node.noop("site");
     assert_eq!(notes(&plan), ["no longer declared: line.b (`line b` in /etc/hosts), kept"]);
     assert!(plan.notes.iter().any(|note| note.hint.as_ref().is_some_and(|hint| hint.contains("`ensure = \"absent\"`"))));

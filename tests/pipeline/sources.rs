@@ -7,12 +7,12 @@ use runtime_controller::sources::NoProgress;
 use runtime_controller::{CompileRequest, CompileSummary, ControllerError};
 use runtime_model::digest::AssetDigest;
 use runtime_model::report::Outcome;
-use testkit::https::{Asked, Reply, Server};
-use testkit::in_process_node::{assert_all, tell};
+use testkit::https::{RecordedRequest, Reply, Server};
+use testkit::in_process_node::{assert_all, error_message};
 use testkit::{InProcessNode, guests};
 
 /// A node with the module `multi_asset`, and a server that allows downloads from `/pub`.
-struct Stage {
+struct DownloadFixture {
     node: InProcessNode,
     server: Server,
     /// Default reply of the server. It is unique for each test, because all tests share the cache
@@ -20,16 +20,16 @@ struct Stage {
     body: String,
 }
 
-impl Stage {
+impl DownloadFixture {
     fn new() -> Self {
         Self::answering(|body, _| Reply::body(body))
     }
 
-    fn answering(answer: impl Fn(&str, &Asked) -> Reply + Send + Sync + 'static) -> Self {
+    fn answering(answer: impl Fn(&str, &RecordedRequest) -> Reply + Send + Sync + 'static) -> Self {
         let node = InProcessNode::new().with_module("multi_asset", guests::MULTI_ASSET);
         let body = format!("from an address, for {}\n", node.directory().display());
         let own = body.clone();
-        let server = Server::start(move |asked| answer(&own, asked));
+        let server = Server::start(move |request| answer(&own, request));
         node.write("ca.pem", server.certificate());
         node.write("site/file", "from a file\n");
         Self { node, server, body }
@@ -57,7 +57,7 @@ impl Stage {
 
     #[track_caller]
     fn refusal(&self, manifest: &str) -> String {
-        let text = tell(&self.compile(manifest).unwrap_err());
+        let text = error_message(&self.compile(manifest).unwrap_err());
         assert!(!self.node.bundle("site").exists(), "no bundle is written");
         text
     }
@@ -67,9 +67,9 @@ impl Stage {
     #[track_caller]
     fn keep(&mut self, manifest: &str) -> Vec<String> {
         if let Err(error) = self.compile(manifest) {
-            panic!("{}", tell(&error));
+            panic!("{}", error_message(&error));
         }
-        self.node.allow_as_told("site");
+        self.node.allow_suggested_row("site");
         assert_all(&self.node.noop("site"), Outcome::WouldChange);
         assert_all(&self.node.apply("site"), Outcome::Changed);
         assert_all(&self.node.apply("site"), Outcome::Unchanged);
@@ -89,33 +89,33 @@ resource "multi_asset" "it" {
 
 #[test]
 fn assets_can_have_different_sources() {
-    let mut stage = Stage::new();
-    assert_eq!(stage.keep(SOUND), [stage.body.as_str(), "from a file\n", "from text\n"]);
-    assert_eq!(stage.server.asked().len(), 1);
+    let mut fixture = DownloadFixture::new();
+    assert_eq!(fixture.keep(SOUND), [fixture.body.as_str(), "from a file\n", "from text\n"]);
+    assert_eq!(fixture.server.requests().len(), 1);
 }
 
 #[test]
 fn deferred_resource_includes_its_sources() {
-    let mut stage = Stage::new();
+    let mut fixture = DownloadFixture::new();
     let waits = SOUND.replace("from text", "on ${facts.os.id}");
-    assert_eq!(stage.keep(&waits), [stage.body.as_str(), "from a file\n", "on testos\n"]);
-    assert_eq!(stage.server.asked().len(), 1);
+    assert_eq!(fixture.keep(&waits), [fixture.body.as_str(), "from a file\n", "on testos\n"]);
+    assert_eq!(fixture.server.requests().len(), 1);
 }
 
 #[test]
 fn equal_assets_are_stored_once() {
-    let stage = Stage::answering(|_, _| Reply::body("from a file\n"));
+    let fixture = DownloadFixture::answering(|_, _| Reply::body("from a file\n"));
     let sum = AssetDigest::of(b"from a file\n").to_string();
     let manifest = SOUND.replace("SUM", &sum).replace("from text\\n", "from a file\\n");
-    let first = stage.compile(&manifest).unwrap();
+    let first = fixture.compile(&manifest).unwrap();
     assert_eq!(first.assets, 1);
-    assert_eq!(stage.compile(&manifest).unwrap().bundle, first.bundle);
+    assert_eq!(fixture.compile(&manifest).unwrap().bundle, first.bundle);
 }
 
 #[test]
 fn invalid_manifest_downloads_nothing() {
-    let stage = Stage::new();
-    let with = |more: &str| stage.refusal(&format!("{SOUND}\n{more}"));
+    let fixture = DownloadFixture::new();
+    let with = |more: &str| fixture.refusal(&format!("{SOUND}\n{more}"));
     let clash = r#"resource "file" "clash" {
   path    = "/srv/it.note"
   content = "x"
@@ -145,17 +145,17 @@ resource "file" "b" {
   slip   = "forgets"
 }"#;
     assert!(with(forgets).contains("requests the asset `second`, but omits it in `validate`"));
-    assert_eq!(stage.server.asked(), [], "no source was acquired");
+    assert_eq!(fixture.server.requests(), [], "no source was acquired");
 }
 
 #[test]
 fn assets_cannot_change_compiled_state() {
-    let stage = Stage::new();
+    let fixture = DownloadFixture::new();
     let slips = |slip: &str| {
         let more = r#"resource "file" "other" {
   path = "/srv/other"
 }"#;
-        stage.refusal(&format!("{}\n{more}", SOUND.replace("note ", &format!("slip = \"{slip}\"\n  note "))))
+        fixture.refusal(&format!("{}\n{more}", SOUND.replace("note ", &format!("slip = \"{slip}\"\n  note "))))
     };
     let times = slips("times");
     assert!(times.contains("returns different results for the draft and the final state, beyond the names of assets"), "{times}");
@@ -166,71 +166,71 @@ fn assets_cannot_change_compiled_state() {
 
 #[test]
 fn wrong_checksum_reports_actual_digest() {
-    let stage = Stage::answering(|_, _| Reply::body("other bytes\n"));
-    let text = stage.refusal(SOUND);
+    let fixture = DownloadFixture::answering(|_, _| Reply::body("other bytes\n"));
+    let text = fixture.refusal(SOUND);
     assert!(text.contains("error: the asset does not match its checksum\n --> site.hcl:4:"), "{text}");
     assert!(text.contains(&format!("the actual checksum is {}", AssetDigest::of(b"other bytes\n"))), "{text}");
     let local = SOUND.replace("URL", "file");
-    let text = stage.refusal(&local);
+    let text = fixture.refusal(&local);
     assert!(text.contains("does not match its checksum"), "{text}");
     // If the resource is compiled on the node, the host checks the checksum itself. It knows the
     // attribute from the descriptors.
-    let text = stage.refusal(&local.replace("from text", "${facts.os.id}"));
+    let text = fixture.refusal(&local.replace("from text", "${facts.os.id}"));
     assert!(text.contains("error: checksum mismatch\n --> site.hcl:4:"), "{text}");
 }
 
 #[test]
 fn download_needs_valid_checksum() {
-    let stage = Stage::new();
+    let fixture = DownloadFixture::new();
     let without = SOUND.replace("first_checksum = \"SUM\"", "");
     for manifest in [without.clone(), without.replace("from text", "${facts.os.id}")] {
-        let text = stage.refusal(&manifest);
+        let text = fixture.refusal(&manifest);
         assert!(text.contains("a file from a URL needs a checksum"), "{text}");
     }
     let bad = SOUND.replace("\"SUM\"", "\"sha256:abc\"").replace("from text", "${facts.os.id}");
-    assert!(stage.refusal(&bad).contains("invalid checksum\n --> site.hcl:5:"));
+    assert!(fixture.refusal(&bad).contains("invalid checksum\n --> site.hcl:5:"));
     let waits = SOUND.replace("\"SUM\"", "facts.os.id");
     assert!(
-        stage
+        fixture
             .refusal(&waits)
             .contains("`first_checksum` must be known on the controller: it is the checksum of a file for the bundle")
     );
     let waits = SOUND.replace("\"URL\"", "facts.os.id");
-    assert!(stage.refusal(&waits).contains("`first` must be known on the controller: it identifies a file for the bundle"));
-    assert_eq!(stage.server.asked(), []);
+    assert!(fixture.refusal(&waits).contains("`first` must be known on the controller: it identifies a file for the bundle"));
+    assert_eq!(fixture.server.requests(), []);
 }
 
 #[test]
 fn refused_source_names_allowing_option() {
-    let stage = Stage::new();
-    let mut request = stage.request();
+    let fixture = DownloadFixture::new();
+    let mut request = fixture.request();
     request.sources.addresses.clear();
-    let text = tell(&stage.compile_with(&request, SOUND).unwrap_err());
-    assert!(text.contains(&format!("pass `--allow-url {}`", stage.server.address("/pub/"))), "{text}");
+    let text = error_message(&fixture.compile_with(&request, SOUND).unwrap_err());
+    assert!(text.contains(&format!("pass `--allow-url {}`", fixture.server.address("/pub/"))), "{text}");
 
-    stage.node.write("shared", "from elsewhere\n");
+    fixture.node.write("shared", "from elsewhere\n");
     let outside = SOUND.replace("\"file\"", "\"../shared\"");
-    let text = stage.refusal(&outside);
-    let directory = stage.node.directory().display().to_string();
+    let text = fixture.refusal(&outside);
+    let directory = fixture.node.directory().display().to_string();
     assert!(text.contains(&format!("`--allow-source {directory}`")), "{text}");
-    let mut request = stage.request();
-    request.sources.directories = vec![stage.node.directory().to_owned()];
-    stage.compile_with(&request, &outside).unwrap();
+    let mut request = fixture.request();
+    request.sources.directories = vec![fixture.node.directory().to_owned()];
+    fixture.compile_with(&request, &outside).unwrap();
 }
 
 #[test]
 fn all_source_errors_are_reported() {
-    let stage = Stage::answering(|_, _| Reply::status(404));
-    let text = stage.refusal(&SOUND.replace("\"file\"", "\"missing\""));
+    let fixture = DownloadFixture::answering(|_, _| Reply::status(404));
+    let text = fixture.refusal(&SOUND.replace("\"file\"", "\"missing\""));
     assert!(text.contains("the server returned status 404"), "{text}");
     assert!(text.contains("cannot read the file `missing`"), "{text}");
 }
 
 #[test]
 fn second_compilation_downloads_nothing() {
-    let stage = Stage::new();
-    let request = stage.request();
-    let first = stage.compile_with(&request, SOUND).unwrap();
+    let fixture = DownloadFixture::new();
+    let request = fixture.request();
+    let first = fixture.compile_with(&request, SOUND).unwrap();
     let second = runtime_controller::compile(&request, Arc::new(NoProgress)).unwrap();
-    assert_eq!((first.bundle, stage.server.asked().len()), (second.bundle, 1));
+    assert_eq!((first.bundle, fixture.server.requests().len()), (second.bundle, 1));
 }

@@ -11,7 +11,7 @@ use runtime_model::ids::ResourceId;
 use runtime_model::report::{Outcome, Report, ResourceReport, RunMode};
 use runtime_node::{NodeRequest, ReleaseRequest, RunObserver, StateRequest};
 use testkit::InProcessNode;
-use testkit::in_process_node::{Recorder, apply, assert_all, error_code, of, outcomes, tell};
+use testkit::in_process_node::{Recorder, apply, assert_all, error_code, error_message, of, outcomes};
 use testkit::mount::Mount;
 
 const SITE: &str = r#"
@@ -262,7 +262,7 @@ fn damage_of_known_bundle_is_found() {
     let mut bytes = fs::read(node.bundle("site")).unwrap();
     bytes[512] ^= 1;
     fs::write(node.bundle("site"), bytes).unwrap();
-    let error = tell(&node.try_noop("site").unwrap_err());
+    let error = error_message(&node.try_noop("site").unwrap_err());
     assert!(error.contains("digest"), "{error}");
 }
 

@@ -6,8 +6,8 @@ use runtime_model::report::RunMode;
 use testkit::InProcessNode;
 use testkit::in_process_node::{Recorder, error_code};
 
-use crate::recovery::killed_at_random::apply;
 use crate::recovery::lost_run::held_at;
+use crate::recovery::support::apply;
 
 const SITE: &str = "resource \"file\" \"a\" {\n  path = \"/srv/a\"\n  content = \"a\"\n}\n";
 
@@ -20,12 +20,12 @@ fn concurrent_run_exits_with_75() {
     let before = node.exact();
     let second = apply(&node, "site").stderr(Stdio::piped()).output().unwrap();
     assert_eq!(second.status.code(), Some(75), "{second:?}");
-    let told = String::from_utf8_lossy(&second.stderr);
-    assert!(told.contains(&first.id().to_string()), "it says which process has the lock: {told}");
+    let stderr = String::from_utf8_lossy(&second.stderr);
+    assert!(stderr.contains(&first.id().to_string()), "the error must name the process that holds the lock: {stderr}");
     let looking = testkit::in_process_node::apply(&node.request("site", RunMode::Noop), &Recorder::default()).unwrap_err();
-    assert_eq!(error_code(&looking), 75, "who looks while another writes would see half of it");
+    assert_eq!(error_code(&looking), 75, "a plan must fail while an apply holds the lock");
     assert_eq!(node.exact(), before);
-    assert!(first.try_wait().unwrap().is_none(), "the first is still there");
+    assert!(first.try_wait().unwrap().is_none(), "the first apply must still be running");
     drop(first.stdin.take());
     assert!(first.wait().unwrap().success());
     assert_eq!(node.read("/srv/a"), "a");

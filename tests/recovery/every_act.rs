@@ -9,7 +9,7 @@ use std::process::Command;
 use testkit::steps::{Verdict, watch};
 use testkit::{InProcessNode, Ledger, Tree};
 
-use crate::recovery::killed_at_random::program;
+use crate::recovery::support::program;
 
 /// Manifest with every kind of change: new objects, new content, new kinds, changed attributes,
 /// removal of a file and of a tree, and a sensitive value.
@@ -141,13 +141,13 @@ const ONE_FILE: &str =
 const KEPT: (&str, &[u8]) = ("user.kept", b"kept");
 
 /// A node with the bundle `site`, and the expected result of applying it.
-pub struct Site {
+pub struct RecoveryFixture {
     pub node: InProcessNode,
-    pub wanted: Tree,
+    pub expected_tree: Tree,
     claims: usize,
 }
 
-impl Site {
+impl RecoveryFixture {
     /// Creates a node on which one apply makes every kind of change.
     pub fn of_every_act() -> Self {
         let node = InProcessNode::new();
@@ -180,10 +180,10 @@ impl Site {
         node.compile("site", manifest);
         copy(&node.path("root"), &node.path("root.before"));
         copy(&node.path("state"), &node.path("state.before"));
-        let mut site = Self { node, wanted: Tree::default(), claims: 0 };
+        let mut site = Self { node, expected_tree: Tree::default(), claims: 0 };
         let output = site.apply().output().unwrap();
         assert_eq!(output.status.code(), Some(2), "{output:?}");
-        (site.wanted, site.claims) = (site.node.state(), site.node.ledger().claims.len());
+        (site.expected_tree, site.claims) = (site.node.state(), site.node.ledger().claims.len());
         site.again();
         site
     }
@@ -237,7 +237,7 @@ impl Site {
     pub fn converges(&self, moment: &str) {
         let first = self.apply().output().unwrap();
         assert!(matches!(first.status.code(), Some(0 | 2)), "{moment}: {first:?}");
-        self.is_as_wanted(moment);
+        self.assert_converged(moment);
         let second = self.apply().output().unwrap();
         assert_eq!(second.status.code(), Some(0), "{moment}: {second:?}");
     }
@@ -245,12 +245,12 @@ impl Site {
     /// Checks the final state: the expected files, no leftovers, each intent settled once, and the
     /// claims of this version.
     #[track_caller]
-    pub fn is_as_wanted(&self, moment: &str) {
+    pub fn assert_converged(&self, moment: &str) {
         let state = self.node.state();
         assert!(state.staged().is_empty(), "{moment}: {:?}", state.staged());
-        let differences = state.differences(&self.wanted);
-        assert!(differences.is_empty(), "{moment}: {differences:?}\nwanted{:?}\nfound{state:?}", self.wanted);
-        self.has_what_was_kept(moment);
+        let differences = state.differences(&self.expected_tree);
+        assert!(differences.is_empty(), "{moment}: {differences:?}\nwanted{:?}\nfound{state:?}", self.expected_tree);
+        self.assert_backups(moment);
         let ledger = self.ledger();
         ledger.assert_settled();
         assert_eq!(ledger.claims.len(), self.claims, "{moment}: {:?}", ledger.claims);
@@ -264,7 +264,7 @@ impl Site {
     }
 
     #[track_caller]
-    fn has_what_was_kept(&self, moment: &str) {
+    fn assert_backups(&self, moment: &str) {
         let changed = self.node.rooted("/srv/changed");
         if changed.exists() {
             let mut value = [0; 16];

@@ -7,16 +7,16 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::{Duration, Instant};
 
-use testkit::steps::{Change, Disk, Errno, Step, Verdict, watch};
+use testkit::steps::{Change, Disk, Errno, SyscallStep, Verdict, watch};
 use testkit::{InProcessNode, Ledger};
 
-use crate::recovery::every_act::Site;
+use crate::recovery::every_act::RecoveryFixture;
 
 /// Delay added to each sync of the journal.
 const HELD: Duration = Duration::from_millis(30);
 
 /// Returns the error with which a step fails.
-fn error_of(step: &Step) -> Errno {
+fn error_of(step: &SyscallStep) -> Errno {
     match step.call {
         "open" | "write" | "truncate" | "fallocate" | "mkdir" | "symlink" | "link" | "setxattr" => Errno::NOSPC,
         _ => Errno::IO,
@@ -30,16 +30,20 @@ fn text(output: &Output) -> String {
 /// Checks that a run reports its failed step: the error, and the file (in the state) or the
 /// resource (on the node).
 #[track_caller]
-fn is_told(site: &Site, step: &Step, output: &Output, moment: &str) {
-    let told = text(output);
+fn assert_failure_reported(site: &RecoveryFixture, step: &SyscallStep, output: &Output, moment: &str) {
+    let output_text = text(output);
     let in_state = step.is_in(&site.directories()[1]);
     // A change that cannot be recorded for an undo is not made, and its resource fails.
     let is_for_undo = ["state/undo", "state/fingerprint-key"].iter().any(|name| step.path.to_string_lossy().contains(name))
-        || (in_state && told.contains("recording the present state"));
+        || (in_state && output_text.contains("recording the present state"));
     match output.status.code() {
-        Some(74) if in_state => assert!(told.contains(&site.node.path("state").display().to_string()), "{moment}: {told}"),
-        Some(1) if !in_state || is_for_undo => assert!(told.contains("failed") && told.contains("file."), "{moment}: {told}"),
-        code => panic!("{moment}: it ended with {code:?}: {told}"),
+        Some(74) if in_state => {
+            assert!(output_text.contains(&site.node.path("state").display().to_string()), "{moment}: {output_text}")
+        }
+        Some(1) if !in_state || is_for_undo => {
+            assert!(output_text.contains("failed") && output_text.contains("file."), "{moment}: {output_text}")
+        }
+        code => panic!("{moment}: it ended with {code:?}: {output_text}"),
     }
     let reasons = [
         "Input/output error",
@@ -50,30 +54,30 @@ fn is_told(site: &Site, step: &Step, output: &Output, moment: &str) {
         "unable to open database file",
     ];
     let reasons = reasons.map(str::to_lowercase);
-    assert!(reasons.iter().any(|reason| told.to_lowercase().contains(reason)), "{moment}: {told}");
+    assert!(reasons.iter().any(|reason| output_text.to_lowercase().contains(reason)), "{moment}: {output_text}");
 }
 
 /// Makes each step of a run fail in turn. Returns the steps that the run did not need.
-fn each_step_fails(site: &Site) -> Vec<String> {
+fn each_step_fails(site: &RecoveryFixture) -> Vec<String> {
     let mut harmless = Vec::new();
     for failing in site.steps() {
-        let verdict = |step: &Step| if step.number == failing { Verdict::Fail(error_of(step)) } else { Verdict::Go };
+        let verdict = |step: &SyscallStep| if step.number == failing { Verdict::Fail(error_of(step)) } else { Verdict::Go };
         let watched = watch(&mut site.apply(), &site.directories(), verdict);
         let Some(step) = watched.steps.get(failing - 1) else { return harmless };
-        let told = step.told(&site.node.directory().canonicalize().unwrap());
-        let moment = format!("step {failing}, {told}, failed");
+        let description = step.describe(&site.node.directory().canonicalize().unwrap());
+        let moment = format!("step {failing}, {description}, failed");
         if watched.output.status.code() == Some(2) {
             let left_open = site.node.path("state/state.db-wal");
             if left_open.exists() {
                 site.converges(&moment);
             }
-            site.is_as_wanted(&moment);
-            harmless.push(told);
+            site.assert_converged(&moment);
+            harmless.push(description);
         } else {
-            is_told(site, step, &watched.output, &moment);
+            assert_failure_reported(site, step, &watched.output, &moment);
             let next = site.apply().output().unwrap();
             assert!(matches!(next.status.code(), Some(0 | 2)), "{moment}: {next:?}\nbefore: {}", text(&watched.output));
-            site.is_as_wanted(&moment);
+            site.assert_converged(&moment);
         }
         site.again();
     }
@@ -82,21 +86,21 @@ fn each_step_fails(site: &Site) -> Vec<String> {
 
 #[test]
 fn failed_step_is_reported_and_recovered() {
-    let site = Site::of_every_act();
+    let site = RecoveryFixture::of_every_act();
     let harmless = each_step_fails(&site);
     println!("{harmless:#?}");
 }
 
 #[test]
 fn failed_first_run_step_is_recovered() {
-    let site = Site::of_a_first_run();
+    let site = RecoveryFixture::of_a_first_run();
     let harmless = each_step_fails(&site);
     println!("{harmless:#?}");
 }
 
 /// Follows runs on one node, and tracks which part of the state has reached the disk.
-struct Follower<'s> {
-    site: &'s Site,
+struct DurabilityTracker<'s> {
+    site: &'s RecoveryFixture,
     state: PathBuf,
     root: PathBuf,
     disk: Disk,
@@ -104,8 +108,8 @@ struct Follower<'s> {
     intended: Option<Vec<PathBuf>>,
 }
 
-impl<'s> Follower<'s> {
-    fn new(site: &'s Site) -> Self {
+impl<'s> DurabilityTracker<'s> {
+    fn new(site: &'s RecoveryFixture) -> Self {
         let [root, state]: [PathBuf; 2] = site.directories().try_into().unwrap();
         Self { site, disk: Disk::new(&state), state, root, intended: None }
     }
@@ -140,7 +144,7 @@ impl<'s> Follower<'s> {
 
     /// Checks that the power could fail just before this step: an open intent on disk covers it.
     #[track_caller]
-    fn has_an_intent_of(&mut self, step: &Step, moment: &str) {
+    fn has_an_intent_of(&mut self, step: &SyscallStep, moment: &str) {
         let (disk, root) = (&self.disk, &self.root);
         let intended = self.intended.get_or_insert_with(|| intended(&Ledger::read(disk.after_a_power_failure().path()), root));
         // Staged files are next to the path, or next to a parent directory that the run creates.
@@ -149,7 +153,7 @@ impl<'s> Follower<'s> {
                 || step.path.parent().is_some_and(|directory| directory.starts_with(root) && path.starts_with(directory))
                 || path.starts_with(&step.path)
         };
-        assert!(intended.iter().any(covers), "{moment}: {} without an intent on disk: {intended:?}", step.told(root));
+        assert!(intended.iter().any(covers), "{moment}: {} without an intent on disk: {intended:?}", step.describe(root));
     }
 
     /// Checks that a power failure now would lose no journal entry.
@@ -169,10 +173,10 @@ fn intended(ledger: &Ledger, root: &Path) -> Vec<PathBuf> {
 
 /// Makes each sync of the state fail in turn, followed by another run. Returns the number of
 /// syncs.
-fn each_wait_fails(site: &Site, is_killed: bool) -> usize {
+fn each_wait_fails(site: &RecoveryFixture, is_killed: bool) -> usize {
     for failing in 1.. {
         let moment = format!("wait {failing} failed");
-        let mut follower = Follower::new(site);
+        let mut follower = DurabilityTracker::new(site);
         let (first, waits) = follower.run(Some(failing), is_killed, &moment);
         if waits < failing {
             assert_eq!(first.status.code(), Some(2), "{first:?}");
@@ -182,7 +186,7 @@ fn each_wait_fails(site: &Site, is_killed: bool) -> usize {
         let (next, _) = follower.run(None, false, &format!("{moment}, and the next run"));
         assert!(matches!(next.status.code(), Some(0 | 2)), "{moment}: {}\nthen {}", text(&first), text(&next));
         follower.has_all_on_disk(&moment);
-        site.is_as_wanted(&moment);
+        site.assert_converged(&moment);
         site.again();
     }
     unreachable!("there are fewer waits than numbers")
@@ -190,22 +194,22 @@ fn each_wait_fails(site: &Site, is_killed: bool) -> usize {
 
 #[test]
 fn failed_sync_leaves_durable_intents() {
-    let waits = each_wait_fails(&Site::of_every_act(), false);
+    let waits = each_wait_fails(&RecoveryFixture::of_every_act(), false);
     assert!(waits > 10, "each change has an intent of its own: {waits}");
-    let waits = each_wait_fails(&Site::of_a_first_run(), false);
-    assert!(waits > 5, "a new state is waited for: {waits}");
+    let waits = each_wait_fails(&RecoveryFixture::of_a_first_run(), false);
+    assert!(waits > 5, "a new state directory must be synced: {waits}");
 }
 
 /// After a failed sync, the written data can be read but is not on disk.
 #[test]
 fn killed_run_after_failed_sync_recovers() {
-    assert!(each_wait_fails(&Site::of_every_act(), true) > 10);
-    assert!(each_wait_fails(&Site::of_a_first_run(), true) > 5);
+    assert!(each_wait_fails(&RecoveryFixture::of_every_act(), true) > 10);
+    assert!(each_wait_fails(&RecoveryFixture::of_a_first_run(), true) > 5);
 }
 
 #[test]
 fn node_is_unchanged_during_journal_sync() {
-    let site = Site::of_every_act();
+    let site = RecoveryFixture::of_every_act();
     let state = site.directories().remove(1);
     let (until, waits) = (Cell::new(Instant::now()), Cell::new(0));
     let watched = watch(&mut site.apply(), &site.directories(), |step| {
@@ -217,7 +221,7 @@ fn node_is_unchanged_during_journal_sync() {
         assert!(
             step.is_in(&state) || Instant::now() >= until.get(),
             "{} while the journal waits",
-            step.told(site.node.directory())
+            step.describe(site.node.directory())
         );
         Verdict::Go
     });
@@ -226,9 +230,9 @@ fn node_is_unchanged_during_journal_sync() {
 }
 
 /// A small tmpfs, unmounted on drop.
-struct Small(PathBuf);
+struct SmallTmpfs(PathBuf);
 
-impl Small {
+impl SmallTmpfs {
     fn at(directory: &Path, size: &str) -> Self {
         fs::create_dir_all(directory).unwrap();
         let options = format!("size={size},mode=0700");
@@ -246,7 +250,7 @@ impl Small {
     }
 }
 
-impl Drop for Small {
+impl Drop for SmallTmpfs {
     fn drop(&mut self) {
         let _ = std::process::Command::new("umount").arg("--lazy").arg(&self.0).status();
     }
@@ -266,7 +270,7 @@ resource "file" "second" {
 "#;
 
 fn apply_two_files(node: &InProcessNode) -> std::process::Command {
-    let mut command = crate::recovery::killed_at_random::apply(node, "site");
+    let mut command = crate::recovery::support::apply(node, "site");
     command.args(["--parallelism", "1"]);
     command
 }
@@ -275,7 +279,7 @@ fn apply_two_files(node: &InProcessNode) -> std::process::Command {
 fn full_state_disk_prevents_changes() {
     let node = InProcessNode::new();
     node.compile("site", TWO_FILES);
-    let small = Small::at(&node.path("state"), "1m");
+    let small = SmallTmpfs::at(&node.path("state"), "1m");
     let ballast = small.fill();
     let before = node.exact();
     let watched = watch(&mut apply_two_files(&node), &[], |_| Verdict::Go);
@@ -292,7 +296,7 @@ fn full_state_disk_prevents_changes() {
 fn disk_filling_up_stops_run() {
     let node = InProcessNode::new();
     node.compile("site", TWO_FILES);
-    let small = Small::at(&node.path("state"), "1m");
+    let small = SmallTmpfs::at(&node.path("state"), "1m");
     let root = node.path("root").canonicalize().unwrap();
     let ballast = Cell::new(None);
     let watched = watch(&mut apply_two_files(&node), &[root], |_| {
@@ -300,13 +304,13 @@ fn disk_filling_up_stops_run() {
         ballast.set(ballast.take().or_else(|| Some(small.fill())));
         Verdict::Go
     });
-    let told = text(&watched.output);
-    assert_eq!(watched.output.status.code(), Some(74), "{told}");
-    assert!(told.contains("no space left") && told.contains("free some space"), "{told}");
+    let output = text(&watched.output);
+    assert_eq!(watched.output.status.code(), Some(74), "{output}");
+    assert!(output.contains("no space left") && output.contains("free some space"), "{output}");
     assert_eq!(node.read("/srv/first"), "first\n");
     assert!(!node.rooted("/srv/second").exists());
     let open: Vec<String> = node.ledger().open().iter().map(|intent| intent.resource.clone()).collect();
-    assert_eq!(open, ["file.first"], "what was done is on record as begun, so that the next run looks at it");
+    assert_eq!(open, ["file.first"], "the intent must stay open for the next run");
     fs::remove_file(ballast.take().unwrap()).unwrap();
     assert!(apply_two_files(&node).status().unwrap().success());
     assert_eq!(node.read("/srv/second"), "second\n");

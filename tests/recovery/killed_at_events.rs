@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use runtime_model::report::{Outcome, RunMode};
-use runtime_state::journal::Moment;
+use runtime_state::journal::CommitPhase;
 use testkit::in_process_node::{Recorder, assert_all, exit_code};
 use testkit::{InProcessNode, Tree, guests};
 
@@ -58,18 +58,18 @@ fn node() -> InProcessNode {
 }
 
 /// Result of an uninterrupted run: every journal moment, and the resulting files.
-struct Whole {
+struct UninterruptedRun {
     moments: Vec<String>,
     state: Tree,
 }
 
-fn whole_run() -> Whole {
+fn whole_run() -> UninterruptedRun {
     let node = node();
     node.compile("site", SITE);
     let moments = Arc::new(Mutex::new(Vec::new()));
     let noted = Arc::clone(&moments);
     let watch = at_each_moment(move |_, moment, entry| {
-        let when = if moment == Moment::BeforeDurable { "before" } else { "after" };
+        let when = if moment == CommitPhase::BeforeDurable { "before" } else { "after" };
         let resource = entry.resource.as_ref().map_or(String::new(), |id| format!(" {id}"));
         noted.lock().unwrap().push(format!("{when} {}{resource}", entry.event.as_str()));
     });
@@ -77,11 +77,11 @@ fn whole_run() -> Whole {
     request.parallelism = 1;
     let _ = runtime_node::apply(&request, &Recorder::default(), Some(watch)).unwrap();
     let moments = moments.lock().unwrap().clone();
-    Whole { moments, state: node.state() }
+    UninterruptedRun { moments, state: node.state() }
 }
 
 /// Checks the files, intents and claims after a run that was not interrupted.
-fn check(node: &InProcessNode, whole: &Whole, moment: &str) {
+fn check(node: &InProcessNode, whole: &UninterruptedRun, moment: &str) {
     let state = node.state();
     assert!(state.differences(&whole.state).is_empty(), "{moment}: {:?}", state.differences(&whole.state));
     assert!(state.staged().is_empty(), "{moment}: {:?}", state.staged());

@@ -3,28 +3,28 @@
 
 use std::os::unix::process::ExitStatusExt as _;
 
-use testkit::steps::{Step, Verdict, Watched, watch};
+use testkit::steps::{SyscallStep, Verdict, WatchedRun, watch};
 
-use crate::recovery::every_act::Site;
-use crate::recovery::killed_at_random::Random;
+use crate::recovery::every_act::RecoveryFixture;
 use crate::recovery::soak::kills;
+use crate::recovery::support::Random;
 
 /// Runs an apply and kills it before step `last`, unless it ends earlier.
-fn killed_at(site: &Site, last: usize) -> Watched {
-    let verdict = |step: &Step| if step.number == last { Verdict::Kill } else { Verdict::Go };
+fn killed_at(site: &RecoveryFixture, last: usize) -> WatchedRun {
+    let verdict = |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
     watch(&mut site.apply(), &site.directories(), verdict)
 }
 
 /// Kills a run at each of its steps in turn. Returns the number of steps.
-fn killed_at_each_step(site: &Site) -> usize {
+fn killed_at_each_step(site: &RecoveryFixture) -> usize {
     for last in site.steps() {
         let watched = killed_at(site, last);
         let Some(step) = watched.steps.get(last - 1) else {
             assert_eq!(watched.output.status.code(), Some(2), "{watched:?}");
-            site.is_as_wanted("the run that was not killed");
+            site.assert_converged("the run that was not killed");
             return watched.steps.len();
         };
-        let moment = format!("killed before step {last}, {}", step.told(site.node.directory()));
+        let moment = format!("killed before step {last}, {}", step.describe(site.node.directory()));
         assert_eq!(watched.output.status.signal(), Some(9), "{moment}: {:?}", watched.output);
         site.converges(&moment);
         site.again();
@@ -34,24 +34,24 @@ fn killed_at_each_step(site: &Site) -> usize {
 
 #[test]
 fn kill_at_any_step_is_recovered() {
-    let site = Site::of_every_act();
+    let site = RecoveryFixture::of_every_act();
     let steps = killed_at_each_step(&site);
     println!("{steps} steps");
-    assert!(steps > 150, "{steps} steps are not all");
+    assert!(steps > 150, "too few steps were observed: {steps}");
 }
 
 #[test]
 fn kill_during_first_run_is_recovered() {
-    let site = Site::of_a_first_run();
+    let site = RecoveryFixture::of_a_first_run();
     let steps = killed_at_each_step(&site);
     println!("{steps} steps");
-    assert!(steps > 20, "{steps} steps are not all");
+    assert!(steps > 20, "too few steps were observed: {steps}");
 }
 
 /// `cargo xtask prerelease soak-steps` runs this test with thousands of kills.
 #[test]
 fn killed_recoveries_end_converged() {
-    let (site, mut random, mut killed) = (Site::of_every_act(), Random::new(), 0);
+    let (site, mut random, mut killed) = (RecoveryFixture::of_every_act(), Random::new(), 0);
     let whole = killed_at(&site, usize::MAX).steps.len();
     site.again();
     while killed < kills() {

@@ -5,7 +5,7 @@ use std::fs;
 use std::sync::{Arc, Mutex};
 
 use runtime_model::report::{Outcome, RunMode};
-use runtime_state::journal::Moment;
+use runtime_state::journal::CommitPhase;
 use testkit::in_process_node::{Recorder, assert_all};
 use testkit::{InProcessNode, guests};
 
@@ -37,7 +37,7 @@ fn moments() -> Vec<String> {
     let moments = Arc::new(Mutex::new(Vec::new()));
     let noted = Arc::clone(&moments);
     let watch = at_each_moment(move |_, moment, entry| {
-        let when = if moment == Moment::BeforeDurable { "before" } else { "after" };
+        let when = if moment == CommitPhase::BeforeDurable { "before" } else { "after" };
         let resource = entry.resource.as_ref().map_or(String::new(), |id| format!(" {id}"));
         noted.lock().unwrap().push(format!("{when} {}{resource}", entry.event.as_str()));
     });
@@ -66,6 +66,6 @@ fn killed_run_never_loses_refresh() {
         );
         let before = refreshes(&node);
         assert_all(&node.apply("site"), Outcome::Unchanged);
-        assert_eq!(refreshes(&node), before, "{moment}: once it is done it is done");
+        assert_eq!(refreshes(&node), before, "{moment}: a completed refresh must not be repeated");
     }
 }

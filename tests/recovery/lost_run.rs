@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use runtime_model::report::RunMode;
 use runtime_state::journal;
-use runtime_state::journal::{JournalEntry, Moment};
+use runtime_state::journal::{CommitPhase, JournalEntry};
 use testkit::InProcessNode;
 use testkit::in_process_node::Recorder;
 
@@ -23,17 +23,17 @@ const POLICY: &str = "RUNTIME_TEST_LOST_POLICY";
 /// variables above are set, and otherwise passes without effect.
 fn child_test() -> String {
     let (_program, module) = module_path!().split_once("::").unwrap();
-    format!("{module}::the_run_that_is_lost")
+    format!("{module}::child_run")
 }
 
 /// Returns an observer that calls `act` with each journal moment, numbered from 1.
-pub fn at_each_moment(act: impl Fn(usize, Moment, &JournalEntry) + Send + Sync + 'static) -> journal::JournalObserver {
+pub fn at_each_moment(act: impl Fn(usize, CommitPhase, &JournalEntry) + Send + Sync + 'static) -> journal::JournalObserver {
     let count = AtomicUsize::new(0);
     Arc::new(move |moment, entry| act(count.fetch_add(1, Ordering::SeqCst) + 1, moment, entry))
 }
 
 #[test]
-fn the_run_that_is_lost() {
+fn child_run() {
     let Some(directory) = std::env::var_os(DIRECTORY) else { return };
     let text = |name: &str| std::env::var(name).expect("the directory comes with the rest");
     let (bundle, end_at, hold) = (text(BUNDLE), text(MOMENT).parse::<usize>().unwrap(), text(HOLD) == "yes");
@@ -75,7 +75,12 @@ fn command(node: &InProcessNode, bundle: &str, moment: usize, hold: bool) -> Com
 #[track_caller]
 pub fn killed_at(node: &InProcessNode, bundle: &str, moment: usize) {
     let output = command(node, bundle, moment, false).output().unwrap();
-    assert_eq!(output.status.signal(), Some(9), "it must die at moment {moment}: {}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(
+        output.status.signal(),
+        Some(9),
+        "the run must be killed at moment {moment}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 /// Applies a bundle in a separate process, which pauses at this journal moment. It holds the lock
@@ -83,11 +88,11 @@ pub fn killed_at(node: &InProcessNode, bundle: &str, moment: usize) {
 pub fn held_at(node: &InProcessNode, bundle: &str, moment: usize) -> Child {
     let mut child =
         command(node, bundle, moment, true).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("a test can be started");
-    let (mut said, mut byte) = (Vec::new(), [0]);
+    let (mut output_text, mut byte) = (Vec::new(), [0]);
     let output = child.stdout.as_mut().expect("it is a pipe");
-    while !said.ends_with(b"\nholding\n") {
-        assert_eq!(output.read(&mut byte).unwrap(), 1, "it ended before: {}", String::from_utf8_lossy(&said));
-        said.push(byte[0]);
+    while !output_text.ends_with(b"\nholding\n") {
+        assert_eq!(output.read(&mut byte).unwrap(), 1, "the run ended too early: {}", String::from_utf8_lossy(&output_text));
+        output_text.push(byte[0]);
     }
     child
 }

@@ -34,7 +34,7 @@ fn lost(resume: bool) -> InProcessNode {
             return node;
         }
         moment += 1;
-        assert!(moment < 40, "there is no intent of it: {:?}", node.ledger());
+        assert!(moment < 40, "the resource never recorded an intent: {:?}", node.ledger());
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use runtime_model::report::Outcome;
 use testkit::{InProcessNode, Tree, guests};
 
-use crate::recovery::killed_at_random::{Random, apply};
+use crate::recovery::support::{Random, apply};
 
 /// Default number of kills, without [`KILLS_VARIABLE`].
 const KILLS: usize = 12;
@@ -85,7 +85,7 @@ fn command(node: &InProcessNode, version: &str) -> std::process::Command {
 
 /// Results of the kills so far.
 #[derive(Debug, Default)]
-struct Tally {
+struct KillCounts {
     /// Runs that were killed.
     kills: usize,
     /// Runs that ended before the kill. They do not count.
@@ -97,46 +97,55 @@ struct Tally {
 #[test]
 fn killed_runs_recover_without_loss() {
     let kills = kills();
-    let (mut random, whole) = (Random::new(), duration());
-    let mut tally = Tally::default();
-    while tally.kills < kills {
+    let (mut random, run_micros) = (Random::new(), duration());
+    let mut counts = KillCounts::default();
+    while counts.kills < kills {
         let (node, claims) = node();
-        let with_this_node = kills.min(tally.kills + KILLS_OF_A_NODE);
+        let with_this_node = kills.min(counts.kills + KILLS_OF_A_NODE);
         let mut versions = ["two", "one"].into_iter().cycle();
-        while tally.kills < with_this_node {
+        while counts.kills < with_this_node {
             let version = versions.next().unwrap();
-            kill_and_recover(&node, version, random.below(whole), &mut tally);
-            assert_eq!(node.ledger().claims.len(), claims[version], "kill {}", tally.kills);
+            kill_and_recover(&node, version, random.below(run_micros), &mut counts);
+            assert_eq!(node.ledger().claims.len(), claims[version], "kill {}", counts.kills);
             // The speed of runs depends on the load of the computer.
-            assert!(tally.too_late < 100 + 4 * kills, "hardly any dies on the way: {tally:?}");
+            assert!(counts.too_late < 100 + 4 * kills, "too many runs ended before their kill: {counts:?}");
         }
-        println!("{tally:?}");
+        println!("{counts:?}");
     }
 }
 
-fn kill_and_recover(node: &InProcessNode, version: &str, micros: u64, tally: &mut Tally) {
-    let moment = format!("kill {} after {micros} µs", tally.kills);
+fn kill_and_recover(node: &InProcessNode, version: &str, micros: u64, counts: &mut KillCounts) {
+    let moment = format!("kill {} after {micros} µs", counts.kills);
     let before = refreshes(node);
     let mut child = command(node, version).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     std::thread::sleep(Duration::from_micros(micros));
     child.kill().unwrap();
     let status = child.wait().unwrap();
     match status.signal() {
-        Some(9) => tally.kills += 1,
-        _ => tally.too_late += 1,
+        Some(9) => counts.kills += 1,
+        _ => counts.too_late += 1,
     }
+    check_files_are_complete(node, &moment);
     let was_refreshing = node.ledger().open().iter().any(|intent| intent.resource == "refreshable.it");
 
     let report = node.apply(version);
-    let is_well = |outcome| matches!(outcome, Outcome::Changed | Outcome::Unchanged);
-    assert!(report.resources.iter().all(|resource| is_well(resource.outcome)), "{moment}: {report:?}");
+    let succeeded = |outcome| matches!(outcome, Outcome::Changed | Outcome::Unchanged);
+    assert!(report.resources.iter().all(|resource| succeeded(resource.outcome)), "{moment}: {report:?}");
     let ledger = node.ledger();
     ledger.assert_settled();
     assert!(!ledger.obligations.iter().any(|line| line.ends_with("owed") || line.ends_with("pending")), "{moment}: {ledger:?}");
     let refreshed = refreshes(node) - before;
-    assert!(refreshed == 1 || refreshed == 2 && was_refreshing, "{moment}: it rang {refreshed} times");
-    tally.repeated += usize::from(refreshed == 2);
+    assert!(refreshed == 1 || refreshed == 2 && was_refreshing, "{moment}: {refreshed} refreshes");
+    counts.repeated += usize::from(refreshed == 2);
     check_tree(node, version, &moment);
+}
+
+/// Checks that each file has the complete content of one version.
+fn check_files_are_complete(node: &InProcessNode, moment: &str) {
+    for index in 0..FILES {
+        let content = node.read(&format!("/srv/f{index}"));
+        assert!(["one", "two"].iter().any(|version| content == format!("{version} {index}\n")), "{moment}: {content:?}");
+    }
 }
 
 fn check_tree(node: &InProcessNode, version: &str, moment: &str) {

@@ -2,11 +2,11 @@
 //! resource, and the report says what to do.
 
 use runtime_model::report::Outcome;
-use testkit::in_process_node::{exit_code, of, tell};
+use testkit::in_process_node::{error_message, exit_code, of};
 use testkit::{InProcessNode, guests};
 
-use crate::recovery::killed_at_random::program;
 use crate::recovery::lost_run::killed_at;
+use crate::recovery::support::program;
 
 /// Returns a manifest whose hostile guest creates a file. `behaviour` selects what the guest does
 /// during recovery.
@@ -37,7 +37,7 @@ fn manifest(behaviour: &str) -> String {
 fn lost(behaviour: &str) -> InProcessNode {
     let mut node = InProcessNode::new().with_module("hostile", guests::HOSTILE);
     node.compile("site", &manifest(behaviour));
-    node.allow_as_told("site");
+    node.allow_suggested_row("site");
     let mut moment = 5;
     // Two resources can start. Their intents are written in catalog order.
     loop {
@@ -46,7 +46,7 @@ fn lost(behaviour: &str) -> InProcessNode {
             return node;
         }
         moment += 1;
-        assert!(moment < 40, "there is no intent of it: {:?}", node.ledger());
+        assert!(moment < 40, "the resource never recorded an intent: {:?}", node.ledger());
     }
 }
 
@@ -67,7 +67,7 @@ fn unrecoverable_change_blocks_only_its_resource() {
         }
         assert!(node.rooted("/srv/apart").exists() && !node.rooted("/srv/it").exists() && !node.rooted("/srv/other").exists());
         let open: Vec<i64> = node.ledger().open().iter().map(|intent| intent.intent).collect();
-        assert_eq!(open, [intent], "{behaviour}: the same intent, and no other");
+        assert_eq!(open, [intent], "{behaviour}: only the same intent may be open");
         assert_eq!(node.ledger().endings.last(), Some(&Some("unresolved".to_owned())));
     }
 }
@@ -78,11 +78,14 @@ fn recover_reports_cause_and_hint() {
     let mut command = program(&node, &["recover", "--root"]);
     command.arg(node.path("root"));
     let output = command.arg("--state-dir").arg(node.path("state")).output().unwrap();
-    let told = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(5), "{told}");
-    assert!(told.contains("hostile.it: unresolved") && told.contains("hint: pass a bundle with the component"), "{told}");
+    let output_text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(5), "{output_text}");
+    assert!(
+        output_text.contains("hostile.it: unresolved") && output_text.contains("hint: pass a bundle with the component"),
+        "{output_text}"
+    );
     let recovery = runtime_node::recover(&node.request("site", runtime_model::report::RunMode::Apply), &[])
-        .unwrap_or_else(|e| panic!("{}", tell(&e)));
+        .unwrap_or_else(|e| panic!("{}", error_message(&e)));
     let unresolved = &recovery.unresolved[&"hostile.it".parse().unwrap()];
     assert!(unresolved.reason.contains("`hostile`") && unresolved.reason.contains("recover-interrupted"), "{unresolved:?}");
     assert!(unresolved.hint.is_some(), "{unresolved:?}");
@@ -93,10 +96,10 @@ fn undeclared_open_change_is_reported() {
     let node = lost("trap@recover");
     node.compile("site", "resource \"file\" \"apart\" {\n  path = \"/srv/apart\"\n  content = \"apart\\n\"\n}\n");
     let report = node.apply("site");
-    assert_eq!(exit_code(&report, false), 5, "what is open is told, although nothing declares it any more: {report:?}");
+    assert_eq!(exit_code(&report, false), 5, "an open intent must be reported, even if undeclared: {report:?}");
     assert_eq!(of(&report, "hostile.it").outcome, Outcome::Unresolved);
     assert_eq!(node.read("/srv/apart"), "apart\n");
-    assert!(node.ledger().claims_of("site").contains_key("/srv/it"), "what is open keeps its claim");
+    assert!(node.ledger().claims_of("site").contains_key("/srv/it"), "an open intent must keep its claim");
 }
 
 #[test]
@@ -105,7 +108,7 @@ fn state_that_forgot_lost_run_is_refused() {
         let node = lost("trap@recover");
         std::fs::File::options().write(true).open(node.path("state").join(name)).unwrap().set_len(length).unwrap();
         node.compile("other", "resource \"file\" \"it\" { path = \"/srv/it\" }\n");
-        let error = tell(&node.try_apply("other").expect_err("the claims of the lost run are gone"));
+        let error = error_message(&node.try_apply("other").expect_err("the claims of the lost run are gone"));
         assert!(error.contains(name) && !node.rooted("/srv/it").exists(), "{error}");
     }
 }

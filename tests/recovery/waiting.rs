@@ -22,7 +22,7 @@ resource "file" "reader" {
 fn lost() -> InProcessNode {
     let mut node = InProcessNode::new().with_module("hostile", guests::HOSTILE);
     node.compile("site", SITE);
-    node.allow_as_told("site");
+    node.allow_suggested_row("site");
     let _ = node.apply("site");
     std::fs::remove_file(node.rooted("/srv/reader")).unwrap();
     for moment in 1..20 {
@@ -31,7 +31,7 @@ fn lost() -> InProcessNode {
             return node;
         }
     }
-    panic!("there is no intent of it: {:?}", node.ledger());
+    panic!("the resource never recorded an intent: {:?}", node.ledger());
 }
 
 #[test]

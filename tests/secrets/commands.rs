@@ -58,23 +58,23 @@ const FILES: [&str; 5] = ["plain", "nested", "joined", "node", "chosen"];
 
 /// A node, and a directory for files that may contain secrets: variables and the secrets
 /// directory.
-struct Site {
+struct SecretsFixture {
     node: TestNode,
-    kept: tempfile::TempDir,
-    said: Vec<(String, Vec<u8>)>,
+    secret_directory: tempfile::TempDir,
+    outputs: Vec<(String, Vec<u8>)>,
     needles: Needles,
 }
 
-impl Site {
+impl SecretsFixture {
     fn new() -> Self {
         let node = TestNode::new(env!("CARGO_BIN_EXE_runtime"));
         std::fs::create_dir(node.path("root/srv")).unwrap();
         node.write("site.hcl", MANIFEST);
-        let kept = tempfile::tempdir().unwrap();
-        let site = Self { node, kept, said: Vec::new(), needles: Needles::of(&VALUES) };
-        std::fs::create_dir(site.kept("secrets")).unwrap();
+        let secret_directory = tempfile::tempdir().unwrap();
+        let site = Self { node, secret_directory, outputs: Vec::new(), needles: Needles::of(&VALUES) };
+        std::fs::create_dir(site.secret_path("secrets")).unwrap();
         site.private("secrets", 0o700);
-        std::fs::write(site.kept("secrets/api_token"), format!("{}\n", VALUES[3])).unwrap();
+        std::fs::write(site.secret_path("secrets/api_token"), format!("{}\n", VALUES[3])).unwrap();
         site.private("secrets/api_token", 0o600);
         let row = "secret \"api_token\" {\n  owners  = [\"site\"]\n  modules = [\"file\"]\n}\n";
         site.node.write("policy.hcl", format!("{row}{}", testkit::ALLOW_BUILTINS));
@@ -82,18 +82,18 @@ impl Site {
         site
     }
 
-    fn kept(&self, name: &str) -> PathBuf {
-        self.kept.path().join(name)
+    fn secret_path(&self, name: &str) -> PathBuf {
+        self.secret_directory.path().join(name)
     }
 
     fn private(&self, name: &str, mode: u32) {
         use std::os::unix::fs::PermissionsExt as _;
-        std::fs::set_permissions(self.kept(name), std::fs::Permissions::from_mode(mode)).unwrap();
+        std::fs::set_permissions(self.secret_path(name), std::fs::Permissions::from_mode(mode)).unwrap();
     }
 
     fn vars(&self, plain: &str, nested: &str) {
         let text = format!("{{\"plain\": \"{plain}\", \"nested\": {nested}, \"joined\": \"{}\"}}", VALUES[2]);
-        std::fs::write(self.kept("vars.json"), text).unwrap();
+        std::fs::write(self.secret_path("vars.json"), text).unwrap();
     }
 
     /// Runs a command plainly, with `-vvv`, with `--json`, and with both. Returns the output of
@@ -115,15 +115,15 @@ impl Site {
         let mut command = self.node.command(arguments);
         command.args(more).env("RUST_LOG", "trace").env("RUST_BACKTRACE", "1");
         match arguments[0] {
-            "compile" | "validate" => drop(command.arg("--var-file").arg(self.kept("vars.json"))),
-            "plan" | "apply" => drop(command.arg("--policy").arg("policy.hcl").arg("--secrets-dir").arg(self.kept("secrets"))),
-            "recover" => drop(command.arg("--policy").arg("policy.hcl")),
-            _ => {}
-        }
+            "compile" | "validate" => command.arg("--var-file").arg(self.secret_path("vars.json")),
+            "plan" | "apply" => command.arg("--policy").arg("policy.hcl").arg("--secrets-dir").arg(self.secret_path("secrets")),
+            "recover" => command.arg("--policy").arg("policy.hcl"),
+            _ => &mut command,
+        };
         let output = command.output().unwrap();
         let name = format!("{arguments:?} {more:?}");
-        self.said.push((format!("stdout of {name}"), output.stdout.clone()));
-        self.said.push((format!("stderr of {name}"), output.stderr.clone()));
+        self.outputs.push((format!("stdout of {name}"), output.stdout.clone()));
+        self.outputs.push((format!("stderr of {name}"), output.stderr.clone()));
         output
     }
 
@@ -151,8 +151,8 @@ impl Site {
     /// Checks all output so far, and every file except those that must contain the secrets.
     #[track_caller]
     fn assert_nothing_leaked(&self) {
-        for (what, said) in &self.said {
-            self.needles.assert_none_in(what, said);
+        for (what, output) in &self.outputs {
+            self.needles.assert_none_in(what, output);
         }
         let allowed: Vec<PathBuf> = FILES.iter().map(|name| self.node.path(&format!("root/srv/{name}"))).collect();
         self.needles.assert_none_beneath(&self.node.path("."), &allowed);
@@ -161,11 +161,11 @@ impl Site {
 
 #[test]
 fn secret_reaches_only_declared_files() {
-    let mut site = Site::new();
+    let mut site = SecretsFixture::new();
     site.expect(0, &["compile", "site.hcl", "-o", "site.wasm.tar"]);
     site.expect(0, &["validate", "site.hcl"]);
-    let shown = String::from_utf8(site.expect(0, &["inspect", "site.wasm.tar"]).stdout).unwrap();
-    assert!(shown.contains("file.joined/content#0") && shown.contains("api_token"), "{shown}");
+    let stdout = String::from_utf8(site.expect(0, &["inspect", "site.wasm.tar"]).stdout).unwrap();
+    assert!(stdout.contains("file.joined/content#0") && stdout.contains("api_token"), "{stdout}");
     site.expect(0, &["plan", "site.wasm.tar"]);
     site.assert_nothing_leaked();
     site.apply(0);
@@ -182,7 +182,7 @@ fn secret_reaches_only_declared_files() {
 
 #[test]
 fn new_secret_value_is_not_drift() {
-    let mut site = Site::new();
+    let mut site = SecretsFixture::new();
     site.expect(0, &["compile", "site.hcl", "-o", "site.wasm.tar"]);
     site.apply(0);
     site.vars(VALUES[4], &format!("{{\"user\": \"{}\"}}", VALUES[1]));
@@ -194,7 +194,7 @@ fn new_secret_value_is_not_drift() {
     site.node.write("root/srv/plain", VALUES[0]);
     let plan = String::from_utf8(site.once(&["plan", "site.wasm.tar"], &["--json"]).stdout).unwrap();
     assert!(plan.contains("\"drift\":true"), "{plan}");
-    assert!(plan.contains("hidden"), "what is there is not told: {plan}");
+    assert!(plan.contains("hidden"), "the plan must hide the existing content: {plan}");
     site.apply(0);
     assert_eq!(site.content("plain"), VALUES[4]);
     site.expect(0, &["undo", "--noop"]);
@@ -204,7 +204,7 @@ fn new_secret_value_is_not_drift() {
 
 #[test]
 fn replacing_secret_does_not_reveal_it() {
-    let mut site = Site::new();
+    let mut site = SecretsFixture::new();
     site.expect(0, &["compile", "site.hcl", "-o", "site.wasm.tar"]);
     site.apply(0);
     let plain = "resource \"file\" \"plain\" {\n  path    = \"/srv/plain\"\n  content = \"nothing to hide\\n\"\n}\n";
@@ -221,7 +221,7 @@ fn replacing_secret_does_not_reveal_it() {
 
 #[test]
 fn errors_do_not_quote_secrets() {
-    let mut site = Site::new();
+    let mut site = SecretsFixture::new();
     site.vars(VALUES[0], &format!("\"{}\"", VALUES[5]));
     let error = String::from_utf8(site.expect(65, &["compile", "site.hcl", "-o", "site.wasm.tar"]).stderr).unwrap();
     assert!(error.contains("does not match the type"), "{error}");
@@ -244,25 +244,25 @@ fn errors_do_not_quote_secrets() {
 
 #[test]
 fn errors_do_not_quote_source_lines() {
-    let mut site = Site::new();
+    let mut site = SecretsFixture::new();
     let variable = format!("variable \"kept\" {{\n  type      = bool\n  default   = \"{}\"\n  sensitive = true\n}}\n", VALUES[5]);
     let written = format!("resource \"file\" \"a\" {{\n  path = \"/srv/a\"\n  mode = sensitive(\"{}\")\n}}\n", VALUES[0]);
     for manifest in [variable, written] {
-        std::fs::write(site.kept("own.hcl"), manifest).unwrap();
-        let own = site.kept("own.hcl").display().to_string();
-        std::fs::write(site.kept("vars.json"), "{}").unwrap();
+        std::fs::write(site.secret_path("own.hcl"), manifest).unwrap();
+        let own = site.secret_path("own.hcl").display().to_string();
+        std::fs::write(site.secret_path("vars.json"), "{}").unwrap();
         site.expect(65, &["validate", &own]);
     }
     site.node.write("site.hcl", MANIFEST);
-    std::fs::write(site.kept("more.hcl"), format!("nested = \"{}\"\n", VALUES[5])).unwrap();
-    let more = site.kept("more.hcl").display().to_string();
+    std::fs::write(site.secret_path("more.hcl"), format!("nested = \"{}\"\n", VALUES[5])).unwrap();
+    let more = site.secret_path("more.hcl").display().to_string();
     site.expect(65, &["validate", "site.hcl", "--var-file", &more]);
     site.assert_nothing_leaked();
 }
 
 #[test]
 fn failed_apply_reveals_nothing() {
-    let mut site = Site::new();
+    let mut site = SecretsFixture::new();
     site.expect(0, &["compile", "site.hcl", "-o", "site.wasm.tar"]);
     // The apply fails because a directory exists at the path of the file.
     std::fs::create_dir(site.node.path("root/srv/plain")).unwrap();
@@ -277,7 +277,7 @@ fn failed_apply_reveals_nothing() {
 
 #[test]
 fn catalog_with_secrets_is_reproducible() {
-    let mut site = Site::new();
+    let mut site = SecretsFixture::new();
     let catalog = |output: Output| {
         let text = String::from_utf8(output.stdout).unwrap();
         let record: serde_json::Value = text.lines().map(|line| serde_json::from_str(line).unwrap()).find(has_catalog).unwrap();
@@ -288,11 +288,7 @@ fn catalog_with_secrets_is_reproducible() {
     let catalogs = ["one.wasm.tar", "two.wasm.tar"].map(|name| catalog(site.once(&["inspect", name], &["--json"])));
     assert_eq!(catalogs[0], catalogs[1]);
     let bytes = |name: &str| std::fs::read(site.node.path(name)).unwrap();
-    assert_ne!(
-        bytes("one.wasm.tar"),
-        bytes("two.wasm.tar"),
-        "a digest that everybody knows must not tell whether a guess is right"
-    );
+    assert_ne!(bytes("one.wasm.tar"), bytes("two.wasm.tar"), "a bundle's digest must not allow guessing a secret");
 }
 
 fn has_catalog(record: &serde_json::Value) -> bool {

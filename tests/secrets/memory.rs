@@ -31,9 +31,9 @@ resource "file" "joined" {
 "#;
 
 #[derive(Clone, Default)]
-struct Kept(Arc<Mutex<Vec<u8>>>);
+struct LogBuffer(Arc<Mutex<Vec<u8>>>);
 
-impl Write for Kept {
+impl Write for LogBuffer {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.lock().unwrap().extend_from_slice(bytes);
         Ok(bytes.len())
@@ -44,7 +44,7 @@ impl Write for Kept {
     }
 }
 
-impl<'a> MakeWriter<'a> for Kept {
+impl<'a> MakeWriter<'a> for LogBuffer {
     type Writer = Self;
 
     fn make_writer(&'a self) -> Self {
@@ -54,7 +54,7 @@ impl<'a> MakeWriter<'a> for Kept {
 
 #[test]
 fn secrets_reach_neither_guests_nor_log() {
-    let (memories, log) = (Arc::new(Mutex::new(Vec::<Vec<u8>>::new())), Kept::default());
+    let (memories, log) = (Arc::new(Mutex::new(Vec::<Vec<u8>>::new())), LogBuffer::default());
     let watched = Arc::clone(&memories);
     runtime_engine::watch_memories(Arc::new(move |memory| watched.lock().unwrap().push(memory.to_vec())));
     let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_writer(log.clone()).finish();
@@ -76,7 +76,7 @@ fn secrets_reach_neither_guests_nor_log() {
     let memories = memories.lock().unwrap();
     assert!(memories.len() > 10, "guests ran: {}", memories.len());
     let knew = |text: &str| memories.iter().any(|memory| String::from_utf8_lossy(memory).contains(text));
-    assert!(knew("/srv/plain") && knew("secret:file.plain/content"), "what a guest is told is found");
+    assert!(knew("/srv/plain") && knew("secret:file.plain/content"), "the search must find values that the guest receives");
     for (number, memory) in memories.iter().enumerate() {
         needles.assert_none_in(&format!("guest memory {number}"), memory);
     }

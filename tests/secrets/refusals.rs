@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use runtime_model::report::Outcome;
 use testkit::InProcessNode;
-use testkit::in_process_node::{error_code, of, tell};
+use testkit::in_process_node::{error_code, error_message, of};
 
 const ROW: &str = "secret \"token\" {\n  owners  = [\"site\"]\n  modules = [\"file\"]\n}\n";
 
@@ -27,7 +27,7 @@ fn secret_needs_policy_row() {
     put_secret(&node, "token", "Zq7#x");
     node.compile("site", &reads("content = secret(\"token\")"));
     let error = node.try_apply("site").unwrap_err();
-    insta::assert_snapshot!(tell(&error), @r#"
+    insta::assert_snapshot!(error_message(&error), @r#"
     no policy row allows the manifest `site` to use the secret `token` in `file.a`
     hint: to allow this, add to the policy file:
     secret "token" {
@@ -39,7 +39,7 @@ fn secret_needs_policy_row() {
     "#);
     assert_eq!(error_code(&error), 4);
     assert!(!node.rooted("/srv/a").exists());
-    node.allow_as_told("site");
+    node.allow_suggested_row("site");
     assert_eq!(of(&node.apply("site"), "file.a").outcome, Outcome::Changed);
     assert_eq!(node.read("/srv/a"), "Zq7#x");
 }
@@ -50,16 +50,16 @@ fn missing_or_readable_secret_refuses_run() {
     node.set_policy(ROW);
     let other = "resource \"file\" \"b\" {\n  path = \"/srv/b\"\n}\n";
     node.compile("site", &(reads("content = secret(\"token\")") + other));
-    let refused = |node: &InProcessNode, word: &str| {
+    let assert_refused = |node: &InProcessNode, word: &str| {
         for error in [node.try_noop("site").unwrap_err(), node.try_apply("site").unwrap_err()] {
-            assert!(error_code(&error) == 4 && tell(&error).contains(word), "{}", tell(&error));
+            assert!(error_code(&error) == 4 && error_message(&error).contains(word), "{}", error_message(&error));
             assert!(!node.rooted("/srv/b").exists());
         }
     };
-    refused(&node, "this node has no secret `token`");
+    assert_refused(&node, "this node has no secret `token`");
     put_secret(&node, "token", "Zq7#x");
     fs::set_permissions(node.path("secrets/token"), fs::Permissions::from_mode(0o644)).unwrap();
-    refused(&node, "hint: chmod go= ");
+    assert_refused(&node, "hint: chmod go= ");
     put_secret(&node, "token", "Zq7#x");
     assert_eq!(of(&node.apply("site"), "file.b").outcome, Outcome::Changed);
 }
@@ -80,11 +80,11 @@ fn paths_and_gates_cannot_be_secret() {
         (&reads("content = secret(\"../token\")"), "is not a valid secret name"),
         (&reads("content = secret(facts.hostname)"), "the name of a secret must be known on the controller"),
     ] {
-        let told = tell(&node.try_compile("site", manifest).unwrap_err());
-        assert!(told.contains(words), "{manifest}: {told}");
+        let message = error_message(&node.try_compile("site", manifest).unwrap_err());
+        assert!(message.contains(words), "{manifest}: {message}");
     }
-    let told = tell(&node.try_compile("site", "resource \"file\" \"a\" {\n  path = secret(\"t\")\n}\n").unwrap_err());
-    assert!(told.contains("use a value without secrets") && !told.contains("--target"), "{told}");
+    let message = error_message(&node.try_compile("site", "resource \"file\" \"a\" {\n  path = secret(\"t\")\n}\n").unwrap_err());
+    assert!(message.contains("use a value without secrets") && !message.contains("--target"), "{message}");
 }
 
 #[test]

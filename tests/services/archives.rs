@@ -1,7 +1,7 @@
 //! The resource type `archive` on a real system.
 
-use crate::services::lost;
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
+use crate::services::killed_run;
 
 const SITE: &str = r#"
 manifest {
@@ -20,8 +20,8 @@ resource "archive" "app" {
 "#;
 
 /// Creates two versions of an archive beside the manifest.
-fn make_archives(on: &On) {
-    on.machine.shell(
+fn make_archives(node: &ServiceTestMachine) {
+    node.machine.shell(
         "cd $(mktemp -d) && mkdir -p app-1/bin app-1/lib/old app-2/bin app-2/lib
          echo one > app-1/bin/app; echo two > app-2/bin/app; chmod 4775 app-?/bin/app
          echo same | tee app-1/lib/same > app-2/lib/same
@@ -31,77 +31,77 @@ fn make_archives(on: &On) {
     );
 }
 
-fn files(on: &On) -> String {
-    on.machine.shell("cd /opt/app 2> /dev/null && find . -type f -o -type l | sort | xargs")
+fn files(node: &ServiceTestMachine) -> String {
+    node.machine.shell("cd /opt/app 2> /dev/null && find . -type f -o -type l | sort | xargs")
 }
 
 #[test]
 fn archive_is_unpacked_upgraded_and_removed() {
-    let on = On::systemd();
-    make_archives(&on);
-    on.compile(&APP.replace("/opt/app", "/opt/none/app"));
-    says(&on.site("apply").exits_with(1), "the directory above it does not exist");
+    let node = ServiceTestMachine::systemd();
+    make_archives(&node);
+    node.compile(&APP.replace("/opt/app", "/opt/none/app"));
+    assert_contains(&node.site("apply").exits_with(1), "the directory above it does not exist");
 
-    on.compile(&format!("{SITE}{APP}"));
-    let before = on.everything();
-    says(&on.site("plan").exits_with(2), "creates 4 files: `bin/app`, `lib/old/data`, `lib/same` and 1 more");
-    assert_eq!(on.everything(), before, "a plan writes nothing");
+    node.compile(&format!("{SITE}{APP}"));
+    let before = node.filesystem_digest();
+    assert_contains(&node.site("plan").exits_with(2), "creates 4 files: `bin/app`, `lib/old/data`, `lib/same` and 1 more");
+    assert_eq!(node.filesystem_digest(), before, "a plan writes nothing");
 
-    let _ = on.converges(&format!("{SITE}{APP}"));
-    assert_eq!(files(&on), "./bin/app ./lib/old/data ./lib/same ./run\n");
-    assert_eq!(on.machine.shell("stat -c '%a %U' /opt/app /opt/app/bin/app"), "755 daemon\n755 daemon\n");
+    let _ = node.converges(&format!("{SITE}{APP}"));
+    assert_eq!(files(&node), "./bin/app ./lib/old/data ./lib/same ./run\n");
+    assert_eq!(node.machine.shell("stat -c '%a %U' /opt/app /opt/app/bin/app"), "755 daemon\n755 daemon\n");
 
     // Somebody changes one file, and adds another.
-    on.machine.shell("echo hacked > /opt/app/bin/app; rm /opt/app/run; echo mine > /opt/app/lib/mine");
-    let repaired = on.converges(&format!("{SITE}{APP}"));
-    says(&repaired, "changes 1 file: `bin/app`");
-    assert_eq!(on.machine.read("/opt/app/run"), "one\n");
+    node.machine.shell("echo hacked > /opt/app/bin/app; rm /opt/app/run; echo mine > /opt/app/lib/mine");
+    let repaired = node.converges(&format!("{SITE}{APP}"));
+    assert_contains(&repaired, "changes 1 file: `bin/app`");
+    assert_eq!(node.machine.read("/opt/app/run"), "one\n");
     // New times alone are no change.
-    on.machine.shell("touch /opt/app/bin/app");
-    let _ = on.site("apply").success();
+    node.machine.shell("touch /opt/app/bin/app");
+    let _ = node.site("apply").success();
 
-    let same = on.machine.shell("stat -c %i /opt/app/lib/same");
-    let upgraded = on.converges(&format!("{SITE}{APP}").replace("app-1.tar.gz", "app-2.tar"));
-    says(&upgraded, "removes 2 files: `lib/old/data`, `run`");
-    assert_eq!(files(&on), "./bin/app ./lib/mine ./lib/new ./lib/same\n");
-    assert_eq!((on.machine.read("/opt/app/bin/app"), on.machine.has("/opt/app/lib/old")), ("two\n".to_owned(), false));
-    assert_eq!(on.machine.shell("stat -c %i /opt/app/lib/same"), same, "an equal file is not replaced");
+    let same = node.machine.shell("stat -c %i /opt/app/lib/same");
+    let upgraded = node.converges(&format!("{SITE}{APP}").replace("app-1.tar.gz", "app-2.tar"));
+    assert_contains(&upgraded, "removes 2 files: `lib/old/data`, `run`");
+    assert_eq!(files(&node), "./bin/app ./lib/mine ./lib/new ./lib/same\n");
+    assert_eq!((node.machine.read("/opt/app/bin/app"), node.machine.has("/opt/app/lib/old")), ("two\n".to_owned(), false));
+    assert_eq!(node.machine.shell("stat -c %i /opt/app/lib/same"), same, "an equal file is not replaced");
 
     // The declaration is gone, and only its own files with it.
-    on.compile(SITE);
-    let removed = on.run(&["apply", lost::BUNDLE, "--allow-removals", "--detailed-exitcode", "-v"]).exits_with(2);
-    says(&removed, "removes 3 files: `bin/app`, `lib/new`, `lib/same`");
-    assert_eq!(files(&on), "./lib/mine\n");
-    let _ = on.site("apply").success();
+    node.compile(SITE);
+    let removed = node.run(&["apply", killed_run::BUNDLE, "--allow-removals", "--detailed-exitcode", "-v"]).exits_with(2);
+    assert_contains(&removed, "removes 3 files: `bin/app`, `lib/new`, `lib/same`");
+    assert_eq!(files(&node), "./lib/mine\n");
+    let _ = node.site("apply").success();
 
-    let _ = on.converges(&format!("{SITE}{APP}"));
-    on.machine.shell("rm /opt/app/lib/mine");
+    let _ = node.converges(&format!("{SITE}{APP}"));
+    node.machine.shell("rm /opt/app/lib/mine");
     let absent = "resource \"archive\" \"app\" {\n  path = \"/opt/app\"\n  ensure = \"absent\"\n}";
-    let _ = on.converges(&format!("{SITE}{absent}"));
-    assert_eq!(on.machine.shell("ls -A /opt/app"), "lib\n", "somebody else has made this directory");
+    let _ = node.converges(&format!("{SITE}{absent}"));
+    assert_eq!(node.machine.shell("ls -A /opt/app"), "lib\n", "a directory that no run created must remain");
 }
 
 #[test]
 fn interrupted_run_converges_in_next_one() {
-    let on = On::with_program(lost::program());
-    make_archives(&on);
-    on.compile(&format!("{SITE}{APP}"));
-    let moments = lost::apply_until(&on.machine, 0);
+    let node = ServiceTestMachine::with_program(killed_run::program());
+    make_archives(&node);
+    node.compile(&format!("{SITE}{APP}"));
+    let moments = killed_run::apply_until(&node.machine, 0);
     for moment in 1..=moments.len() {
-        on.machine.shell("rm -rf /opt/app /var/lib/runtime");
-        on.compile(&format!("{SITE}{APP}"));
-        let _ = lost::apply_until(&on.machine, moment);
-        let _ = on.run(&["apply", lost::BUNDLE]).success();
-        assert_eq!(on.machine.shell("ls -A /opt/app"), "bin\nlib\nrun\n", "{}", moments[moment - 1]);
-        let _ = on.converges(&format!("{SITE}{APP}").replace("app-1.tar.gz", "app-2.tar"));
-        assert_eq!(files(&on), "./bin/app ./lib/new ./lib/same\n", "{}", moments[moment - 1]);
+        node.machine.shell("rm -rf /opt/app /var/lib/runtime");
+        node.compile(&format!("{SITE}{APP}"));
+        let _ = killed_run::apply_until(&node.machine, moment);
+        let _ = node.run(&["apply", killed_run::BUNDLE]).success();
+        assert_eq!(node.machine.shell("ls -A /opt/app"), "bin\nlib\nrun\n", "{}", moments[moment - 1]);
+        let _ = node.converges(&format!("{SITE}{APP}").replace("app-1.tar.gz", "app-2.tar"));
+        assert_eq!(files(&node), "./bin/app ./lib/new ./lib/same\n", "{}", moments[moment - 1]);
     }
 }
 
 #[test]
 fn other_resources_manage_files_in_directory() {
-    let on = On::systemd();
-    on.machine.shell(
+    let node = ServiceTestMachine::systemd();
+    node.machine.shell(
         "cd $(mktemp -d) && mkdir -p app-1/conf && echo 'port = 1' > app-1/conf/a.ini && echo default > app-1/conf/b
          tar -czf /root/site/app-1.tar.gz app-1",
     );
@@ -116,33 +116,34 @@ fn other_resources_manage_files_in_directory() {
       content = "own"
     }
     "#;
-    let _ = on.converges(&format!("{SITE}{APP}{others}"));
+    let _ = node.converges(&format!("{SITE}{APP}{others}"));
     assert_eq!(
-        (on.machine.read("/opt/app/conf/a.ini"), on.machine.read("/opt/app/conf/b")),
+        (node.machine.read("/opt/app/conf/a.ini"), node.machine.read("/opt/app/conf/b")),
         ("port = 80\n".into(), "own".into())
     );
-    let _ = on.site("apply").success();
+    let _ = node.site("apply").success();
 }
 
 #[test]
 fn upgrade_that_would_replace_a_used_directory_changes_nothing() {
-    let on = On::systemd();
-    make_archives(&on);
-    let _ = on.converges(&format!("{SITE}{APP}"));
-    on.machine.shell("cd /root/site; mkdir app-3; touch app-3/lib /opt/app/lib/old/mine; tar -czf app-1.tar.gz app-3");
-    let before = files(&on);
-    on.compile(&format!("{SITE}{APP}"));
-    says(&on.site("apply").exits_with(1), "`/opt/app/lib/old/mine`");
-    assert_eq!(files(&on), before);
-    on.machine.shell("rm /opt/app/lib/old/mine");
-    let _ = on.converges(&format!("{SITE}{APP}"));
+    let node = ServiceTestMachine::systemd();
+    make_archives(&node);
+    let _ = node.converges(&format!("{SITE}{APP}"));
+    node.machine.shell("cd /root/site; mkdir app-3; touch app-3/lib /opt/app/lib/old/mine; tar -czf app-1.tar.gz app-3");
+    let before = files(&node);
+    node.compile(&format!("{SITE}{APP}"));
+    assert_contains(&node.site("apply").exits_with(1), "`/opt/app/lib/old/mine`");
+    assert_eq!(files(&node), before);
+    node.machine.shell("rm /opt/app/lib/old/mine");
+    let _ = node.converges(&format!("{SITE}{APP}"));
 }
 
 #[test]
 fn hostile_archive_changes_nothing() {
-    let on = On::systemd();
-    on.machine.shell("cd /root/site && echo x > /root/x && tar -cPf app-1.tar.gz --transform 's,.*,app-1/../../etc/x,' /root/x");
-    on.compile(&format!("{SITE}{APP}"));
-    says(&on.site("apply").exits_with(1), "`app-1/../../etc/x` leads out of the directory");
-    assert!(!on.machine.has("/opt/app") && !on.machine.has("/etc/x"));
+    let node = ServiceTestMachine::systemd();
+    node.machine
+        .shell("cd /root/site && echo x > /root/x && tar -cPf app-1.tar.gz --transform 's,.*,app-1/../../etc/x,' /root/x");
+    node.compile(&format!("{SITE}{APP}"));
+    assert_contains(&node.site("apply").exits_with(1), "`app-1/../../etc/x` leads out of the directory");
+    assert!(!node.machine.has("/opt/app") && !node.machine.has("/etc/x"));
 }

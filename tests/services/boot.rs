@@ -1,7 +1,7 @@
 //! The attribute `enabled` for each kind of unit. It does what `systemctl enable` does, and a
 //! failure to enable never keeps a service from starting.
 
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
 
 fn service(name: &str) -> String {
     format!("resource \"service\" \"it\" {{\n  name = \"{name}\"\n  ensure = \"running\"\n  enabled = true\n}}\n")
@@ -23,7 +23,7 @@ case \"$1\" in
 esac
 ";
 
-impl On {
+impl ServiceTestMachine {
     /// Writes a unit file as given and reloads systemd.
     fn definition(&self, name: &str, content: &str) {
         self.machine.write(&format!("/usr/lib/systemd/system/{name}"), content);
@@ -33,67 +33,67 @@ impl On {
 
 #[test]
 fn init_script_is_enabled() {
-    let on = On::systemd();
-    on.machine.write("/etc/init.d/legacy", INIT_SCRIPT);
-    on.machine.shell("chmod 755 /etc/init.d/legacy; systemctl daemon-reload");
-    on.converges(&service("legacy"));
-    assert_eq!(on.states("legacy"), "active enabled");
-    on.converges(&service("legacy").replace("true", "false"));
-    assert_eq!(on.states("legacy"), "active disabled");
+    let node = ServiceTestMachine::systemd();
+    node.machine.write("/etc/init.d/legacy", INIT_SCRIPT);
+    node.machine.shell("chmod 755 /etc/init.d/legacy; systemctl daemon-reload");
+    node.converges(&service("legacy"));
+    assert_eq!(node.states("legacy"), "active enabled");
+    node.converges(&service("legacy").replace("true", "false"));
+    assert_eq!(node.states("legacy"), "active disabled");
 }
 
 #[test]
 fn unit_enables_its_companions() {
-    let on = On::systemd();
-    on.definition("door.service", "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nAlso=door.timer\n");
-    on.definition("door.timer", "[Timer]\nOnActiveSec=1h\n[Install]\nWantedBy=timers.target\n");
-    on.converges(&service("door"));
-    assert_eq!((on.states("door"), on.states("door.timer")), ("active indirect".to_owned(), "inactive enabled".to_owned()));
-    let _ = on.site("apply").success();
+    let node = ServiceTestMachine::systemd();
+    node.definition("door.service", "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nAlso=door.timer\n");
+    node.definition("door.timer", "[Timer]\nOnActiveSec=1h\n[Install]\nWantedBy=timers.target\n");
+    node.converges(&service("door"));
+    assert_eq!((node.states("door"), node.states("door.timer")), ("active indirect".to_owned(), "inactive enabled".to_owned()));
+    let _ = node.site("apply").success();
 }
 
 #[test]
 fn unit_is_enabled_by_other_name() {
-    let on = On::systemd();
-    on.unit("own.service", "ExecStart=/bin/sleep infinity");
-    on.machine.shell("ln -s own.service /usr/lib/systemd/system/other.service; systemctl daemon-reload");
-    on.converges(&service("other"));
-    assert_eq!(on.states("own"), "active enabled");
+    let node = ServiceTestMachine::systemd();
+    node.unit("own.service", "ExecStart=/bin/sleep infinity");
+    node.machine.shell("ln -s own.service /usr/lib/systemd/system/other.service; systemctl daemon-reload");
+    node.converges(&service("other"));
+    assert_eq!(node.states("own"), "active enabled");
 }
 
 #[test]
 fn second_instance_is_enabled() {
-    let on = On::systemd();
-    on.unit("many@.service", "ExecStart=/bin/sleep infinity");
-    on.converges(&service("many@one"));
-    on.converges(&service("many@two"));
-    assert_eq!(on.states("many@two"), "active enabled");
+    let node = ServiceTestMachine::systemd();
+    node.unit("many@.service", "ExecStart=/bin/sleep infinity");
+    node.converges(&service("many@one"));
+    node.converges(&service("many@two"));
+    assert_eq!(node.states("many@two"), "active enabled");
 }
 
 #[test]
 fn static_unit_counts_as_enabled() {
-    let on = On::systemd();
-    on.compile(&service("systemd-journald"));
-    let _ = on.site("apply").success();
+    let node = ServiceTestMachine::systemd();
+    node.compile(&service("systemd-journald"));
+    let _ = node.site("apply").success();
 }
 
 #[test]
 fn unit_without_install_section_still_starts() {
-    let on = On::systemd();
-    on.definition("demo.service", "[Service]\nExecStart=/bin/sleep infinity\n");
-    on.compile(&service("demo"));
-    says(&on.site("plan").exits_with(2), "the service cannot be enabled");
-    says(&on.site("apply").exits_with(1), "the service cannot be enabled");
-    assert_eq!(on.states("demo"), "active static");
-    says(&on.site("apply").exits_with(1), "the service cannot be enabled");
+    let node = ServiceTestMachine::systemd();
+    node.definition("demo.service", "[Service]\nExecStart=/bin/sleep infinity\n");
+    node.compile(&service("demo"));
+    assert_contains(&node.site("plan").exits_with(2), "the service cannot be enabled");
+    assert_contains(&node.site("apply").exits_with(1), "the service cannot be enabled");
+    assert_eq!(node.states("demo"), "active static");
+    assert_contains(&node.site("apply").exits_with(1), "the service cannot be enabled");
 }
 
 #[test]
 fn mask_affects_only_given_name() {
-    let on = On::systemd();
-    on.converges("resource \"service\" \"reboot\" {\n  name = \"ctrl-alt-del.target\"\n  masked = true\n}\n");
-    assert_eq!(on.states("ctrl-alt-del.target"), "inactive masked");
-    assert_ne!(on.states("reboot.target"), "inactive masked");
-    on.converges("resource \"service\" \"reboot\" {\n  name = \"ctrl-alt-del.target\"\n  masked = false\n}\n");
-    assert_ne!(on.states("ctrl-alt-del.target"), "inactive masked");
+    let node = ServiceTestMachine::systemd();
+    node.converges("resource \"service\" \"reboot\" {\n  name = \"ctrl-alt-del.target\"\n  masked = true\n}\n");
+    assert_eq!(node.states("ctrl-alt-del.target"), "inactive masked");
+    assert_ne!(node.states("reboot.target"), "inactive masked");
+    node.converges("resource \"service\" \"reboot\" {\n  name = \"ctrl-alt-del.target\"\n  masked = false\n}\n");
+    assert_ne!(node.states("ctrl-alt-del.target"), "inactive masked");
 }

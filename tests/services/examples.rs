@@ -3,14 +3,14 @@
 
 use testkit::machine::repositories;
 
-use crate::services::on::On;
+use crate::services::fixture::ServiceTestMachine;
 
 /// Logs in with a password over TLS, as mail providers require, and keeps the first mail.
 const PROVIDER: &str = include_str!("provider.py");
 
 /// An example on its machine.
 struct Example {
-    on: On,
+    node: ServiceTestMachine,
     manifest: String,
 }
 
@@ -18,10 +18,10 @@ impl Example {
     /// Applies the manifest to a new machine after `prepare`.
     #[track_caller]
     fn new(manifest: &str, prepare: &str) -> Self {
-        let on = On::systemd();
-        repositories::offer_servers(&on.machine);
-        on.machine.shell(prepare);
-        let example = Self { on, manifest: manifest.to_owned() };
+        let node = ServiceTestMachine::systemd();
+        repositories::offer_servers(&node.machine);
+        node.machine.shell(prepare);
+        let example = Self { node, manifest: manifest.to_owned() };
         example.apply();
         example
     }
@@ -30,19 +30,19 @@ impl Example {
     /// nothing is left to do.
     #[track_caller]
     fn apply(&self) -> String {
-        self.on.machine.write("/root/site.hcl", &self.manifest);
-        self.on.machine.write("/root/variables.hcl", "password = \"correct-horse\"\n");
+        self.node.machine.write("/root/site.hcl", &self.manifest);
+        self.node.machine.write("/root/variables.hcl", "password = \"correct-horse\"\n");
         let run = |words: &[&str]| {
             let variables: &[&str] =
                 if self.manifest.contains("\"password\"") { &["--var-file", "/root/variables.hcl"] } else { &[] };
-            self.on.machine.run(&[&["runtime"], words, &["/root/site.hcl", "--color", "never"], variables].concat())
+            self.node.machine.run(&[&["runtime"], words, &["/root/site.hcl", "--color", "never"], variables].concat())
         };
         let policy = run(&["policy", "suggest"]).success().stdout;
-        self.on.machine.write("/etc/runtime/policy.hcl", policy);
+        self.node.machine.write("/etc/runtime/policy.hcl", policy);
         let run = |command: &str| run(&[command, "--detailed-exitcode"]);
         let changed = run("apply").exits_with(2).stdout;
         if let Some((_, id)) = changed.split_once("`runtime confirm ") {
-            let _ = self.on.run(&["confirm", &id[..8]]).success();
+            let _ = self.node.run(&["confirm", &id[..8]]).success();
         }
         let _ = run("apply").success();
         let _ = run("plan").success();
@@ -58,7 +58,7 @@ impl Example {
     }
 
     fn shell(&self, script: &str) -> String {
-        self.on.machine.shell(script)
+        self.node.machine.shell(script)
     }
 }
 
@@ -78,16 +78,16 @@ fn database_has_role_and_backup() {
 #[test]
 fn mail_relay_logs_in_at_provider() {
     let mut example = Example::new(include_str!("../../docs/examples/mail/site.hcl"), "apt-get install -qq openssl");
-    example.on.machine.write("/root/provider.py", PROVIDER);
-    example.on.machine.write("/etc/systemd/system/provider.service", "[Service]\nExecStart=python3 /root/provider.py\n");
+    example.node.machine.write("/root/provider.py", PROVIDER);
+    example.node.machine.write("/etc/systemd/system/provider.service", "[Service]\nExecStart=python3 /root/provider.py\n");
     example.shell("systemctl daemon-reload; systemctl start provider");
     example.change("[smtp.example.org]:587", "[127.0.0.1]:587");
-    let told = example.shell(
+    let output = example.shell(
         "printf 'Subject: hello\\n\\nIt works.\\n' | sendmail -f me@example.org you@example.org\n\
          for i in $(seq 100); do test -s /root/mail && break; sleep 0.1; done\n\
          cat /root/mail || journalctl -q -n 20",
     );
-    assert!(told.starts_with("relay@example.org correct-horse\n") && told.contains("It works."), "{told}");
+    assert!(output.starts_with("relay@example.org correct-horse\n") && output.contains("It works."), "{output}");
 }
 
 #[test]

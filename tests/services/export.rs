@@ -2,13 +2,13 @@
 
 use testkit::machine::repositories;
 
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
 
 #[test]
 fn exported_manifest_changes_nothing() {
-    let on = On::systemd();
-    repositories::offer_servers(&on.machine);
-    let _ = on.converges(
+    let node = ServiceTestMachine::systemd();
+    repositories::offer_servers(&node.machine);
+    let _ = node.converges(
         r#"
         resource "package" "ssh" { name = "openssh-server" }
 
@@ -32,26 +32,26 @@ fn exported_manifest_changes_nothing() {
         }
         "#,
     );
-    on.unit("demo.service", "ExecStart=/bin/sleep infinity");
-    on.machine.shell("systemctl enable --now demo");
+    node.unit("demo.service", "ExecStart=/bin/sleep infinity");
+    node.machine.shell("systemctl enable --now demo");
     let objects =
         "file:/etc/app.conf file:/etc/app.link file:/etc/ssh file:/etc/ssh/sshd_config user:web user:root group:adm service:demo";
-    on.machine.shell(&format!("runtime export {objects} --manual-packages --enabled-services > /root/site/all.hcl"));
-    let manifest = on.machine.read("/root/site/all.hcl");
+    node.machine.shell(&format!("runtime export {objects} --manual-packages --enabled-services > /root/site/all.hcl"));
+    let manifest = node.machine.read("/root/site/all.hcl");
     for part in ["resource \"package\" \"openssh-server\"", "resource \"service\" \"demo_2\"", "mode    = \"0640\""] {
         assert!(manifest.contains(part), "{part} is not in\n{manifest}");
     }
     // Both arguments and `--enabled-services` name the service.
-    on.machine.shell("runtime export --manual-packages --enabled-services > /root/site/site.hcl");
-    let _ = on.run(&["apply", "/root/site/site.hcl", "--detailed-exitcode"]).success();
-    on.machine.shell(&format!("runtime export {objects} > /root/site/site.hcl"));
-    let _ = on.run(&["apply", "/root/site/site.hcl", "--detailed-exitcode"]).success();
+    node.machine.shell("runtime export --manual-packages --enabled-services > /root/site/site.hcl");
+    let _ = node.run(&["apply", "/root/site/site.hcl", "--detailed-exitcode"]).success();
+    node.machine.shell(&format!("runtime export {objects} > /root/site/site.hcl"));
+    let _ = node.run(&["apply", "/root/site/site.hcl", "--detailed-exitcode"]).success();
 }
 
 #[test]
 fn unknown_objects_are_named() {
-    let on = On::systemd();
-    on.machine.shell("head -c 100 /dev/zero > /root/zeros");
+    let node = ServiceTestMachine::systemd();
+    node.machine.shell("head -c 100 /dev/zero > /root/zeros");
     for (object, message) in [
         ("user:nobody2", "the node has no user `nobody2`"),
         ("package:none", "the node has no package `none`"),
@@ -60,6 +60,6 @@ fn unknown_objects_are_named() {
         ("file:/root/zeros", "copy it beside the manifest"),
         ("nginx", "write `TYPE:NAME`, where the type is one of file, user"),
     ] {
-        says(&on.run(&["export", object]).exits_with(64), message);
+        assert_contains(&node.run(&["export", object]).exits_with(64), message);
     }
 }

@@ -1,35 +1,35 @@
-//! The examples in docs/gallery.md, with their plans on a new Debian.
+//! The example in the README of each resource type, with its plan on a new Debian.
 
 use std::path::Path;
 
 use testkit::machine::repositories;
 
-use crate::services::on::On;
+use crate::services::fixture::ServiceTestMachine;
 
+const BEFORE_MANIFEST: &str = "## Example\n\n```hcl\n";
 const BEFORE_PLAN: &str = "```\n\n```text\n";
 
 #[test]
 fn examples_have_these_plans() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/gallery.md");
-    let gallery = std::fs::read_to_string(&path).unwrap();
-    let on = On::systemd();
+    let on = ServiceTestMachine::systemd();
     repositories::offer_servers(&on.machine);
     on.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
     on.machine.shell("cd /root/site && mkdir -p app-1.2/bin && cp /bin/true app-1.2/bin/app && tar -czf app-1.2.tar.gz app-1.2");
-    let mut parts = gallery.split("```hcl\n");
-    let mut current = parts.next().unwrap().to_owned();
-    for part in parts {
-        let (manifest, rest) = part.split_once(BEFORE_PLAN).unwrap();
-        let (_, after) = rest.split_once("```\n").unwrap();
-        let name = manifest.split('"').nth(1).unwrap();
-        on.machine.write(&format!("/root/site/{name}.hcl"), manifest);
-        let plan = on.run(&["plan", &format!("/root/site/{name}.hcl"), "--color", "never"]).success();
-        current += &format!("```hcl\n{manifest}{BEFORE_PLAN}{}```\n{after}", without_dates(&plan.stdout));
-    }
-    if std::env::var_os("BLESS").is_some() {
-        std::fs::write(path, current).unwrap();
-    } else {
-        assert_eq!(gallery, current, "run with BLESS=1 to write the new plans");
+    for builtin in runtime::builtins::ALL.iter() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../modules").join(builtin.name).join("README.md");
+        // Providers have no README.
+        let Ok(readme) = std::fs::read_to_string(&path) else { continue };
+        let (introduction, rest) = readme.split_once(BEFORE_MANIFEST).expect("the README has an example");
+        let (manifest, rest) = rest.split_once(BEFORE_PLAN).expect("a plan follows the example");
+        let (stored_plan, rest) = rest.split_once("```\n").unwrap();
+        let manifest_path = format!("/root/site/{}.hcl", builtin.name);
+        on.machine.write(&manifest_path, manifest);
+        let plan = without_dates(&on.run(&["plan", &manifest_path, "--color", "never"]).success().stdout);
+        if std::env::var_os("BLESS").is_some() {
+            std::fs::write(path, format!("{introduction}{BEFORE_MANIFEST}{manifest}{BEFORE_PLAN}{plan}```\n{rest}")).unwrap();
+        } else {
+            assert_eq!(stored_plan, plan, "run with BLESS=1 to write the new plan to {}", path.display());
+        }
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::process::{Command, Output};
 
+use crate::services::fixture::resource;
 use crate::services::hosts::Hosts;
-use crate::services::on::resource;
 
 const HOSTS: &str = r#"
 host "web1" {

@@ -67,9 +67,9 @@ impl Hosts {
     }
 
     pub(super) fn query(&self, arguments: &[&str], hosts: &[&str]) -> Command {
-        let on = hosts.iter().flat_map(|host| ["--on", host]);
+        let node = hosts.iter().flat_map(|host| ["--on", host]);
         let mut runtime = Command::new(env!("CARGO_BIN_EXE_runtime"));
-        runtime.args(arguments).arg("--program").arg(self.path("program")).args(on);
+        runtime.args(arguments).arg("--program").arg(self.path("program")).args(node);
         runtime.env("RUNTIME_SSH", format!("ssh -F {}", self.path("config").display()));
         runtime.env("RUNTIME_CACHE_DIR", testkit::code_cache::directory()).current_dir(self.directory.path());
         runtime
@@ -156,8 +156,8 @@ fn guide_configures_three_machines() {
 fn sudo_can_need_password() {
     let hosts = Hosts::new(&["web1", "web2"]);
     hosts.machines[0].1.shell("echo admin:correct-horse | chpasswd; echo 'admin ALL=(root) ALL' > /etc/sudoers.d/admin");
-    let (code, refused) = hosts.run("apply", &["web1"]);
-    assert!(code == Some(1) && refused.contains("--ask-sudo-password"), "{refused}");
+    let (code, output) = hosts.run("apply", &["web1"]);
+    assert!(code == Some(1) && output.contains("--ask-sudo-password"), "{output}");
     let mut apply = hosts.command("apply", &["web1", "web2"]);
     let sent = hosts.record_input();
     apply.env("RUNTIME_SSH", hosts.path("recording-ssh"));

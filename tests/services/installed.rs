@@ -2,7 +2,7 @@
 
 use testkit::machine::repositories;
 
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
 
 /// The package starts the unit `ssh.service` and gives it the alias `sshd.service`.
 const SSH: &str = r#"
@@ -35,7 +35,7 @@ resource "service" "sshd" {
 }
 "#;
 
-impl On {
+impl ServiceTestMachine {
     fn ssh_starts(&self) -> usize {
         let log = self.machine.shell("journalctl -q -u ssh -o cat | grep -c '^Started ' || true");
         log.trim().parse().expect("a number")
@@ -44,22 +44,25 @@ impl On {
 
 #[test]
 fn service_of_new_package_restarts_once() {
-    let on = On::systemd();
-    repositories::offer_servers(&on.machine);
-    on.converges(SSH);
-    assert_eq!(on.ssh_starts(), 2, "the package starts it, and the new configuration restarts it");
-    assert_eq!(on.states("ssh"), "active enabled");
-    let _ = on.site("apply").success();
-    on.converges(&SSH.replace("PermitRootLogin no", "PermitRootLogin yes"));
-    assert_eq!(on.ssh_starts(), 3);
+    let node = ServiceTestMachine::systemd();
+    repositories::offer_servers(&node.machine);
+    node.converges(SSH);
+    assert_eq!(node.ssh_starts(), 2, "the package starts it, and the new configuration restarts it");
+    assert_eq!(node.states("ssh"), "active enabled");
+    let _ = node.site("apply").success();
+    node.converges(&SSH.replace("PermitRootLogin no", "PermitRootLogin yes"));
+    assert_eq!(node.ssh_starts(), 3);
 }
 
 #[test]
 fn alias_of_new_service_conflicts() {
-    let on = On::systemd();
-    repositories::offer_servers(&on.machine);
-    on.compile(&format!("{SSH}{SSHD}"));
-    let refused = on.site("apply").exits_with(1);
-    says(&refused, "`service.ssh` of `site` cannot claim unit `sshd.service`: already claimed by `service.sshd` of `site`");
-    says(&on.site("apply").exits_with(4), "`sshd.service`");
+    let node = ServiceTestMachine::systemd();
+    repositories::offer_servers(&node.machine);
+    node.compile(&format!("{SSH}{SSHD}"));
+    let output = node.site("apply").exits_with(1);
+    assert_contains(
+        &output,
+        "`service.ssh` of `site` cannot claim unit `sshd.service`: already claimed by `service.sshd` of `site`",
+    );
+    assert_contains(&node.site("apply").exits_with(4), "`sshd.service`");
 }

@@ -2,8 +2,8 @@
 
 use testkit::Ledger;
 
-use crate::services::lost;
-use crate::services::on::{On, unit};
+use crate::services::fixture::{ServiceTestMachine, unit};
+use crate::services::killed_run;
 
 fn site(content: &str) -> String {
     let definition = unit(
@@ -20,59 +20,59 @@ fn site(content: &str) -> String {
 
 /// Returns a machine whose service still runs with an older configuration than the compiled
 /// manifest declares.
-fn about_to_restart() -> On {
-    let on = On::with_program(lost::program());
-    on.converges(&site("one"));
-    on.compile(&site("two"));
-    on
+fn about_to_restart() -> ServiceTestMachine {
+    let node = ServiceTestMachine::with_program(killed_run::program());
+    node.converges(&site("one"));
+    node.compile(&site("two"));
+    node
 }
 
-fn starts(on: &On) -> usize {
-    on.machine.read("/var/starts").lines().count()
+fn starts(node: &ServiceTestMachine) -> usize {
+    node.machine.read("/var/starts").lines().count()
 }
 
 #[test]
 fn next_run_restarts_service_after_kill() {
     let whole = about_to_restart();
-    let moments = lost::apply_until(&whole.machine, 0);
+    let moments = killed_run::apply_until(&whole.machine, 0);
     assert_eq!(starts(&whole), 2);
     assert!(moments.iter().any(|moment| moment.ends_with("service.demo")), "{moments:?}");
     for (index, moment) in moments.iter().enumerate() {
-        let on = about_to_restart();
-        let _ = lost::apply_until(&on.machine, index + 1);
-        let _ = on.run(&["apply", lost::BUNDLE]).success();
+        let node = about_to_restart();
+        let _ = killed_run::apply_until(&node.machine, index + 1);
+        let _ = node.run(&["apply", killed_run::BUNDLE]).success();
         // A run killed between the restart and its journal entry leads to a second restart: the
         // next run cannot know that it happened.
         let at_most = if moment == "before done service.demo" { 3 } else { 2 };
-        assert!((2..=at_most).contains(&starts(&on)), "{moment}: {} times", starts(&on));
-        let ledger = Ledger::read(&on.machine.path("/var/lib/runtime"));
+        assert!((2..=at_most).contains(&starts(&node)), "{moment}: {} times", starts(&node));
+        let ledger = Ledger::read(&node.machine.path("/var/lib/runtime"));
         ledger.assert_settled();
         assert!(
             !ledger.obligations.iter().any(|line| line.ends_with("owed") || line.ends_with("pending")),
             "{moment}: {ledger:?}"
         );
-        assert_eq!(on.states("demo"), "active enabled", "{moment}");
-        let _ = on.site("apply").success();
+        assert_eq!(node.states("demo"), "active enabled", "{moment}");
+        let _ = node.site("apply").success();
     }
 }
 
 #[test]
 fn next_run_starts_new_service_once() {
     let fresh = || {
-        let on = On::with_program(lost::program());
-        on.compile(&site("one"));
-        on
+        let node = ServiceTestMachine::with_program(killed_run::program());
+        node.compile(&site("one"));
+        node
     };
     let whole = fresh();
-    let moments = lost::apply_until(&whole.machine, 0);
+    let moments = killed_run::apply_until(&whole.machine, 0);
     for (index, moment) in moments.iter().enumerate() {
-        let on = fresh();
-        let _ = lost::apply_until(&on.machine, index + 1);
-        let _ = on.run(&["apply", lost::BUNDLE]).success();
+        let node = fresh();
+        let _ = killed_run::apply_until(&node.machine, index + 1);
+        let _ = node.run(&["apply", killed_run::BUNDLE]).success();
         let at_most = if moment == "before done service.demo" { 2 } else { 1 };
-        assert!((1..=at_most).contains(&starts(&on)), "{moment}: {} times", starts(&on));
-        Ledger::read(&on.machine.path("/var/lib/runtime")).assert_settled();
-        assert_eq!(on.states("demo"), "active enabled", "{moment}");
-        let _ = on.site("apply").success();
+        assert!((1..=at_most).contains(&starts(&node)), "{moment}: {} times", starts(&node));
+        Ledger::read(&node.machine.path("/var/lib/runtime")).assert_settled();
+        assert_eq!(node.states("demo"), "active enabled", "{moment}");
+        let _ = node.site("apply").success();
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use testkit::machine::repositories::{self, Manager};
 
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
 
 /// Example from the documentation. `mini_httpd` is a small web server that Debian packages.
 const EXAMPLE: &str = include_str!("../../docs/examples/web/site.hcl");
@@ -31,12 +31,12 @@ fn site(port: u16) -> String {
     site + PAUSE
 }
 
-impl On {
+impl ServiceTestMachine {
     /// Returns a booted Debian that can install servers.
     fn with_repository() -> Self {
-        let on = Self::systemd();
-        repositories::offer_servers(&on.machine);
-        on
+        let node = Self::systemd();
+        repositories::offer_servers(&node.machine);
+        node
     }
 
     /// Returns the page that the server sends, and how often the service was started since boot.
@@ -53,10 +53,10 @@ impl On {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a machine takes commands")
     }
 
-    fn wait_until(&self, what: &str, holds: impl Fn(&On) -> bool) {
+    fn wait_until(&self, what: &str, holds: impl Fn(&ServiceTestMachine) -> bool) {
         let end = Instant::now() + Duration::from_secs(60);
         while !holds(self) {
-            assert!(Instant::now() < end, "waited in vain until {what}");
+            assert!(Instant::now() < end, "timed out waiting until {what}");
             sleep(Duration::from_millis(50));
         }
     }
@@ -64,25 +64,25 @@ impl On {
 
 #[test]
 fn changed_configuration_restarts_server_once() {
-    let on = On::with_repository();
-    let installed = on.converges(&site(8080));
-    says(&installed, "apt");
-    assert_eq!(on.served(8080), ("it works\n".to_owned(), 1));
-    assert_eq!(on.states("web"), "active enabled");
-    assert_eq!(on.machine.shell("ps -o user= -C mini_httpd").trim(), "web");
-    let _ = on.site("apply").success();
+    let node = ServiceTestMachine::with_repository();
+    let installed = node.converges(&site(8080));
+    assert_contains(&installed, "apt");
+    assert_eq!(node.served(8080), ("it works\n".to_owned(), 1));
+    assert_eq!(node.states("web"), "active enabled");
+    assert_eq!(node.machine.shell("ps -o user= -C mini_httpd").trim(), "web");
+    let _ = node.site("apply").success();
 
-    on.converges(&site(8081));
-    assert_eq!(on.served(8081), ("it works\n".to_owned(), 2), "restarted once");
-    let _ = on.site("apply").success();
-    assert_eq!(on.served(8081).1, 2);
+    node.converges(&site(8081));
+    assert_eq!(node.served(8081), ("it works\n".to_owned(), 2), "restarted once");
+    let _ = node.site("apply").success();
+    assert_eq!(node.served(8081).1, 2);
 }
 
 #[test]
 fn plan_shows_whole_server() {
-    let on = On::with_repository();
-    on.machine.write("/root/site/site.hcl", EXAMPLE);
-    let plan = on.machine.run(&["runtime", "plan", "/root/site/site.hcl", "--color", "never"]).success();
+    let node = ServiceTestMachine::with_repository();
+    node.machine.write("/root/site/site.hcl", EXAMPLE);
+    let plan = node.machine.run(&["runtime", "plan", "/root/site/site.hcl", "--color", "never"]).success();
     insta::assert_snapshot!(plan.stdout, @r#"
     plan of web
 
@@ -135,36 +135,38 @@ fn plan_shows_whole_server() {
 
 #[test]
 fn pending_restart_survives_killed_run() {
-    let on = On::with_repository();
-    on.converges(&site(8080));
-    on.machine.shell("touch /var/hold");
-    on.compile(&site(8081));
-    let mut lost = on.applying();
-    on.wait_until("the configuration is written and the run waits", |on| {
-        on.machine.read("/etc/web.conf").contains("port=8081")
-            && on.machine.run(&["pgrep", "-fx", "/bin/sleep 600"]).code == Some(0)
+    let node = ServiceTestMachine::with_repository();
+    node.converges(&site(8080));
+    node.machine.shell("touch /var/hold");
+    node.compile(&site(8081));
+    let mut lost = node.applying();
+    node.wait_until("the configuration is written and the run waits", |node| {
+        node.machine.read("/etc/web.conf").contains("port=8081")
+            && node.machine.run(&["pgrep", "-fx", "/bin/sleep 600"]).code == Some(0)
     });
-    on.machine.shell("pkill -KILL -x runtime");
+    node.machine.shell("pkill -KILL -x runtime");
     let _ = lost.wait().expect("a child can be waited for");
-    assert_eq!(on.served(8080), ("it works\n".to_owned(), 1), "it still runs as it was");
-    on.wait_until("what the lost run started is gone", |on| on.machine.run(&["pgrep", "-fx", "/bin/sleep 600"]).code == Some(1));
+    assert_eq!(node.served(8080), ("it works\n".to_owned(), 1), "the service must keep running unchanged");
+    node.wait_until("what the lost run started is gone", |node| {
+        node.machine.run(&["pgrep", "-fx", "/bin/sleep 600"]).code == Some(1)
+    });
 
-    on.machine.shell("rm /var/hold");
-    let _ = on.run(&["plan", "/root/site/site.wasm.tar"]).exits_with(5);
-    let _ = on.site("apply").exits_with(2);
-    assert_eq!(on.served(8081), ("it works\n".to_owned(), 2), "restarted, and once");
-    let _ = on.site("apply").success();
-    assert_eq!(on.served(8081).1, 2, "and never again");
+    node.machine.shell("rm /var/hold");
+    let _ = node.run(&["plan", "/root/site/site.wasm.tar"]).exits_with(5);
+    let _ = node.site("apply").exits_with(2);
+    assert_eq!(node.served(8081), ("it works\n".to_owned(), 2), "restarted, and once");
+    let _ = node.site("apply").success();
+    assert_eq!(node.served(8081).1, 2, "and never again");
 }
 
 #[test]
 fn fedora_plans_server_with_dnf() {
-    let on = On::without_init();
-    repositories::make_of(&on.machine, Manager::Dnf, "mini-httpd 1.0");
-    on.machine.shell("rm -f /etc/os-release");
-    on.machine.write("/etc/os-release", "ID=fedora\nVERSION_ID=42\n");
-    on.compile(&site(8080));
-    let plan = on.run(&["plan", "/root/site/site.wasm.tar", "--color", "never", "-v"]).exits_with(3);
-    says(&plan, "provider dnf");
-    says(&plan, "systemd needs systemd as the init system");
+    let node = ServiceTestMachine::without_init();
+    repositories::make_of(&node.machine, Manager::Dnf, "mini-httpd 1.0");
+    node.machine.shell("rm -f /etc/os-release");
+    node.machine.write("/etc/os-release", "ID=fedora\nVERSION_ID=42\n");
+    node.compile(&site(8080));
+    let plan = node.run(&["plan", "/root/site/site.wasm.tar", "--color", "never", "-v"]).exits_with(3);
+    assert_contains(&plan, "provider dnf");
+    assert_contains(&plan, "systemd needs systemd as the init system");
 }

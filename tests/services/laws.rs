@@ -15,7 +15,7 @@ use runtime_bundle::Bundle;
 use runtime_model::catalog::{Catalog, Effect};
 use serde_json::Value as Json;
 
-use crate::services::on::On;
+use crate::services::fixture::ServiceTestMachine;
 
 const BUNDLE: &str = "/root/site/site.wasm.tar";
 
@@ -62,27 +62,28 @@ fn path_line(sample: &str) -> Option<&str> {
     sample.lines().find(|line| line.trim_start().starts_with("path "))
 }
 
-fn compile(on: &On, manifest: &str) -> Option<Catalog> {
-    on.machine.write("/root/site/site.hcl", manifest);
-    let compiled = on.run(&["compile", "/root/site/site.hcl", "-o", BUNDLE]);
-    (compiled.code == Some(0)).then(|| Bundle::open(&on.machine.path(BUNDLE)).unwrap().catalog().unwrap())
+fn compile(node: &ServiceTestMachine, manifest: &str) -> Option<Catalog> {
+    node.machine.write("/root/site/site.hcl", manifest);
+    let compiled = node.run(&["compile", "/root/site/site.hcl", "-o", BUNDLE]);
+    (compiled.code == Some(0)).then(|| Bundle::open(&node.machine.path(BUNDLE)).unwrap().catalog().unwrap())
 }
 
 /// Returns the exit code of a run, and the reports of its resources.
-fn run(on: &On, command: &str) -> (Option<i32>, Vec<Json>) {
-    let finished = on.run(&[command, BUNDLE, "--again", "--json", "--detailed-exitcode"]);
+fn run(node: &ServiceTestMachine, command: &str) -> (Option<i32>, Vec<Json>) {
+    let finished = node.run(&[command, BUNDLE, "--again", "--json", "--detailed-exitcode"]);
     let records = finished.stdout.lines().map(|line| serde_json::from_str::<Json>(line).unwrap());
     (finished.code, records.filter(|record| record["record"] == "resource").map(|mut record| record["resource"].take()).collect())
 }
 
 /// Returns the metadata of all files that the samples could reach, by path.
-fn files(on: &On) -> BTreeMap<String, String> {
-    let found = on.machine.shell("find /etc /home /mnt /opt /srv -type d -printf '%p\\t%m %U %G\\n' -o -printf '%p\\t%i %C@\\n'");
+fn files(node: &ServiceTestMachine) -> BTreeMap<String, String> {
+    let found =
+        node.machine.shell("find /etc /home /mnt /opt /srv -type d -printf '%p\\t%m %U %G\\n' -o -printf '%p\\t%i %C@\\n'");
     found.lines().filter_map(|line| line.split_once('\t')).map(|(path, state)| (path.to_owned(), state.to_owned())).collect()
 }
 
 /// Returns a line for each fact of the machine that an undo restores. The tools for accounts keep copies that end in `-`.
-fn snapshot(on: &On) -> BTreeSet<String> {
+fn snapshot(node: &ServiceTestMachine) -> BTreeSet<String> {
     let script = r"
         find /etc /home /mnt /opt /srv -path /srv/servers -prune -o ! -name '*-' ! -name .pwd.lock -printf '%p %y %m %U %G %l\n'
         find /etc /home /mnt /opt /srv -path /srv/servers -prune -o -type f -size -999k ! -name '*-' ! -name .pwd.lock \
@@ -90,21 +91,21 @@ fn snapshot(on: &On) -> BTreeSet<String> {
         grep '' /etc/passwd /etc/shadow /etc/subuid; cat /etc/group /etc/gshadow | awk -F'[:,]' '{ print $1, $3; for (i = 4; i <= NF; i++) if ($i) print $1, $i }'
         systemctl list-units --plain --no-legend --state=active '*.service' '*.timer' | cut -d' ' -f1 | grep -v '^systemd-'
         findmnt --raw --noheadings --output TARGET,SOURCE,OPTIONS; nft --stateless list ruleset; hostname; sysctl net.ipv4.ip_forward";
-    on.machine.shell(script).lines().map(str::to_owned).collect()
+    node.machine.shell(script).lines().map(str::to_owned).collect()
 }
 
 /// Applies the compiled manifest, and takes the run back. Returns true if that was compared with the earlier state.
-fn check_undo(on: &On, case: &str, violations: &mut Vec<String>) -> bool {
-    let (before, (_, planned)) = (snapshot(on), run(on, "plan"));
-    let (code, _) = run(on, "apply");
+fn check_undo(node: &ServiceTestMachine, case: &str, violations: &mut Vec<String>) -> bool {
+    let (before, (_, planned)) = (snapshot(node), run(node, "plan"));
+    let (code, _) = run(node, "apply");
     if code != Some(2) {
         return false;
     }
-    let undo = on.run(&["undo"]);
+    let undo = node.run(&["undo"]);
     // A package keeps its configuration, and a user its home.
     let is_exception =
         planned.iter().any(|plan| !plan["irreversible"].is_null() || plan["id"].as_str().unwrap().starts_with("package."));
-    let after = snapshot(on);
+    let after = snapshot(node);
     let differences: Vec<_> =
         before.symmetric_difference(&after).filter(|line| !(line.contains("/home/") && case.contains("manage_home"))).collect();
     if !is_exception && (undo.code != Some(0) || !differences.is_empty()) {
@@ -114,16 +115,16 @@ fn check_undo(on: &On, case: &str, violations: &mut Vec<String>) -> bool {
 }
 
 /// Applies a manifest, and then one without its resources.
-fn check_removal(on: &On, manifest: &str, case: &str, violations: &mut Vec<String>) {
+fn check_removal(node: &ServiceTestMachine, manifest: &str, case: &str, violations: &mut Vec<String>) {
     let header = "manifest {\n  name = \"leaving\"\n  removed = \"delete\"\n}\n";
     let paths =
-        || files(on).into_keys().filter(|path| !path.ends_with('-') && !path.ends_with(".pwd.lock")).collect::<BTreeSet<_>>();
+        || files(node).into_keys().filter(|path| !path.ends_with('-') && !path.ends_with(".pwd.lock")).collect::<BTreeSet<_>>();
     let before = paths();
-    compile(on, &format!("{header}{manifest}")).unwrap();
-    let (code, _) = run(on, "apply");
+    compile(node, &format!("{header}{manifest}")).unwrap();
+    let (code, _) = run(node, "apply");
     let applied = paths();
-    compile(on, header).unwrap();
-    let (removal, after) = (on.run(&["apply", BUNDLE, "--allow-removals"]), paths());
+    compile(node, header).unwrap();
+    let (removal, after) = (node.run(&["apply", BUNDLE, "--allow-removals"]), paths());
     let case = format!("{case}\n{removal}");
     let lost: Vec<_> =
         before.intersection(&applied).filter(|path| !after.contains(*path) && !path.contains("/sudoers.d/")).collect();
@@ -131,7 +132,7 @@ fn check_removal(on: &On, manifest: &str, case: &str, violations: &mut Vec<Strin
     let left: Vec<_> = after.difference(&before).filter(|path| !path.starts_with("/home/") && !path.contains(".~")).collect();
     let is_named = removal.stdout.contains("kept") || manifest.contains("resource \"package\"");
     violations.extend((code == Some(2) && !left.is_empty() && !is_named).then(|| format!("{left:?} are left: {case}")));
-    let _ = on.run(&["release", "leaving"]);
+    let _ = node.run(&["release", "leaving"]);
 }
 
 fn permits(effect: &Effect, path: &str) -> bool {
@@ -153,12 +154,12 @@ fn permits(effect: &Effect, path: &str) -> bool {
 }
 
 /// Checks the laws for the compiled manifest. Returns true if its apply has succeeded.
-fn check(on: &On, catalog: &Catalog, case: &str) -> bool {
-    let before = files(on);
-    let (_, planned) = run(on, "plan");
-    assert_eq!(files(on), before, "the plan has changed files: {case}");
-    let (code, applied) = run(on, "apply");
-    let (after, case) = (files(on), format!("{case}\n{}\n{}", Json::from(planned.clone()), Json::from(applied.clone())));
+fn check(node: &ServiceTestMachine, catalog: &Catalog, case: &str) -> bool {
+    let before = files(node);
+    let (_, planned) = run(node, "plan");
+    assert_eq!(files(node), before, "the plan has changed files: {case}");
+    let (code, applied) = run(node, "apply");
+    let (after, case) = (files(node), format!("{case}\n{}\n{}", Json::from(planned.clone()), Json::from(applied.clone())));
     let changed: BTreeSet<&String> =
         before.keys().chain(after.keys()).filter(|path| before.get(*path) != after.get(*path)).collect();
     // The effects of a provider are not in the catalog's list.
@@ -177,7 +178,7 @@ fn check(on: &On, catalog: &Catalog, case: &str) -> bool {
         assert!(is_named || is_second, "the plan has not named the change: {case}");
     }
     let has_succeeded = matches!(code, Some(0 | 2));
-    let again = has_succeeded.then(|| run(on, "plan"));
+    let again = has_succeeded.then(|| run(node, "plan"));
     assert!(again.as_ref().is_none_or(|(code, _)| *code == Some(0)), "the next plan is {again:?}: {case}");
     has_succeeded
 }
@@ -185,8 +186,9 @@ fn check(on: &On, catalog: &Catalog, case: &str) -> bool {
 #[test]
 fn samples_keep_the_laws() {
     let seed = std::env::var("RUNTIME_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let (mut random, on) = (Random(seed), On::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
-    on.machine.shell(FIXTURE);
+    let (mut random, node) =
+        (Random(seed), ServiceTestMachine::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
+    node.machine.shell(FIXTURE);
     let types: Vec<_> =
         builtins::ALL.iter().filter(|builtin| builtin.samples.contains(&format!("resource \"{}\"", builtin.name))).collect();
     let with_path: Vec<String> =
@@ -199,43 +201,44 @@ fn samples_keep_the_laws() {
                 path_line(&sample).zip(path_line(partner)).map(|(own, theirs)| sample.clone() + &partner.replace(theirs, own));
             for manifest in [Some(sample.clone()), Some(sample), pair].into_iter().flatten() {
                 // Most pairs contradict each other.
-                let Some(catalog) = compile(&on, &manifest) else { continue };
+                let Some(catalog) = compile(&node, &manifest) else { continue };
                 let mut case = format!("seed {seed}\n{manifest}");
                 let claimed =
                     catalog.resources.iter().flat_map(|resource| &resource.claims).filter(|claim| claim.domain == "path");
                 for path in claimed.map(|claim| claim.key.to_string()).filter(|path| !path.ends_with("/**")) {
                     let script = format!("mkdir -p $(dirname $1); {}", random.choose(&ACCIDENTS));
-                    let _ = on.machine.run(&["sh", "-c", &script, "sh", &path]);
+                    let _ = node.machine.run(&["sh", "-c", &script, "sh", &path]);
                     case += &format!("{path}: {script}\n");
                 }
-                successes += usize::from(check(&on, &catalog, &case));
+                successes += usize::from(check(&node, &catalog, &case));
             }
         }
-        assert!(successes > 0, "no sample of `{}` has converged, so the laws say nothing about it", builtin.name);
+        assert!(successes > 0, "no sample of `{}` converged, so the type was not tested", builtin.name);
     }
 }
 
 #[test]
 fn samples_can_be_undone_and_deleted() {
     let seed = std::env::var("RUNTIME_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
-    let (mut random, on) = (Random(seed), On::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
-    on.machine.shell(FIXTURE);
+    let (mut random, node) =
+        (Random(seed), ServiceTestMachine::systemd().with_packages("openssh-server openssl nftables sudo nginx"));
+    node.machine.shell(FIXTURE);
     let (mut undone, mut violations) = (BTreeSet::new(), Vec::new());
     for builtin in builtins::ALL.0 {
         for sample in samples(builtin).into_iter().filter(|sample| sample.contains(&format!("resource \"{}\"", builtin.name))) {
-            let Some(catalog) = compile(&on, &sample) else { continue };
+            let Some(catalog) = compile(&node, &sample) else { continue };
             let mut case = format!("seed {seed}\n{sample}");
             let claimed = catalog.resources.iter().flat_map(|resource| &resource.claims).filter(|claim| claim.domain == "path");
             for path in claimed.map(|claim| claim.key.to_string()).filter(|path| !path.ends_with("/**")) {
                 let accident = random.choose(&ACCIDENTS).replace("true", "test -e $1 || echo '# old' > $1");
-                let _ = on.machine.run(&["sh", "-c", &format!("mkdir -p $(dirname $1); {accident}"), "sh", &path]);
+                let _ = node.machine.run(&["sh", "-c", &format!("mkdir -p $(dirname $1); {accident}"), "sh", &path]);
                 case += &format!("{path}: {accident}\n");
             }
-            undone.extend(check_undo(&on, &case, &mut violations).then_some(builtin.name));
-            let _ = on.run(&["release", "site"]);
-            check_removal(&on, &sample, &case, &mut violations);
+            undone.extend(check_undo(&node, &case, &mut violations).then_some(builtin.name));
+            let _ = node.run(&["release", "site"]);
+            check_removal(&node, &sample, &case, &mut violations);
         }
     }
     assert!(violations.is_empty(), "{}", violations.join("\n\n"));
-    assert!(undone.len() >= 15, "the laws say something only about {undone:?}");
+    assert!(undone.len() >= 15, "too few types were tested: {undone:?}");
 }

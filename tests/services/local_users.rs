@@ -2,22 +2,22 @@
 
 use testkit::machine::repositories;
 
-use crate::services::on::{On, resource, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
-fn with_mallory(on: On) -> On {
-    on.machine.shell("useradd --create-home mallory; install -d -o mallory -g mallory /srv/site");
-    on
+fn with_mallory(node: ServiceTestMachine) -> ServiceTestMachine {
+    node.machine.shell("useradd --create-home mallory; install -d -o mallory -g mallory /srv/site");
+    node
 }
 
 /// Runs a script as `mallory`, and returns its output whether it fails or not.
-fn mallory(on: &On, script: &str) -> String {
-    on.machine.run(&["runuser", "-u", "mallory", "--", "sh", "-c", script]).stdout
+fn mallory(node: &ServiceTestMachine, script: &str) -> String {
+    node.machine.run(&["runuser", "-u", "mallory", "--", "sh", "-c", script]).stdout
 }
 
 #[test]
 fn new_owner_clears_set_id_bits() {
-    let on = with_mallory(On::without_init());
-    on.machine.shell("cp /usr/bin/id /root/site/id");
+    let node = with_mallory(ServiceTestMachine::without_init());
+    node.machine.shell("cp /usr/bin/id /root/site/id");
     for manifest in [
         resource("permissions", "a", r#"path = "/srv/site"; owner = "root""#),
         resource("permissions", "a", r#"path = "/srv/site"; owner = "root"; mode = "u+rwX,go-w""#),
@@ -25,55 +25,55 @@ fn new_owner_clears_set_id_bits() {
         resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root""#),
         resource("file", "a", r#"path = "/srv/site/x"; owner = "root"; group = "root"; source = "id""#),
     ] {
-        on.machine.shell("rm -f /srv/site/x; chown mallory: /srv/site");
-        assert_eq!(mallory(&on, "cp /usr/bin/id /srv/site/x; chmod 6755 /srv/site/x; stat -c %a /srv/site/x"), "6755\n");
-        let applied = on.manifest("apply", &manifest).success();
-        assert_eq!(on.machine.shell("stat -c %a /srv/site/x"), "755\n", "{manifest}{applied}");
-        says(&on.manifest("plan", &manifest), "no changes");
+        node.machine.shell("rm -f /srv/site/x; chown mallory: /srv/site");
+        assert_eq!(mallory(&node, "cp /usr/bin/id /srv/site/x; chmod 6755 /srv/site/x; stat -c %a /srv/site/x"), "6755\n");
+        let applied = node.manifest("apply", &manifest).success();
+        assert_eq!(node.machine.shell("stat -c %a /srv/site/x"), "755\n", "{manifest}{applied}");
+        assert_contains(&node.manifest("plan", &manifest), "no changes");
     }
-    let _ = on.manifest("apply", &resource("file", "a", r#"path = "/srv/site/x"; owner = "mallory"; mode = "4755""#)).success();
-    assert_eq!(on.machine.shell("stat -c %a /srv/site/x"), "4755\n", "a declared bit is set");
+    let _ = node.manifest("apply", &resource("file", "a", r#"path = "/srv/site/x"; owner = "mallory"; mode = "4755""#)).success();
+    assert_eq!(node.machine.shell("stat -c %a /srv/site/x"), "4755\n", "a declared bit is set");
 }
 
 #[test]
 fn exported_text_cannot_add_resources() {
-    let on = with_mallory(On::without_init());
+    let node = with_mallory(ServiceTestMachine::without_init());
     let text = "a\nEOT # x\n}\nresource \"exec\" \"x\" {\n  command = [\"/bin/touch\", \"/root/owned\"]\n  always = true\n  stdin = <<-EOT\nb\n";
-    on.machine.write("/srv/site/x", text);
-    let exported = on.run(&["export", "file:/srv/site/x"]).success().stdout;
-    says(&on.manifest("apply", &exported).success(), "no changes, 1 unchanged");
+    node.machine.write("/srv/site/x", text);
+    let exported = node.run(&["export", "file:/srv/site/x"]).success().stdout;
+    assert_contains(&node.manifest("apply", &exported).success(), "no changes, 1 unchanged");
 
-    let _ = on.manifest("apply", &resource("file", "a", r#"path = "/srv/site/y"; content = "a\nb\n""#)).success();
-    on.machine.write("/srv/site/y", text);
-    let _ = on.run(&["accept", "/root/site/site.hcl", "file.a", "--write"]).success();
-    says(&on.run(&["apply", "/root/site/site.hcl"]).success(), "no changes, 1 unchanged");
-    assert!(!on.machine.has("/root/owned"));
+    let _ = node.manifest("apply", &resource("file", "a", r#"path = "/srv/site/y"; content = "a\nb\n""#)).success();
+    node.machine.write("/srv/site/y", text);
+    let _ = node.run(&["accept", "/root/site/site.hcl", "file.a", "--write"]).success();
+    assert_contains(&node.run(&["apply", "/root/site/site.hcl"]).success(), "no changes, 1 unchanged");
+    assert!(!node.machine.has("/root/owned"));
 }
 
 #[test]
 fn export_follows_no_link_of_others() {
-    let on = with_mallory(On::without_init());
-    on.machine.shell(
+    let node = with_mallory(ServiceTestMachine::without_init());
+    node.machine.shell(
         "mkdir -m 700 -p /etc/runtime/secrets /root/private; echo hunter2 | tee /etc/runtime/secrets/db /root/private/key",
     );
-    on.machine.shell(
+    node.machine.shell(
         "mkdir -p /srv/image/etc; cp /etc/os-release /etc/passwd /etc/group /srv/image/etc; ln -s /root/private /srv/image/link",
     );
-    mallory(&on, "ln -s /root/private /srv/site/link");
+    mallory(&node, "ln -s /root/private /srv/site/link");
     for arguments in
         [&["file:/etc/runtime/secrets/db"][..], &["file:/srv/site/link/key"], &["file:/link/key", "--root", "/srv/image"]]
     {
-        let exported = on.run(&[&["export"], arguments].concat()).to_string();
+        let exported = node.run(&[&["export"], arguments].concat()).to_string();
         assert!(!exported.contains("hunter2"), "{exported}");
     }
 }
 
 #[test]
 fn mount_refuses_paths_of_others() {
-    let on = with_mallory(On::without_init());
-    on.machine.shell("mkdir -m 700 /root/private; echo hunter2 > /root/private/key; mkdir /data; mount -t tmpfs none /data");
-    mallory(&on, "mkdir /srv/site/mnt; ln -s /root/private /srv/site/source; ln -s /data /srv/site/old");
-    let fstab = || on.machine.shell("cat /etc/fstab /proc/mounts 2> /dev/null || true");
+    let node = with_mallory(ServiceTestMachine::without_init());
+    node.machine.shell("mkdir -m 700 /root/private; echo hunter2 > /root/private/key; mkdir /data; mount -t tmpfs none /data");
+    mallory(&node, "mkdir /srv/site/mnt; ln -s /root/private /srv/site/source; ln -s /data /srv/site/old");
+    let fstab = || node.machine.shell("cat /etc/fstab /proc/mounts 2> /dev/null || true");
     let before = fstab();
     for attributes in [
         r#"path = "/srv/site/mnt"; device = "none"; fstype = "tmpfs""#,
@@ -81,34 +81,38 @@ fn mount_refuses_paths_of_others() {
         r#"path = "/mnt"; device = "/srv/site/source"; fstype = "none"; options = ["bind"]"#,
         r#"path = "/srv/site/old"; ensure = "absent""#,
     ] {
-        says(&on.manifest("apply", &resource("mount", "a", attributes)).exits_with(1), "/srv/site");
+        assert_contains(&node.manifest("apply", &resource("mount", "a", attributes)).exits_with(1), "/srv/site");
         assert_eq!(fstab(), before, "{attributes}");
     }
 }
 
 #[test]
 fn planted_file_gives_secret_nothing() {
-    let on = with_mallory(On::without_init());
+    let node = with_mallory(ServiceTestMachine::without_init());
     // An access list that lets the user 1000 read, in the form of the kernel.
     let list = "python3 -c \"import os,struct,sys; os.setxattr(sys.argv[1], 'system.posix_acl_' + sys.argv[2], struct.pack('<I' + \
                 'HHi' * 5, 2, 1,7,-1, 2,4,os.getuid(), 4,0,-1, 16,4,-1, 32,0,-1))\"";
-    repositories::offer_servers(&on.machine);
-    on.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null");
+    repositories::offer_servers(&node.machine);
+    node.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null");
     assert_eq!(
-        mallory(&on, &format!("touch /tmp/a /tmp/b && {list} /tmp/b access && {list} /srv/site default && echo ok")),
+        mallory(&node, &format!("touch /tmp/a /tmp/b && {list} /tmp/b access && {list} /srv/site default && echo ok")),
         "ok\n"
     );
     let secret = r#"content = sensitive("hunter2")"#;
     let of_root = r#"owner = "root"; group = "root"; mode = "0640""#;
     for (path, attributes) in [("/tmp/a", r#"mode = "0600""#), ("/tmp/b", of_root), ("/srv/site/c", of_root)] {
         let applied =
-            on.manifest("apply", &resource("file", "a", &format!("path = \"{path}\"; {secret}; {attributes}"))).success();
-        assert_eq!((on.machine.read(path), mallory(&on, &format!("cat {path}"))), ("hunter2".into(), String::new()), "{applied}");
+            node.manifest("apply", &resource("file", "a", &format!("path = \"{path}\"; {secret}; {attributes}"))).success();
+        assert_eq!(
+            (node.machine.read(path), mallory(&node, &format!("cat {path}"))),
+            ("hunter2".into(), String::new()),
+            "{applied}"
+        );
     }
 
     // Her list passes neither to what root makes in her directory, nor to another owner.
-    mallory(&on, &format!("cd /srv/site; touch passed; {list} passed access"));
-    let _ = on.converges(
+    mallory(&node, &format!("cd /srv/site; touch passed; {list} passed access"));
+    let _ = node.converges(
         &[
             resource("file", "a", r#"path = "/srv/site/sub"; ensure = "directory"; owner = "root"; mode = "0755""#),
             resource("file", "b", &format!("path = \"/srv/site/sub/a\"; content = \"a\"; {of_root}")),
@@ -117,42 +121,42 @@ fn planted_file_gives_secret_nothing() {
         ]
         .concat(),
     );
-    assert_eq!(mallory(&on, "for name in sub/a new passed; do test -r /srv/site/$name && echo $name; done"), "");
+    assert_eq!(mallory(&node, "for name in sub/a new passed; do test -r /srv/site/$name && echo $name; done"), "");
 
-    on.machine.shell("cd /root/site; touch member; chmod 640 member; tar -cf a.tar member");
+    node.machine.shell("cd /root/site; touch member; chmod 640 member; tar -cf a.tar member");
     let deep = resource("file", "a", r#"path = "/srv/site/made/a"; parents = true; mode = "0640""#);
-    let _ = on.converges(&(deep + &resource("archive", "a", r#"path = "/srv/site/unpacked"; source = "a.tar""#)));
-    assert_eq!(mallory(&on, "for name in made/a unpacked/member; do test -r /srv/site/$name && echo $name; done"), "");
+    let _ = node.converges(&(deep + &resource("archive", "a", r#"path = "/srv/site/unpacked"; source = "a.tar""#)));
+    assert_eq!(mallory(&node, "for name in made/a unpacked/member; do test -r /srv/site/$name && echo $name; done"), "");
 
     // Root takes over the directory, with what she has prepared in it.
-    mallory(&on, &format!("cd /srv/site; touch d e f; {list} e access; {list} f access"));
+    mallory(&node, &format!("cd /srv/site; touch d e f; {list} e access; {list} f access"));
     let directory = resource("file", "site", r#"path = "/srv/site"; ensure = "directory"; mode = "0755"; owner = "root""#);
     let file = |name: &str, attributes: &str| resource("file", name, &format!("path = \"/srv/site/{name}\"; {attributes}"));
     let plain = format!("content = \"a\"; {of_root}");
     let site = [directory, file("d", secret), file("e", of_root), file("f", &plain), file("g", &plain)].concat();
-    let _ = on.converges(&site);
-    assert_eq!(mallory(&on, "for name in d e f g; do test -r /srv/site/$name && echo $name; done"), "");
+    let _ = node.converges(&site);
+    assert_eq!(mallory(&node, "for name in d e f g; do test -r /srv/site/$name && echo $name; done"), "");
 }
 
 #[test]
 fn moved_secret_gets_no_new_readers() {
-    let on = with_mallory(On::without_init());
+    let node = with_mallory(ServiceTestMachine::without_init());
     let secret = resource("file", "a", r#"path = "/srv/site/a"; content = sensitive("hunter2"); owner = "root"; mode = "0600""#);
     for opening in [
         resource("file", "b", r#"path = "/srv/site/data/log"; owner = "mallory""#),
         resource("file", "b", r#"path = "/srv/site/data/log"; mode = "0644""#),
         resource("permissions", "b", r#"path = "/srv/site/data"; owner = "mallory""#),
     ] {
-        let _ = on.manifest("apply", &secret).success();
-        mallory(&on, "cd /srv/site; mkdir -p data; mv -f a data/log");
-        says(&on.manifest("apply", &(secret.clone() + &opening)).exits_with(1), "holds a secret");
-        assert_eq!(mallory(&on, "cat /srv/site/data/log"), "");
+        let _ = node.manifest("apply", &secret).success();
+        mallory(&node, "cd /srv/site; mkdir -p data; mv -f a data/log");
+        assert_contains(&node.manifest("apply", &(secret.clone() + &opening)).exits_with(1), "holds a secret");
+        assert_eq!(mallory(&node, "cat /srv/site/data/log"), "");
     }
 }
 
 #[test]
 fn secret_stays_closed_under_any_name() {
-    let on = with_mallory(On::without_init());
+    let node = with_mallory(ServiceTestMachine::without_init());
     let secret = |path: &str, more: &str| {
         resource(
             "file",
@@ -174,85 +178,88 @@ fn secret_stays_closed_under_any_name() {
             "rmdir cache; mv closed cache",
         ),
     ] {
-        on.machine.shell("rm -rf /srv/site/*");
-        let _ = on.manifest("apply", &site).success();
-        mallory(&on, &format!("cd /srv/site; {attack}"));
-        let applied = on.manifest("apply", &site);
-        assert_eq!(mallory(&on, "grep -rl hunter2 /srv/site"), "", "{attack}\n{applied}");
+        node.machine.shell("rm -rf /srv/site/*");
+        let _ = node.manifest("apply", &site).success();
+        mallory(&node, &format!("cd /srv/site; {attack}"));
+        let applied = node.manifest("apply", &site);
+        assert_eq!(mallory(&node, "grep -rl hunter2 /srv/site"), "", "{attack}\n{applied}");
     }
 }
 
 #[test]
 fn planted_program_is_replaced() {
-    let on = with_mallory(On::without_init());
-    mallory(&on, "printf a > /srv/site/a; ln -s /etc/passwd /srv/site/plan");
-    let inode = || on.machine.shell("stat -c %i /srv/site/a");
+    let node = with_mallory(ServiceTestMachine::without_init());
+    mallory(&node, "printf a > /srv/site/a; ln -s /etc/passwd /srv/site/plan");
+    let inode = || node.machine.shell("stat -c %i /srv/site/a");
     let planted = inode();
-    let _ = on.converges(&resource("file", "a", r#"path = "/srv/site/a"; content = "a"; owner = "root""#));
-    assert_ne!(inode(), planted, "she may have hers open");
-    let _ = on.run(&["plan", "/root/site/site.hcl", "--out", "/srv/site/plan"]).success();
-    on.machine.shell("grep -q ^root: /etc/passwd");
+    let _ = node.converges(&resource("file", "a", r#"path = "/srv/site/a"; content = "a"; owner = "root""#));
+    assert_ne!(inode(), planted, "the planted file must be replaced, since its owner may have it open");
+    let _ = node.run(&["plan", "/root/site/site.hcl", "--out", "/srv/site/plan"]).success();
+    node.machine.shell("grep -q ^root: /etc/passwd");
 }
 
 #[test]
 fn secret_goes_into_no_file_that_others_may_have_open() {
-    let on = with_mallory(On::without_init());
-    on.machine.shell("echo old > /srv/public; mkdir /srv/site/root; install -m 600 /dev/null /srv/site/root/a");
+    let node = with_mallory(ServiceTestMachine::without_init());
+    node.machine.shell("echo old > /srv/public; mkdir /srv/site/root; install -m 600 /dev/null /srv/site/root/a");
     for path in ["/srv/public", "/srv/site/root/a"] {
         let attributes = format!(r#"path = "{path}"; content = sensitive("hunter2"); mode = "0600"; write = "in-place""#);
-        says(&on.manifest("apply", &resource("file", "a", &attributes)).exits_with(1), "a secret is not written into it");
+        assert_contains(
+            &node.manifest("apply", &resource("file", "a", &attributes)).exits_with(1),
+            "a secret is not written into it",
+        );
     }
 }
 
 #[test]
 fn permissions_come_after_editors() {
-    let on = On::without_init();
+    let node = ServiceTestMachine::without_init();
     let line = resource("line", "a", r#"path = "/srv/a"; line = "a"; create = true"#);
-    let _ = on.converges(&(line + &resource("permissions", "a", r#"path = "/srv"; mode = "go-rwx""#)));
+    let _ = node.converges(&(line + &resource("permissions", "a", r#"path = "/srv"; mode = "go-rwx""#)));
 }
 
 #[test]
 fn planted_keys_are_not_adopted() {
-    let on = with_mallory(On::without_init().with_packages("openssl"));
-    mallory(&on, "openssl genpkey -algorithm ed25519 > /tmp/a.key; touch /tmp/keys");
+    let node = with_mallory(ServiceTestMachine::without_init().with_packages("openssl"));
+    mallory(&node, "openssl genpkey -algorithm ed25519 > /tmp/a.key; touch /tmp/keys");
     let certificate = resource("certificate", "a", r#"path = "/srv/a.pem"; key = "/tmp/a.key"; names = ["a"]; owner = "root""#);
-    says(&on.manifest("apply", &certificate).exits_with(1), "who knows this key");
+    assert_contains(&node.manifest("apply", &certificate).exits_with(1), "who knows this key");
     let keys = resource("ssh_key", "a", r#"user = "root"; path = "/tmp/keys"; keys = []; exclusive = true"#);
-    says(&on.manifest("apply", &keys).exits_with(1), "who can add keys");
+    assert_contains(&node.manifest("apply", &keys).exits_with(1), "who can add keys");
 }
 
 #[test]
 fn change_through_memory_map_is_found() {
-    let on = with_mallory(On::without_init());
-    repositories::offer_servers(&on.machine);
-    on.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null; mount -t tmpfs none /srv/site");
+    let node = with_mallory(ServiceTestMachine::without_init());
+    repositories::offer_servers(&node.machine);
+    node.machine.shell("command -v python3 || apt-get install -qq -y python3-minimal > /dev/null; mount -t tmpfs none /srv/site");
     let manifest = resource("file", "a", r#"path = "/srv/site/a"; content = "declared"; owner = "mallory""#);
     for _ in 0..3 {
-        let _ = on.manifest("apply", &manifest).success();
+        let _ = node.manifest("apply", &manifest).success();
         // Files that changed a moment ago are read in any case.
-        on.machine.shell("sleep 1");
+        node.machine.shell("sleep 1");
     }
-    mallory(&on, "python3 -c \"import mmap; f = open('/srv/site/a', 'r+b'); m = mmap.mmap(f.fileno(), 0); m[0]; m[0] = 88\"");
-    assert_eq!(on.machine.read("/srv/site/a"), "Xeclared");
-    says(&on.manifest("plan", &manifest), "1 to update");
+    mallory(&node, "python3 -c \"import mmap; f = open('/srv/site/a', 'r+b'); m = mmap.mmap(f.fileno(), 0); m[0]; m[0] = 88\"");
+    assert_eq!(node.machine.read("/srv/site/a"), "Xeclared");
+    assert_contains(&node.manifest("plan", &manifest), "1 to update");
 }
 
 #[test]
 fn revoked_key_cannot_log_in() {
-    let on = with_mallory(On::without_init());
-    repositories::offer_servers(&on.machine);
-    on.machine.shell(
+    let node = with_mallory(ServiceTestMachine::without_init());
+    repositories::offer_servers(&node.machine);
+    node.machine.shell(
         "apt-get install -qq -y openssh-server > /dev/null; mkdir -p /run/sshd; useradd --create-home --home-dir /srv/carol carol
          ssh-keygen -q -t rsa -b 1024 -N '' -f /root/old; ssh-keygen -q -t ed25519 -N '' -f /root/new",
     );
-    let [old, new] = ["old", "new"].map(|name| on.machine.read(&format!("/root/{name}.pub")).trim().to_owned());
+    let [old, new] = ["old", "new"].map(|name| node.machine.read(&format!("/root/{name}.pub")).trim().to_owned());
     let logs_in = |user: &str| {
         let options = "-o BatchMode=yes -o StrictHostKeyChecking=no -o 'ProxyCommand=/usr/sbin/sshd -i' -i /root/old";
-        on.machine.shell(&format!("ssh {options} {user}@localhost echo in 2> /dev/null || true")) == "in\n"
+        node.machine.shell(&format!("ssh {options} {user}@localhost echo in 2> /dev/null || true")) == "in\n"
     };
     let plant = |home: &str, lines: &str| {
-        on.machine.write(&format!("{home}/.ssh/authorized_keys"), format!("{lines}\n"));
-        on.machine.shell(&format!("chown -R --reference {home} {home}/.ssh"));
+        node.machine.write(&format!("{home}/.ssh/authorized_keys"), format!("{lines}\n"));
+        node.machine.shell(&format!("chown -R --reference {home} {home}/.ssh"));
     };
     let exclusive = format!("keys = [\"{new}\"]; exclusive = true");
     let absent = format!("keys = [\"{old}\"]; ensure = \"absent\"");
@@ -267,23 +274,23 @@ fn revoked_key_cannot_log_in() {
     ] {
         plant("/home/mallory", &lines);
         assert!(logs_in("mallory"), "sshd accepts {lines:?}");
-        let applied = on.manifest("apply", &resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}"))).success();
+        let applied = node.manifest("apply", &resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}"))).success();
         assert!(!logs_in("mallory"), "{lines:?}\n{applied}");
-        assert!(!on.machine.read("/home/mallory/.ssh/authorized_keys").contains("cert-authority"));
+        assert!(!node.machine.read("/home/mallory/.ssh/authorized_keys").contains("cert-authority"));
     }
     for attributes in [&exclusive, &absent, &restricted] {
         plant("/home/mallory", &old);
-        mallory(&on, "cd ~/.ssh; printf '# \\377\\n' >> authorized_keys; cp authorized_keys authorized_keys2");
-        let applied = on.converges(&resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}")));
+        mallory(&node, "cd ~/.ssh; printf '# \\377\\n' >> authorized_keys; cp authorized_keys authorized_keys2");
+        let applied = node.converges(&resource("ssh_key", "a", &format!("user = \"mallory\"; {attributes}")));
         assert!(!logs_in("mallory"), "{applied}");
     }
     plant("/srv/carol", &old);
     let revocation = resource("ssh_key", "b", &format!("user = \"carol\"; {absent}"));
-    let _ = on.converges(&revocation);
+    let _ = node.converges(&revocation);
     assert!(!logs_in("carol"));
     let file = resource("file", "b", &format!("path = \"/srv/carol/.ssh/authorized_keys\"; content = \"{old}\""));
-    says(&on.manifest("apply", &(revocation + &file)).exits_with(1), "`file.b` manages");
-    let _ = on.converges(
+    assert_contains(&node.manifest("apply", &(revocation + &file)).exits_with(1), "`file.b` manages");
+    let _ = node.converges(
         &[
             resource("user", "c", r#"name = "dan"; home = "/srv/dan"; manage_home = true"#),
             resource("ssh_key", "c", &format!(r#"user = "dan"; keys = ["{old}"]"#)),

@@ -3,9 +3,9 @@
 
 use testkit::machine::repositories;
 
-use crate::services::life::{SITE, is_managed, is_managed_with_programs, live, survives};
-use crate::services::lost;
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
+use crate::services::killed_run;
+use crate::services::lifecycle::{SITE, is_managed, is_managed_with_programs, live, survives};
 
 #[test]
 fn cron_job_is_managed() {
@@ -13,9 +13,9 @@ fn cron_job_is_managed() {
     is_managed(job, "sed -i s/30/31/ /etc/cron.d/backup", "next_run = ");
 
     let job = job.replace("schedule", "user = \"nobody-here\"\n  schedule");
-    let on = On::without_init();
-    on.compile(&job);
-    says(&on.site("apply"), "the user `nobody-here` does not exist");
+    let node = ServiceTestMachine::without_init();
+    node.compile(&job);
+    assert_contains(&node.site("apply"), "the user `nobody-here` does not exist");
 }
 
 #[test]
@@ -26,19 +26,19 @@ fn timer_is_managed() {
 
 #[test]
 fn timer_runs_command() {
-    let on = On::systemd();
+    let node = ServiceTestMachine::systemd();
     let manifest = |file: &str, schedule: &str| {
         format!(
             "resource \"timer\" \"mark\" {{\n  name = \"mark\"\n  schedule = \"{schedule}\"\n  command = [\"/bin/touch\", \"{file}\"]\n}}\n"
         )
     };
-    let _ = on.converges(&manifest("/run/a b", "daily"));
+    let _ = node.converges(&manifest("/run/a b", "daily"));
     // systemd knows the changed command.
-    says(&on.converges(&manifest("/run/$HOME 100%", "daily")), "next_run = ");
-    on.machine.shell("systemctl start mark.service");
-    assert!(on.machine.has("/run/$HOME 100%") && !on.machine.has("/run/a b"));
-    on.compile(&manifest("/run/a", "every day"));
-    says(&on.site("apply").exits_with(1), "systemd does not accept the schedule");
+    assert_contains(&node.converges(&manifest("/run/$HOME 100%", "daily")), "next_run = ");
+    node.machine.shell("systemctl start mark.service");
+    assert!(node.machine.has("/run/$HOME 100%") && !node.machine.has("/run/a b"));
+    node.compile(&manifest("/run/a", "every day"));
+    assert_contains(&node.site("apply").exits_with(1), "systemd does not accept the schedule");
 }
 
 const ONE: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIG9uZS1vbmUtb25lLW9uZS1vbmUtb25lLW9uZS1vbmUt one";
@@ -52,11 +52,11 @@ fn ssh_key_is_managed() {
 
 #[test]
 fn ssh_key_belongs_to_new_user() {
-    let on = On::systemd();
-    on.machine.shell("useradd --no-create-home carol");
-    on.compile(&format!("resource \"ssh_key\" \"carol\" {{\n  user = \"carol\"\n  keys = [\"{ONE}\"]\n}}\n"));
-    says(&on.site("apply").exits_with(1), "the user has no home directory");
-    let _ = on.converges(
+    let node = ServiceTestMachine::systemd();
+    node.machine.shell("useradd --no-create-home carol");
+    node.compile(&format!("resource \"ssh_key\" \"carol\" {{\n  user = \"carol\"\n  keys = [\"{ONE}\"]\n}}\n"));
+    assert_contains(&node.site("apply").exits_with(1), "the user has no home directory");
+    let _ = node.converges(
         r#"
         resource "ssh_key" "alice" {
           user = "alice"
@@ -75,14 +75,14 @@ fn ssh_key_belongs_to_new_user() {
         }
         "#,
     );
-    let modes = on.machine.shell("cd /home/alice && stat -c '%a %U %n' .ssh .ssh/authorized_keys");
+    let modes = node.machine.shell("cd /home/alice && stat -c '%a %U %n' .ssh .ssh/authorized_keys");
     assert_eq!(modes, "700 alice .ssh\n600 alice .ssh/authorized_keys\n");
-    assert_eq!(on.machine.read("/home/alice/.ssh/authorized_keys").lines().count(), 2);
+    assert_eq!(node.machine.read("/home/alice/.ssh/authorized_keys").lines().count(), 2);
 }
 
 #[test]
 fn dropped_ssh_key_is_removed() {
-    let on = On::systemd();
+    let node = ServiceTestMachine::systemd();
     let manifest = |keys: &str| {
         format!(
             r#"
@@ -100,33 +100,33 @@ fn dropped_ssh_key_is_removed() {
             "#
         )
     };
-    on.machine.shell("mkdir -p /root/.ssh && echo 'ssh-rsa AAAAadmin admin' > /root/.ssh/authorized_keys");
-    let _ = on.converges(&manifest(&format!("{{ one = \"{ONE}\", two = \"{TWO}\" }}")));
-    assert_eq!(on.machine.read("/root/.ssh/authorized_keys").lines().count(), 3);
-    let _ = on.converges(&manifest(&format!("{{ one = \"{ONE}\" }}")));
-    let left = on.machine.read("/root/.ssh/authorized_keys");
+    node.machine.shell("mkdir -p /root/.ssh && echo 'ssh-rsa AAAAadmin admin' > /root/.ssh/authorized_keys");
+    let _ = node.converges(&manifest(&format!("{{ one = \"{ONE}\", two = \"{TWO}\" }}")));
+    assert_eq!(node.machine.read("/root/.ssh/authorized_keys").lines().count(), 3);
+    let _ = node.converges(&manifest(&format!("{{ one = \"{ONE}\" }}")));
+    let left = node.machine.read("/root/.ssh/authorized_keys");
     assert_eq!((left.lines().count(), left.contains(" two"), left.contains(ONE)), (2, false, true), "{left}");
 }
 
 #[test]
 fn keys_dropped_from_list_are_removed() {
-    let on = On::with_program(lost::program());
+    let node = ServiceTestMachine::with_program(killed_run::program());
     // As long as an RSA key, which does not fit into an address.
     let long = format!("ssh-rsa AAAAB3NzaC1yc2EAAAEs{} long", "A".repeat(400));
     let resource =
         |name: &str, keys: &[&str]| format!("resource \"ssh_key\" \"{name}\" {{\n  user = \"root\"\n  keys = {keys:?}\n}}\n");
     let team = |keys: &[&str]| SITE.to_owned() + &resource("team", keys);
-    let names = || on.machine.shell("cut -d ' ' -f 3 /root/.ssh/authorized_keys | sort | xargs");
-    on.machine.shell("mkdir -p /root/.ssh && echo 'ssh-rsa AAAAadmin admin' > /root/.ssh/authorized_keys");
-    let _ = on.converges(&team(&[ONE]));
-    let _ = on.converges(&team(&[ONE, TWO, &long]));
-    on.compile(&team(&[ONE, TWO]));
-    says(&on.site("plan").exits_with(2), "1 to delete");
-    for moment in 1..=lost::apply_until(&on.machine, 0).len() {
-        let _ = on.converges(&team(&[ONE, TWO, &long]));
-        on.compile(&team(&[ONE, TWO]));
-        let _ = lost::apply_until(&on.machine, moment);
-        let _ = on.run(&["apply", lost::BUNDLE]).success();
+    let names = || node.machine.shell("cut -d ' ' -f 3 /root/.ssh/authorized_keys | sort | xargs");
+    node.machine.shell("mkdir -p /root/.ssh && echo 'ssh-rsa AAAAadmin admin' > /root/.ssh/authorized_keys");
+    let _ = node.converges(&team(&[ONE]));
+    let _ = node.converges(&team(&[ONE, TWO, &long]));
+    node.compile(&team(&[ONE, TWO]));
+    assert_contains(&node.site("plan").exits_with(2), "1 to delete");
+    for moment in 1..=killed_run::apply_until(&node.machine, 0).len() {
+        let _ = node.converges(&team(&[ONE, TWO, &long]));
+        node.compile(&team(&[ONE, TWO]));
+        let _ = killed_run::apply_until(&node.machine, moment);
+        let _ = node.run(&["apply", killed_run::BUNDLE]).success();
         assert_eq!(names(), "admin one two\n", "killed at {moment}");
     }
 }
@@ -140,56 +140,56 @@ fn mount_is_managed() {
 
 #[test]
 fn mount_changes_options_and_hides_nothing() {
-    let on = On::systemd();
-    on.machine.shell("mkdir /srv/cache && touch /srv/cache/file");
-    on.compile(CACHE);
-    says(&on.site("apply").exits_with(3), "`/srv/cache` contains files, which the mount would hide");
-    assert!(!on.machine.read("/etc/fstab").contains("/srv/cache"));
+    let node = ServiceTestMachine::systemd();
+    node.machine.shell("mkdir /srv/cache && touch /srv/cache/file");
+    node.compile(CACHE);
+    assert_contains(&node.site("apply").exits_with(3), "`/srv/cache` contains files, which the mount would hide");
+    assert!(!node.machine.read("/etc/fstab").contains("/srv/cache"));
 
-    on.machine.shell("rm /srv/cache/file");
-    let _ = on.converges(CACHE);
-    on.machine.shell("touch /srv/cache/kept");
-    let _ = on.converges(&CACHE.replace("\"noexec\"", "\"nodev\", \"size=1m\""));
-    let options = on.machine.shell("findmnt -no OPTIONS /srv/cache");
+    node.machine.shell("rm /srv/cache/file");
+    let _ = node.converges(CACHE);
+    node.machine.shell("touch /srv/cache/kept");
+    let _ = node.converges(&CACHE.replace("\"noexec\"", "\"nodev\", \"size=1m\""));
+    let options = node.machine.shell("findmnt -no OPTIONS /srv/cache");
     assert!(options.contains("nodev") && !options.contains("noexec") && options.contains("size=1024k"), "{options}");
-    assert!(on.machine.has("/srv/cache/kept"), "it was not mounted again");
+    assert!(node.machine.has("/srv/cache/kept"), "it was not mounted again");
 
-    on.compile(&CACHE.replace("\"tmpfs\"", "\"/dev/none\"").replacen("/dev/none", "/dev/none2", 1));
-    says(&on.site("apply").exits_with(3), "contains files");
-    on.machine.shell("rm /srv/cache/kept");
-    let _ = on.site("apply").exits_with(1);
-    assert!(!on.machine.read("/etc/fstab").contains("/dev/none"), "a wrong device does not stop the next boot");
+    node.compile(&CACHE.replace("\"tmpfs\"", "\"/dev/none\"").replacen("/dev/none", "/dev/none2", 1));
+    assert_contains(&node.site("apply").exits_with(3), "contains files");
+    node.machine.shell("rm /srv/cache/kept");
+    let _ = node.site("apply").exits_with(1);
+    assert!(!node.machine.read("/etc/fstab").contains("/dev/none"), "a wrong device does not stop the next boot");
 }
 
 #[test]
 fn host_settings_are_managed() {
-    let on = On::systemd();
-    on.machine.shell("mkdir -p /usr/share/zoneinfo/Europe && cp /etc/hostname /usr/share/zoneinfo/Europe/Berlin 2> /dev/null || touch /usr/share/zoneinfo/Europe/Berlin");
-    on.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
+    let node = ServiceTestMachine::systemd();
+    node.machine.shell("mkdir -p /usr/share/zoneinfo/Europe && cp /etc/hostname /usr/share/zoneinfo/Europe/Berlin 2> /dev/null || touch /usr/share/zoneinfo/Europe/Berlin");
+    node.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
     let host = "resource \"host\" \"this\" {\n  hostname = \"web1\"\n  timezone = \"Europe/Berlin\"\n  locale = \"C.UTF-8\"\n  entries = { \"10.0.0.5\" = [\"db1\"] }\n}\n";
-    let _ = on.converges(host);
-    assert_eq!(on.machine.shell("hostname; readlink /etc/localtime"), "web1\n../usr/share/zoneinfo/Europe/Berlin\n");
-    assert_eq!(on.machine.shell("getent hosts db1 | xargs"), "10.0.0.5 db1\n");
+    let _ = node.converges(host);
+    assert_eq!(node.machine.shell("hostname; readlink /etc/localtime"), "web1\n../usr/share/zoneinfo/Europe/Berlin\n");
+    assert_eq!(node.machine.shell("getent hosts db1 | xargs"), "10.0.0.5 db1\n");
 
-    on.machine.shell("hostname other; sed -i /db1/d /etc/hosts");
-    let repaired = on.converges(host);
-    says(&repaired, "the running machine has another name");
-    says(&repaired, "+10.0.0.5 db1");
-    on.compile(&host.replace("Berlin", "Nowhere"));
-    says(&on.site("apply").exits_with(1), "the node does not have this time zone");
+    node.machine.shell("hostname other; sed -i /db1/d /etc/hosts");
+    let repaired = node.converges(host);
+    assert_contains(&repaired, "the running machine has another name");
+    assert_contains(&repaired, "+10.0.0.5 db1");
+    node.compile(&host.replace("Berlin", "Nowhere"));
+    assert_contains(&node.site("apply").exits_with(1), "the node does not have this time zone");
 }
 
 #[test]
 fn host_and_permissions_survive_kills() {
-    let on = On::with_program(lost::program());
+    let node = ServiceTestMachine::with_program(killed_run::program());
     let reset =
-        || drop(on.machine.shell(": > /etc/hosts; mkdir -p /srv/app; touch /srv/app/a /srv/app/b; chmod -R o+w /srv/app"));
+        || drop(node.machine.shell(": > /etc/hosts; mkdir -p /srv/app; touch /srv/app/a /srv/app/b; chmod -R o+w /srv/app"));
     reset();
-    on.compile(
+    node.compile(
         "resource \"host\" \"this\" {\n  entries = { \"10.0.0.5\" = [\"db1\"] }\n}\n\
          resource \"permissions\" \"app\" {\n  path = \"/srv/app\"\n  mode = \"o-w\"\n}\n",
     );
-    survives(&on, "chmod o+w /srv/app/b", "`b`", |moment| lost::apply_until(&on.machine, moment), reset);
+    survives(&node, "chmod o+w /srv/app/b", "`b`", |moment| killed_run::apply_until(&node.machine, moment), reset);
 }
 
 #[test]
@@ -202,47 +202,47 @@ fn repository_is_managed() {
 const FILTER: &str = "resource \"firewall\" \"filter\" {\n  name = \"filter\"\n  rules = <<-EOT\n    chain input {\n      \
     type filter hook input priority 0; policy accept;\n      tcp dport { 22, 23 } accept # both\n    }\n  EOT\n}\n";
 
-fn with_nftables() -> On {
-    let on = On::systemd();
-    repositories::offer_servers(&on.machine);
-    on
+fn with_nftables() -> ServiceTestMachine {
+    let node = ServiceTestMachine::systemd();
+    repositories::offer_servers(&node.machine);
+    node
 }
 
 #[test]
 fn firewall_waits_for_its_program() {
-    let on = with_nftables();
-    let _ = on.converges(&format!("resource \"package\" \"nft\" {{ name = \"nftables\" }}\n{FILTER}"));
-    let rules = on.machine.shell("systemctl start firewall-filter; nft list ruleset");
+    let node = with_nftables();
+    let _ = node.converges(&format!("resource \"package\" \"nft\" {{ name = \"nftables\" }}\n{FILTER}"));
+    let rules = node.machine.shell("systemctl start firewall-filter; nft list ruleset");
     assert!(rules.contains("tcp dport { 22, 23 } accept"), "{rules}");
-    assert_eq!(on.machine.shell("systemctl is-enabled firewall-filter"), "enabled\n");
+    assert_eq!(node.machine.shell("systemctl is-enabled firewall-filter"), "enabled\n");
 }
 
 #[test]
 fn firewall_is_managed() {
-    let on = with_nftables();
-    on.machine.shell("apt-get install -qq nftables; nft add table inet other");
-    live(&on, FILTER, "nft flush chain inet filter input", "tcp dport { 22, 23 } accept", |moment| {
+    let node = with_nftables();
+    node.machine.shell("apt-get install -qq nftables; nft add table inet other");
+    live(&node, FILTER, "nft flush chain inet filter input", "tcp dport { 22, 23 } accept", |moment| {
         let limit = if moment == 0 { "" } else { "timeout -s KILL 0.15" };
-        on.machine.shell(&format!("{limit} runtime apply {} || true", lost::BUNDLE));
+        node.machine.shell(&format!("{limit} runtime apply {} || true", killed_run::BUNDLE));
         vec!["150 ms".to_owned()]
     });
-    assert_eq!(on.machine.shell("nft list ruleset"), "table inet other {\n}\n", "tables of others stay");
+    assert_eq!(node.machine.shell("nft list ruleset"), "table inet other {\n}\n", "tables of others stay");
 
     let set = "set banned {\n      type ipv4_addr\n      flags dynamic,timeout\n      timeout 1h\n    }\n    chain input {";
-    let _ = on.converges(&FILTER.replace("chain input {", set));
-    on.machine.shell("nft add element inet filter banned '{ 192.0.2.1 }'");
-    let _ = on.site("plan").success();
+    let _ = node.converges(&FILTER.replace("chain input {", set));
+    node.machine.shell("nft add element inet filter banned '{ 192.0.2.1 }'");
+    let _ = node.site("plan").success();
 
-    on.compile(&FILTER.replace("accept # both", "} } flush ruleset; table inet x { chain y {"));
-    says(&on.site("plan").exits_with(1), "the rules have a `}` without its `{`");
-    on.compile(&FILTER.replace("accept # both", "allow"));
-    says(&on.site("plan").exits_with(1), "nft rejects the rules");
+    node.compile(&FILTER.replace("accept # both", "} } flush ruleset; table inet x { chain y {"));
+    assert_contains(&node.site("plan").exits_with(1), "the rules have a `}` without its `{`");
+    node.compile(&FILTER.replace("accept # both", "allow"));
+    assert_contains(&node.site("plan").exits_with(1), "nft rejects the rules");
 }
 
 #[test]
 fn permissions_apply_to_whole_directory() {
-    let on = On::systemd();
-    on.machine.shell(
+    let node = ServiceTestMachine::systemd();
+    node.machine.shell(
         "mkdir -p /srv/app/bin; cd /srv/app; touch data bin/run own; chmod 700 bin/run; ln -s /etc/passwd link; chmod 666 data",
     );
     let manifest = r#"
@@ -257,14 +257,14 @@ fn permissions_apply_to_whole_directory() {
           mode = "0604"
         }
     "#;
-    let modes = || on.machine.shell("cd /srv/app && stat -c '%a %U %n' . bin bin/run data link own; stat -c %U /etc/passwd");
-    let _ = on.converges(manifest);
+    let modes = || node.machine.shell("cd /srv/app && stat -c '%a %U %n' . bin bin/run data link own; stat -c %U /etc/passwd");
+    let _ = node.converges(manifest);
     let all = "750 daemon .\n750 daemon bin\n750 daemon bin/run\n660 daemon data\n777 root link\n604 daemon own\nroot\n";
     assert_eq!(modes(), all);
-    on.machine.shell("cd /srv/app; chown root bin/run; touch new");
-    says(&on.converges(manifest), "`bin/run`, `new`");
-    on.machine.shell("ln /etc/shadow /srv/app/shadow");
-    on.compile(manifest);
-    says(&on.site("apply").exits_with(1), "has several hard links");
-    assert_eq!(on.machine.shell("stat -c %U /etc/shadow"), "root\n");
+    node.machine.shell("cd /srv/app; chown root bin/run; touch new");
+    assert_contains(&node.converges(manifest), "`bin/run`, `new`");
+    node.machine.shell("ln /etc/shadow /srv/app/shadow");
+    node.compile(manifest);
+    assert_contains(&node.site("apply").exits_with(1), "has several hard links");
+    assert_eq!(node.machine.shell("stat -c %U /etc/shadow"), "root\n");
 }

@@ -1,11 +1,11 @@
 //! Queries and guards, which run on a private copy of the node.
 
-use crate::services::on::{On, resource, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains, resource};
 
 #[test]
 fn answers_reach_other_resources() {
-    let on = On::without_init();
-    on.machine.shell("mkdir -p /srv/d/one; (umask 077; echo hunter2 > /srv/token)");
+    let node = ServiceTestMachine::without_init();
+    node.machine.shell("mkdir -p /srv/d/one; (umask 077; echo hunter2 > /srv/token)");
     let site = r#"
         resource "user" "git" {
           name = "git"
@@ -27,37 +27,37 @@ fn answers_reach_other_resources() {
           path    = "/srv/b"
           content = query.token.secret
         }"#;
-    on.compile(site);
-    says(&on.site("plan").exits_with(2), "the preview is incomplete");
-    let applied = on.converges(site).to_string();
-    assert_eq!(on.machine.read("/srv/a"), format!("/var/lib/git one b {}", on.machine.read("/etc/debian_version")));
+    node.compile(site);
+    assert_contains(&node.site("plan").exits_with(2), "the preview is incomplete");
+    let applied = node.converges(site).to_string();
+    assert_eq!(node.machine.read("/srv/a"), format!("/var/lib/git one b {}", node.machine.read("/etc/debian_version")));
     assert!(
-        on.machine.read("/srv/b") == "hunter2" && !applied.contains("hunter2") && !on.machine.has("/srv/written"),
+        node.machine.read("/srv/b") == "hunter2" && !applied.contains("hunter2") && !node.machine.has("/srv/written"),
         "{applied}"
     );
-    assert_eq!(on.machine.shell("grep -rl hunter2 /var/lib/runtime || true"), "");
+    assert_eq!(node.machine.shell("grep -rl hunter2 /var/lib/runtime || true"), "");
 
-    on.machine.shell("mkdir /srv/d/first");
-    says(&on.site("plan").exits_with(2), "+/var/lib/git first b");
-    on.compile(&site.replace("/var/lib/git", "/srv/git"));
-    says(&on.site("plan").exits_with(2), "known only after the change of `user.git`");
+    node.machine.shell("mkdir /srv/d/first");
+    assert_contains(&node.site("plan").exits_with(2), "+/var/lib/git first b");
+    node.compile(&site.replace("/var/lib/git", "/srv/git"));
+    assert_contains(&node.site("plan").exits_with(2), "known only after the change of `user.git`");
 }
 
 #[test]
 fn missing_answer_is_never_empty() {
-    let on = On::without_init();
+    let node = ServiceTestMachine::without_init();
     for question in [r#"command = ["/bin/false"]"#, r#"file = "/none""#, r#"account = "none""#] {
         let reader = resource("file", "a", r#"path = "/srv/a"; content = query.a.text"#);
-        let _ = on.manifest("apply", &(resource("query", "a", question) + &reader)).exits_with(3);
+        let _ = node.manifest("apply", &(resource("query", "a", question) + &reader)).exits_with(3);
     }
-    assert!(!on.machine.has("/srv/a"));
+    assert!(!node.machine.has("/srv/a"));
 }
 
 #[test]
 fn guard_that_cannot_ask_is_no_answer() {
-    let on = On::systemd().with_packages("curl nginx");
-    on.machine.shell("systemctl start nginx");
-    let guarded = |guard: &str| on.manifest("apply", &resource("exec", "a", &format!(r#"shell = "touch /srv/ran"; {guard}"#)));
+    let node = ServiceTestMachine::systemd().with_packages("curl nginx");
+    node.machine.shell("systemctl start nginx");
+    let guarded = |guard: &str| node.manifest("apply", &resource("exec", "a", &format!(r#"shell = "touch /srv/ran"; {guard}"#)));
     let is_active = r#"unless = ["/usr/bin/systemctl", "is-active", "nginx"]"#;
     for guard in [
         r#"unless = ["/usr/bin/curl", "http://127.0.0.1/"]"#,
@@ -68,23 +68,23 @@ fn guard_that_cannot_ask_is_no_answer() {
         let _ = guarded(guard).exits_with(3);
     }
     let _ = guarded(&format!(r#"{is_active}; sockets = ["/run/dbus/system_bus_socket"]"#)).success();
-    assert!(!on.machine.has("/srv/ran"));
+    assert!(!node.machine.has("/srv/ran"));
 }
 
 #[test]
 fn output_is_shown_as_lines() {
-    let on = On::without_init();
+    let node = ServiceTestMachine::without_init();
     let exec = r#"shell = "seq 2"; only_if = ["/bin/echo", "asked"]; show_output = "always""#;
-    let applied = on.manifest("apply", &resource("exec", "a", exec)).success();
-    says(&applied, "log: 1\n      log: 2\n");
-    says(&applied, "log: `only_if`: asked\n");
+    let applied = node.manifest("apply", &resource("exec", "a", exec)).success();
+    assert_contains(&applied, "log: 1\n      log: 2\n");
+    assert_contains(&applied, "log: `only_if`: asked\n");
 }
 
 #[test]
 fn validator_works_in_user_namespace() {
-    let on = On::without_init();
+    let node = ServiceTestMachine::without_init();
     let file = resource("file", "a", r#"path = "/srv/a"; content = "a"; validate = ["/bin/grep", "-q", "b", "{}"]"#);
-    on.machine.write("/root/site/site.hcl", file);
+    node.machine.write("/root/site/site.hcl", file);
     // Like a container manager, make all mounts inside the user namespace.
     let container =
         "set -e; mount -t tmpfs -o mode=755 none /mnt; cd /mnt; mkdir -p proc dev srv tmp old usr/bin usr/lib usr/lib64
@@ -92,8 +92,8 @@ fn validator_works_in_user_namespace() {
         for name in usr/bin usr/lib usr/lib64; do mount --bind /$name $name; done
         for name in null zero full random urandom; do touch dev/$name; mount --bind /dev/$name dev/$name; done
         pivot_root . old; umount -l /old; /runtime plan /site.hcl";
-    on.machine.write("/root/container", container);
+    node.machine.write("/root/container", container);
     let enter =
         "mkdir /run/proc; mount -t proc proc /run/proc; unshare --user --map-root-user --mount --pid --fork sh /root/container";
-    says(&on.machine.run(&["sh", "-c", enter]), "the program exited with code 1");
+    assert_contains(&node.machine.run(&["sh", "-c", enter]), "the program exited with code 1");
 }

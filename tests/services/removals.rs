@@ -1,6 +1,6 @@
 //! Objects that the next version of a manifest no longer declares.
 
-use crate::services::on::On;
+use crate::services::fixture::ServiceTestMachine;
 
 const HEADER: &str = "manifest {\n  name    = \"site\"\n  removed = \"delete\"\n}\n";
 
@@ -52,18 +52,18 @@ resource "ssh_key" "nightly" {
 
 #[test]
 fn dropped_objects_go_and_return() {
-    let on = On::systemd();
+    let node = ServiceTestMachine::systemd();
     let [with, without] = [format!("{HEADER}{KEPT}{DROPPED}"), format!("{HEADER}{KEPT}")];
     let exists = || {
-        let user = on.machine.shell("getent passwd nightly || true").contains("/srv/nightly");
-        (user, on.machine.has("/etc/sudoers.d/nightly"), on.machine.has("/etc/cron.d/nightly"))
+        let user = node.machine.shell("getent passwd nightly || true").contains("/srv/nightly");
+        (user, node.machine.has("/etc/sudoers.d/nightly"), node.machine.has("/etc/cron.d/nightly"))
     };
     for _ in 0..2 {
-        let _ = on.converges(&with);
+        let _ = node.converges(&with);
         assert_eq!(exists(), (true, true, true));
-        assert!(on.machine.read("/srv/site/keys").contains("alice"));
-        let removed = on.converges(&without).to_string();
+        assert!(node.machine.read("/srv/site/keys").contains("alice"));
+        let removed = node.converges(&without).to_string();
         assert_eq!(exists(), (false, false, false), "{removed}");
-        assert!(!on.machine.has("/srv/site/keys"), "{removed}");
+        assert!(!node.machine.has("/srv/site/keys"), "{removed}");
     }
 }

@@ -3,7 +3,7 @@
 
 use testkit::machine::repositories;
 
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
 
 /// The largest example of the documentation.
 const SHOP: &str = include_str!("../../docs/examples/shop/site.hcl");
@@ -64,46 +64,46 @@ resource "exec" "role" {
 /// Applies the manifest to a new machine. Checks that a second apply and a plan find nothing to
 /// do.
 #[track_caller]
-fn converges(manifest: &str) -> On {
-    let on = On::systemd();
-    repositories::offer_servers(&on.machine);
-    on.compile(manifest);
-    let _ = on.site("apply").exits_with(2);
-    let _ = on.site("apply").success();
-    let _ = on.site("plan").success();
-    on
+fn converges(manifest: &str) -> ServiceTestMachine {
+    let node = ServiceTestMachine::systemd();
+    repositories::offer_servers(&node.machine);
+    node.compile(manifest);
+    let _ = node.site("apply").exits_with(2);
+    let _ = node.site("apply").success();
+    let _ = node.site("plan").success();
+    node
 }
 
 #[test]
 fn openssh_drop_in_converges() {
-    let on = converges(OPENSSH);
-    assert_eq!(on.machine.shell("sshd -T | grep maxauthtries").trim(), "maxauthtries 3");
-    assert_eq!(on.states("ssh"), "active enabled");
+    let node = converges(OPENSSH);
+    assert_eq!(node.machine.shell("sshd -T | grep maxauthtries").trim(), "maxauthtries 3");
+    assert_eq!(node.states("ssh"), "active enabled");
 }
 
 #[test]
 fn plan_validates_nginx_configuration() {
-    let on = converges(NGINX);
-    let before = on.everything();
-    on.compile(&NGINX.replace("root /srv;", "rot /srv;"));
-    let plan = on.site("plan").exits_with(1);
-    says(&plan, "unknown directive \"rot\" in /etc/nginx/sites-enabled/site:3");
-    assert_eq!(on.everything().len(), before.len());
-    assert!(on.machine.read("/etc/nginx/sites-enabled/site").contains("root /srv;"));
-    says(&on.site("apply").exits_with(1), "unknown directive \"rot\"");
-    assert!(on.machine.read("/etc/nginx/sites-enabled/site").contains("root /srv;"));
+    let node = converges(NGINX);
+    let before = node.filesystem_digest();
+    node.compile(&NGINX.replace("root /srv;", "rot /srv;"));
+    let plan = node.site("plan").exits_with(1);
+    assert_contains(&plan, "unknown directive \"rot\" in /etc/nginx/sites-enabled/site:3");
+    assert_eq!(node.filesystem_digest().len(), before.len());
+    assert!(node.machine.read("/etc/nginx/sites-enabled/site").contains("root /srv;"));
+    assert_contains(&node.site("apply").exits_with(1), "unknown directive \"rot\"");
+    assert!(node.machine.read("/etc/nginx/sites-enabled/site").contains("root /srv;"));
 }
 
 #[test]
 fn postgresql_role_converges() {
-    let on = converges(POSTGRESQL);
+    let node = converges(POSTGRESQL);
     let roles = "su postgres -c \"psql -Atc \\\"select count(*) from pg_roles where rolname = 'app'\\\"\"";
-    assert_eq!(on.machine.shell(roles).trim(), "1");
+    assert_eq!(node.machine.shell(roles).trim(), "1");
 }
 
 #[test]
 fn shop_example_converges() {
-    let on = converges(SHOP);
+    let node = converges(SHOP);
     let ask = "exec 3<> /dev/tcp/127.0.0.1/80 && printf 'GET / HTTP/1.0\\r\\nHost: shop.example.org\\r\\n\\r\\n' >&3 && cat <&3";
-    says(&on.machine.run(&["bash", "-c", ask]), "Teapot");
+    assert_contains(&node.machine.run(&["bash", "-c", ask]), "Teapot");
 }

@@ -2,8 +2,8 @@
 
 use testkit::machine::repositories;
 
-use crate::services::life::is_managed;
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
+use crate::services::lifecycle::is_managed;
 
 const SITE: &str = r##"
 manifest {
@@ -49,65 +49,65 @@ resource "setting" "docker" {
 
 #[test]
 fn parts_of_files_are_managed() {
-    let on = On::systemd();
-    repositories::offer_servers(&on.machine);
-    on.machine.write("/etc/docker.json", "{\n  // kept\n  \"debug\": true\n}\n");
-    on.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
-    let (shells, hosts) = (on.machine.read("/etc/shells"), on.machine.read("/etc/hosts"));
-    let _ = on.converges(&format!("{SITE}{PARTS}"));
-    let sshd = on.machine.read("/etc/ssh/sshd_config");
+    let node = ServiceTestMachine::systemd();
+    repositories::offer_servers(&node.machine);
+    node.machine.write("/etc/docker.json", "{\n  // kept\n  \"debug\": true\n}\n");
+    node.machine.write("/etc/hosts", "127.0.0.1 localhost\n");
+    let (shells, hosts) = (node.machine.read("/etc/shells"), node.machine.read("/etc/hosts"));
+    let _ = node.converges(&format!("{SITE}{PARTS}"));
+    let sshd = node.machine.read("/etc/ssh/sshd_config");
     for line in ["#PermitRootLogin prohibit-password\nPermitRootLogin no\n", "\nMaxAuthTries 3\n", "\nLogLevel VERBOSE\n"] {
         assert!(sshd.contains(line), "{sshd}");
     }
-    assert_eq!(on.machine.read("/etc/shells"), format!("{shells}/usr/bin/fish\n"));
+    assert_eq!(node.machine.read("/etc/shells"), format!("{shells}/usr/bin/fish\n"));
 
     // Somebody changes one value and adds another.
-    on.machine.shell(
+    node.machine.shell(
         "sed -i 's/^PermitRootLogin no/PermitRootLogin yes/' /etc/ssh/sshd_config; echo 'UseDNS yes' >> /etc/ssh/sshd_config",
     );
-    let repaired = on.converges(&format!("{SITE}{PARTS}"));
-    says(&repaired, "-PermitRootLogin yes");
-    assert_eq!(on.machine.read("/etc/ssh/sshd_config"), format!("{sshd}UseDNS yes\n"));
+    let repaired = node.converges(&format!("{SITE}{PARTS}"));
+    assert_contains(&repaired, "-PermitRootLogin yes");
+    assert_eq!(node.machine.read("/etc/ssh/sshd_config"), format!("{sshd}UseDNS yes\n"));
 
     // The program refuses the value, and the file stays.
-    on.compile(&format!("{SITE}{PARTS}").replace("\"no\"", "\"perhaps\""));
-    says(&on.site("apply").exits_with(1), "`validate` failed");
-    assert_eq!(on.machine.read("/etc/ssh/sshd_config"), format!("{sshd}UseDNS yes\n"));
+    node.compile(&format!("{SITE}{PARTS}").replace("\"no\"", "\"perhaps\""));
+    assert_contains(&node.site("apply").exits_with(1), "`validate` failed");
+    assert_eq!(node.machine.read("/etc/ssh/sshd_config"), format!("{sshd}UseDNS yes\n"));
 
     // Declarations that are gone leave nothing, and keep what they did not add.
-    let _ = on.converges(SITE);
-    assert_eq!((on.machine.read("/etc/shells"), on.machine.read("/etc/hosts")), (shells, hosts));
-    assert!(on.machine.read("/etc/docker.json").contains("// kept\n  \"debug\": true"));
+    let _ = node.converges(SITE);
+    assert_eq!((node.machine.read("/etc/shells"), node.machine.read("/etc/hosts")), (shells, hosts));
+    assert!(node.machine.read("/etc/docker.json").contains("// kept\n  \"debug\": true"));
 }
 
 #[test]
 fn kernel_parameters_are_managed() {
-    let on = On::systemd();
+    let node = ServiceTestMachine::systemd();
     let manifest = |forward: u8| {
         let values = format!("{{ \"net.ipv4.ip_forward\" = {forward}, \"net.ipv4.tcp_rmem\" = \"4096 131072 6291456\" }}");
         format!(
             "manifest {{\n  name = \"site\"\n  removed = \"delete\"\n}}\nresource \"sysctl\" \"router\" {{\n  name = \"60-router\"\n  values = {values}\n}}\n"
         )
     };
-    let live = || on.machine.shell("sysctl -n net.ipv4.ip_forward").trim().to_owned();
-    let _ = on.converges(&manifest(1));
+    let live = || node.machine.shell("sysctl -n net.ipv4.ip_forward").trim().to_owned();
+    let _ = node.converges(&manifest(1));
     assert_eq!(
-        (live().as_str(), on.machine.read("/etc/sysctl.d/60-router.conf").lines().next()),
+        (live().as_str(), node.machine.read("/etc/sysctl.d/60-router.conf").lines().next()),
         ("1", Some("net.ipv4.ip_forward = 1"))
     );
 
-    on.machine.shell("sysctl -w net.ipv4.ip_forward=0");
-    let repaired = on.converges(&manifest(1));
-    says(&repaired, "values.net.ipv4.ip_forward");
+    node.machine.shell("sysctl -w net.ipv4.ip_forward=0");
+    let repaired = node.converges(&manifest(1));
+    assert_contains(&repaired, "values.net.ipv4.ip_forward");
     assert_eq!(live(), "1");
 
     // A file with another name replaces the old one, which could win at the next boot.
-    let renamed = on.converges(&manifest(1).replace("60-router", "70-router"));
-    assert_eq!(on.machine.shell("ls /etc/sysctl.d | grep router").trim(), "70-router.conf", "{renamed}");
+    let renamed = node.converges(&manifest(1).replace("60-router", "70-router"));
+    assert_eq!(node.machine.shell("ls /etc/sysctl.d | grep router").trim(), "70-router.conf", "{renamed}");
     assert_eq!(live(), "1");
 
-    on.compile(&manifest(1).replace("ip_forward", "no_such"));
-    says(&on.site("apply").exits_with(3), "the kernel has no parameter `net.ipv4.no_such`");
+    node.compile(&manifest(1).replace("ip_forward", "no_such"));
+    assert_contains(&node.site("apply").exits_with(3), "the kernel has no parameter `net.ipv4.no_such`");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Runs that only repeat traces, with packages, services and kernel parameters of a real system.
 
-use crate::services::lost::BUNDLE;
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
+use crate::services::killed_run::BUNDLE;
 
 const SITE: &str = r#"
 resource "package" "zstd" {
@@ -21,23 +21,54 @@ resource "sysctl" "router" {
 
 #[test]
 fn repeated_run_finds_each_change() {
-    let on = On::systemd();
-    let _ = on.converges(SITE);
+    let node = ServiceTestMachine::systemd();
+    let _ = node.converges(SITE);
     // A unit reports its age for five seconds.
-    on.machine.shell("sleep 5");
-    let _ = on.site("apply").success();
+    node.machine.shell("sleep 5");
+    let _ = node.site("apply").success();
     let changes = [
         ("sysctl.router", "sysctl -w net.ipv4.ip_forward=0", "sysctl -w net.ipv4.ip_forward=1"),
         ("package.zstd", "cp /var/lib/dpkg/status /root; dpkg -P --force-depends zstd", "cp /root/status /var/lib/dpkg"),
         ("service.logins", "systemctl stop systemd-user-sessions", "true"),
     ];
     for (resource, change, undo) in changes {
-        let plan = on.run(&["plan", BUNDLE, "-vv"]).success();
+        let plan = node.run(&["plan", BUNDLE, "-vv"]).success();
         assert!(plan.stderr.contains("the catalog is not loaded"), "{plan}");
         // Without `-v`, a plan omits unchanged resources.
-        assert!(!on.run(&["plan", BUNDLE]).stdout.contains(resource));
-        on.machine.shell(change);
-        says(&on.run(&["plan", BUNDLE]), resource);
-        on.machine.shell(undo);
+        assert!(!node.run(&["plan", BUNDLE]).stdout.contains(resource));
+        node.machine.shell(change);
+        assert_contains(&node.run(&["plan", BUNDLE]), resource);
+        node.machine.shell(undo);
+    }
+}
+
+#[test]
+fn repeated_run_asks_guards_and_readers_again() {
+    let node = ServiceTestMachine::without_init().with_packages("openssh-server");
+    let _ = node.converges(
+        r#"
+resource "exec" "flag" {
+  command = ["/usr/bin/touch", "/srv/flag"]
+  unless  = ["/usr/bin/test", "-e", "/srv/flag"]
+}
+
+resource "setting" "sshd" {
+  path   = "/etc/ssh/sshd_config"
+  values = { PasswordAuthentication = "no" }
+}
+"#,
+    );
+    let _ = node.site("apply").success();
+    let drop_in = "/etc/ssh/sshd_config.d/10-cloud.conf";
+    let changes = [
+        ("exec.flag", "rm /srv/flag".to_owned(), "touch /srv/flag".to_owned()),
+        ("setting.sshd", format!("echo PasswordAuthentication yes > {drop_in}"), format!("rm {drop_in}")),
+    ];
+    for (resource, change, undo) in changes {
+        let plan = node.run(&["plan", BUNDLE, "-vv"]).success();
+        assert!(plan.stderr.contains("the catalog is not loaded"), "{plan}");
+        node.machine.shell(&change);
+        assert_contains(&node.run(&["plan", BUNDLE]), resource);
+        node.machine.shell(&undo);
     }
 }

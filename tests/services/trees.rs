@@ -2,8 +2,8 @@
 
 use testkit::machine::repositories;
 
-use crate::services::lost;
-use crate::services::on::{On, says};
+use crate::services::fixture::{ServiceTestMachine, assert_contains};
+use crate::services::killed_run;
 
 const SITE: &str = r#"
 manifest {
@@ -26,57 +26,57 @@ resource "file" "own" {
 }
 "#;
 
-fn found(on: &On) -> String {
-    on.machine.shell("cd /etc/apps && find . -mindepth 1 | sort | xargs")
+fn found(node: &ServiceTestMachine) -> String {
+    node.machine.shell("cd /etc/apps && find . -mindepth 1 | sort | xargs")
 }
 
 #[test]
 fn directory_has_only_declared_files() {
-    let on = On::systemd();
-    on.machine.shell("mkdir -p /root/site/sites/more; cd /root/site/sites; echo 'port ${port}' > a; echo b > more/b");
-    on.machine.shell("mkdir -p /etc/apps/old/older; ln -s /nowhere /etc/apps/default; touch /etc/apps/old/older/x");
-    on.compile(&format!("{SITE}{TREE}"));
-    let before = on.everything();
-    says(&on.site("plan").exits_with(2), "files.default");
-    assert_eq!(on.everything(), before, "a plan writes nothing");
-    let _ = on.converges(&format!("{SITE}{TREE}"));
-    assert_eq!(found(&on), "./a ./more ./more/b ./own\n");
-    assert_eq!(on.machine.shell("cat /etc/apps/a; stat -c %a /etc/apps/a"), "port 80\n640\n");
+    let node = ServiceTestMachine::systemd();
+    node.machine.shell("mkdir -p /root/site/sites/more; cd /root/site/sites; echo 'port ${port}' > a; echo b > more/b");
+    node.machine.shell("mkdir -p /etc/apps/old/older; ln -s /nowhere /etc/apps/default; touch /etc/apps/old/older/x");
+    node.compile(&format!("{SITE}{TREE}"));
+    let before = node.filesystem_digest();
+    assert_contains(&node.site("plan").exits_with(2), "files.default");
+    assert_eq!(node.filesystem_digest(), before, "a plan writes nothing");
+    let _ = node.converges(&format!("{SITE}{TREE}"));
+    assert_eq!(found(&node), "./a ./more ./more/b ./own\n");
+    assert_eq!(node.machine.shell("cat /etc/apps/a; stat -c %a /etc/apps/a"), "port 80\n640\n");
 
-    on.machine.shell("echo x >> /etc/apps/a; chmod 600 /etc/apps/more/b; touch /etc/apps/new");
-    let repaired = on.converges(&format!("{SITE}{TREE}"));
+    node.machine.shell("echo x >> /etc/apps/a; chmod 600 /etc/apps/more/b; touch /etc/apps/new");
+    let repaired = node.converges(&format!("{SITE}{TREE}"));
     for named in ["files.a", "files.more/b", "mode 0640", "files.new"] {
-        says(&repaired, named);
+        assert_contains(&repaired, named);
     }
     // A file that is gone from the folder goes without `purge`, too.
-    let kept = TREE.replace("purge = true", "purge = false");
-    on.machine.shell("rm /root/site/sites/a; touch /etc/apps/theirs");
-    let _ = on.converges(&format!("{SITE}{kept}"));
-    assert_eq!(found(&on), "./more ./more/b ./own ./theirs\n");
+    let without_purge = TREE.replace("purge = true", "purge = false");
+    node.machine.shell("rm /root/site/sites/a; touch /etc/apps/theirs");
+    let _ = node.converges(&format!("{SITE}{without_purge}"));
+    assert_eq!(found(&node), "./more ./more/b ./own ./theirs\n");
 
-    on.compile(SITE);
-    let _ = on.run(&["apply", lost::BUNDLE, "--allow-removals"]).success();
-    assert_eq!(found(&on), "./theirs\n", "what somebody else has made stays");
+    node.compile(SITE);
+    let _ = node.run(&["apply", killed_run::BUNDLE, "--allow-removals"]).success();
+    assert_eq!(found(&node), "./theirs\n", "files that no run created must remain");
 }
 
 #[test]
 fn interrupted_run_converges_in_next_one() {
-    let on = On::with_program(lost::program());
-    on.machine.shell("mkdir -p /root/site/sites; cd /root/site/sites; echo a > a; echo b > b");
-    on.compile(&format!("{SITE}{TREE}"));
-    let moments = lost::apply_until(&on.machine, 0);
+    let node = ServiceTestMachine::with_program(killed_run::program());
+    node.machine.shell("mkdir -p /root/site/sites; cd /root/site/sites; echo a > a; echo b > b");
+    node.compile(&format!("{SITE}{TREE}"));
+    let moments = killed_run::apply_until(&node.machine, 0);
     for (index, moment) in moments.iter().enumerate() {
-        on.machine.shell("rm -rf /etc/apps /var/lib/runtime");
-        let _ = lost::apply_until(&on.machine, index + 1);
-        let _ = on.run(&["apply", lost::BUNDLE]).success();
-        assert_eq!(found(&on), "./a ./b ./own\n", "{moment}");
+        node.machine.shell("rm -rf /etc/apps /var/lib/runtime");
+        let _ = killed_run::apply_until(&node.machine, index + 1);
+        let _ = node.run(&["apply", killed_run::BUNDLE]).success();
+        assert_eq!(found(&node), "./a ./b ./own\n", "{moment}");
     }
 }
 
 #[test]
 fn changes_are_validated_together() {
-    let on = On::systemd();
-    repositories::offer_servers(&on.machine);
+    let node = ServiceTestMachine::systemd();
+    repositories::offer_servers(&node.machine);
     let nginx = |rest: &str| {
         format!(
             r#"
@@ -95,9 +95,9 @@ fn changes_are_validated_together() {
             "#
         )
     };
-    let _ = on.converges(&nginx(""));
-    assert!(!on.machine.has("/etc/nginx/sites-enabled/default"));
-    on.compile(&nginx("nonsense"));
-    says(&on.site("apply").exits_with(1), "nonsense");
-    assert!(!on.machine.read("/etc/nginx/sites-enabled/app.conf").contains("nonsense"));
+    let _ = node.converges(&nginx(""));
+    assert!(!node.machine.has("/etc/nginx/sites-enabled/default"));
+    node.compile(&nginx("nonsense"));
+    assert_contains(&node.site("apply").exits_with(1), "nonsense");
+    assert!(!node.machine.read("/etc/nginx/sites-enabled/app.conf").contains("nonsense"));
 }

@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use component_build::{Environment, Names, Script, ScriptError, explain};
+use component_build::{BuildScript, Environment, Names, ScriptError, explain};
 
 fn main() -> ExitCode {
     let Err(error) = run() else {
@@ -14,7 +14,7 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<(), ScriptError> {
-    let mut script = Script::new(Environment::new(std::env::vars_os()), 2)?;
+    let mut script = BuildScript::new(Environment::new(std::env::vars_os()), 2)?;
     // A new guest also changes the workspace's `Cargo.toml`, so the script runs again.
     script.embed(&Names::of_directories(&script.workspace().join("tests/guests"))?, None)?;
     print!("{}", script.rerun_directives());

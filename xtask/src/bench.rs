@@ -5,16 +5,16 @@ use crate::tools::{FOR_BENCHES, install};
 use crate::{Failure, package};
 
 /// Builds the program that people install and the one that measures it, and starts the latter with
-/// `arguments`.
+/// `arguments`. It prints Markdown tables on standard output.
 pub(crate) fn run(arguments: &[&str]) -> Result<(), Failure> {
     require_root("the benches create containers", "bench")?;
     install(&[FOR_BENCHES])?;
     let (program, _) = package::program()?;
     command::run(&["cargo", "build", "--release", "--package", "bench"])?;
-    let built = built_directory()?.with_file_name("release");
-    let path = |name: &str| built.join(name).display().to_string();
+    let release_directory = built_directory()?.with_file_name("release");
+    let path = |name: &str| release_directory.join(name).display().to_string();
     let program = program.display().to_string();
-    let mut measure = vec![path("bench"), "--runtime".into(), program, "--scratch".into(), path("bench-scratch")];
-    measure.extend(arguments.iter().map(|&argument| argument.to_owned()));
-    command::run(&measure)
+    let mut bench_command = vec![path("bench"), "--runtime".into(), program, "--scratch".into(), path("bench-scratch")];
+    bench_command.extend(arguments.iter().map(|&argument| argument.to_owned()));
+    command::run(&bench_command)
 }

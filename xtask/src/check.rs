@@ -1,10 +1,10 @@
 //! Checks that do not run the program.
 
-use component_build::{Environment, Names, Target, Toolchain, Way, explain};
+use component_build::{Environment, Names, Target, Toolchain, ToolchainOrigin, explain};
 
 use crate::command::{output, run as run_command, workspace};
 use crate::tools::{FOR_CHECKS, FOR_WINDOWS, install};
-use crate::{Failure, cross, setup};
+use crate::{Failure, cross, docs, setup};
 
 /// Checks format, lints of native and guest crates, dependencies and documentation.
 pub(crate) fn run() -> Result<(), Failure> {
@@ -16,6 +16,7 @@ pub(crate) fn run() -> Result<(), Failure> {
     cross::check_windows()?;
     run_command(&["cargo", "deny", "--log-level", "error", "check", "bans", "licenses", "sources"])?;
     check_advisories()?;
+    docs::check()?;
     document()
 }
 
@@ -24,7 +25,7 @@ pub(crate) fn run() -> Result<(), Failure> {
 fn lint_guests() -> Result<(), Failure> {
     let environment = Environment::new(std::env::vars_os());
     let toolchain = Toolchain::find(&environment, Target::Bare).map_err(|error| explain(&error, error.hint().as_deref()))?;
-    if toolchain.way() == Way::Debian {
+    if toolchain.origin() == ToolchainOrigin::Debian {
         eprintln!(
             "\nxtask: NOT CHECKED: lints of guests (the current toolchain lacks the WebAssembly target, and Debian's has no clippy)"
         );

@@ -24,7 +24,7 @@ pub(crate) fn run<S: AsRef<str>>(command: &[S]) -> Result<(), Failure> {
 /// Like `run`, with additional environment variables.
 pub(crate) fn run_with<S: AsRef<str>>(command: &[S], variables: &[(&str, &str)]) -> Result<(), Failure> {
     let set: String = variables.iter().map(|(name, value)| format!("{name}={value} ")).collect();
-    let line = format!("{set}{}", shown(command));
+    let line = format!("{set}{}", display_command(command));
     eprintln!("\n$ {line}");
     let status =
         prepared(command).envs(variables.iter().copied()).status().map_err(|error| format!("cannot run `{line}`: {error}"))?;
@@ -75,7 +75,7 @@ fn prepared<S: AsRef<str>>(command: &[S]) -> Command {
 
 /// Formats a command as a user would type it: words with spaces in quotes, and paths relative to
 /// the workspace.
-fn shown<S: AsRef<str>>(command: &[S]) -> String {
+fn display_command<S: AsRef<str>>(command: &[S]) -> String {
     let directory = format!("{}/", workspace().display());
     let quoted = |word: &str| {
         let word = word.replace(&directory, "");

@@ -11,6 +11,7 @@ mod check;
 mod command;
 mod cross;
 mod demo;
+mod docs;
 #[cfg(test)]
 mod features;
 mod files;
@@ -29,6 +30,7 @@ Commands:
   test        run the tests; without root, only those that need none
               further arguments go to `cargo nextest run`: `cargo xtask test cli::plan`
   check       check format, lints, dependencies and documentation
+  docs        build the documentation site, in target/docs
   package     build a static program and a Debian package, in target/package
   prerelease  run the long checks (as root), or only the named parts:
               package, slow-tests, properties, fuzz, soak-times, soak-steps, cross
@@ -36,7 +38,7 @@ Commands:
               TARGET: only this target; --seconds N: duration of each target;
               --seed N: repeat the same inputs; TARGET --replay FILE: run one input
   bench       build for release, and compare runs with native tools (as root; docs/performance.md)
-              names of benches: only these; --rounds N; --json: records instead of a table
+              names of benches: only these; --rounds N
   setup       install the WebAssembly target
               --all: also install the programs that `test` and `check` need
 
@@ -57,6 +59,7 @@ fn main() -> ExitCode {
         ["demo"] => demo::run(),
         ["test", rest @ ..] => test::run(rest),
         ["check"] => check::run(),
+        ["docs"] => docs::run(),
         ["fuzz", rest @ ..] => fuzz::run(rest),
         ["bench", rest @ ..] => bench::run(rest),
         ["package"] => package::build().map(drop),

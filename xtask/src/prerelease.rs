@@ -20,8 +20,10 @@ const PARTS: [Part; 7] = [
 const IN_MACHINE_FILTER: &str = "(package(host-functions) & test(/^packages::tests::/))";
 
 /// Selects the modules with property tests.
-const PROPERTY_FILTER: &str = "test(/^language::[a-z_]+$/) | package(runtime-sdk) | kind(lib) & \
-    test(/path_pattern|bundle::attacks|render::graph|overlaps|language::(edit|members)|^model::|journal::|policy::|state::claims/)";
+const PROPERTY_FILTER: &str = "test(/^language::[a-z_]+$/) | package(runtime-sdk) | package(runtime-model) \
+    | package(runtime-policy) | package(host-access) & test(/^path_pattern::/) | package(runtime-bundle) & test(/^attacks::/) \
+    | package(runtime-controller) & test(/^compile::overlaps::/) | package(runtime-language) & test(/^(edit|members)::/) \
+    | package(runtime-state) & test(/^(claims|journal)::/) | package(runtime) & test(/render::graph::/)";
 
 /// Runs the parts with these names, or all parts if there are no names.
 pub(crate) fn run(names: &[&str]) -> Result<(), Failure> {

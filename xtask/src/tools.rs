@@ -4,7 +4,7 @@ use std::path::Path;
 
 use component_build::{Environment, FORCE_VARIABLE, Target, Toolchain};
 
-use self::ToolSource::{CondaForge, Crate, Debian, RustTarget};
+use self::ToolSource::{CondaForge, CondaForgeOnly, Crate, Debian, RustTarget};
 use crate::Failure;
 use crate::command::{is_root, output, run, run_with, tools_directory};
 
@@ -23,6 +23,8 @@ enum ToolSource {
     RustTarget(&'static str),
     /// A crate and its version, of which conda-forge has a finished build. Without `micromamba`, cargo compiles it.
     CondaForge(&'static str, &'static str),
+    /// A package of conda-forge and its version, which is never compiled.
+    CondaForgeOnly(&'static str, &'static str),
     /// A crate and its version, which cargo compiles.
     Crate(&'static str, &'static str),
 }
@@ -98,6 +100,21 @@ pub(crate) const FOR_CROSS: &[Tool] = &[
 pub(crate) const FOR_CHECKS: &[Tool] =
     &[tool!(CondaForge("cargo-deny", "0.19.0"), "the check of dependencies", ["cargo", "deny", "--version"])];
 
+pub(crate) const FOR_SITE: &[Tool] = &[Tool {
+    needed_for: "the documentation site",
+    is_present: || output(&["mdbook", "--version"]).is_some_and(|version| version.contains(" v0.5.")),
+    source: CondaForgeOnly("mdbook", "0.5.2"),
+}];
+
+/// Returns true if one of the tools is missing, and only `micromamba` could install it, which is missing too.
+pub(crate) fn lacks_micromamba_for(tools: &[Tool]) -> bool {
+    tools.iter().any(|tool| matches!(tool.source, CondaForgeOnly(..)) && !(tool.is_present)()) && !has_micromamba()
+}
+
+fn has_micromamba() -> bool {
+    output(&["micromamba", "--version"]).is_some()
+}
+
 /// Installs the missing tools, those from Debian with one command.
 ///
 /// If Debian's packages cannot be installed here, it installs nothing, and the error names all that is missing.
@@ -120,7 +137,8 @@ pub(crate) fn install(groups: &[&[Tool]]) -> Result<(), Failure> {
         match tool.source {
             Debian(_) => {}
             RustTarget(target) => run(&["rustup", "target", "add", target])?,
-            CondaForge(name, version) if output(&["micromamba", "--version"]).is_some() => install_from_conda(name, version)?,
+            CondaForge(name, version) | CondaForgeOnly(name, version) if has_micromamba() => install_from_conda(name, version)?,
+            CondaForgeOnly(..) => {}
             // Without optimisation it compiles three times as fast, and these tools mostly wait for other programs.
             CondaForge(name, version) | Crate(name, version) => {
                 run(&["cargo", "install", "--locked", "--debug", &format!("{name}@{version}")])?;
@@ -146,8 +164,11 @@ fn debian_packages(tools: &[&Tool]) -> Vec<&'static str> {
 fn describe_missing(tools: &[&Tool]) -> Failure {
     let mut message = "these programs are missing:".to_owned();
     for tool in tools {
-        let (Debian(name) | RustTarget(name) | CondaForge(name, _) | Crate(name, _)) = tool.source;
+        let (Debian(name) | RustTarget(name) | CondaForge(name, _) | CondaForgeOnly(name, _) | Crate(name, _)) = tool.source;
         message += &format!("\n  {name}, for {}", tool.needed_for);
+        if let CondaForgeOnly(_, version) = tool.source {
+            message += &format!(" (put version {version} or `micromamba` on the PATH)");
+        }
     }
     let packages = debian_packages(tools).join(" ");
     if !packages.is_empty() {

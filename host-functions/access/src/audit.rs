@@ -42,12 +42,12 @@ pub enum AccessVerdict {
 #[derive(Debug)]
 pub struct AuditTrail {
     run: Span,
-    kept: OnceLock<Mutex<Vec<AuditRecord>>>,
+    records: OnceLock<Mutex<Vec<AuditRecord>>>,
 }
 
 impl Default for AuditTrail {
     fn default() -> Self {
-        Self { run: tracing::info_span!(parent: None, "run", manifest = Empty, id = Empty), kept: OnceLock::new() }
+        Self { run: tracing::info_span!(parent: None, "run", manifest = Empty, id = Empty), records: OnceLock::new() }
     }
 }
 
@@ -73,9 +73,9 @@ impl AuditTrail {
             AccessVerdict::Denied(rule) => tracing::warn!(%call, %subject, %rule, "host call denied"),
             AccessVerdict::TooLate => tracing::warn!(%call, %subject, "host call after the deadline"),
         }
-        if let Some(kept) = self.kept.get() {
+        if let Some(records) = self.records.get() {
             let [resource, module, call, subject] = [resource, module, call, subject].map(str::to_owned);
-            kept.lock().unwrap_or_else(PoisonError::into_inner).push(AuditRecord {
+            records.lock().unwrap_or_else(PoisonError::into_inner).push(AuditRecord {
                 resource,
                 module,
                 phase,
@@ -88,11 +88,11 @@ impl AuditTrail {
 
     /// Keeps all further records in memory, without a limit. For tests.
     pub fn keep(&self) {
-        self.kept.get_or_init(Mutex::default);
+        self.records.get_or_init(Mutex::default);
     }
 
     /// Returns the records since [`keep`](Self::keep), oldest first.
     pub fn records(&self) -> Vec<AuditRecord> {
-        self.kept.get().map(|kept| kept.lock().unwrap_or_else(PoisonError::into_inner).clone()).unwrap_or_default()
+        self.records.get().map(|records| records.lock().unwrap_or_else(PoisonError::into_inner).clone()).unwrap_or_default()
     }
 }

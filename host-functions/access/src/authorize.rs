@@ -61,7 +61,7 @@ fn check(context: &AuthorizationContext<'_>, permission: &Permission, resolved: 
         Permission::Attributes(attributes) => paths::check_attributes(context, attributes),
         Permission::Content => when(!permissions.conceals_content(), || DenialRule::SensitiveContent),
         Permission::Staged { name } => when(context.staging_name == Some(name.as_str()), || DenialRule::StagingName),
-        Permission::Asset { name, wanted } => check_asset(context, name, *wanted),
+        Permission::Asset { name, usage } => check_asset(context, name, *usage),
         Permission::Secret { slot } => {
             let is_own = slot.split_once('/').is_some_and(|(resource, _)| resource == permissions.slots);
             when(is_own, || DenialRule::ForeignSecret)
@@ -79,10 +79,10 @@ fn check(context: &AuthorizationContext<'_>, permission: &Permission, resolved: 
         }
         Permission::Facts => lookup(permissions.requested.contains(&CapabilityRequest::Facts), permissions.grant.facts, "facts"),
         Permission::Packages => {
-            let asked = |ask: &CapabilityRequest| {
-                matches!(ask, CapabilityRequest::Object { interface: HostInterface::Packages, verb: "read", .. })
+            let reads_packages = |capability: &CapabilityRequest| {
+                matches!(capability, CapabilityRequest::Object { interface: HostInterface::Packages, verb: "read", .. })
             };
-            lookup(permissions.requested.iter().any(asked), true, "packages")
+            lookup(permissions.requested.iter().any(reads_packages), true, "packages")
         }
         Permission::Provider => when(permissions.provider.is_some(), || DenialRule::NoProvider),
     }
@@ -99,9 +99,9 @@ fn lookup(is_asked: bool, is_granted: bool, interface: &'static str) -> Result<(
     when(is_granted, || DenialRule::InterfaceNotGranted { interface })
 }
 
-fn check_asset(context: &AuthorizationContext<'_>, asset: &AssetName, wanted: AssetUse) -> Result<(), DenialRule> {
+fn check_asset(context: &AuthorizationContext<'_>, asset: &AssetName, usage: AssetUse) -> Result<(), DenialRule> {
     let sensitivity = context.permissions.assets.get(asset).ok_or(DenialRule::AssetNotListed)?;
-    match (wanted, asset, sensitivity) {
+    match (usage, asset, sensitivity) {
         (AssetUse::Write, ..)
         | (AssetUse::Size, AssetName::Plain(_), _)
         | (AssetUse::Read, AssetName::Plain(_), Sensitivity::Plain) => Ok(()),

@@ -71,7 +71,7 @@ impl PermittedEffect {
 
     /// Returns what `effects` allow in `/home/USER`, moved to the real `home`, if one of them asks for that.
     pub fn in_home(effects: &[Self], user: &str, home: &str) -> Vec<Self> {
-        let asks =
+        let follows_home =
             |effect: &Self| effect.permits_object(Domain::User, "read", user) && effect.qualifier.as_deref() == Some("home");
         let usual = format!("/home/{user}");
         let moved = |effect: &Self| {
@@ -82,7 +82,7 @@ impl PermittedEffect {
         // A home beneath the usual one would be moved again at each call.
         let is_nested = is_beneath(home.as_bytes(), usual.as_bytes());
         let originals = effects.iter().filter(|effect| !(is_nested && effect.key.starts_with(home.as_bytes())));
-        if effects.iter().any(asks) { originals.filter_map(moved).collect() } else { Vec::new() }
+        if effects.iter().any(follows_home) { originals.filter_map(moved).collect() } else { Vec::new() }
     }
 
     fn has(&self, path: &[u8]) -> bool {

@@ -216,9 +216,6 @@ impl CapabilityRequest {
     ///   shared action with the scope `*`.
     ///
     /// Other interfaces need no request.
-    ///
-    /// # Errors
-    /// Fails if the interface, action or scope does not exist.
     pub fn parse(interface: &str, action: &str, scope: &str) -> Result<Self, CapabilityRequestError> {
         match interface {
             "files" => {

@@ -11,8 +11,17 @@ pub const MAX_PATH: usize = 4096;
 pub const MAX_NAME: usize = 255;
 
 /// Absolute path without `.`, `..`, empty parts, NUL or trailing `/`. The root is `/`.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+#[serde(try_from = "Vec<u8>")]
 pub struct NodePath(Vec<u8>);
+
+impl TryFrom<Vec<u8>> for NodePath {
+    type Error = PathError;
+
+    fn try_from(bytes: Vec<u8>) -> Result<Self, PathError> {
+        Self::parse(bytes)
+    }
+}
 
 /// Error for an invalid path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -41,11 +41,11 @@ pub enum PatternError {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PathPattern {
     text: String,
-    parts: Vec<Part>,
+    parts: Vec<PatternSegment>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum Part {
+enum PatternSegment {
     /// `**` before other parts: any number of parts.
     Any,
     /// `**` at the end: at least one part.
@@ -73,8 +73,8 @@ impl PathPattern {
                 parts.push(parse_part(part)?);
             }
         }
-        if let Some(last @ Part::Any) = parts.last_mut() {
-            *last = Part::Beneath;
+        if let Some(last @ PatternSegment::Any) = parts.last_mut() {
+            *last = PatternSegment::Beneath;
         }
         Ok(Self { text: text.to_owned(), parts })
     }
@@ -86,7 +86,7 @@ impl PathPattern {
 
     /// Returns the pattern `/**`, which matches every path except the root.
     pub fn everything() -> Self {
-        Self { text: "/**".to_owned(), parts: vec![Part::Beneath] }
+        Self { text: "/**".to_owned(), parts: vec![PatternSegment::Beneath] }
     }
 
     /// Returns the pattern as it was written.
@@ -96,7 +96,7 @@ impl PathPattern {
 
     /// Returns true if the pattern has no wildcard, so that it names one path.
     pub fn is_exact(&self) -> bool {
-        self.parts.iter().all(|part| matches!(part, Part::One(text) if !text.contains(&WILDCARD)))
+        self.parts.iter().all(|part| matches!(part, PatternSegment::One(text) if !text.contains(&WILDCARD)))
     }
 
     /// Returns true if `path` matches. It must be absolute and normalized.
@@ -106,7 +106,7 @@ impl PathPattern {
 
     /// Returns true if everything beneath the directory `path` matches.
     pub fn covers_beneath(&self, path: &[u8]) -> bool {
-        let Some((Part::Beneath, before)) = self.parts.split_last() else { return false };
+        let Some((PatternSegment::Beneath, before)) = self.parts.split_last() else { return false };
         // `path` lies in the tree if the parts before `**` match it or one of its parents.
         self.reach(path).is_some_and(|reached| reached[before.len()] || reached[self.parts.len()])
     }
@@ -117,7 +117,7 @@ impl PathPattern {
         // further parts.
         self.reach(path).is_some_and(|reached| {
             reached[..self.parts.len()].contains(&true)
-                || (reached[self.parts.len()] && matches!(self.parts.last(), Some(Part::Beneath)))
+                || (reached[self.parts.len()] && matches!(self.parts.last(), Some(PatternSegment::Beneath)))
         })
     }
 
@@ -127,7 +127,7 @@ impl PathPattern {
         let mut directory = Vec::new();
         for part in &self.parts {
             match part {
-                Part::One(text) if !text.contains(&WILDCARD) => {
+                PatternSegment::One(text) if !text.contains(&WILDCARD) => {
                     directory.push(b'/');
                     directory.extend_from_slice(text);
                 }
@@ -154,13 +154,15 @@ impl PathPattern {
 
     /// Advances the match by one name of the path.
     fn step(&self, reached: &mut [bool], name: &[u8]) {
-        reached[self.parts.len()] &= self.parts.last() == Some(&Part::Beneath);
+        reached[self.parts.len()] &= self.parts.last() == Some(&PatternSegment::Beneath);
         // Backwards, so that each state is read before it is replaced.
         for (index, part) in self.parts.iter().enumerate().rev() {
             match part {
-                Part::Any => {}
-                Part::Beneath => reached[index + 1] |= std::mem::take(&mut reached[index]),
-                Part::One(glob) => reached[index + 1] |= std::mem::take(&mut reached[index]) && glob_matches(glob, name),
+                PatternSegment::Any => {}
+                PatternSegment::Beneath => reached[index + 1] |= std::mem::take(&mut reached[index]),
+                PatternSegment::One(glob) => {
+                    reached[index + 1] |= std::mem::take(&mut reached[index]) && glob_matches(glob, name)
+                }
             }
         }
         self.skip_any(reached);
@@ -169,21 +171,21 @@ impl PathPattern {
     /// Lets `**` in the middle match zero parts.
     fn skip_any(&self, reached: &mut [bool]) {
         for (index, part) in self.parts.iter().enumerate() {
-            if *part == Part::Any && reached[index] {
+            if *part == PatternSegment::Any && reached[index] {
                 reached[index + 1] = true;
             }
         }
     }
 }
 
-fn parse_part(part: &str) -> Result<Part, PatternError> {
+fn parse_part(part: &str) -> Result<PatternSegment, PatternError> {
     match part {
         "" | "." | ".." => Err(PatternError::Part),
-        "**" => Ok(Part::Any),
+        "**" => Ok(PatternSegment::Any),
         _ if part.contains("**") => Err(PatternError::DoubleStar),
         _ => {
             let texts: Vec<String> = part.split("[*]").map(|text| text.replace('*', "\0")).collect();
-            Ok(Part::One(texts.join("*").into_bytes()))
+            Ok(PatternSegment::One(texts.join("*").into_bytes()))
         }
     }
 }
@@ -323,8 +325,8 @@ mod tests {
         fn agrees_with_globset(text in "(/(\\*\\*|[ab*]{1,3})){1,4}", path in "(/[ab]{1,3}){1,5}") {
             prop_assume!(!text.contains("**/**") && !text.contains("***"));
             let Ok(ours) = PathPattern::parse(&text) else { return Ok(()) };
-            let theirs = globset::GlobBuilder::new(&text).literal_separator(true).build().unwrap().compile_matcher();
-            prop_assert_eq!(ours.matches(path.as_bytes()), theirs.is_match(&path), "{} {}", text, path);
+            let reference = globset::GlobBuilder::new(&text).literal_separator(true).build().unwrap().compile_matcher();
+            prop_assert_eq!(ours.matches(path.as_bytes()), reference.is_match(&path), "{} {}", text, path);
         }
 
         /// Checks that every path beneath a covered tree matches.

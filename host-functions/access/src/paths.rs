@@ -67,10 +67,10 @@ pub(super) fn check(
     resolved: Option<&[u8]>,
 ) -> Result<(), DenialRule> {
     let (access, beneath) = (operation.access(), operation.covers_beneath());
-    by_effects(context, path, operation)?;
-    by_asks(context, access, path, beneath)?;
+    check_effects(context, path, operation)?;
+    check_requested(context, access, path, beneath)?;
     let other = resolved.filter(|resolved| *resolved != path);
-    std::iter::once(path).chain(other).try_for_each(|path| by_grant(context, access, path, beneath))
+    std::iter::once(path).chain(other).try_for_each(|path| check_grant(context, access, path, beneath))
 }
 
 /// Checks write access to each backup name of `path`.
@@ -80,9 +80,9 @@ pub(super) fn check_backups(context: &AuthorizationContext<'_>, path: &[u8], res
         return Err(DenialRule::Effects { access: Access::Write });
     }
     for number in 0..=count {
-        by_asks(context, Access::Write, &backup_name(path, number), false)?;
+        check_requested(context, Access::Write, &backup_name(path, number), false)?;
         for path in std::iter::once(path).chain(resolved) {
-            by_grant(context, Access::Write, &backup_name(path, number), false)?;
+            check_grant(context, Access::Write, &backup_name(path, number), false)?;
         }
     }
     Ok(())
@@ -105,14 +105,14 @@ pub(super) fn check_attributes(context: &AuthorizationContext<'_>, attributes: &
 /// Checks the destination of a symbolic link at `path`.
 pub(super) fn check_link(context: &AuthorizationContext<'_>, path: &[u8], target: &[u8]) -> Result<(), DenialRule> {
     let directory = split(path).map_or(&b"/"[..], |(directory, _)| directory);
-    let is_within = || by_grant(context, Access::Write, &lexical_target(directory, target), false).is_ok();
+    let is_within = || check_grant(context, Access::Write, &lexical_target(directory, target), false).is_ok();
     if context.permissions.grant.files.links || (!climbs_from_name(target) && is_within()) {
         return Ok(());
     }
     Err(DenialRule::PrivilegeFlag { flag: "links", what: "a symbolic link to a path that the module may not write" })
 }
 
-fn by_effects(context: &AuthorizationContext<'_>, path: &[u8], operation: PathOperation) -> Result<(), DenialRule> {
+fn check_effects(context: &AuthorizationContext<'_>, path: &[u8], operation: PathOperation) -> Result<(), DenialRule> {
     let access = operation.access();
     let permits = |effect: &PermittedEffect| match operation {
         PathOperation::MakeDirectory => effect.permits(access, path) || effect.permits_making(path),
@@ -123,9 +123,9 @@ fn by_effects(context: &AuthorizationContext<'_>, path: &[u8], operation: PathOp
     if is_whole && effects.iter().any(permits) { Ok(()) } else { Err(DenialRule::Effects { access }) }
 }
 
-fn by_asks(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), DenialRule> {
-    let patterns = context.permissions.requested.iter().filter_map(|ask| match ask {
-        CapabilityRequest::Files(asked, pattern) if *asked == access => Some(pattern),
+fn check_requested(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), DenialRule> {
+    let patterns = context.permissions.requested.iter().filter_map(|capability| match capability {
+        CapabilityRequest::Files(requested_access, pattern) if *requested_access == access => Some(pattern),
         _ => None,
     });
     if covered(patterns, path, beneath) {
@@ -135,7 +135,7 @@ fn by_asks(context: &AuthorizationContext<'_>, access: Access, path: &[u8], bene
     }
 }
 
-fn by_grant(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), DenialRule> {
+fn check_grant(context: &AuthorizationContext<'_>, access: Access, path: &[u8], beneath: bool) -> Result<(), DenialRule> {
     if is_kernel_path(path) {
         return Err(DenialRule::Protected { what: "`/proc`, `/sys` or `/dev`".to_owned() });
     }

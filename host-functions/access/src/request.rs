@@ -64,7 +64,7 @@ pub enum Permission {
         /// Name of the asset.
         name: AssetName,
         /// Purpose of the access.
-        wanted: AssetUse,
+        usage: AssetUse,
     },
     /// Pass a sensitive value to a program.
     Secret {

@@ -61,8 +61,8 @@ pub fn with_output(message: &str, output: &[u8]) -> String {
         room = room.saturating_sub(line.len() + 1);
         room > 0
     };
-    let kept = lines.iter().rev().take_while(fits).count().max(1).min(lines.len());
-    match &lines[lines.len() - kept..] {
+    let line_count = lines.iter().rev().take_while(fits).count().max(1).min(lines.len());
+    match &lines[lines.len() - line_count..] {
         [] => message.to_owned(),
         [line] => format!("{message}: {}", truncate(line.trim_start(), MAX_OUTPUT)),
         lines => format!("{message}:\n{}", lines.join("\n")),

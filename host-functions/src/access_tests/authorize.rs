@@ -113,7 +113,7 @@ fn permissions() -> Permissions {
     permissions
 }
 
-fn ask(permissions: &Permissions, phase: Phase, intent_open: bool, call: &AccessRequest) -> Result<(), Box<Denial>> {
+fn authorize_in(permissions: &Permissions, phase: Phase, intent_open: bool, call: &AccessRequest) -> Result<(), Box<Denial>> {
     authorize(&AuthorizationContext { permissions, phase, intent_open, staging_name: Some(STAGING), run_as: (0, 0) }, call, None)
 }
 
@@ -162,8 +162,11 @@ fn each_phase_allows_its_own_calls() {
     assert_eq!(expected.len(), Phase::ALL.len());
     for (phase, allowed) in expected {
         let allowed: BTreeSet<&str> = allowed.split(", ").filter(|name| !name.is_empty()).collect();
-        let got: BTreeSet<&str> =
-            calls().iter().filter(|(name, call)| ask(&all_for(name), phase, true, call).is_ok()).map(|(name, _)| *name).collect();
+        let got: BTreeSet<&str> = calls()
+            .iter()
+            .filter(|(name, call)| authorize_in(&all_for(name), phase, true, call).is_ok())
+            .map(|(name, _)| *name)
+            .collect();
         assert_eq!(got, allowed, "{phase}");
     }
 }
@@ -173,7 +176,7 @@ fn change_requires_open_intent() {
     for (name, call) in calls() {
         // Shared actions are allowed in the perform phase only.
         let phase = if call.operation == Operation::Maintenance { Phase::Perform } else { Phase::Recover };
-        let without = ask(&all_for(name), phase, false, &call);
+        let without = authorize_in(&all_for(name), phase, false, &call);
         if call.operation.changes() {
             assert_eq!(without.unwrap_err().rule, DenialRule::NoIntent, "{name}");
         } else {
@@ -188,7 +191,8 @@ fn write_needs_effect_request_and_grant() {
         let content = FileContent::Inline(Arc::new([]));
         files::stage(&path(path_text), &content, Attributes::default())
     };
-    let rule = |permissions: &Permissions, call: &AccessRequest| ask(permissions, Phase::Apply, true, call).unwrap_err().rule;
+    let rule =
+        |permissions: &Permissions, call: &AccessRequest| authorize_in(permissions, Phase::Apply, true, call).unwrap_err().rule;
     let f = stage("/f");
     let without_effect = Permissions { effects: vec![effect("/f", &["read"]), effect("/g", &["write"])], ..permissions() };
     assert_eq!(rule(&without_effect, &f), DenialRule::Effects { access: Access::Write });
@@ -204,7 +208,7 @@ fn write_needs_effect_request_and_grant() {
     let not_granted = DenialRule::NotGranted { access: Access::Write, path: b"/f".to_vec(), beneath: false };
     assert_eq!(rule(&granted(&["/g"], &[]), &f), not_granted);
     assert_eq!(rule(&granted(&["/f"], &["/*"]), &f), DenialRule::PolicyDenies { pattern: "/*".into() });
-    ask(&granted(&["/f"], &["/g"]), Phase::Apply, true, &f).unwrap();
+    authorize_in(&granted(&["/f"], &["/g"]), Phase::Apply, true, &f).unwrap();
     let read = files::read(&path("/f"));
     assert!(
         matches!(rule(&granted(&["/f"], &[]), &read), DenialRule::NotGranted { access: Access::Read, .. }),
@@ -223,7 +227,7 @@ fn reading_directory_needs_everything_beneath() {
         let patterns = |texts: &[&str]| texts.iter().map(|text| PathPattern::parse(text).unwrap()).collect();
         (grant.files.read, grant.files.deny) = (patterns(read), patterns(deny));
         let permissions = Permissions { grant: Arc::new(grant), ..permissions() };
-        ask(&permissions, Phase::Check, true, &files::read_directory(&path("/f"))).map_err(|denial| denial.rule)
+        authorize_in(&permissions, Phase::Check, true, &files::read_directory(&path("/f"))).map_err(|denial| denial.rule)
     };
     assert_eq!(rule(&["/f", "/f/**"], &[]), Ok(()));
     assert_eq!(rule(&["/f"], &[]), Err(DenialRule::NotGranted { access: Access::Read, path: b"/f".to_vec(), beneath: true }));
@@ -245,7 +249,7 @@ fn link_destination_needs_grant_not_effect() {
     let call = files::read(&path("/a/f"));
     authorize(&standing, &call, Some(b"/b/f")).unwrap();
     let denial = authorize(&standing, &call, Some(b"/c/f")).unwrap_err();
-    assert!(!denial.to_string().contains("/c/f"), "the guest is not told where the link leads: {denial}");
+    assert!(!denial.to_string().contains("/c/f"), "the denial must hide the link target: {denial}");
     assert!(matches!(authorize(&standing, &call, Some(b"/proc/f")).unwrap_err().rule, DenialRule::Protected { .. }));
 }
 
@@ -253,7 +257,7 @@ fn link_destination_needs_grant_not_effect() {
 fn denial_suggests_policy_row() {
     let mut permissions = Permissions { grant: Arc::new(Grant::none()), ..permissions() };
     let remove = files::remove(&path("/srv/x"), true);
-    let denial = ask(&permissions, Phase::Apply, true, &remove).unwrap_err();
+    let denial = authorize_in(&permissions, Phase::Apply, true, &remove).unwrap_err();
     assert_eq!(
         denial.to_string(),
         "`files.object.remove` on `/srv/x` is denied: policy does not grant the module `files.write` for this path"
@@ -263,10 +267,18 @@ fn denial_suggests_policy_row() {
         denial.row.unwrap(),
         format!("module \"file\" {{\n  digest = \"sha256:{zeros}\"\n  files {{ write = [\"/srv/x\", \"/srv/x/**\"] }}\n}}")
     );
-    let odd = files::open(&path("/a*"));
-    assert_eq!(ask(&permissions, Phase::Check, true, &odd).unwrap_err().row, None, "a row with `*` would allow more");
+    let with_wildcard = files::open(&path("/a*"));
+    assert_eq!(
+        authorize_in(&permissions, Phase::Check, true, &with_wildcard).unwrap_err().row,
+        None,
+        "a row with `*` would allow more"
+    );
     permissions.effects.clear();
-    assert_eq!(ask(&permissions, Phase::Apply, true, &remove).unwrap_err().row, None, "no row helps against its own effects");
+    assert_eq!(
+        authorize_in(&permissions, Phase::Apply, true, &remove).unwrap_err().row,
+        None,
+        "no row helps against its own effects"
+    );
 }
 
 #[test]
@@ -274,7 +286,7 @@ fn guest_reads_only_listed_plain_assets() {
     let mut permissions = permissions();
     let (listed, other) = (AssetName::Plain(digest_of(b"x")), AssetName::Plain(digest_of(b"y")));
     permissions.assets.insert(listed.clone(), Sensitivity::Sensitive);
-    let rule = |call: AccessRequest| ask(&permissions, Phase::Apply, true, &call).map_err(|denial| denial.rule);
+    let rule = |call: AccessRequest| authorize_in(&permissions, Phase::Apply, true, &call).map_err(|denial| denial.rule);
     assert_eq!(rule(assets::size(&other)), Err(DenialRule::AssetNotListed));
     assert_eq!(rule(assets::read(&listed)), Err(DenialRule::SensitiveAsset));
     assert_eq!(rule(assets::size(&listed)), Ok(()));
@@ -291,7 +303,7 @@ fn guest_cannot_read_secret() {
     let content = FileContent::Asset(secret.clone());
     let stage = files::stage(&path("/f"), &content, Attributes::default());
     let rule = |permissions: &Permissions, call: &AccessRequest| {
-        ask(permissions, Phase::Apply, true, call).map_err(|denial| denial.rule)
+        authorize_in(permissions, Phase::Apply, true, call).map_err(|denial| denial.rule)
     };
     assert_eq!(rule(&permissions, &stage), Err(DenialRule::AssetNotListed), "another's");
     assert_eq!(rule(&permissions, &read), Ok(()));
@@ -309,7 +321,7 @@ fn joining_group_needs_join_right() {
         accounts::create_user("web", &NewUser { groups, ..NewUser::default() })
     };
     let rule = |permissions: &Permissions, call: &AccessRequest| {
-        ask(permissions, Phase::Apply, true, call).map_err(|denial| denial.rule)
+        authorize_in(permissions, Phase::Apply, true, call).map_err(|denial| denial.rule)
     };
     let permissions = with_accounts();
     assert_eq!(rule(&permissions, &create(&[])), Ok(()));
@@ -325,12 +337,13 @@ fn joining_group_needs_join_right() {
     let primary = NewUser { group: Some("docker".into()), ..NewUser::default() };
     let primary = accounts::create_user("web", &primary);
     assert_eq!((rule(&joining, &primary), rule(&permissions, &primary).is_err()), (Ok(()), true));
-    Arc::make_mut(&mut joining.requested).retain(|ask| *ask != CapabilityRequest::parse("accounts", "join", "*").unwrap());
+    Arc::make_mut(&mut joining.requested)
+        .retain(|authorize_in| *authorize_in != CapabilityRequest::parse("accounts", "join", "*").unwrap());
     assert_eq!(rule(&joining, &create(&["docker"])), Err(DenialRule::NotAsked { right: "accounts.join".into() }));
     let mut granted = Permissions { grant: Arc::new(Grant::none()), ..permissions.clone() };
     let not_granted = DenialRule::ObjectNotGranted { domain: Domain::User, verb: "create", name: "web".into() };
     assert_eq!(rule(&granted, &create(&[])), Err(not_granted));
-    let row = ask(&granted, Phase::Apply, true, &create(&[])).unwrap_err().row.unwrap();
+    let row = authorize_in(&granted, Phase::Apply, true, &create(&[])).unwrap_err().row.unwrap();
     assert!(row.contains("accounts {\n    users = [\"web\"]\n    verbs = [\"create\"]\n  }"), "{row}");
     granted.effects.clear();
     let login = accounts::read_login("web");
@@ -349,7 +362,7 @@ fn joining_group_needs_join_right() {
 fn package_change_needs_verb_and_version() {
     let call = |change: PackageChange| packages::apply(&of_packages(vec![change]));
     let rule = |permissions: &Permissions, change: PackageChange| {
-        ask(permissions, Phase::Apply, true, &call(change)).map_err(|denial| denial.rule)
+        authorize_in(permissions, Phase::Apply, true, &call(change)).map_err(|denial| denial.rule)
     };
     let only = |verbs: &[&str]| PermittedEffect { domain: "package".into(), ..effect("demo", verbs) };
     let verb = |verb| DenialRule::ObjectEffects { domain: Domain::Package, verb };
@@ -367,9 +380,9 @@ fn package_change_needs_verb_and_version() {
     );
     let held = packages::apply(&Transaction { change_held: true, ..of_packages(vec![upgrade(None)]) });
     let no_word = Permissions { effects: vec![only(&["upgrade"])], ..permissions() };
-    assert_eq!(ask(&no_word, Phase::Apply, true, &held).unwrap_err().rule, verb("unhold"));
+    assert_eq!(authorize_in(&no_word, Phase::Apply, true, &held).unwrap_err().rule, verb("unhold"));
     let ungranted = Permissions { grant: Arc::new(Grant::none()), ..permissions() };
-    let denial = ask(&ungranted, Phase::Apply, true, &call(upgrade(None))).unwrap_err();
+    let denial = authorize_in(&ungranted, Phase::Apply, true, &call(upgrade(None))).unwrap_err();
     let row = denial.row.unwrap();
     assert!(row.contains("names = [\"demo\"]") && row.contains("verbs = [\"upgrade\"]"), "{row}");
 }

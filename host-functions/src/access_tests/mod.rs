@@ -126,7 +126,7 @@ fn now<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-fn provider_refused<T>(answer: wasmtime::Result<Result<T, ProviderError>>) -> bool {
+fn is_provider_denied<T>(answer: wasmtime::Result<Result<T, ProviderError>>) -> bool {
     matches!(answer, Ok(Err(ProviderError::Denied(_))))
 }
 
@@ -136,7 +136,7 @@ fn interrupted() -> Interrupted {
 
 /// Calls the generated host method of each function. The map holds true for each denied call.
 fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
-    fn refused<T>(result: Result<T, HostCallError>) -> bool {
+    fn is_denied<T>(result: Result<T, HostCallError>) -> bool {
         matches!(result, Err(HostCallError::Denied(_)))
     }
     let digest = || digest_of(b"x").to_string();
@@ -147,92 +147,92 @@ fn every_method(attempt: &mut TestAttempt) -> BTreeMap<&'static str, bool> {
     let inline = || WitContent::Inline(vec![]);
     let (unit, demo) = (|| "demo.service".to_owned(), || "demo".to_owned());
     BTreeMap::from([
-        ("files#[static]object.open", refused(context.open(b"/f".to_vec()))),
-        ("files#[method]object.observe", refused(context.observe(object(), WitDetail::empty()))),
-        ("files#[method]object.destination", refused(context.destination(object()))),
-        ("files#[method]object.read", refused(context.read(object(), 0, 1))),
-        ("files#[method]object.read-directory", refused(context.read_directory(object()))),
-        ("files#[method]object.stage", refused(context.stage(object(), inline(), none()))),
-        ("files#[method]object.write-in-place", refused(context.write_in_place(object(), inline(), none()))),
-        ("files#[method]object.set-attributes", refused(context.set_attributes(object(), none()))),
-        ("files#[method]object.make-directory", refused(context.make_directory(object(), none()))),
-        ("files#[method]object.make-symlink", refused(context.make_symlink(object(), b"x".to_vec(), none()))),
-        ("files#[method]object.remove", refused(context.remove(object(), true))),
-        ("files#compare-permissions", refused(context.compare_permissions(b"/f".to_vec(), permissions()))),
-        ("files#set-permissions", refused(context.set_permissions(b"/f".to_vec(), permissions()))),
-        ("files#discard-staged", refused(context.discard_staged(b"/f".to_vec(), STAGING.into()))),
-        ("assets#size", refused(assets::Host::size(context, digest()))),
-        ("assets#read", refused(assets::Host::read(context, digest(), 0, 1))),
-        ("archives#compare", refused(archives::Host::compare(context, b"/f".to_vec(), archive(), vec![]))),
-        ("archives#observe", refused(archives::Host::observe(context, b"/f".to_vec(), vec![]))),
-        ("archives#unpack", refused(archives::Host::unpack(context, b"/f".to_vec(), archive(), vec![], vec![]))),
-        ("archives#remove", refused(archives::Host::remove(context, b"/f".to_vec(), vec![]))),
-        ("archives#discard-staged", refused(archives::Host::discard_staged(context, b"/f".to_vec(), STAGING.into()))),
-        ("accounts#find-user", refused(context.find_user("root".into()))),
-        ("accounts#find-group", refused(context.find_group("root".into()))),
-        ("processes#query", refused(processes::Host::query(context, program()))),
-        ("processes#on-undo", refused(processes::Host::on_undo(context, program()))),
-        ("processes#run", refused(processes::Host::run(context, program()))),
-        ("processes#pause", refused(context.pause(0))),
-        ("accounts#read-user", refused(context.read_user("web".into()))),
-        ("accounts#read-group", refused(context.read_group("web".into()))),
-        ("accounts#users-of-directory", refused(context.users_of_directory("/home/web".into(), 0))),
-        ("accounts#read-login", refused(context.read_login("web".into()))),
-        ("accounts#password-matches", refused(context.password_matches("web".into(), SECRET.into()))),
-        ("accounts#create-user", refused(context.create_user("web".into(), new_user()))),
-        ("accounts#change-user", refused(context.change_user("web".into(), user_change()))),
-        ("accounts#delete-user", refused(context.delete_user("web".into()))),
-        ("accounts#create-group", refused(context.create_group("web".into(), new_group()))),
-        ("accounts#change-group", refused(context.change_group("web".into(), group_change()))),
-        ("accounts#delete-group", refused(context.delete_group("web".into()))),
-        ("packages#query", refused(packages::Host::query(context, WitManager::Apt, vec![package()], PackageDetail::empty()))),
-        ("packages#index", refused(context.index(WitManager::Apt))),
-        ("packages#compare-versions", refused(context.compare_versions(WitManager::Apt, "1".into(), "2".into()))),
-        ("packages#apply", refused(packages::Host::apply(context, WitManager::Apt, removal()))),
-        ("packages#install-file", refused(context.install_file(WitManager::Apt, digest(), installation(), KEEP, true))),
-        ("packages#refresh-index", refused(context.refresh_index(WitManager::Apt))),
+        ("files#[static]object.open", is_denied(context.open(b"/f".to_vec()))),
+        ("files#[method]object.observe", is_denied(context.observe(object(), WitDetail::empty()))),
+        ("files#[method]object.destination", is_denied(context.destination(object()))),
+        ("files#[method]object.read", is_denied(context.read(object(), 0, 1))),
+        ("files#[method]object.read-directory", is_denied(context.read_directory(object()))),
+        ("files#[method]object.stage", is_denied(context.stage(object(), inline(), none()))),
+        ("files#[method]object.write-in-place", is_denied(context.write_in_place(object(), inline(), none()))),
+        ("files#[method]object.set-attributes", is_denied(context.set_attributes(object(), none()))),
+        ("files#[method]object.make-directory", is_denied(context.make_directory(object(), none()))),
+        ("files#[method]object.make-symlink", is_denied(context.make_symlink(object(), b"x".to_vec(), none()))),
+        ("files#[method]object.remove", is_denied(context.remove(object(), true))),
+        ("files#compare-permissions", is_denied(context.compare_permissions(b"/f".to_vec(), permissions()))),
+        ("files#set-permissions", is_denied(context.set_permissions(b"/f".to_vec(), permissions()))),
+        ("files#discard-staged", is_denied(context.discard_staged(b"/f".to_vec(), STAGING.into()))),
+        ("assets#size", is_denied(assets::Host::size(context, digest()))),
+        ("assets#read", is_denied(assets::Host::read(context, digest(), 0, 1))),
+        ("archives#compare", is_denied(archives::Host::compare(context, b"/f".to_vec(), archive(), vec![]))),
+        ("archives#observe", is_denied(archives::Host::observe(context, b"/f".to_vec(), vec![]))),
+        ("archives#unpack", is_denied(archives::Host::unpack(context, b"/f".to_vec(), archive(), vec![], vec![]))),
+        ("archives#remove", is_denied(archives::Host::remove(context, b"/f".to_vec(), vec![]))),
+        ("archives#discard-staged", is_denied(archives::Host::discard_staged(context, b"/f".to_vec(), STAGING.into()))),
+        ("accounts#find-user", is_denied(context.find_user("root".into()))),
+        ("accounts#find-group", is_denied(context.find_group("root".into()))),
+        ("processes#query", is_denied(processes::Host::query(context, program()))),
+        ("processes#on-undo", is_denied(processes::Host::on_undo(context, program()))),
+        ("processes#run", is_denied(processes::Host::run(context, program()))),
+        ("processes#pause", is_denied(context.pause(0))),
+        ("accounts#read-user", is_denied(context.read_user("web".into()))),
+        ("accounts#read-group", is_denied(context.read_group("web".into()))),
+        ("accounts#users-of-directory", is_denied(context.users_of_directory("/home/web".into(), 0))),
+        ("accounts#read-login", is_denied(context.read_login("web".into()))),
+        ("accounts#password-matches", is_denied(context.password_matches("web".into(), SECRET.into()))),
+        ("accounts#create-user", is_denied(context.create_user("web".into(), new_user()))),
+        ("accounts#change-user", is_denied(context.change_user("web".into(), user_change()))),
+        ("accounts#delete-user", is_denied(context.delete_user("web".into()))),
+        ("accounts#create-group", is_denied(context.create_group("web".into(), new_group()))),
+        ("accounts#change-group", is_denied(context.change_group("web".into(), group_change()))),
+        ("accounts#delete-group", is_denied(context.delete_group("web".into()))),
+        ("packages#query", is_denied(packages::Host::query(context, WitManager::Apt, vec![package()], PackageDetail::empty()))),
+        ("packages#index", is_denied(context.index(WitManager::Apt))),
+        ("packages#compare-versions", is_denied(context.compare_versions(WitManager::Apt, "1".into(), "2".into()))),
+        ("packages#apply", is_denied(packages::Host::apply(context, WitManager::Apt, removal()))),
+        ("packages#install-file", is_denied(context.install_file(WitManager::Apt, digest(), installation(), KEEP, true))),
+        ("packages#refresh-index", is_denied(context.refresh_index(WitManager::Apt))),
         // Without an error in the WIT, a refusal is a trap.
         ("facts#get", context.get("os".into()).is_err()),
-        ("systemd#identity", refused(systemd::Host::identity(context, unit()))),
-        ("systemd#status", refused(systemd::Host::status(context, unit()))),
-        ("systemd#start", refused(systemd::Host::start(context, unit()))),
-        ("systemd#stop", refused(systemd::Host::stop(context, unit()))),
-        ("systemd#restart", refused(systemd::Host::restart(context, unit()))),
-        ("systemd#reload", refused(systemd::Host::reload(context, unit()))),
-        ("systemd#reload-or-restart", refused(systemd::Host::reload_or_restart(context, unit()))),
-        ("systemd#reset-failed", refused(systemd::Host::reset_failed(context, unit()))),
-        ("systemd#enable", refused(systemd::Host::enable(context, unit()))),
-        ("systemd#disable", refused(systemd::Host::disable(context, unit()))),
-        ("systemd#mask", refused(systemd::Host::mask(context, unit()))),
-        ("systemd#unmask", refused(systemd::Host::unmask(context, unit()))),
-        ("systemd#settled", refused(systemd::Host::settled(context, unit(), 0, 0))),
-        ("systemd#show-log", refused(systemd::Host::show_log(context, unit()))),
-        ("systemd#daemon-reload", refused(context.daemon_reload())),
-        ("openrc#status", refused(openrc::Host::status(context, demo()))),
-        ("openrc#start", refused(openrc::Host::start(context, demo()))),
-        ("openrc#stop", refused(openrc::Host::stop(context, demo()))),
-        ("openrc#restart", refused(openrc::Host::restart(context, demo()))),
-        ("openrc#reload", refused(openrc::Host::reload(context, demo()))),
-        ("openrc#zap", refused(openrc::Host::zap(context, demo()))),
-        ("openrc#add", refused(openrc::Host::add(context, demo(), demo()))),
-        ("openrc#remove", refused(openrc::Host::remove(context, demo(), demo()))),
-        ("kernel#read-parameter", refused(kernel::Host::read_parameter(context, "kernel.ostype".into()))),
-        ("kernel#set-parameter", refused(kernel::Host::set_parameter(context, "kernel.ostype".into(), "x".into()))),
-        ("kernel#is-same-mount-point", refused(kernel::Host::is_same_mount_point(context, b"/f".to_vec(), b"/g".to_vec()))),
-        ("kernel#read-mount", refused(kernel::Host::read_mount(context, b"/f".to_vec(), "x".into()))),
-        ("kernel#read-firewall", refused(kernel::Host::read_firewall(context, "x".into()))),
-        ("kernel#try-firewall", refused(kernel::Host::try_firewall(context, "x".into(), String::new()))),
-        ("kernel#set-firewall", refused(kernel::Host::set_firewall(context, "x".into(), None))),
-        ("kernel#local-time", refused(kernel::Host::local_time(context))),
+        ("systemd#identity", is_denied(systemd::Host::identity(context, unit()))),
+        ("systemd#status", is_denied(systemd::Host::status(context, unit()))),
+        ("systemd#start", is_denied(systemd::Host::start(context, unit()))),
+        ("systemd#stop", is_denied(systemd::Host::stop(context, unit()))),
+        ("systemd#restart", is_denied(systemd::Host::restart(context, unit()))),
+        ("systemd#reload", is_denied(systemd::Host::reload(context, unit()))),
+        ("systemd#reload-or-restart", is_denied(systemd::Host::reload_or_restart(context, unit()))),
+        ("systemd#reset-failed", is_denied(systemd::Host::reset_failed(context, unit()))),
+        ("systemd#enable", is_denied(systemd::Host::enable(context, unit()))),
+        ("systemd#disable", is_denied(systemd::Host::disable(context, unit()))),
+        ("systemd#mask", is_denied(systemd::Host::mask(context, unit()))),
+        ("systemd#unmask", is_denied(systemd::Host::unmask(context, unit()))),
+        ("systemd#settled", is_denied(systemd::Host::settled(context, unit(), 0, 0))),
+        ("systemd#show-log", is_denied(systemd::Host::show_log(context, unit()))),
+        ("systemd#daemon-reload", is_denied(context.daemon_reload())),
+        ("openrc#status", is_denied(openrc::Host::status(context, demo()))),
+        ("openrc#start", is_denied(openrc::Host::start(context, demo()))),
+        ("openrc#stop", is_denied(openrc::Host::stop(context, demo()))),
+        ("openrc#restart", is_denied(openrc::Host::restart(context, demo()))),
+        ("openrc#reload", is_denied(openrc::Host::reload(context, demo()))),
+        ("openrc#zap", is_denied(openrc::Host::zap(context, demo()))),
+        ("openrc#add", is_denied(openrc::Host::add(context, demo(), demo()))),
+        ("openrc#remove", is_denied(openrc::Host::remove(context, demo(), demo()))),
+        ("kernel#read-parameter", is_denied(kernel::Host::read_parameter(context, "kernel.ostype".into()))),
+        ("kernel#set-parameter", is_denied(kernel::Host::set_parameter(context, "kernel.ostype".into(), "x".into()))),
+        ("kernel#is-same-mount-point", is_denied(kernel::Host::is_same_mount_point(context, b"/f".to_vec(), b"/g".to_vec()))),
+        ("kernel#read-mount", is_denied(kernel::Host::read_mount(context, b"/f".to_vec(), "x".into()))),
+        ("kernel#read-firewall", is_denied(kernel::Host::read_firewall(context, "x".into()))),
+        ("kernel#try-firewall", is_denied(kernel::Host::try_firewall(context, "x".into(), String::new()))),
+        ("kernel#set-firewall", is_denied(kernel::Host::set_firewall(context, "x".into(), None))),
+        ("kernel#local-time", is_denied(kernel::Host::local_time(context))),
         ("log#write", context.write(WitLevel::Info, "x".into()).is_err()),
         ("log#panic", !context.panic("x".into()).unwrap_err().is::<crate::log::Panic>()),
-        ("providers#selected", refused(now(providers::Host::selected(context)))),
-        ("providers#inspect", provider_refused(now(providers::Host::inspect(context, "{}".into())))),
-        ("providers#read", provider_refused(now(providers::Host::read(context, "{}".into())))),
-        ("providers#apply", provider_refused(now(providers::Host::apply(context, "{}".into(), "{}".into())))),
-        ("providers#refresh", provider_refused(now(providers::Host::refresh(context, "{}".into())))),
-        ("providers#perform", provider_refused(now(providers::Host::perform(context, "x".into(), "{}".into())))),
-        ("providers#recover", provider_refused(now(providers::Host::recover(context, "{}".into(), interrupted())))),
+        ("providers#selected", is_denied(now(providers::Host::selected(context)))),
+        ("providers#inspect", is_provider_denied(now(providers::Host::inspect(context, "{}".into())))),
+        ("providers#read", is_provider_denied(now(providers::Host::read(context, "{}".into())))),
+        ("providers#apply", is_provider_denied(now(providers::Host::apply(context, "{}".into(), "{}".into())))),
+        ("providers#refresh", is_provider_denied(now(providers::Host::refresh(context, "{}".into())))),
+        ("providers#perform", is_provider_denied(now(providers::Host::perform(context, "x".into(), "{}".into())))),
+        ("providers#recover", is_provider_denied(now(providers::Host::recover(context, "{}".into(), interrupted())))),
     ])
 }
 
@@ -248,27 +248,27 @@ fn staged_without_rights(permissions: Permissions, phase: Phase) -> ([bool; 2], 
     attempt.context.replace_permissions(permissions);
     attempt.context.set_phase(phase);
     let keeping = matches!(attempt.context.commit_keeping(staged.borrow()), Err(HostCallError::Denied(_)));
-    let refused = matches!(attempt.context.commit(staged.borrow()), Err(HostCallError::Denied(_)));
-    assert_eq!(attempt.host("/staged").exists(), !refused);
-    ([keeping, refused], attempt)
+    let is_denied = matches!(attempt.context.commit(staged.borrow()), Err(HostCallError::Denied(_)));
+    assert_eq!(attempt.host("/staged").exists(), !is_denied);
+    ([keeping, is_denied], attempt)
 }
 
 /// Calls every function with these permissions in this phase. Returns the denied ones, after a
 /// comparison with the audit trail.
 fn refusals(permissions: Permissions, phase: Phase) -> BTreeSet<String> {
     let ([keeping, commit], mut attempt) = staged_without_rights(permissions, phase);
-    let mut refused = every_method(&mut attempt);
-    refused.insert("files#[method]staged.commit", commit);
-    refused.insert("files#[method]staged.commit-keeping", keeping);
-    let tried: BTreeSet<String> = refused.keys().map(|name| (*name).to_owned()).collect();
+    let mut denied_by_call = every_method(&mut attempt);
+    denied_by_call.insert("files#[method]staged.commit", commit);
+    denied_by_call.insert("files#[method]staged.commit-keeping", keeping);
+    let tried: BTreeSet<String> = denied_by_call.keys().map(|name| (*name).to_owned()).collect();
     assert_eq!(tried, functions_of_the_wit(), "each function is tried");
     let records = attempt.context.node().audit().records();
-    for (name, refused) in &refused {
+    for (name, is_denied) in &denied_by_call {
         let call = name.replace('#', ".").replace("[static]", "").replace("[method]", "");
         let record = records.iter().rfind(|record| record.call == call).unwrap_or_else(|| panic!("{call} left no record"));
-        assert_eq!(matches!(record.verdict, AccessVerdict::Denied(_)), *refused, "{call} in the audit trail");
+        assert_eq!(matches!(record.verdict, AccessVerdict::Denied(_)), *is_denied, "{call} in the audit trail");
     }
-    refused.into_iter().filter(|(_, refused)| *refused).map(|(name, _)| name.to_owned()).collect()
+    denied_by_call.into_iter().filter(|(_, is_denied)| *is_denied).map(|(name, _)| name.to_owned()).collect()
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use host_access::AssetName;
 
 use super::entry::PasswordAges;
-use super::name::{Field, check_field, check_group, check_id, check_name};
+use super::name::{UserField, check_field, check_group, check_id, check_name};
 use crate::error::HostCallError;
 
 /// Maximum number of groups or members in one list.
@@ -119,9 +119,9 @@ fn check_account(
 ) -> Result<(), HostCallError> {
     id.map_or(Ok(()), check_id)?;
     group.map_or(Ok(()), check_group)?;
-    comment.map_or(Ok(()), |text| check_field(Field::Comment, text))?;
-    home.map_or(Ok(()), |text| check_field(Field::Home, text))?;
-    shell.map_or(Ok(()), |text| check_field(Field::Shell, text))
+    comment.map_or(Ok(()), |text| check_field(UserField::Comment, text))?;
+    home.map_or(Ok(()), |text| check_field(UserField::Home, text))?;
+    shell.map_or(Ok(()), |text| check_field(UserField::Shell, text))
 }
 
 fn check_names(names: &[String]) -> Result<(), HostCallError> {

@@ -97,16 +97,16 @@ pub(super) fn login(root: &Root, name: &str) -> Result<Option<Login>, HostCallEr
     with_password(root, name, Login::of_fields)
 }
 
-/// Calls `ask` with the fields of `/etc/shadow` for the user called `name`. Returns `None` if the user
+/// Calls `inspect` with the fields of `/etc/shadow` for the user called `name`. Returns `None` if the user
 /// does not exist. Wipes the fields from memory afterwards.
-pub(super) fn with_password<T>(root: &Root, name: &str, ask: impl FnOnce(&[&str]) -> T) -> Result<Option<T>, HostCallError> {
+pub(super) fn with_password<T>(root: &Root, name: &str, inspect: impl FnOnce(&[&str]) -> T) -> Result<Option<T>, HostCallError> {
     let passwd = Zeroizing::new(read(root, PASSWD)?);
     let Some(fields) = line_of(&passwd, name).filter(|fields| fields.len() >= 7) else { return Ok(None) };
     let shadow = Zeroizing::new(read(root, SHADOW)?);
     let fields = line_of(&shadow, name).unwrap_or_else(|| fields[..2].to_vec());
     // A value that is not UTF-8 is neither a hash nor a number.
     let fields: Vec<&str> = fields.into_iter().map(|field| std::str::from_utf8(field).unwrap_or("*")).collect();
-    Ok(Some(ask(&fields)))
+    Ok(Some(inspect(&fields)))
 }
 
 pub(super) fn read(root: &Root, path: &[u8]) -> Result<Vec<u8>, HostCallError> {

@@ -66,7 +66,7 @@ impl accounts::Host for HostContext {
         }
         self.refuse_superuser(&request, user.id)?;
         if let (true, Some(home)) = (user.make_home, &user.home) {
-            self.allow_made_directory(&NodePath::parse(home.as_bytes().to_vec())?, user.id)?;
+            self.allow_new_directory(&NodePath::parse(home.as_bytes().to_vec())?, user.id)?;
         }
         let hash = user.password.as_ref().map(|secret| self.hash(secret)).transpose()?;
         self.record_user(&name)?;
@@ -158,8 +158,12 @@ impl accounts::Host for HostContext {
 /// Calls that a [trace](crate::trace) can repeat.
 impl HostContext {
     pub(crate) fn find_account_traced(&mut self, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
-        let shown = truncate(name, MAX_ACCOUNT_NAME);
-        self.authorize(&if kind == AccountKind::User { requests::find_user(&shown) } else { requests::find_group(&shown) })?;
+        let display_name = truncate(name, MAX_ACCOUNT_NAME);
+        self.authorize(&if kind == AccountKind::User {
+            requests::find_user(&display_name)
+        } else {
+            requests::find_group(&display_name)
+        })?;
         let id = self.node().accounts().find(self.node().root(), kind, name)?;
         let name = || name.to_owned();
         self.trace_answer(&id, || {

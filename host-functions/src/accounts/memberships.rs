@@ -1,7 +1,7 @@
 //! Finds the groups that a user has after login. Programs that run as this user get the same
 //! groups.
 
-use super::{Accounts, Source, system};
+use super::{AccountSource, Accounts, system};
 use crate::error::HostCallError;
 use crate::tree::root::Root;
 
@@ -23,7 +23,7 @@ impl Accounts {
         let passwd = root.read_file(b"/etc/passwd", MAX_FILE)?.unwrap_or_default();
         let group = root.read_file(b"/etc/group", MAX_FILE)?.unwrap_or_default();
         let local = of_files(&passwd, &group, user);
-        let Source::System = self.source else { return Ok(local) };
+        let AccountSource::System = self.source else { return Ok(local) };
         let Some(name) = system::user_with_id(root, user)? else { return Ok(None) };
         // `id` prints the primary group first.
         let groups = system::groups(root, &name, local.is_some())?;

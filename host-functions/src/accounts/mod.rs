@@ -46,7 +46,7 @@ const MAX_USERS: usize = 100;
 /// Source of accounts on a node, and the lock for changing them.
 #[derive(Debug)]
 pub(crate) struct Accounts {
-    source: Source,
+    source: AccountSource,
     /// Makes the account tools of one run wait for each other. Without it, they would fail on the
     /// lock of the account files.
     changing: Mutex<()>,
@@ -54,7 +54,7 @@ pub(crate) struct Accounts {
 
 /// Source of account data.
 #[derive(Debug, Clone, Copy)]
-enum Source {
+enum AccountSource {
     /// Account files and directory services of the running system.
     System,
     /// Account files beneath the root.
@@ -70,7 +70,7 @@ pub(crate) enum AccountKind {
 
 impl Accounts {
     pub(crate) fn of(root: &Root) -> Self {
-        let source = if root.is_system() { Source::System } else { Source::Files };
+        let source = if root.is_system() { AccountSource::System } else { AccountSource::Files };
         Self { source, changing: Mutex::default() }
     }
 
@@ -78,18 +78,18 @@ impl Accounts {
     pub(crate) fn find(&self, root: &Root, kind: AccountKind, name: &str) -> Result<Option<u32>, HostCallError> {
         check_lookup(name)?;
         match self.source {
-            Source::System => system::find(root, kind, name),
-            Source::Files => files::find(root, kind, name),
+            AccountSource::System => system::find(root, kind, name),
+            AccountSource::Files => files::find(root, kind, name),
         }
     }
 
     /// Returns the name of the account with this ID.
     pub(crate) fn name(&self, root: &Root, kind: AccountKind, id: u32) -> Result<Option<String>, HostCallError> {
         match (&self.source, kind) {
-            (Source::System, AccountKind::User) => system::user_with_id(root, id),
-            (Source::System, AccountKind::Group) => system::group_with_id(root, id),
-            (Source::Files, AccountKind::User) => files::user_with_id(root, id),
-            (Source::Files, AccountKind::Group) => files::group_with_id(root, id),
+            (AccountSource::System, AccountKind::User) => system::user_with_id(root, id),
+            (AccountSource::System, AccountKind::Group) => system::group_with_id(root, id),
+            (AccountSource::Files, AccountKind::User) => files::user_with_id(root, id),
+            (AccountSource::Files, AccountKind::Group) => files::group_with_id(root, id),
         }
     }
 
@@ -97,8 +97,8 @@ impl Accounts {
     pub(crate) fn user(&self, root: &Root, name: &str) -> Result<Option<User>, HostCallError> {
         check_lookup(name)?;
         match self.source {
-            Source::System => system::user(root, name),
-            Source::Files => files::user(root, name),
+            AccountSource::System => system::user(root, name),
+            AccountSource::Files => files::user(root, name),
         }
     }
 
@@ -106,8 +106,8 @@ impl Accounts {
     pub(crate) fn group(&self, root: &Root, name: &str) -> Result<Option<Group>, HostCallError> {
         check_lookup(name)?;
         match self.source {
-            Source::System => system::group(root, name),
-            Source::Files => files::group(root, name),
+            AccountSource::System => system::group(root, name),
+            AccountSource::Files => files::group(root, name),
         }
     }
 
@@ -115,7 +115,7 @@ impl Accounts {
     /// beneath it.
     pub(crate) fn users_of_directory(&self, root: &Root, path: &NodePath, owner: u32) -> Result<Vec<String>, HostCallError> {
         let mut names = files::users_of_directory(root, path, owner)?;
-        if let Source::System = self.source {
+        if let AccountSource::System = self.source {
             names.extend(system::user_with_id(root, owner)?);
         }
         names.sort_unstable();
@@ -138,25 +138,16 @@ impl Accounts {
 
 impl Node {
     /// Returns the user called `name`, or `None` if there is none.
-    ///
-    /// # Errors
-    /// If the accounts cannot be read.
     pub fn user(&self, name: &str) -> Result<Option<User>, HostCallError> {
         self.accounts().user(self.root(), name)
     }
 
     /// Returns the group called `name`, or `None` if there is none.
-    ///
-    /// # Errors
-    /// If the accounts cannot be read.
     pub fn group(&self, name: &str) -> Result<Option<Group>, HostCallError> {
         self.accounts().group(self.root(), name)
     }
 
     /// Returns the names of the user and the group with these IDs. `None` for an ID without a name.
-    ///
-    /// # Errors
-    /// If the accounts cannot be read.
     pub fn owner_names(&self, user: u32, group: u32) -> Result<(Option<String>, Option<String>), HostCallError> {
         let name = |kind, id| self.accounts().name(self.root(), kind, id);
         Ok((name(AccountKind::User, user)?, name(AccountKind::Group, group)?))
@@ -166,10 +157,10 @@ impl Node {
 /// Rejects a name that no account can have.
 fn check_lookup(name: &str) -> Result<(), HostCallError> {
     if name.is_empty() || name.len() > MAX_ACCOUNT_NAME || name.contains(['\0', ':', '\n']) {
-        let shown: String = truncate(name, 80);
+        let display_name: String = truncate(name, 80);
         return Err(HostCallError::invalid(format!(
             "invalid account name `{}`: expected 1 to {MAX_ACCOUNT_NAME} bytes without NUL, `:` or newline",
-            escape(&shown)
+            escape(&display_name)
         )));
     }
     Ok(())

@@ -16,7 +16,7 @@ pub const MAX_ID: u32 = u32::MAX - 1;
 
 /// Text field of a user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Field {
+pub enum UserField {
     /// Comment.
     Comment,
     /// Home directory.
@@ -26,9 +26,6 @@ pub enum Field {
 }
 
 /// Checks the name of an account to create or change.
-///
-/// # Errors
-/// Fails for an invalid name, and lists the rules for names.
 pub(crate) fn check_name(name: &str) -> Result<(), HostCallError> {
     let stem = name.strip_suffix('$').unwrap_or(name);
     let begins = stem.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
@@ -36,11 +33,11 @@ pub(crate) fn check_name(name: &str) -> Result<(), HostCallError> {
     if begins && rest && name.len() <= MAX_NAME {
         return Ok(());
     }
-    let shown: String = truncate(name, 80);
+    let display_name: String = truncate(name, 80);
     Err(HostCallError::invalid(format!(
         "invalid user or group name `{}`: expected a letter or `_`, then letters, digits, `_`, `.` or `-`, optionally `$` at the end, \
          and at most {MAX_NAME} bytes",
-        escape(&shown)
+        escape(&display_name)
     )))
 }
 
@@ -67,7 +64,7 @@ pub(crate) fn check_id(id: u32) -> Result<(), HostCallError> {
 
 /// Checks that a text fits into one field of an account file. A home directory or shell must be an
 /// absolute path.
-pub(crate) fn check_field(field: Field, text: &str) -> Result<(), HostCallError> {
+pub(crate) fn check_field(field: UserField, text: &str) -> Result<(), HostCallError> {
     let refuse = |what: &str| Err(HostCallError::invalid(format!("the {} of a user {what}", field.as_str())));
     if text.len() > MAX_FIELD {
         return refuse(&format!("must not exceed {MAX_FIELD} bytes"));
@@ -76,18 +73,18 @@ pub(crate) fn check_field(field: Field, text: &str) -> Result<(), HostCallError>
         return refuse("must not contain `:` or control characters");
     }
     let is_path = || text.starts_with('/') && text.split('/').all(|part| !matches!(part, "." | ".."));
-    if field != Field::Comment && !is_path() {
+    if field != UserField::Comment && !is_path() {
         return refuse("must be an absolute path without `.` and `..`");
     }
     Ok(())
 }
 
-impl Field {
+impl UserField {
     fn as_str(self) -> &'static str {
         match self {
-            Field::Comment => "comment",
-            Field::Home => "home",
-            Field::Shell => "shell",
+            UserField::Comment => "comment",
+            UserField::Home => "home",
+            UserField::Shell => "shell",
         }
     }
 }
@@ -120,17 +117,17 @@ mod tests {
 
     #[test]
     fn check_field_rejects_separators() {
-        check_field(Field::Comment, "Web server, main").unwrap();
-        check_field(Field::Comment, "").unwrap();
-        check_field(Field::Home, "/var/www").unwrap();
+        check_field(UserField::Comment, "Web server, main").unwrap();
+        check_field(UserField::Comment, "").unwrap();
+        check_field(UserField::Home, "/var/www").unwrap();
         for (field, bad) in [
-            (Field::Comment, "a:b"),
-            (Field::Comment, "a\nroot::0:0::/:/bin/sh"),
-            (Field::Home, "var"),
-            (Field::Home, ""),
-            (Field::Home, "/var/../etc"),
-            (Field::Shell, "/bin/sh:x"),
-            (Field::Shell, &format!("/{}", "a".repeat(MAX_FIELD))),
+            (UserField::Comment, "a:b"),
+            (UserField::Comment, "a\nroot::0:0::/:/bin/sh"),
+            (UserField::Home, "var"),
+            (UserField::Home, ""),
+            (UserField::Home, "/var/../etc"),
+            (UserField::Shell, "/bin/sh:x"),
+            (UserField::Shell, &format!("/{}", "a".repeat(MAX_FIELD))),
         ] {
             assert!(check_field(field, bad).is_err(), "{bad:?}");
         }

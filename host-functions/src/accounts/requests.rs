@@ -84,5 +84,5 @@ fn join(group: &str) -> Permission {
 }
 
 fn password(secret: &AssetName) -> Permission {
-    Permission::Asset { name: secret.clone(), wanted: AssetUse::Write }
+    Permission::Asset { name: secret.clone(), usage: AssetUse::Write }
 }

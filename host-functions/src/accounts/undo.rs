@@ -30,17 +30,17 @@ const ADMINISTRATORS_FIELD: usize = 2;
 /// Position of the members in a line of both [`GROUP_FILES`].
 const MEMBERS_FIELD: usize = 3;
 
-type Line = Vec<Vec<u8>>;
+type EntryFields = Vec<Vec<u8>>;
 
-fn fields(line: &[u8]) -> Line {
+fn fields(line: &[u8]) -> EntryFields {
     line.split(|byte| *byte == b':').map(<[u8]>::to_vec).collect()
 }
 
-fn field(line: &Line, position: usize) -> String {
+fn field(line: &EntryFields, position: usize) -> String {
     String::from_utf8_lossy(line.get(position).map_or(&[], Vec::as_slice)).into_owned()
 }
 
-fn members(line: &Line) -> Vec<String> {
+fn members(line: &EntryFields) -> Vec<String> {
     field(line, MEMBERS_FIELD).split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
@@ -62,7 +62,7 @@ fn files_of(kind: AccountKind) -> &'static [&'static str] {
 impl HostContext {
     /// Records all that a change of this user can affect: its lines, its memberships, and the group with its name.
     pub(crate) fn record_user(&mut self, name: &str) -> Result<(), HostCallError> {
-        let administers = |line: &&Line| field(line, ADMINISTRATORS_FIELD).split(',').any(|user| user == name);
+        let administers = |line: &&EntryFields| field(line, ADMINISTRATORS_FIELD).split(',').any(|user| user == name);
         // Only root can read that file.
         for line in self.lines(GROUP_FILES[1]).unwrap_or_default().iter().filter(administers) {
             self.record_object(ObjectName::Group(field(line, 0)), Extent::Whole)?;
@@ -79,7 +79,7 @@ impl HostContext {
         objects.try_for_each(|object| self.record_object(object, Extent::Whole).map(drop))
     }
 
-    fn lines(&self, path: &str) -> Result<Vec<Line>, HostCallError> {
+    fn lines(&self, path: &str) -> Result<Vec<EntryFields>, HostCallError> {
         let text = zeroize::Zeroizing::new(files::read(self.node().root(), path.as_bytes())?);
         Ok(text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).map(fields).collect())
     }
@@ -143,7 +143,8 @@ impl HostContext {
             }
             _ => {}
         }
-        let primary_group = |line: Option<&Line>| line.map(|line| field(line, GROUP_FIELD)).filter(|_| kind == AccountKind::User);
+        let primary_group =
+            |line: Option<&EntryFields>| line.map(|line| field(line, GROUP_FIELD)).filter(|_| kind == AccountKind::User);
         let (group, present) =
             (primary_group(earlier(main).first()), primary_group(all.iter().find(|line| field(line, 0) == name)));
         if group.is_some() && present.is_some() && group != present {
@@ -153,7 +154,7 @@ impl HostContext {
         self.edit_files(files_of(kind), |path, lines| {
             let position = lines.iter().position(|line| field(line, 0) == name);
             let members = position.and_then(|position| lines[position].get(MEMBERS_FIELD).cloned()).unwrap_or_default();
-            let mut earlier: Vec<Line> = earlier(path);
+            let mut earlier: Vec<EntryFields> = earlier(path);
             earlier.iter_mut().filter(|_| kind == AccountKind::Group).for_each(|line| line.push(members.clone()));
             lines.retain(|line| field(line, 0) != name);
             let position = position.unwrap_or(lines.len());
@@ -162,7 +163,7 @@ impl HostContext {
     }
 
     /// Fails if a group is still in use. Takes a user out of its groups, and closes its home.
-    fn prepare_removal(&mut self, kind: AccountKind, name: &str, line: &Line) -> Result<(), HostCallError> {
+    fn prepare_removal(&mut self, kind: AccountKind, name: &str, line: &EntryFields) -> Result<(), HostCallError> {
         let id = field(line, ID_FIELD);
         if kind == AccountKind::Group {
             let user = self.lines(PASSWD)?.into_iter().find(|user| field(user, GROUP_FIELD) == id).map(|user| field(&user, 0));
@@ -180,10 +181,11 @@ impl HostContext {
     }
 
     /// Calls `edit` with the lines of each existing file, and writes those that it changes.
-    fn edit_files(&self, paths: &[&str], edit: impl Fn(&str, &mut Vec<Line>)) -> Result<(), HostCallError> {
+    fn edit_files(&self, paths: &[&str], edit: impl Fn(&str, &mut Vec<EntryFields>)) -> Result<(), HostCallError> {
         let failed = |errno| HostCallError::system(errno, "locking the account files");
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let crate::tree::resolve::Target::Opened { fd, .. } = crate::tree::resolve::open_directory(self.node().root(), b"/etc")?
+        let crate::tree::resolve::PathTarget::Opened { fd, .. } =
+            crate::tree::resolve::open_directory(self.node().root(), b"/etc")?
         else {
             return Err(HostCallError::NotFound);
         };

@@ -8,7 +8,7 @@ use rustix::io::Errno;
 
 use super::directory::{MembersFingerprint, OpenDirectory};
 use super::entry::MemberContent;
-use super::listing::{ListedMember, Listing, parse, shown};
+use super::listing::{ListedMember, Listing, parse, wit_name};
 use super::{Archive, Comparison, Observation};
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -20,7 +20,7 @@ type SameFiles = BTreeMap<String, Stat>;
 
 /// Attributes of a member that no other resource decides on.
 #[derive(Clone, Copy)]
-struct Compared {
+struct ComparedAttributes {
     owner: Option<u32>,
     group: Option<u32>,
     mode: bool,
@@ -56,7 +56,7 @@ impl HostContext {
         let mut fingerprint = MembersFingerprint::default();
         for (name, member) in &members {
             self.check_deadline()?;
-            let full = shown(name, member.is_directory());
+            let full = wit_name(name, member.is_directory());
             let stat = directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
             let is_left = self.is_left_to_other(path, name);
             fingerprint.add(&full, same.get(name).or(stat.as_ref()), is_left);
@@ -66,12 +66,12 @@ impl HostContext {
                     refuse_other_kind(directory, name, member, &stat, &recorded)?;
                     let is_own = recorded.contains(&(name.as_str(), member.is_directory()));
                     let [owner, group, mode] = self.declared_by_others(path, name).unwrap_or_default();
-                    let wanted = Compared {
+                    let compared = ComparedAttributes {
                         owner: archive.owner.filter(|_| !owner),
                         group: archive.group.filter(|_| !group),
                         mode: !mode,
                     };
-                    if differs(directory, name, member, &stat, wanted, &same, is_own)? {
+                    if differs(directory, name, member, &stat, compared, &same, is_own)? {
                         comparison.changed.push(full.clone());
                     }
                 }
@@ -87,7 +87,7 @@ impl HostContext {
                 && !self.is_left_to_other(path, name)
                 && has(directory, name, is_directory)?
             {
-                comparison.obsolete.push(shown(name, is_directory));
+                comparison.obsolete.push(wit_name(name, is_directory));
             }
         }
         comparison.fingerprint = fingerprint.finish();
@@ -108,7 +108,7 @@ impl HostContext {
         for (name, is_directory) in members {
             self.check_deadline()?;
             let stat = directory.as_ref().map(|directory| directory.stat(name)).transpose()?.flatten();
-            let (full, is_left) = (shown(name, is_directory), self.is_left_to_other(path, name));
+            let (full, is_left) = (wit_name(name, is_directory), self.is_left_to_other(path, name));
             fingerprint.add(&full, stat.as_ref(), is_left);
             if is_left
                 || self.is_in_other_tree(path, name)
@@ -138,19 +138,19 @@ fn same_content(
     directory: &OpenDirectory,
     name: &str,
     content: &mut MemberContent<'_>,
-    [wanted, found]: &mut [Vec<u8>; 2],
+    [expected, found]: &mut [Vec<u8>; 2],
 ) -> Result<Option<Stat>, HostCallError> {
     let Some((file, stat)) = directory.open_file(name)? else { return Ok(None) };
     loop {
-        let count = content.fill(wanted)?;
+        let count = content.fill(expected)?;
         // One more byte shows whether the file ends here too.
-        let limit = if count < wanted.len() { count + 1 } else { count };
+        let limit = if count < expected.len() { count + 1 } else { count };
         if read(&file, &mut found[..limit]).map_err(|errno| directory.failed("reading", name, errno))? != count
-            || found[..count] != wanted[..count]
+            || found[..count] != expected[..count]
         {
             return Ok(None);
         }
-        if count < wanted.len() {
+        if count < expected.len() {
             return Ok(Some(stat));
         }
     }
@@ -184,8 +184,12 @@ fn refuse_other_kind(
     if is_directory == wants_directory || recorded.contains(&(name, is_directory)) {
         return Ok(());
     }
-    let wanted = if wants_directory { "a directory" } else { "a file" };
-    Err(HostCallError::WrongKind(format!("`{}` is {}, but the archive has {wanted} there", directory.path(name), found.a())))
+    let expected_kind = if wants_directory { "a directory" } else { "a file" };
+    Err(HostCallError::WrongKind(format!(
+        "`{}` is {}, but the archive has {expected_kind} there",
+        directory.path(name),
+        found.with_article()
+    )))
 }
 
 fn differs(
@@ -193,19 +197,19 @@ fn differs(
     name: &str,
     member: &ListedMember,
     stat: &Stat,
-    compared: Compared,
+    compared: ComparedAttributes,
     same: &SameFiles,
     is_own: bool,
 ) -> Result<bool, HostCallError> {
     let (mode, owners) = (stat.st_mode & 0o7777, [(compared.owner, stat.st_uid), (compared.group, stat.st_gid)]);
-    let has_owners = owners.iter().all(|(wanted, found)| wanted.is_none_or(|wanted| wanted == *found));
+    let has_owners = owners.iter().all(|(desired, found)| desired.is_none_or(|desired| desired == *found));
     Ok(match member {
         ListedMember::Directory { .. } if !is_kind(stat, FileKind::Directory) => true,
         // A directory that somebody else has made keeps its attributes. That includes the top.
-        ListedMember::Directory { mode: wanted } => {
-            is_own && !name.is_empty() && !(has_owners && (mode == *wanted || !compared.mode))
+        ListedMember::Directory { mode: desired } => {
+            is_own && !name.is_empty() && !(has_owners && (mode == *desired || !compared.mode))
         }
-        ListedMember::File { mode: wanted } => !(has_owners && (mode == *wanted || !compared.mode) && same.contains_key(name)),
+        ListedMember::File { mode: desired } => !(has_owners && (mode == *desired || !compared.mode) && same.contains_key(name)),
         ListedMember::Symlink { target } => !(has_owners && directory.read_link(name)?.as_deref() == Some(target.as_bytes())),
         ListedMember::HardLink { file } => {
             directory.stat(file)?.is_none_or(|file| (file.st_dev, file.st_ino) != (stat.st_dev, stat.st_ino))

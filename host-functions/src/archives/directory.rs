@@ -17,7 +17,7 @@ use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::files::object::FileKind;
 use crate::files::resolved_path::ResolvedPath;
-use crate::tree::Holder;
+use crate::tree::ObjectHolder;
 use crate::tree::resolve::{is_trusted_directory, is_trusted_owner};
 use crate::tree::root::Root;
 
@@ -31,7 +31,7 @@ const OPEN_DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFl
 pub(crate) struct OpenDirectory {
     fd: OwnedFd,
     /// Path for messages.
-    shown: String,
+    display_path: String,
 }
 
 impl HostContext {
@@ -61,7 +61,7 @@ impl HostContext {
         tree.is_some_and(|length| length > path.as_bytes().len())
     }
 
-    fn other_holder(&self, path: &NodePath, name: &str) -> Option<Holder> {
+    fn other_holder(&self, path: &NodePath, name: &str) -> Option<ObjectHolder> {
         let member = host_access::join(path.as_bytes(), name.as_bytes());
         let in_home = self.node().registry().holder_in_home(&member);
         in_home.or_else(|| self.node().path_claims()?.other_holder(&member, &self.permissions().resource))
@@ -77,11 +77,11 @@ impl HostContext {
 impl OpenDirectory {
     /// Opens the directory at a resolved path, or returns `None` if nothing exists there.
     pub(crate) fn open(resolved: &ResolvedPath) -> Result<Option<Self>, HostCallError> {
-        let shown = resolved.shown.clone();
+        let display_path = resolved.display_path.clone();
         match rustix::fs::openat(&resolved.parent, &resolved.name, OPEN_DIRECTORY, Mode::empty()) {
-            Ok(fd) => Ok(Some(Self { fd, shown })),
+            Ok(fd) => Ok(Some(Self { fd, display_path })),
             Err(Errno::NOENT) => Ok(None),
-            Err(Errno::NOTDIR | Errno::LOOP) => Err(HostCallError::WrongKind(format!("`{shown}` is not a directory"))),
+            Err(Errno::NOTDIR | Errno::LOOP) => Err(HostCallError::WrongKind(format!("`{display_path}` is not a directory"))),
             Err(errno) => Err(resolved.failed("opening", errno)),
         }
     }
@@ -196,8 +196,8 @@ impl OpenDirectory {
     /// Returns the path of a member, for messages.
     pub(crate) fn path(&self, name: &str) -> String {
         match name {
-            "" => self.shown.clone(),
-            name => format!("{}/{}", self.shown.trim_end_matches('/'), escape_bytes(name.as_bytes())),
+            "" => self.display_path.clone(),
+            name => format!("{}/{}", self.display_path.trim_end_matches('/'), escape_bytes(name.as_bytes())),
         }
     }
 }

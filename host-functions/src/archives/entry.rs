@@ -61,4 +61,4 @@ impl<'e> MemberContent<'e> {
 }
 
 /// Function that gets each member, in the order of the archive. It may leave content unread.
-pub(super) type Visit<'v> = &'v mut dyn FnMut(&mut ArchiveEntry<'_>) -> Result<(), HostCallError>;
+pub(super) type MemberVisitor<'v> = &'v mut dyn FnMut(&mut ArchiveEntry<'_>) -> Result<(), HostCallError>;

@@ -9,8 +9,8 @@ use lzma_rust2::XzReader;
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-use super::entry::Visit;
-use super::meter::{Meter, Metered};
+use super::entry::MemberVisitor;
+use super::meter::{Meter, MeteredReader};
 use super::{tar, zip};
 use crate::assets::AssetSource;
 use crate::error::HostCallError;
@@ -23,7 +23,7 @@ const HEAD: usize = 512;
 const MAX_XZ_MEMORY: u32 = 128 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Format {
+enum ArchiveFormat {
     Tar,
     Gzip,
     Xz,
@@ -32,7 +32,7 @@ enum Format {
     Zip,
 }
 
-impl Format {
+impl ArchiveFormat {
     /// Returns the format of a file that starts with `head`.
     fn of(head: &[u8]) -> Option<Self> {
         match head {
@@ -49,23 +49,30 @@ impl Format {
 
 /// Reads a whole archive, and passes each member to `visit`. Also verifies the digest of the asset and
 /// the checksums of the archive, after the last member.
-pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, visit: Visit<'_>) -> Result<(), HostCallError> {
+pub(super) fn read(
+    assets: &dyn AssetSource,
+    digest: &Digest,
+    meter: &Meter,
+    visit: MemberVisitor<'_>,
+) -> Result<(), HostCallError> {
     let unreadable = |error: io::Error| HostCallError::Other(format!("reading asset {digest}: {}", error.kind()));
     let mut asset = assets.open(digest).map_err(unreadable)?;
     let mut head = Vec::new();
     asset.by_ref().take(HEAD as u64).read_to_end(&mut head).map_err(unreadable)?;
-    let format = Format::of(&head).ok_or_else(|| HostCallError::invalid("the file is neither a tar nor a zip archive"))?;
+    let format = ArchiveFormat::of(&head).ok_or_else(|| HostCallError::invalid("the file is neither a tar nor a zip archive"))?;
     let mut source = BufReader::with_capacity(CHUNK, Cursor::new(head).chain(asset));
     match format {
-        Format::Zip => return zip::read(assets, digest, meter, visit),
-        Format::Tar => tar::read(Metered { reader: &mut source, meter }, meter, visit)?,
-        Format::Gzip => tar::read(Metered { reader: MultiGzDecoder::new(&mut source), meter }, meter, visit)?,
-        Format::Bzip2 => tar::read(Metered { reader: MultiBzDecoder::new(&mut source), meter }, meter, visit)?,
-        Format::Xz => {
+        ArchiveFormat::Zip => return zip::read(assets, digest, meter, visit),
+        ArchiveFormat::Tar => tar::read(MeteredReader { reader: &mut source, meter }, meter, visit)?,
+        ArchiveFormat::Gzip => tar::read(MeteredReader { reader: MultiGzDecoder::new(&mut source), meter }, meter, visit)?,
+        ArchiveFormat::Bzip2 => tar::read(MeteredReader { reader: MultiBzDecoder::new(&mut source), meter }, meter, visit)?,
+        ArchiveFormat::Xz => {
             let reader = XzReader::new_mem_limit(&mut source, true, MAX_XZ_MEMORY);
-            tar::read(Metered { reader, meter }, meter, visit)?;
+            tar::read(MeteredReader { reader, meter }, meter, visit)?;
         }
-        Format::Zstd => tar::read(Metered { reader: ZstdReader { source: &mut source, frame: None }, meter }, meter, visit)?,
+        ArchiveFormat::Zstd => {
+            tar::read(MeteredReader { reader: ZstdReader { source: &mut source, frame: None }, meter }, meter, visit)?
+        }
     }
     io::copy(&mut source, &mut io::sink()).map_err(unreadable)?;
     Ok(())

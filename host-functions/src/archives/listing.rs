@@ -222,7 +222,7 @@ fn leaves(name: &[u8], why: &str) -> HostCallError {
 }
 
 /// Returns a name as the WIT shows it.
-pub(super) fn shown(name: &str, is_directory: bool) -> String {
+pub(super) fn wit_name(name: &str, is_directory: bool) -> String {
     match (name, is_directory) {
         ("", _) => TOP.to_owned(),
         (name, true) => format!("{name}/"),

@@ -74,12 +74,12 @@ impl Meter {
 }
 
 /// Reader whose bytes a [`Meter`] counts.
-pub(super) struct Metered<'m, R> {
+pub(super) struct MeteredReader<'m, R> {
     pub(super) reader: R,
     pub(super) meter: &'m Meter,
 }
 
-impl<R: Read> Read for Metered<'_, R> {
+impl<R: Read> Read for MeteredReader<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.reader.read(buffer)?;
         self.meter.count(count).map_err(|error| {

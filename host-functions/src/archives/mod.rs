@@ -19,7 +19,7 @@ mod zip;
 #[cfg(test)]
 mod tests;
 
-use entry::Visit;
+use entry::MemberVisitor;
 use host_access::AssetName;
 use meter::Meter;
 
@@ -58,7 +58,7 @@ struct Observation {
 
 impl HostContext {
     /// Reads the whole archive, and passes each member to `visit`.
-    fn read_archive(&self, archive: &Archive, visit: Visit<'_>) -> Result<(), HostCallError> {
+    fn read_archive(&self, archive: &Archive, visit: MemberVisitor<'_>) -> Result<(), HostCallError> {
         let AssetName::Plain(digest) = &archive.asset else {
             return Err(HostCallError::Other("the archive is sensitive".to_owned()));
         };

@@ -30,7 +30,7 @@ pub(crate) fn discard_staged(path: &NodePath, staging_name: &str) -> AccessReque
 
 /// The names in an archive are shown to the guest, so a sensitive one is refused.
 fn asset(archive: &Archive) -> Permission {
-    Permission::Asset { name: archive.asset.clone(), wanted: AssetUse::Read }
+    Permission::Asset { name: archive.asset.clone(), usage: AssetUse::Read }
 }
 
 fn about(function: &'static str, kind: Operation, path: &NodePath, operation: PathOperation) -> AccessRequest {

@@ -4,8 +4,8 @@ use std::io::{self, Read};
 
 use tar::{Archive, EntryType, Header};
 
-use super::entry::{ArchiveEntry, EntryKind, MemberContent, Visit};
-use super::meter::{Meter, Metered};
+use super::entry::{ArchiveEntry, EntryKind, MemberContent, MemberVisitor};
+use super::meter::{Meter, MeteredReader};
 use crate::error::HostCallError;
 use crate::files::CHUNK;
 
@@ -22,7 +22,7 @@ pub(super) fn is_header(head: &[u8]) -> bool {
 }
 
 /// Passes each member of the archive to `visit`. Reads the stream to its end.
-pub(super) fn read<R: Read>(stream: Metered<'_, R>, meter: &Meter, visit: Visit<'_>) -> Result<(), HostCallError> {
+pub(super) fn read<R: Read>(stream: MeteredReader<'_, R>, meter: &Meter, visit: MemberVisitor<'_>) -> Result<(), HostCallError> {
     let mut archive = Archive::new(stream);
     let mut buffer = vec![0; CHUNK];
     let mut entries = archive.entries().map_err(|error| meter.failed(error))?;

@@ -8,7 +8,7 @@ use rustix::fs::{Dir, FileType, Mode};
 use rustix::io::Errno;
 
 use super::directory::OpenDirectory;
-use super::listing::{ListedMember, Listing, parse, shown};
+use super::listing::{ListedMember, Listing, parse, wit_name};
 use super::staging::{Ownership, StagingDirectory, remove_members, remove_top};
 use super::{Archive, DIRECTORY_MODE};
 use crate::context::HostContext;
@@ -18,7 +18,7 @@ use crate::files::takeover::inherits_from_other;
 use crate::undo::Extent;
 
 /// Archive whose files are complete in the staging directory.
-struct Prepared {
+struct StagedArchive {
     members: BTreeMap<String, ListedMember>,
     /// Name of each staged file.
     files: BTreeMap<String, String>,
@@ -31,10 +31,10 @@ impl HostContext {
         request: &AccessRequest,
         path: &NodePath,
         archive: &Archive,
-        wanted: &[String],
+        selected: &[String],
         obsolete: &[String],
     ) -> Result<(), HostCallError> {
-        let wanted = wanted.iter().map(|name| Ok(parse(name)?.0)).collect::<Result<BTreeSet<_>, HostCallError>>()?;
+        let selected = selected.iter().map(|name| Ok(parse(name)?.0)).collect::<Result<BTreeSet<_>, HostCallError>>()?;
         obsolete.iter().try_for_each(|name| parse(name).map(drop))?;
         let changed_before = self.may_have_changed();
         let resolved = self.locate(request, path)?.needed()?;
@@ -51,13 +51,13 @@ impl HostContext {
                 return Err(error);
             }
         };
-        let prepared = self.prepare(&directory, &mut staging, is_new, archive, &wanted, obsolete).and_then(|prepared| {
-            let placed = prepared.members.iter().filter(|(name, member)| is_placed(name, member, &wanted));
+        let prepared = self.prepare(&directory, &mut staging, is_new, archive, &selected, obsolete).and_then(|prepared| {
+            let placed = prepared.members.iter().filter(|(name, member)| is_placed(name, member, &selected));
             self.record_members(path, obsolete.iter().rev().chain(placed.map(|(name, _)| name))).map(|()| prepared)
         });
         match prepared {
             Ok(prepared) => {
-                let placed = place(&directory, staging, &prepared, archive, &wanted, obsolete);
+                let placed = install_members(&directory, staging, &prepared, archive, &selected, obsolete);
                 // Any other error would say that nothing has changed.
                 placed.map_err(|error| HostCallError::Other(error.to_string()))
             }
@@ -119,16 +119,16 @@ impl HostContext {
         staging: &mut StagingDirectory,
         is_new: bool,
         archive: &Archive,
-        wanted: &BTreeSet<&str>,
+        selected: &BTreeSet<&str>,
         obsolete: &[String],
-    ) -> Result<Prepared, HostCallError> {
-        let top = is_new.then(|| shown("", true));
+    ) -> Result<StagedArchive, HostCallError> {
+        let top = is_new.then(|| wit_name("", true));
         staging.record_created(top.as_slice())?;
         let (mut listing, mut files) = (Listing::new(archive.strip, &archive.include), BTreeMap::new());
         listing.follow(directory.inner_links(self.node().root(), |name| obsolete.iter().any(|own| own == name))?);
         self.read_archive(archive, &mut |entry| {
             if let Some((name, ListedMember::File { mode })) = listing.add(&entry.name, &entry.kind, entry.mode)?
-                && wanted.contains(name.as_str())
+                && selected.contains(name.as_str())
             {
                 let staged = staging.write(&mut entry.content, ownership(directory, &name, archive)?, mode)?;
                 files.insert(name, staged);
@@ -137,9 +137,9 @@ impl HostContext {
         })?;
         let members = listing.finish()?;
         let mut created: Vec<String> = top.into_iter().collect();
-        for (name, member) in members.iter().filter(|(name, _)| !name.is_empty() && wanted.contains(name.as_str())) {
+        for (name, member) in members.iter().filter(|(name, _)| !name.is_empty() && selected.contains(name.as_str())) {
             match directory.stat(name)? {
-                None => created.push(shown(name, member.is_directory())),
+                None => created.push(wit_name(name, member.is_directory())),
                 Some(stat) if FileType::from_raw_mode(stat.st_mode).is_dir() && !member.is_directory() => {
                     check_emptied(directory, name, &obsolete.iter().map(String::as_str).collect())?;
                 }
@@ -148,7 +148,7 @@ impl HostContext {
         }
         staging.record_created(&created)?;
         directory.sync()?;
-        Ok(Prepared { members, files })
+        Ok(StagedArchive { members, files })
     }
 }
 
@@ -158,7 +158,7 @@ fn check_emptied(directory: &OpenDirectory, name: &str, obsolete: &BTreeSet<&str
     let Some(opened) = directory.subdirectory(name)? else { return Ok(()) };
     for entry in Dir::read_from(&opened).map_err(failed)? {
         let member = format!("{name}/{}", entry.map_err(failed)?.file_name().to_string_lossy());
-        if obsolete.contains(shown(&member, true).as_str()) {
+        if obsolete.contains(wit_name(&member, true).as_str()) {
             check_emptied(directory, &member, obsolete)?;
         } else if !obsolete.contains(member.as_str()) && !member.ends_with("/.") && !member.ends_with("/..") {
             let path = directory.path(&member);
@@ -198,27 +198,27 @@ fn ownership(directory: &OpenDirectory, name: &str, archive: &Archive) -> Result
     })
 }
 
-/// Returns true if unpacking the `wanted` members writes this one.
-fn is_placed(name: &str, member: &ListedMember, wanted: &BTreeSet<&str>) -> bool {
+/// Returns true if unpacking the `selected` members writes this one.
+fn is_placed(name: &str, member: &ListedMember, selected: &BTreeSet<&str>) -> bool {
     match member {
         // The new file has no other names yet.
-        ListedMember::HardLink { file } => wanted.contains(name) || wanted.contains(file.as_str()),
-        _ => !name.is_empty() && wanted.contains(name),
+        ListedMember::HardLink { file } => selected.contains(name) || selected.contains(file.as_str()),
+        _ => !name.is_empty() && selected.contains(name),
     }
 }
 
 /// Changes the directory: removes the obsolete members, and puts the others in place.
-fn place(
+fn install_members(
     directory: &OpenDirectory,
     staging: StagingDirectory,
-    prepared: &Prepared,
+    prepared: &StagedArchive,
     archive: &Archive,
-    wanted: &BTreeSet<&str>,
+    selected: &BTreeSet<&str>,
     obsolete: &[String],
 ) -> Result<(), HostCallError> {
     remove_members(directory, obsolete.iter().map(String::as_str))?;
     let is_link = |member: &ListedMember| matches!(member, ListedMember::HardLink { .. });
-    let all = || prepared.members.iter().filter(|(name, member)| is_placed(name, member, wanted));
+    let all = || prepared.members.iter().filter(|(name, member)| is_placed(name, member, selected));
     // A link comes after the file that it is a name of.
     for (name, member) in all().filter(|(_, member)| !is_link(member)).chain(all().filter(|(_, member)| is_link(member))) {
         let failed = |errno| directory.failed("replacing", name, errno);
@@ -227,8 +227,8 @@ fn place(
         let placed = match member {
             ListedMember::Directory { mode } => match rustix::fs::mkdirat(&parent, last, Mode::RWXU) {
                 Ok(()) | Err(Errno::EXIST) => {
-                    let made = directory.subdirectory(name)?.ok_or_else(|| failed(Errno::NOTDIR))?;
-                    ownership.set(made.as_fd(), *mode)
+                    let subdirectory = directory.subdirectory(name)?.ok_or_else(|| failed(Errno::NOTDIR))?;
+                    ownership.set(subdirectory.as_fd(), *mode)
                 }
                 Err(errno) => Err(errno),
             },

@@ -8,9 +8,9 @@ use flate2::read::DeflateDecoder;
 use host_access::digest::Digest;
 use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ReaderAt, ZipArchive, ZipArchiveEntryWayfinder, ZipLocator};
 
-use super::entry::{ArchiveEntry, EntryKind, MemberContent, Visit};
+use super::entry::{ArchiveEntry, EntryKind, MemberContent, MemberVisitor};
 use super::listing::{MAX_MEMBERS, MAX_NAMES, too_many_members};
-use super::meter::{Meter, Metered};
+use super::meter::{Meter, MeteredReader};
 use crate::assets::AssetSource;
 use crate::error::HostCallError;
 use crate::files::CHUNK;
@@ -22,7 +22,7 @@ const MAX_TARGET: usize = 4095;
 const LAST_BLOCKS: usize = 8;
 
 /// Member as the directory of the archive lists it.
-struct Member {
+struct ZipMember {
     name: Vec<u8>,
     mode: u32,
     kind: EntryKind,
@@ -32,15 +32,20 @@ struct Member {
 }
 
 /// Passes each member of the archive to `visit`, in the order of their content.
-pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, visit: Visit<'_>) -> Result<(), HostCallError> {
-    let source = Blocks::open(assets, digest).map_err(|error| meter.failed(error))?;
+pub(super) fn read(
+    assets: &dyn AssetSource,
+    digest: &Digest,
+    meter: &Meter,
+    visit: MemberVisitor<'_>,
+) -> Result<(), HostCallError> {
+    let source = BlockReader::open(assets, digest).map_err(|error| meter.failed(error))?;
     let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
     let archive = ZipLocator::new().locate_in_reader(&source, &mut buffer, source.size);
     let archive = archive.map_err(|(_, error)| meter.failed(error))?;
     let mut chunk = vec![0; CHUNK];
     let mut end = 0;
     for member in members(&archive, &mut buffer, meter)? {
-        let Member { name, mode, mut kind, method, at, .. } = member;
+        let ZipMember { name, mode, mut kind, method, at, .. } = member;
         let entry = archive.get_entry(at).map_err(|error| meter.failed(error))?;
         let range = entry.compressed_data_range();
         if range.0 < end {
@@ -52,7 +57,7 @@ pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, vis
             CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
             _ => return Err(HostCallError::Unsupported(format!("the compression {method} of a zip archive"))),
         };
-        let mut reader = entry.verifying_reader(Metered { reader: decoder, meter });
+        let mut reader = entry.verifying_reader(MeteredReader { reader: decoder, meter });
         let mut content = MemberContent::new(&mut reader, meter);
         if let EntryKind::Symlink(target) = &mut kind {
             let mut bytes = vec![0; MAX_TARGET + 1];
@@ -68,7 +73,7 @@ pub(super) fn read(assets: &dyn AssetSource, digest: &Digest, meter: &Meter, vis
 }
 
 /// Returns the members, in the order of their content.
-fn members(archive: &ZipArchive<&Blocks<'_>>, buffer: &mut [u8], meter: &Meter) -> Result<Vec<Member>, HostCallError> {
+fn members(archive: &ZipArchive<&BlockReader<'_>>, buffer: &mut [u8], meter: &Meter) -> Result<Vec<ZipMember>, HostCallError> {
     let (mut members, mut names) = (Vec::new(), 0);
     let mut entries = archive.entries(buffer);
     while let Some(entry) = entries.next_entry().map_err(|error| meter.failed(error))? {
@@ -88,7 +93,7 @@ fn members(archive: &ZipArchive<&Blocks<'_>>, buffer: &mut [u8], meter: &Meter) 
             () => EntryKind::File,
         };
         let (method, offset, at) = (entry.compression_method(), entry.local_header_offset(), entry.wayfinder());
-        members.push(Member { name, mode: mode.permissions(), kind, method, offset, at });
+        members.push(ZipMember { name, mode: mode.permissions(), kind, method, offset, at });
     }
     if members.len() as u64 != archive.entries_hint() {
         return Err(meter.failed("its directory is incomplete"));
@@ -99,15 +104,15 @@ fn members(archive: &ZipArchive<&Blocks<'_>>, buffer: &mut [u8], meter: &Meter) 
 
 /// Asset that is read in blocks. Going back opens it again, except to its last blocks and to those that
 /// were just read.
-struct Blocks<'a> {
+struct BlockReader<'a> {
     assets: &'a dyn AssetSource,
     digest: &'a Digest,
     size: u64,
     last: VecDeque<(u64, Vec<u8>)>,
-    current: RefCell<Current>,
+    current: RefCell<AssetCursor>,
 }
 
-struct Current {
+struct AssetCursor {
     reader: Box<dyn Read + Send>,
     /// Number of the next block.
     next: u64,
@@ -115,7 +120,7 @@ struct Current {
     recent: VecDeque<(u64, Vec<u8>)>,
 }
 
-impl Current {
+impl AssetCursor {
     /// Reads the next block and keeps it, with at most `count - 1` earlier ones. Returns false at the end.
     fn advance(&mut self, count: usize) -> io::Result<bool> {
         let mut block = if self.recent.len() == count { self.recent.pop_front().unwrap_or_default().1 } else { Vec::new() };
@@ -130,14 +135,14 @@ impl Current {
     }
 }
 
-impl<'a> Blocks<'a> {
+impl<'a> BlockReader<'a> {
     /// Reads the asset once, which verifies its digest.
     fn open(assets: &'a dyn AssetSource, digest: &'a Digest) -> io::Result<Self> {
-        let mut current = Current { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
+        let mut current = AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
         while current.advance(LAST_BLOCKS)? {}
         let last = current.recent;
         let size = last.back().map_or(0, |(number, block)| number * CHUNK as u64 + block.len() as u64);
-        let current = Current { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
+        let current = AssetCursor { reader: assets.open(digest)?, next: 0, recent: VecDeque::new() };
         Ok(Self { assets, digest, size, last, current: RefCell::new(current) })
     }
 
@@ -147,7 +152,7 @@ impl<'a> Blocks<'a> {
     }
 }
 
-impl ReaderAt for Blocks<'_> {
+impl ReaderAt for BlockReader<'_> {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         if offset >= self.size {
             return Ok(0);
@@ -168,7 +173,7 @@ impl ReaderAt for Blocks<'_> {
             return Ok(count);
         }
         if number < current.next {
-            *current = Current { reader: self.assets.open(self.digest)?, next: 0, recent: VecDeque::new() };
+            *current = AssetCursor { reader: self.assets.open(self.digest)?, next: 0, recent: VecDeque::new() };
         }
         while current.next <= number && current.advance(2)? {}
         copy(&current.recent, buffer).ok_or_else(|| io::ErrorKind::UnexpectedEof.into())

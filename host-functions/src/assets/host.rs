@@ -65,7 +65,8 @@ impl HostContext {
             .secret(slot)
             .ok_or_else(|| HostCallError::invalid("the sensitive value is no text, or no longer declared"))?;
         (self.has_read_secret, self.adds_secret) = (true, true);
-        self.spoil_trace();
+        self.trace_secret();
+        self.trace_constant();
         Ok(secret.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX)).take(length as usize).copied().collect())
     }
 

@@ -15,9 +15,6 @@ pub trait AssetSource: Send + Sync {
     fn size(&self, digest: &Digest) -> Option<u64>;
 
     /// Opens an asset for reading from the start.
-    ///
-    /// # Errors
-    /// Fails if the asset does not exist or cannot be read.
     fn open(&self, digest: &Digest) -> io::Result<Box<dyn Read + Send>>;
 
     /// Returns the bytes of a sensitive asset, by slot. They are wiped from memory when dropped.

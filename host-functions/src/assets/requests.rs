@@ -15,6 +15,6 @@ pub(crate) fn read_secret(slot: &str) -> AccessRequest {
         .needs(Permission::Secret { slot: slot.to_owned() })
 }
 
-fn about(function: &'static str, name: &AssetName, wanted: AssetUse) -> AccessRequest {
-    AccessRequest::new(function, Operation::Content, name).needs(Permission::Asset { name: name.clone(), wanted })
+fn about(function: &'static str, name: &AssetName, usage: AssetUse) -> AccessRequest {
+    AccessRequest::new(function, Operation::Content, name).needs(Permission::Asset { name: name.clone(), usage })
 }

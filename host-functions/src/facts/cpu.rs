@@ -15,7 +15,7 @@ pub(super) fn gather(_root: &Root) -> Option<Json> {
 
 fn parse(content: &str) -> Json {
     let pairs = || content.lines().filter_map(|line| line.split_once(':')).map(|(key, value)| (key.trim(), value.trim()));
-    let first = |wanted: &str| pairs().find(|(key, value)| *key == wanted && !value.is_empty()).map(|(_, value)| escape(value));
+    let first = |name: &str| pairs().find(|(key, value)| *key == name && !value.is_empty()).map(|(_, value)| escape(value));
     let count = pairs().filter(|(key, _)| *key == "processor").count();
     json!({ "count": count.max(1), "model": first("model name"), "vendor": first("vendor_id") })
 }

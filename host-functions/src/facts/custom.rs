@@ -21,7 +21,7 @@ use super::program::{self, FactFileError};
 use crate::error::HostCallError;
 use crate::processes::native::{RunError, Runner};
 use crate::tree::resolve;
-use crate::tree::resolve::Target;
+use crate::tree::resolve::PathTarget;
 use crate::tree::root::Root;
 
 /// Directory of custom facts on the node.
@@ -62,7 +62,7 @@ pub enum CustomError {
     },
     /// A file is not a valid fact.
     #[error("custom fact `{path}`: {what}")]
-    Refused {
+    Invalid {
         /// Escaped path on the node.
         path: String,
         /// Reason, and how to fix it.
@@ -76,23 +76,23 @@ pub(super) fn gather(root: &Root, runner: &Runner) -> Result<Map<String, Json>, 
     let until = Instant::now() + program::ALL_TIME;
     for name in names(root).map_err(CustomError::Directory)? {
         let path = format!("{DIRECTORY}/{}", escape_bytes(&name));
-        let refused = |what: String| CustomError::Refused { path: path.clone(), what };
-        let (fact, format) = fact_name(&name).map_err(refused)?;
+        let invalid = |what: String| CustomError::Invalid { path: path.clone(), what };
+        let (fact, format) = fact_name(&name).map_err(invalid)?;
         let file = open(root, &name).map_err(|error| error.at(&path))?;
         let content = match format {
-            Format::Json | Format::Yaml => read(file).map_err(|error| error.at(&path))?,
-            Format::Printed if file.mode.intersects(Mode::XUSR | Mode::XGRP | Mode::XOTH) => {
-                program::ask(root, runner, &file.path, until).map_err(|error| error.at(&path))?
+            FactFormat::Json | FactFormat::Yaml => read(file).map_err(|error| error.at(&path))?,
+            FactFormat::Printed if file.mode.intersects(Mode::XUSR | Mode::XGRP | Mode::XOTH) => {
+                program::run(root, runner, &file.path, until).map_err(|error| error.at(&path))?
             }
-            Format::Printed => {
+            FactFormat::Printed => {
                 let what = "expected an executable file, or a name that ends in `.json`, `.yaml` or `.yml`: run `chmod +x`, rename the file, or move it out of the directory";
-                return Err(refused(what.to_owned()));
+                return Err(invalid(what.to_owned()));
             }
         };
-        let content = String::from_utf8(content).map_err(|_| refused("invalid UTF-8".to_owned()))?;
-        let value = parse(&content, format).map_err(refused)?;
+        let content = String::from_utf8(content).map_err(|_| invalid("invalid UTF-8".to_owned()))?;
+        let value = parse(&content, format).map_err(invalid)?;
         if facts.insert(fact.to_owned(), value).is_some() {
-            return Err(refused(format!("duplicate fact `custom.{fact}`: keep only one of its files")));
+            return Err(invalid(format!("duplicate fact `custom.{fact}`: keep only one of its files")));
         }
     }
     Ok(facts)
@@ -100,7 +100,7 @@ pub(super) fn gather(root: &Root, runner: &Runner) -> Result<Map<String, Json>, 
 
 /// Format of a fact file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Format {
+enum FactFormat {
     Json,
     Yaml,
     /// JSON that a program prints.
@@ -112,9 +112,9 @@ enum Format {
 fn names(root: &Root) -> Result<Vec<Vec<u8>>, HostCallError> {
     let doing = "listing its files";
     let opened = match resolve::open(root, DIRECTORY.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)? {
-        Target::Opened { fd, .. } => fd,
-        Target::Missing { .. } => return Ok(Vec::new()),
-        Target::NotDirectory { .. } => return Err(HostCallError::WrongKind("not a directory".to_owned())),
+        PathTarget::Opened { fd, .. } => fd,
+        PathTarget::Missing { .. } => return Ok(Vec::new()),
+        PathTarget::NotDirectory { .. } => return Err(HostCallError::WrongKind("not a directory".to_owned())),
     };
     let mut names = Vec::new();
     for entry in Dir::new(opened).map_err(|errno| HostCallError::system(errno, doing))? {
@@ -133,13 +133,13 @@ fn names(root: &Root) -> Result<Vec<Vec<u8>>, HostCallError> {
 }
 
 /// Returns the name of the fact that a file defines, and its format.
-fn fact_name(file: &[u8]) -> Result<(&str, Format), String> {
+fn fact_name(file: &[u8]) -> Result<(&str, FactFormat), String> {
     let name = std::str::from_utf8(file).unwrap_or_default();
     let (stem, ending) = name.rsplit_once('.').unwrap_or((name, ""));
     let format = match ending {
-        "json" => Format::Json,
-        "yaml" | "yml" => Format::Yaml,
-        _ => Format::Printed,
+        "json" => FactFormat::Json,
+        "yaml" | "yml" => FactFormat::Yaml,
+        _ => FactFormat::Printed,
     };
     let begins = stem.starts_with(|first: char| first.is_ascii_lowercase());
     let is_part = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_';
@@ -155,23 +155,23 @@ impl FactFileError {
         match self {
             FactFileError::Call(source) => CustomError::Read { path, source },
             FactFileError::Run(source) => CustomError::Run { path, source },
-            FactFileError::Refused(what) => CustomError::Refused { path, what },
+            FactFileError::Invalid(what) => CustomError::Invalid { path, what },
         }
     }
 }
 
 /// File that only root, or the user of this process, could have written.
-struct File {
+struct TrustedFile {
     fd: OwnedFd,
     /// Path without symbolic links.
     path: Vec<u8>,
     mode: Mode,
 }
 
-fn open(root: &Root, name: &[u8]) -> Result<File, FactFileError> {
+fn open(root: &Root, name: &[u8]) -> Result<TrustedFile, FactFileError> {
     let path = [DIRECTORY.as_bytes(), b"/", name].concat();
     let target = resolve::open(root, &path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY).map_err(FactFileError::Call)?;
-    let Target::Opened { fd, path } = target else { return Err(FactFileError::Call(HostCallError::NotFound)) };
+    let PathTarget::Opened { fd, path } = target else { return Err(FactFileError::Call(HostCallError::NotFound)) };
     let stat =
         rustix::fs::fstat(&fd).map_err(|errno| FactFileError::Call(HostCallError::system(errno, "reading its attributes")))?;
     if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
@@ -179,31 +179,31 @@ fn open(root: &Root, name: &[u8]) -> Result<File, FactFileError> {
     }
     let mode = Mode::from_raw_mode(stat.st_mode);
     if mode.intersects(Mode::WGRP | Mode::WOTH) || !resolve::is_trusted_owner(root, stat.st_uid) {
-        return Err(FactFileError::Refused(
+        return Err(FactFileError::Invalid(
             "other users can write to the file: change its owner to root, and run `chmod go-w` on it".to_owned(),
         ));
     }
-    Ok(File { fd, path, mode })
+    Ok(TrustedFile { fd, path, mode })
 }
 
-fn read(file: File) -> Result<Vec<u8>, FactFileError> {
+fn read(file: TrustedFile) -> Result<Vec<u8>, FactFileError> {
     let mut content = Vec::new();
     let read = io::Read::read_to_end(&mut io::Read::take(std::fs::File::from(file.fd), MAX_FILE + 1), &mut content);
     read.map_err(|error| FactFileError::Call(HostCallError::Other(error.kind().to_string())))?;
     match content.len() as u64 > MAX_FILE {
-        true => Err(FactFileError::Refused(format!("the file exceeds the limit of {MAX_FILE} bytes"))),
+        true => Err(FactFileError::Invalid(format!("the file exceeds the limit of {MAX_FILE} bytes"))),
         false => Ok(content),
     }
 }
 
 /// Parses and checks a value. Errors contain the position, but never the text.
-fn parse(content: &str, format: Format) -> Result<Json, String> {
+fn parse(content: &str, format: FactFormat) -> Result<Json, String> {
     let value = match format {
-        Format::Json => serde_json::from_str(content)
+        FactFormat::Json => serde_json::from_str(content)
             .map_err(|error| format!("invalid JSON at line {}, column {}", error.line(), error.column()))?,
-        Format::Printed => serde_json::from_str(content)
+        FactFormat::Printed => serde_json::from_str(content)
             .map_err(|error| format!("the program printed invalid JSON at line {}, column {}", error.line(), error.column()))?,
-        Format::Yaml => serde_saphyr::from_str(content).map_err(|error| match error.location() {
+        FactFormat::Yaml => serde_saphyr::from_str(content).map_err(|error| match error.location() {
             Some(place) => format!("invalid or unsupported YAML at line {}, column {}", place.line(), place.column()),
             None => "invalid or unsupported YAML".to_owned(),
         })?,

@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::machine;
 use crate::tree::resolve;
-use crate::tree::resolve::Target;
+use crate::tree::resolve::PathTarget;
 use crate::tree::root::Root;
 
 /// Paths that exist while an init system runs. sd_booted(3) checks the first one.
@@ -37,7 +37,7 @@ fn system(root: &Root) -> Option<&'static str> {
 /// Returns true if `path` exists beneath the root. An unreadable path counts as missing, because a
 /// fact must not fail the run.
 pub(super) fn exists(root: &Root, path: &str) -> bool {
-    matches!(resolve::open(root, path.as_bytes(), rustix::fs::OFlags::PATH), Ok(Target::Opened { .. }))
+    matches!(resolve::open(root, path.as_bytes(), rustix::fs::OFlags::PATH), Ok(PathTarget::Opened { .. }))
 }
 
 #[cfg(test)]

@@ -11,9 +11,9 @@ pub(super) fn gather(_root: &Root) -> Option<Json> {
 }
 
 fn parse(content: &str) -> Json {
-    let bytes = |wanted: &str| {
+    let bytes = |name: &str| {
         let mut lines = content.lines().filter_map(|line| line.split_once(':'));
-        let (_, value) = lines.find(|(key, _)| *key == wanted)?;
+        let (_, value) = lines.find(|(key, _)| *key == name)?;
         value.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
     };
     json!({ "total_bytes": bytes("MemTotal"), "swap_bytes": bytes("SwapTotal") })

@@ -56,10 +56,10 @@ pub enum FactsError {
 
 /// Name of a group of facts, and the function that gathers it. The function returns `None` if the
 /// node has no such facts.
-type Group = (&'static str, fn(&Root) -> Option<Json>);
+type FactGroup = (&'static str, fn(&Root) -> Option<Json>);
 
 /// All groups, sorted by name.
-const GROUPS: [Group; 8] = [
+const GROUPS: [FactGroup; 8] = [
     ("cpu", cpu::gather),
     ("fqdn", name::fqdn),
     ("init", init::gather),
@@ -75,12 +75,12 @@ const GROUPS: [Group; 8] = [
 pub struct Facts {
     /// Facts that were gathered or given at creation.
     known: Map<String, Json>,
-    /// Root and cached groups. `None` for facts created with `given`.
-    groups: Option<(Arc<Root>, Kept)>,
+    /// Root and cached groups. `None` for facts created with `from_json`.
+    groups: Option<(Arc<Root>, GroupCache)>,
 }
 
 /// Cached value of each group, in the order of `GROUPS`.
-type Kept = [OnceLock<Option<Json>>; GROUPS.len()];
+type GroupCache = [OnceLock<Option<Json>>; GROUPS.len()];
 
 impl Facts {
     /// Gathers the facts of the node with this root. `runner` runs the programs that print custom
@@ -104,7 +104,7 @@ impl Facts {
     }
 
     /// Creates facts from a JSON object. Any other value results in no facts.
-    pub fn given(facts: Json) -> Self {
+    pub fn from_json(facts: Json) -> Self {
         let Json::Object(known) = facts else { return Self { known: Map::new(), groups: None } };
         Self { known, groups: None }
     }
@@ -130,16 +130,16 @@ impl Facts {
     /// Returns the facts that are known so far, by the first part of their path. A group that the
     /// node lacks is null.
     pub fn gathered(&self) -> Map<String, Json> {
-        let groups = self.groups.iter().flat_map(|(_, kept)| GROUPS.iter().zip(kept));
-        let groups = groups.filter_map(|((name, _), kept)| Some(((*name).to_owned(), kept.get()?.clone().unwrap_or_default())));
+        let groups = self.groups.iter().flat_map(|(_, cache)| GROUPS.iter().zip(cache));
+        let groups = groups.filter_map(|((name, _), cache)| Some(((*name).to_owned(), cache.get()?.clone().unwrap_or_default())));
         self.known.clone().into_iter().chain(groups).collect()
     }
 
     fn group(&self, name: &str) -> Option<&Json> {
         let lazy = || {
-            let (root, kept) = self.groups.as_ref()?;
+            let (root, cache) = self.groups.as_ref()?;
             let index = GROUPS.iter().position(|(group, _)| *group == name)?;
-            kept[index].get_or_init(|| GROUPS[index].1(root)).as_ref()
+            cache[index].get_or_init(|| GROUPS[index].1(root)).as_ref()
         };
         self.known.get(name).or_else(lazy)
     }
@@ -173,13 +173,13 @@ pub(crate) mod tests {
     fn group_is_gathered_once_on_use() {
         let root = Arc::new(Root::open(std::path::Path::new("/")).unwrap());
         let facts = Facts::of(&root, &Runner::this_program()).unwrap();
-        let kept = |facts: &Facts| facts.groups.as_ref().unwrap().1.iter().filter(|group| group.get().is_some()).count();
+        let cached_groups = |facts: &Facts| facts.groups.as_ref().unwrap().1.iter().filter(|group| group.get().is_some()).count();
         assert!(facts.get(["os", "id"]).is_some());
-        assert_eq!(kept(&facts), 0, "a plain plan pays for nothing else");
+        assert_eq!(cached_groups(&facts), 0, "a plain plan pays for nothing else");
         assert!(facts.get(["cpu", "count"]).unwrap().as_u64().unwrap() >= 1);
-        assert_eq!(kept(&facts), 1);
+        assert_eq!(cached_groups(&facts), 1);
         let all = facts.all();
-        assert_eq!(kept(&facts), GROUPS.len());
+        assert_eq!(cached_groups(&facts), GROUPS.len());
         assert_eq!(all["cpu"]["count"], facts.get(["cpu", "count"]).unwrap());
         assert_eq!(facts.get([""; 0]), Some(all));
         assert!(GROUPS.is_sorted_by_key(|(name, _)| *name));
@@ -187,12 +187,12 @@ pub(crate) mod tests {
 
     #[test]
     fn get_descends_into_objects_only() {
-        let facts = Facts::given(json!({"os": {"id": "debian"}, "cpus": [1]}));
+        let facts = Facts::from_json(json!({"os": {"id": "debian"}, "cpus": [1]}));
         assert_eq!(facts.get(["os", "id"]), Some(json!("debian")));
         for missing in [&["os", "name"][..], &["cpus", "0"], &["cpu"], &[""]] {
             assert_eq!(facts.get(missing), None, "{missing:?}");
         }
-        assert_eq!(Facts::given(json!([1])).all(), json!({}));
+        assert_eq!(Facts::from_json(json!([1])).all(), json!({}));
     }
 
     #[test]

@@ -16,12 +16,12 @@ pub(super) fn gather(root: &Root) -> Option<Json> {
     if !root.is_system() {
         return None;
     }
-    let told = |(path, mount): (Vec<u8>, Mount)| {
+    let to_entry = |(path, mount): (Vec<u8>, Mount)| {
         let size = mount.is_local().then(|| size(&path)).flatten();
         let Mount { kind, source, options } = mount;
         (escape_bytes(&path), json!({ "type": kind, "source": source, "options": options, "size_bytes": size }))
     };
-    Some(read()?.into_iter().map(told).collect::<Map<_, _>>().into())
+    Some(read()?.into_iter().map(to_entry).collect::<Map<_, _>>().into())
 }
 
 /// A mounted file system.
@@ -90,8 +90,8 @@ fn octal(digits: &[u8]) -> Option<u8> {
 }
 
 fn size(path: &[u8]) -> Option<u64> {
-    let told = rustix::fs::statvfs(path).ok()?;
-    told.f_blocks.checked_mul(told.f_frsize)
+    let statistics = rustix::fs::statvfs(path).ok()?;
+    statistics.f_blocks.checked_mul(statistics.f_frsize)
 }
 
 #[cfg(test)]

@@ -88,9 +88,9 @@ mod tests {
         for name in &names {
             let (_directory, root) = root_with(&[("etc/os-release", &std::fs::read_to_string(directory.join(name)).unwrap())]);
             let os = gather(&root).unwrap();
-            let told =
+            let fields =
                 ["id", "id_like", "version_id", "family"].map(|key| (key.to_owned(), os.get(key).cloned().unwrap_or_default()));
-            assert_eq!(Json::from(Map::from_iter(told)), expected[name], "{name}");
+            assert_eq!(Json::from(Map::from_iter(fields)), expected[name], "{name}");
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::error::HostCallError;
 use crate::processes::native::{ProcessStatus, RunError, Runner};
 use crate::processes::own::run_query;
 use crate::tree::resolve;
-use crate::tree::resolve::Target;
+use crate::tree::resolve::PathTarget;
 use crate::tree::root::Root;
 
 /// Time limit of one program.
@@ -29,15 +29,15 @@ pub(super) enum FactFileError {
     /// The program cannot be run.
     Run(RunError),
     /// The file is not a valid fact, for this reason.
-    Refused(String),
+    Invalid(String),
 }
 
 /// Runs the program at `path` and returns its output. `path` must not contain symbolic links. The
 /// program is killed after its own time limit, or at `until`, the deadline of all programs.
-pub(super) fn ask(root: &Root, runner: &Runner, path: &[u8], until: Instant) -> Result<Vec<u8>, FactFileError> {
-    let refused = |what: String| Err(FactFileError::Refused(what));
+pub(super) fn run(root: &Root, runner: &Runner, path: &[u8], until: Instant) -> Result<Vec<u8>, FactFileError> {
+    let invalid = |what: String| Err(FactFileError::Invalid(what));
     if !is_in_safe_directories(root, path).map_err(FactFileError::Call)? {
-        return refused(
+        return invalid(
             "other users can write to a directory in its path: change the owner of these directories to root, and run `chmod go-w` on them"
                 .to_owned(),
         );
@@ -47,12 +47,12 @@ pub(super) fn ask(root: &Root, runner: &Runner, path: &[u8], until: Instant) -> 
     let mut report = run_query(root, runner, program, time).map_err(FactFileError::Run)?;
     match report.ended {
         ProcessStatus::Exited(0) if report.cut || report.stdout.len() as u64 > MAX_FILE => {
-            refused(format!("the output exceeds the limit of {MAX_FILE} bytes"))
+            invalid(format!("the output exceeds the limit of {MAX_FILE} bytes"))
         }
         ProcessStatus::Exited(0) => Ok(std::mem::take(&mut *report.stdout)),
-        ProcessStatus::Exited(code) => refused(format!("the program exited with code {code}")),
-        ProcessStatus::Killed(signal) => refused(format!("the program was killed by signal {signal}")),
-        ProcessStatus::TimedOut => refused(format!(
+        ProcessStatus::Exited(code) => invalid(format!("the program exited with code {code}")),
+        ProcessStatus::Killed(signal) => invalid(format!("the program was killed by signal {signal}")),
+        ProcessStatus::TimedOut => invalid(format!(
             "the program timed out: the limit is {} s for each program, and {} s for all together",
             TIME.as_secs(),
             ALL_TIME.as_secs()
@@ -64,7 +64,7 @@ pub(super) fn ask(root: &Root, runner: &Runner, path: &[u8], until: Instant) -> 
 fn is_in_safe_directories(root: &Root, path: &[u8]) -> Result<bool, HostCallError> {
     let mut at = path;
     while let Some((directory, _)) = split(at) {
-        let Target::Opened { fd, .. } = resolve::open_directory(root, directory)? else { return Ok(false) };
+        let PathTarget::Opened { fd, .. } = resolve::open_directory(root, directory)? else { return Ok(false) };
         let stat =
             rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, "reading the attributes of its directory"))?;
         if !resolve::is_trusted_directory(root, &stat) {

@@ -37,8 +37,8 @@ pub(super) fn gather(root: &Root) -> Option<Json> {
 
 /// Returns the name of the container manager, from the files and variables that it sets.
 fn container(root: &Root) -> Option<String> {
-    let told = root.read_file(b"/run/systemd/container", 256).ok().flatten();
-    let told = told.map(|name| String::from_utf8_lossy(&name).trim().to_owned());
+    let by_systemd = root.read_file(b"/run/systemd/container", 256).ok().flatten();
+    let by_systemd = by_systemd.map(|name| String::from_utf8_lossy(&name).trim().to_owned());
     let environment = || {
         let environment = machine::read("/proc/1/environ", 256 * 1024)?;
         environment.split('\0').find_map(|pair| pair.strip_prefix("container=").map(str::to_owned))
@@ -51,15 +51,15 @@ fn container(root: &Root) -> Option<String> {
         let files = [("/run/.containerenv", "podman"), ("/.dockerenv", "docker")];
         files.iter().find(|(path, _)| exists(root, path)).map(|(_, name)| (*name).to_owned())
     };
-    told.or_else(environment).filter(|name| !name.is_empty()).or_else(file).or_else(kernel).map(|name| escape(&name))
+    by_systemd.or_else(environment).filter(|name| !name.is_empty()).or_else(file).or_else(kernel).map(|name| escape(&name))
 }
 
 fn hypervisor() -> Option<String> {
     let firmware = DMI.iter().filter_map(|name| machine::read(&format!("/sys/class/dmi/id/{name}"), 256));
     let by_firmware = firmware.into_iter().find_map(|maker| maker_of(&maker));
     by_firmware.map(str::to_owned).or_else(|| {
-        let told = machine::read("/sys/hypervisor/type", 64).map(|name| escape(name.trim()));
-        told.filter(|name| !name.is_empty())
+        let sysfs_type = machine::read("/sys/hypervisor/type", 64).map(|name| escape(name.trim()));
+        sysfs_type.filter(|name| !name.is_empty())
     })
 }
 

@@ -11,7 +11,7 @@ use rustix::fd::{AsFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Mode, OFlags, RenameFlags, Stat};
 use rustix::io::Errno;
 
-use super::object::{LastObservation, Sameness};
+use super::object::{LastObservation, MatchLevel};
 use super::resolved_path::ResolvedPath;
 use crate::error::HostCallError;
 use crate::tree::identity::{FileIdentity, StatFingerprint};
@@ -26,7 +26,7 @@ const MAX_PUT_BACK: u32 = 100;
 pub(super) struct StagedObject {
     pub resolved: ResolvedPath,
     name: Vec<u8>,
-    made: FileIdentity,
+    identity: FileIdentity,
     /// Kept open so that the kernel does not reuse the inode number.
     object: Option<OwnedFd>,
     is_directory: bool,
@@ -37,14 +37,18 @@ impl StagedObject {
     /// Takes ownership of the object that was just created under `name`, next to `resolved`.
     pub(super) fn new(resolved: ResolvedPath, name: &str, stat: &Stat) -> Result<Self, HostCallError> {
         let is_directory = FileType::from_raw_mode(stat.st_mode) == FileType::Directory;
-        let made = FileIdentity::of(stat);
-        let mut staging = Self { resolved, name: name.as_bytes().to_vec(), made, object: None, is_directory, in_place: false };
+        let identity = FileIdentity::of(stat);
+        let mut staging =
+            Self { resolved, name: name.as_bytes().to_vec(), identity, object: None, is_directory, in_place: false };
         let resolved = &staging.resolved;
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let opened = rustix::fs::openat(&resolved.parent, name, flags, Mode::empty());
         let object = opened.map_err(|errno| resolved.failed("opening the staged file next to", errno))?;
         if !staging.is(&object) {
-            return Err(HostCallError::Changed(format!("another process replaced the staged file next to `{}`", resolved.shown)));
+            return Err(HostCallError::Changed(format!(
+                "another process replaced the staged file next to `{}`",
+                resolved.display_path
+            )));
         }
         staging.object = Some(object);
         Ok(staging)
@@ -52,12 +56,12 @@ impl StagedObject {
 
     /// Returns true if `object` refers to the staged object.
     pub(super) fn is(&self, object: impl AsFd) -> bool {
-        FileIdentity::of_fd(object).is_ok_and(|identity| identity == self.made)
+        FileIdentity::of_fd(object).is_ok_and(|identity| identity == self.identity)
     }
 
     /// Returns the state of the target, if it is the staged object.
-    pub(super) fn seen(&self) -> Result<LastObservation, HostCallError> {
-        Ok(LastObservation::from(self.resolved.stat()?.filter(|stat| FileIdentity::of(stat) == self.made).as_ref()))
+    pub(super) fn observation(&self) -> Result<LastObservation, HostCallError> {
+        Ok(LastObservation::from(self.resolved.stat()?.filter(|stat| FileIdentity::of(stat) == self.identity).as_ref()))
     }
 
     pub(super) fn is_in_place(&self) -> bool {
@@ -73,13 +77,13 @@ impl StagedObject {
         resolved.sync_directory()
     }
 
-    /// Puts the object in place if the target is still in the state `seen`. An existing object is
+    /// Puts the object in place if the target is still in the state `observed`. An existing object is
     /// replaced.
-    pub(super) fn replace(&mut self, seen: LastObservation) -> Result<(), HostCallError> {
+    pub(super) fn replace(&mut self, observed: LastObservation) -> Result<(), HostCallError> {
         let now = self.resolved.stat()?;
-        seen.expect(now.as_ref(), Sameness::State, &self.resolved.shown)?;
-        match seen {
-            LastObservation::There(seen) => self.exchange(seen),
+        observed.expect(now.as_ref(), MatchLevel::State, &self.resolved.display_path)?;
+        match observed {
+            LastObservation::There(observed) => self.exchange(observed),
             LastObservation::Nothing | LastObservation::Never => self.create().map_err(|error| match error {
                 HostCallError::AlreadyExists => appeared(&self.resolved),
                 error => error,
@@ -87,8 +91,8 @@ impl StagedObject {
         }
     }
 
-    /// Exchanges the object with the existing one, which was just compared with `seen`.
-    fn exchange(&mut self, seen: StatFingerprint) -> Result<(), HostCallError> {
+    /// Exchanges the object with the existing one, which was just compared with `observed`.
+    fn exchange(&mut self, observed: StatFingerprint) -> Result<(), HostCallError> {
         let resolved = &self.resolved;
         match rename(resolved, &self.name, &resolved.name, RenameFlags::EXCHANGE) {
             Ok(()) => {}
@@ -101,9 +105,9 @@ impl StagedObject {
             }
             Err(errno) => return Err(resolved.failed("renaming the staged file to", errno)),
         }
-        let came_out = self.held()?;
-        if !seen.same_but_renamed(&came_out) {
-            self.put_back(came_out)?;
+        let displaced = self.staged_fingerprint()?;
+        if !observed.same_but_renamed(&displaced) {
+            self.put_back(displaced)?;
             return Err(changed(&self.resolved));
         }
         self.in_place = true;
@@ -111,9 +115,9 @@ impl StagedObject {
         resolved.sync_directory()
     }
 
-    /// Undoes an exchange that returned `held` instead of the observed object. Another process may
+    /// Undoes an exchange that returned `staged_fingerprint` instead of the observed object. Another process may
     /// keep replacing the target at the same time. Its last version stays.
-    fn put_back(&self, mut held: StatFingerprint) -> Result<(), HostCallError> {
+    fn put_back(&self, mut staged_fingerprint: StatFingerprint) -> Result<(), HostCallError> {
         let resolved = &self.resolved;
         let mut placed: Option<StatFingerprint> = None;
         for _ in 0..MAX_PUT_BACK {
@@ -122,14 +126,14 @@ impl StagedObject {
                 // The target was removed in the meantime, so its name is free.
                 Err(Errno::NOENT) => {
                     let back = rename(resolved, &self.name, &resolved.name, RenameFlags::NOREPLACE);
-                    return back.map_err(|errno| stranded(resolved, &self.name, errno));
+                    return back.map_err(|errno| restore_failed(resolved, &self.name, errno));
                 }
-                Err(errno) => return Err(stranded(resolved, &self.name, errno)),
+                Err(errno) => return Err(restore_failed(resolved, &self.name, errno)),
             }
-            let out = self.held()?;
+            let out = self.staged_fingerprint()?;
             match placed {
                 // The staged object came back, so nobody touched the target since the exchange.
-                None if out.identity == self.made => return resolved.sync_directory(),
+                None if out.identity == self.identity => return resolved.sync_directory(),
                 Some(placed) if placed.same_but_renamed(&out) => {
                     remove_name(resolved, &self.name)?;
                     return resolved.sync_directory();
@@ -137,16 +141,16 @@ impl StagedObject {
                 // Another process replaced the target. Its object is now the held one, and is
                 // newer than the one just put back.
                 _ => {
-                    placed = Some(held);
-                    held = out;
+                    placed = Some(staged_fingerprint);
+                    staged_fingerprint = out;
                 }
             }
         }
-        Err(stranded(resolved, &self.name, Errno::BUSY))
+        Err(restore_failed(resolved, &self.name, Errno::BUSY))
     }
 
     /// Returns the state of the object under the staging name.
-    fn held(&self) -> Result<StatFingerprint, HostCallError> {
+    fn staged_fingerprint(&self) -> Result<StatFingerprint, HostCallError> {
         let stat = self.resolved.stat_name(&self.name)?;
         stat.map(|stat| StatFingerprint::of(&stat)).ok_or_else(|| changed(&self.resolved))
     }
@@ -160,12 +164,12 @@ impl StagedObject {
 
     fn remove(&mut self) -> bool {
         let Ok(Some(stat)) = self.resolved.stat_name(&self.name) else { return false };
-        if FileIdentity::of(&stat) != self.made {
+        if FileIdentity::of(&stat) != self.identity {
             return false;
         }
         let flags = if self.is_directory { AtFlags::REMOVEDIR } else { AtFlags::empty() };
         if let Err(errno) = rustix::fs::unlinkat(&self.resolved.parent, &self.name, flags) {
-            tracing::warn!(path = %self.resolved.shown, %errno, "cannot remove the staged file");
+            tracing::warn!(path = %self.resolved.display_path, %errno, "cannot remove the staged file");
             return false;
         }
         // Stops `drop` from removing it again.
@@ -183,17 +187,17 @@ impl Drop for StagedObject {
 }
 
 /// Removes the object at `resolved`, which must not be a directory. The object is renamed first
-/// and compared with `seen`. If it differs, it is put back.
-pub(super) fn take_out(resolved: &ResolvedPath, staging: &str, seen: LastObservation) -> Result<(), HostCallError> {
+/// and compared with `observed`. If it differs, it is put back.
+pub(super) fn take_out(resolved: &ResolvedPath, staging: &str, observed: LastObservation) -> Result<(), HostCallError> {
     let name = staging.as_bytes();
     rename(resolved, &resolved.name, name, RenameFlags::NOREPLACE).map_err(|errno| match errno {
         Errno::NOENT => changed(resolved),
         Errno::EXIST => occupied(resolved),
         _ => resolved.failed("removing", errno),
     })?;
-    let came_out = resolved.stat_name(name)?.map(|stat| StatFingerprint::of(&stat));
-    let same = match (seen, came_out) {
-        (LastObservation::There(seen), Some(came_out)) => seen.same_but_renamed(&came_out),
+    let displaced = resolved.stat_name(name)?.map(|stat| StatFingerprint::of(&stat));
+    let same = match (observed, displaced) {
+        (LastObservation::There(observed), Some(displaced)) => observed.same_but_renamed(&displaced),
         _ => false,
     };
     if !same {
@@ -201,7 +205,7 @@ pub(super) fn take_out(resolved: &ResolvedPath, staging: &str, seen: LastObserva
             Ok(()) => {}
             // Another process has created a newer object there, so this one can go.
             Err(Errno::EXIST) => remove_name(resolved, name)?,
-            Err(errno) => return Err(stranded(resolved, name, errno)),
+            Err(errno) => return Err(restore_failed(resolved, name, errno)),
         }
         resolved.sync_directory()?;
         return Err(changed(resolved));
@@ -240,25 +244,25 @@ fn is_unsupported(errno: Errno) -> bool {
 
 /// Returns the error for a staging name that is already in use.
 pub(super) fn occupied(resolved: &ResolvedPath) -> HostCallError {
-    HostCallError::Busy(format!("a staged file for `{}` already exists: commit or drop it first", resolved.shown))
+    HostCallError::Busy(format!("a staged file for `{}` already exists: commit or drop it first", resolved.display_path))
 }
 
 fn changed(resolved: &ResolvedPath) -> HostCallError {
-    HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.shown))
+    HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.display_path))
 }
 
 fn appeared(resolved: &ResolvedPath) -> HostCallError {
-    HostCallError::Changed(format!("`{}` was created since it was observed", resolved.shown))
+    HostCallError::Changed(format!("`{}` was created since it was observed", resolved.display_path))
 }
 
 /// Returns the error for an object of another process that could not be put back. The object is
 /// intact, but still has the staging name.
-fn stranded(resolved: &ResolvedPath, name: &[u8], errno: Errno) -> HostCallError {
+fn restore_failed(resolved: &ResolvedPath, name: &[u8], errno: Errno) -> HostCallError {
     let name = host_access::text::escape_bytes(name);
     let doing = format!("restoring the file of another process, which is now named `{name}`, to");
     match resolved.failed(&doing, errno) {
         HostCallError::AlreadyExists | HostCallError::NotFound => {
-            HostCallError::Other(format!("{doing} `{}` failed", resolved.shown))
+            HostCallError::Other(format!("{doing} `{}` failed", resolved.display_path))
         }
         error => error,
     }
@@ -274,10 +278,10 @@ mod tests {
 
     fn resolved(directory: &Path) -> ResolvedPath {
         let parent = rustix::fs::open(directory, OFlags::PATH | OFlags::DIRECTORY, Mode::empty()).unwrap();
-        ResolvedPath { parent: parent.into(), name: b"f".to_vec(), shown: "/f".into() }
+        ResolvedPath { parent: parent.into(), name: b"f".to_vec(), display_path: "/f".into() }
     }
 
-    fn seen(directory: &Path, name: &str) -> StatFingerprint {
+    fn fingerprint(directory: &Path, name: &str) -> StatFingerprint {
         StatFingerprint::of(&rustix::fs::lstat(directory.join(name)).unwrap())
     }
 
@@ -307,7 +311,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
         fs::write(directory.join("f"), "old").unwrap();
-        let old = seen(directory, "f");
+        let old = fingerprint(directory, "f");
         // Another process replaces the file between the observation and the exchange.
         fs::write(directory.join("g"), "theirs").unwrap();
         fs::rename(directory.join("g"), directory.join("f")).unwrap();
@@ -328,7 +332,7 @@ mod tests {
             // The staged file is replaced or removed before the exchange is undone.
             fs::remove_file(directory.join("f")).unwrap();
             now.inspect(|text| fs::write(directory.join("f"), text).unwrap());
-            staging.put_back(staging.held().unwrap()).unwrap();
+            staging.put_back(staging.staged_fingerprint().unwrap()).unwrap();
             drop(staging);
             assert_eq!(content(directory), only(expected));
         }
@@ -339,11 +343,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let directory = directory.path();
         fs::write(directory.join("f"), "old").unwrap();
-        let old = LastObservation::There(seen(directory, "f"));
+        let old = LastObservation::There(fingerprint(directory, "f"));
         fs::write(directory.join("f"), "theirs").unwrap();
         assert_error!(take_out(&resolved(directory), STAGING, old), HostCallError::Changed(_));
         assert_eq!(content(directory), only("theirs"));
-        take_out(&resolved(directory), STAGING, LastObservation::There(seen(directory, "f"))).unwrap();
+        take_out(&resolved(directory), STAGING, LastObservation::There(fingerprint(directory, "f"))).unwrap();
         assert!(content(directory).is_empty());
     }
 }

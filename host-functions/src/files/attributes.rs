@@ -5,9 +5,9 @@ use rustix::fd::{AsFd, BorrowedFd, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
-use super::extended::Extended;
+use super::extended::ExtendedAttributes;
 use super::labels::Label;
-use super::object::{FileHandle, FileKind, LastObservation, SET_ID_BITS, Sameness};
+use super::object::{FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
 use super::proc_link::ProcLink;
 use super::resolved_path::ResolvedPath;
 use super::takeover::{clear_access_lists, is_takeover, label_closed_directory};
@@ -35,11 +35,11 @@ pub(crate) fn check_attributes(attributes: Attributes) -> Result<(), HostCallErr
 /// program of its old owner would run with the rights of the new one.
 pub(super) fn filled_from(attributes: Attributes, stat: &Stat) -> Attributes {
     let loses_bits = ownership(stat, attributes).is_some() && !FileType::from_raw_mode(stat.st_mode).is_dir();
-    let kept = if loses_bits { 0o7777 & !SET_ID_BITS } else { 0o7777 };
+    let mode_mask = if loses_bits { 0o7777 & !SET_ID_BITS } else { 0o7777 };
     Attributes {
         owner: attributes.owner.or(Some(stat.st_uid)),
         group: attributes.group.or(Some(stat.st_gid)),
-        mode: attributes.mode.or(Some(stat.st_mode & kept)),
+        mode: attributes.mode.or(Some(stat.st_mode & mode_mask)),
     }
 }
 
@@ -49,25 +49,25 @@ impl HostContext {
         &mut self,
         request: &AccessRequest,
         object: &FileHandle,
-        wanted: Attributes,
+        desired: Attributes,
     ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
         let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
         let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
-        object.seen.get().expect(Some(&stat), Sameness::Identity, &resolved.shown)?;
+        object.last_observation.get().expect(Some(&stat), MatchLevel::Identity, &resolved.display_path)?;
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
         if kind != FileKind::Symlink {
-            self.allow_mode(request, filled_from(wanted, &stat).mode)?;
-            self.allow_secret_readers(request, filled_from(wanted, &stat))?;
+            self.allow_mode(request, filled_from(desired, &stat).mode)?;
+            self.allow_secret_readers(request, filled_from(desired, &stat))?;
         }
-        if kind == FileKind::File && ownership(&stat, wanted).is_some() {
+        if kind == FileKind::File && ownership(&stat, desired).is_some() {
             self.allow_capabilities(request, &resolved, handle.as_fd())?;
         }
         self.refuse_hard_links(&resolved, kind, &stat)?;
-        self.allow_exposing(request, &resolved, &stat, wanted)?;
+        self.allow_exposing(request, &resolved, &stat, desired)?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Attributes)?;
-        let set = set_on_handle(&resolved, handle.as_fd(), &stat, wanted);
+        let set = set_on_handle(&resolved, handle.as_fd(), &stat, desired);
         if set.is_err() && rustix::fs::fstat(&handle).is_ok_and(|now| StatFingerprint::of(&now) == StatFingerprint::of(&stat)) {
             // Any change of an attribute updates the change time, so nothing has changed.
             self.clear_change_mark(changed_before);
@@ -75,7 +75,7 @@ impl HostContext {
         set?;
         resolved.sync_directory()?;
         let now = rustix::fs::fstat(&handle).map_err(|errno| resolved.failed("accessing", errno))?;
-        object.seen.set(LastObservation::from(Some(&now)));
+        object.last_observation.set(LastObservation::from(Some(&now)));
         Ok(())
     }
 
@@ -100,7 +100,7 @@ impl HostContext {
         resolved: &ResolvedPath,
         handle: BorrowedFd<'_>,
     ) -> Result<(), HostCallError> {
-        if self.permissions().grant.files.setuid || !Extended::of(resolved, handle)?.raises_rights() {
+        if self.permissions().grant.files.setuid || !ExtendedAttributes::of(resolved, handle)?.raises_rights() {
             return Ok(());
         }
         Err(self.deny(request, DenialRule::PrivilegeFlag { flag: "setuid", what: "changing a file that has capabilities" }))
@@ -116,7 +116,7 @@ impl HostContext {
         if self.permissions().grant.builtin && self.is_in_trusted_directory(resolved)? {
             return Ok(());
         }
-        Err(HostCallError::UnsafePath(format!("`{}` has other hard links, so it may be any file", resolved.shown)))
+        Err(HostCallError::UnsafePath(format!("`{}` has other hard links, so it may be any file", resolved.display_path)))
     }
 
     /// Returns true if another user could have created the object or moved a directory above it, now or before a run closed
@@ -147,17 +147,17 @@ impl HostContext {
 }
 
 /// Sets the attributes of the object behind `handle` and flushes them to disk.
-fn set_on_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, wanted: Attributes) -> Result<(), HostCallError> {
+fn set_on_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, desired: Attributes) -> Result<(), HostCallError> {
     let kind = FileKind::of(stat)?;
     match (kind, reopen(resolved, kind, stat)?) {
-        (FileKind::Symlink, _) => chown_handle(resolved, handle, stat, wanted),
+        (FileKind::Symlink, _) => chown_handle(resolved, handle, stat, desired),
         (_, Some(open)) => {
-            set_on_open(resolved, open.as_fd(), wanted)?;
+            set_on_open(resolved, open.as_fd(), desired)?;
             rustix::fs::fsync(&open).map_err(|errno| resolved.failed("syncing", errno))
         }
         (_, None) => {
-            chown_handle(resolved, handle, stat, wanted)?;
-            chmod_handle(resolved, handle, filled_from(wanted, stat).mode)?;
+            chown_handle(resolved, handle, stat, desired)?;
+            chmod_handle(resolved, handle, filled_from(desired, stat).mode)?;
             resolved.sync_file_system()
         }
     }
@@ -172,7 +172,7 @@ fn reopen(resolved: &ResolvedPath, kind: FileKind, stat: &Stat) -> Result<Option
         _ => return Ok(None),
     };
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC | more;
-    let replaced = || HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.shown));
+    let replaced = || HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.display_path));
     match rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty()) {
         Ok(open) => {
             let same = FileIdentity::of_fd(&open).map_err(|errno| resolved.failed("opening", errno))? == FileIdentity::of(stat);
@@ -186,16 +186,16 @@ fn reopen(resolved: &ResolvedPath, kind: FileKind, stat: &Stat) -> Result<Option
 
 /// Sets the attributes of an open object. The owner comes first, because changing it clears set-ID
 /// bits and capabilities.
-pub(super) fn set_on_open(resolved: &ResolvedPath, open: BorrowedFd<'_>, wanted: Attributes) -> Result<(), HostCallError> {
+pub(super) fn set_on_open(resolved: &ResolvedPath, open: BorrowedFd<'_>, desired: Attributes) -> Result<(), HostCallError> {
     let before = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
-    if let Some((owner, group)) = ownership(&before, wanted) {
+    if let Some((owner, group)) = ownership(&before, desired) {
         rustix::fs::fchown(open, owner, group).map_err(|errno| resolved.failed("changing the owner of", errno))?;
     }
-    if is_takeover(&before, wanted.owner) {
+    if is_takeover(&before, desired.owner) {
         clear_access_lists(resolved, open)?;
     }
     let after = rustix::fs::fstat(open).map_err(|errno| resolved.failed("accessing", errno))?;
-    if let Some(mode) = filled_from(wanted, &before).mode.filter(|mode| *mode != after.st_mode & 0o7777) {
+    if let Some(mode) = filled_from(desired, &before).mode.filter(|mode| *mode != after.st_mode & 0o7777) {
         rustix::fs::fchmod(open, Mode::from_raw_mode(mode)).map_err(|errno| resolved.failed("changing the mode of", errno))?;
     }
     label_closed_directory(open, &before);
@@ -203,14 +203,14 @@ pub(super) fn set_on_open(resolved: &ResolvedPath, open: BorrowedFd<'_>, wanted:
 }
 
 /// Returns the ids that have to change, or `None` if there are none.
-pub(super) fn ownership(stat: &Stat, wanted: Attributes) -> Option<(Option<Uid>, Option<Gid>)> {
-    let owner = wanted.owner.filter(|owner| *owner != stat.st_uid).map(Uid::from_raw);
-    let group = wanted.group.filter(|group| *group != stat.st_gid).map(Gid::from_raw);
+pub(super) fn ownership(stat: &Stat, desired: Attributes) -> Option<(Option<Uid>, Option<Gid>)> {
+    let owner = desired.owner.filter(|owner| *owner != stat.st_uid).map(Uid::from_raw);
+    let group = desired.group.filter(|group| *group != stat.st_gid).map(Gid::from_raw);
     (owner.is_some() || group.is_some()).then_some((owner, group))
 }
 
-fn chown_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, wanted: Attributes) -> Result<(), HostCallError> {
-    let Some((owner, group)) = ownership(stat, wanted) else { return Ok(()) };
+fn chown_handle(resolved: &ResolvedPath, handle: BorrowedFd<'_>, stat: &Stat, desired: Attributes) -> Result<(), HostCallError> {
+    let Some((owner, group)) = ownership(stat, desired) else { return Ok(()) };
     rustix::fs::chownat(handle, "", owner, group, AtFlags::EMPTY_PATH)
         .map_err(|errno| resolved.failed("changing the owner of", errno))
 }

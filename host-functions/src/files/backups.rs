@@ -20,7 +20,7 @@ use super::atomic_replace::{remove_name, rename};
 use super::attributes::set_on_open;
 use super::copy::copy_file;
 use super::extended::CAPABILITY;
-use super::object::{LastObservation, SET_ID_BITS, Sameness};
+use super::object::{LastObservation, MatchLevel, SET_ID_BITS};
 use super::proc_link::ProcLink;
 use super::requests;
 use super::resolved_path::ResolvedPath;
@@ -34,28 +34,28 @@ impl HostContext {
     /// Implements `staged.commit-keeping`. The caller has authorized the request.
     pub(super) fn commit_staged_keeping(&mut self, request: &AccessRequest, staged: &mut Staged) -> Result<(), HostCallError> {
         let resolved = self.ready_to_commit(request, staged)?;
-        let kept = self.second_name(resolved, staged)?;
-        let replaced = staged.replace(kept.as_ref().map(|kept| kept.seen));
-        match kept {
-            Some(kept) if staged.is_in_place() => replaced.and(kept.number()),
+        let backup = self.link_backup(resolved, staged)?;
+        let replaced = staged.replace(backup.as_ref().map(|backup| backup.observed));
+        match backup {
+            Some(backup) if staged.is_in_place() => replaced.and(backup.number()),
             _ => replaced,
         }
     }
 
     /// Gives the file that is about to be replaced a second name. Returns `None` if there is
     /// nothing to keep: no regular file was observed, or it may hold a sensitive value.
-    fn second_name(&mut self, resolved: ResolvedPath, staged: &Staged) -> Result<Option<Kept>, HostCallError> {
+    fn link_backup(&mut self, resolved: ResolvedPath, staged: &Staged) -> Result<Option<PendingBackup>, HostCallError> {
         if resolved.stat()?.is_some_and(|stat| self.may_hold_secret(&resolved, &stat)) {
-            tracing::info!(path = %resolved.shown, "no backup is kept, because the file may contain a sensitive value");
+            tracing::info!(path = %resolved.display_path, "no backup is kept, because the file may contain a sensitive value");
             return Ok(None);
         }
-        let LastObservation::There(seen) = staged.seen() else { return Ok(None) };
-        if seen.kind != FileType::RegularFile {
+        let LastObservation::There(observed) = staged.last_observation() else { return Ok(None) };
+        if observed.kind != FileType::RegularFile {
             return Ok(None);
         }
-        let count = self.allow_kept(&staged.path, &resolved)?;
+        let count = self.allow_backups(&staged.path, &resolved)?;
         settle(&resolved, count)?;
-        Kept::new(resolved, count, seen).map(Some)
+        PendingBackup::new(resolved, count, observed).map(Some)
     }
 
     fn may_hold_secret(&mut self, resolved: &ResolvedPath, stat: &Stat) -> bool {
@@ -68,10 +68,10 @@ impl HostContext {
         if backup_count(&self.permissions().effects, path.as_bytes()) == 0 || self.may_hold_secret(resolved, stat) {
             return Ok(());
         }
-        let count = self.allow_kept(path, resolved)?;
+        let count = self.allow_backups(path, resolved)?;
         settle(resolved, count)?;
         let parent = resolved.parent.clone();
-        let second = ResolvedPath { parent, name: backup_name(&resolved.name, 0), shown: resolved.shown.clone() };
+        let second = ResolvedPath { parent, name: backup_name(&resolved.name, 0), display_path: resolved.display_path.clone() };
         let (copy, mut staging) = self.create_staged(second)?;
         copy_file(resolved, stat, copy.as_fd(), self.deadline())?;
         let mode = stat.st_mode & 0o777;
@@ -84,18 +84,18 @@ impl HostContext {
 
     /// Completes a backup that an interrupted run left without a number. Returns true if there was
     /// one.
-    pub(super) fn settle_kept(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
+    pub(super) fn settle_backup(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<bool, HostCallError> {
         let none = backup_count(&self.permissions().effects, path.as_bytes()) == 0;
         if none || resolved.stat_name(&backup_name(&resolved.name, 0))?.is_none() {
             return Ok(false);
         }
-        let count = self.allow_kept(path, resolved)?;
+        let count = self.allow_backups(path, resolved)?;
         settle(resolved, count)
     }
 
     /// Checks access to each backup name, which must be free or a regular file. Returns the number
     /// of backups to keep.
-    fn allow_kept(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<u32, HostCallError> {
+    fn allow_backups(&mut self, path: &NodePath, resolved: &ResolvedPath) -> Result<u32, HostCallError> {
         let count = backup_count(&self.permissions().effects, path.as_bytes());
         let directory = |resolved: &ResolvedPath| {
             FileIdentity::of_fd(&resolved.parent).map_err(|errno| resolved.failed("accessing the parent directory of", errno))
@@ -103,16 +103,16 @@ impl HostContext {
         for number in 0..=count {
             let path = NodePath::parse(backup_name(path.as_bytes(), number))?;
             let request = requests::commit(&path);
-            let kept = self.locate(&request, &path)?.needed()?;
-            self.record_resolved(path.as_bytes(), &kept, Extent::Whole)?;
-            if directory(&kept)? != directory(resolved)? {
+            let backup = self.locate(&request, &path)?.needed()?;
+            self.record_resolved(path.as_bytes(), &backup, Extent::Whole)?;
+            if directory(&backup)? != directory(resolved)? {
                 return Err(HostCallError::Changed(format!(
                     "the parent directory of `{}` was replaced since the file was staged",
-                    resolved.shown
+                    resolved.display_path
                 )));
             }
-            if kept.stat()?.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile) {
-                return Err(HostCallError::WrongKind(format!("the backup path `{}` is not a regular file", kept.shown)));
+            if backup.stat()?.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile) {
+                return Err(HostCallError::WrongKind(format!("the backup path `{}` is not a regular file", backup.display_path)));
             }
         }
         Ok(count)
@@ -122,46 +122,49 @@ impl HostContext {
 /// File that is about to be replaced and has a second name. Dropping it removes that name, unless
 /// the file was replaced.
 #[derive(Debug)]
-struct Kept {
+struct PendingBackup {
     resolved: ResolvedPath,
     count: u32,
     /// State of the file after it got the second name.
-    seen: StatFingerprint,
+    observed: StatFingerprint,
     replaced: bool,
 }
 
-impl Kept {
-    fn new(resolved: ResolvedPath, count: u32, seen: StatFingerprint) -> Result<Self, HostCallError> {
-        LastObservation::There(seen).expect(resolved.stat()?.as_ref(), Sameness::State, &resolved.shown)?;
+impl PendingBackup {
+    fn new(resolved: ResolvedPath, count: u32, observed: StatFingerprint) -> Result<Self, HostCallError> {
+        LastObservation::There(observed).expect(resolved.stat()?.as_ref(), MatchLevel::State, &resolved.display_path)?;
         let second = backup_name(&resolved.name, 0);
         rustix::fs::linkat(&resolved.parent, &resolved.name, &resolved.parent, &second, AtFlags::empty())
             .map_err(|errno| resolved.failed("creating a hard link for the backup of", errno))?;
-        let changed =
-            |resolved: &ResolvedPath| HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.shown));
+        let changed = |resolved: &ResolvedPath| {
+            HostCallError::Changed(format!("`{}` was changed since it was observed", resolved.display_path))
+        };
         let stat = resolved.stat_name(&second)?.ok_or_else(|| changed(&resolved))?;
-        let kept = Self { resolved, count, seen: StatFingerprint::of(&stat), replaced: false };
-        if seen.same_but_renamed(&kept.seen) { Ok(kept) } else { Err(changed(&kept.resolved)) }
+        let backup = Self { resolved, count, observed: StatFingerprint::of(&stat), replaced: false };
+        if observed.same_but_renamed(&backup.observed) { Ok(backup) } else { Err(changed(&backup.resolved)) }
     }
 
     /// Gives the backup its number, after the file was replaced.
     fn number(mut self) -> Result<(), HostCallError> {
         self.replaced = true;
         number(&self.resolved, self.count).map_err(|error| {
-            let shown = &self.resolved.shown;
-            HostCallError::Other(format!("`{shown}` was replaced, but its backup is still named `{shown}.~0~`: {error}"))
+            let display_path = &self.resolved.display_path;
+            HostCallError::Other(format!(
+                "`{display_path}` was replaced, but its backup is still named `{display_path}.~0~`: {error}"
+            ))
         })
     }
 }
 
-impl Drop for Kept {
+impl Drop for PendingBackup {
     fn drop(&mut self) {
         let second = backup_name(&self.resolved.name, 0);
-        let is_it = |stat: &Stat| FileIdentity::of(stat) == self.seen.identity;
+        let is_it = |stat: &Stat| FileIdentity::of(stat) == self.observed.identity;
         if !self.replaced
             && self.resolved.stat_name(&second).is_ok_and(|stat| stat.as_ref().is_some_and(is_it))
             && let Err(error) = remove_name(&self.resolved, &second)
         {
-            tracing::warn!(path = %self.resolved.shown, %error, "cannot remove the unused backup link `.~0~`");
+            tracing::warn!(path = %self.resolved.display_path, %error, "cannot remove the unused backup link `.~0~`");
         }
     }
 }

@@ -88,7 +88,7 @@ pub(super) fn copy_file(
     copy: BorrowedFd<'_>,
     deadline: Instant,
 ) -> Result<(), HostCallError> {
-    let changed = || HostCallError::Changed(format!("another process replaced `{}`", resolved.shown));
+    let changed = || HostCallError::Changed(format!("another process replaced `{}`", resolved.display_path));
     let file = open_file(resolved, stat)?.ok_or_else(changed)?;
     let mut buffer = vec![0; CHUNK];
     loop {

@@ -6,7 +6,7 @@ use host_access::PathPattern;
 use rustix::fs::OFlags;
 
 use crate::tree::identity::FileIdentity;
-use crate::tree::resolve::{self, Target};
+use crate::tree::resolve::{self, PathTarget};
 use crate::tree::root::Root;
 
 /// Objects of the patterns without `*`, and the directories of those that end in `/**`. Both with
@@ -26,7 +26,7 @@ impl DeniedObjects {
             if path.is_empty() || path.contains('*') {
                 continue;
             }
-            let Ok(Target::Opened { fd, .. }) = resolve::open(root, path.as_bytes(), OFlags::PATH) else { continue };
+            let Ok(PathTarget::Opened { fd, .. }) = resolve::open(root, path.as_bytes(), OFlags::PATH) else { continue };
             let Ok(identity) = FileIdentity::of_fd(&fd) else { continue };
             let objects = if is_tree { &mut found.directories } else { &mut found.named };
             objects.insert(identity, text.to_owned());

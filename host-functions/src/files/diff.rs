@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use host_access::text::needs_escape;
 use host_access::{Phase, Sensitivity};
-use similar::TextDiff as Difference;
+use similar::TextDiff as LineDiff;
 use wasmtime::component::Resource;
 
 use super::secret_files::has_private_key;
@@ -79,8 +79,8 @@ fn difference(context: &mut HostContext, path: &[u8], content: &FileContent) -> 
     let before = before(context, &object);
     context.table.delete(object)?;
     let (before_size, before, context_lines) = match before? {
-        Before::File { size, content, is_public } => (size, content, if is_public { CONTEXT } else { 0 }),
-        Before::Other(kind) => return Ok(TextDiff::Summary(format!("{kind} → file, {after_size} bytes"))),
+        CurrentObject::File { size, content, is_public } => (size, content, if is_public { CONTEXT } else { 0 }),
+        CurrentObject::Other(kind) => return Ok(TextDiff::Summary(format!("{kind} → file, {after_size} bytes"))),
     };
     let after = match content {
         _ if after_size > MAX_SIDE => None,
@@ -115,7 +115,7 @@ fn holds_secret(context: &mut HostContext, path: &[u8]) -> Result<bool, HostCall
 }
 
 /// Current object at the path.
-enum Before {
+enum CurrentObject {
     /// File, with its size and content. The content is `None` if it is too large. A missing file
     /// counts as empty.
     File {
@@ -126,21 +126,23 @@ enum Before {
     Other(&'static str),
 }
 
-fn before(context: &mut HostContext, object: &Resource<FileHandle>) -> Result<Before, HostCallError> {
+fn before(context: &mut HostContext, object: &Resource<FileHandle>) -> Result<CurrentObject, HostCallError> {
     let handle = || Resource::new_borrow(object.rep());
     let Some(observation) = context.observe(handle(), WitDetail::empty())? else {
-        return Ok(Before::File { size: 0, content: Some(Vec::new()), is_public: true });
+        return Ok(CurrentObject::File { size: 0, content: Some(Vec::new()), is_public: true });
     };
     let is_public = observation.mode & 0o004 != 0;
     match observation.kind {
-        WitKind::File if observation.size > MAX_SIDE => Ok(Before::File { size: observation.size, content: None, is_public }),
+        WitKind::File if observation.size > MAX_SIDE => {
+            Ok(CurrentObject::File { size: observation.size, content: None, is_public })
+        }
         WitKind::File => {
             let content = HostObject::read(context, handle(), 0, MAX_READ)?;
-            Ok(Before::File { size: content.len() as u64, content: Some(content), is_public })
+            Ok(CurrentObject::File { size: content.len() as u64, content: Some(content), is_public })
         }
-        WitKind::Directory => Ok(Before::Other("directory")),
-        WitKind::Symlink => Ok(Before::Other("symbolic link")),
-        _ => Ok(Before::Other("special file")),
+        WitKind::Directory => Ok(CurrentObject::Other("directory")),
+        WitKind::Symlink => Ok(CurrentObject::Other("symbolic link")),
+        _ => Ok(CurrentObject::Other("special file")),
     }
 }
 
@@ -151,14 +153,14 @@ fn as_text(bytes: &[u8]) -> Option<&str> {
 
 fn unified(before: &str, after: &str, context_lines: usize, deadline: Instant) -> String {
     let until = deadline.min(Instant::now() + PATIENCE);
-    let difference = Difference::configure().deadline(until).diff_lines(before, after);
+    let difference = LineDiff::configure().deadline(until).diff_lines(before, after);
     let text = difference.unified_diff().context_radius(context_lines).to_string();
-    shown(&text)
+    escape_diff(&text)
 }
 
 /// Escapes misleading characters, except newlines and tabs. Truncates the difference to
 /// [`MAX_DIFF`].
-fn shown(text: &str) -> String {
+fn escape_diff(text: &str) -> String {
     let mut out = String::new();
     let mut lines = text.split_inclusive('\n');
     for line in lines.by_ref() {

@@ -32,9 +32,9 @@ pub(super) const DEFAULT_ACCESS_LIST: &[u8] = b"system.posix_acl_default";
 
 /// Extended attributes of one file.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Extended(pub(super) Vec<(Vec<u8>, Vec<u8>)>);
+pub(super) struct ExtendedAttributes(pub(super) Vec<(Vec<u8>, Vec<u8>)>);
 
-impl Extended {
+impl ExtendedAttributes {
     /// Reads the attributes of the object behind `handle`, which need not be open for reading.
     pub(super) fn of(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<Self, HostCallError> {
         let failed = |errno| resolved.failed("reading the extended attributes of", errno);
@@ -122,7 +122,7 @@ impl Capabilities {
         match rustix::fs::fsetxattr(file, CAPABILITY, value, XattrFlags::empty()) {
             Ok(()) => Ok(()),
             Err(Errno::PERM) => {
-                tracing::warn!(path = %resolved.shown, "the file lost its capabilities, and this run may not restore them");
+                tracing::warn!(path = %resolved.display_path, "the file lost its capabilities, and this run may not restore them");
                 Ok(())
             }
             Err(errno) => Err(resolved.failed("restoring the capabilities of", errno)),

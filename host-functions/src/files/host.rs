@@ -6,7 +6,7 @@
 use host_access::{Attributes, NodePath, Permission};
 use wasmtime::component::Resource;
 
-use super::permissions::{Differing, PermissionChange};
+use super::permissions::{PermissionChange, PermissionDifferences};
 use super::symlink::check_target;
 use super::{Detail, FileContent, FileHandle, Observation, Staged, requests};
 use crate::bindings::runtime::host::files;
@@ -26,7 +26,7 @@ impl files::Host for HostContext {
         let (path, change) = (NodePath::parse(directory)?, PermissionChange::try_from(change)?);
         let request = requests::compare_permissions(&path);
         self.authorize(&request)?;
-        let Differing { count, first } = self.walk_permissions(&request, &path, change, false)?;
+        let PermissionDifferences { count, first } = self.walk_permissions(&request, &path, change, false)?;
         Ok(files::Differing { count, first })
     }
 
@@ -147,9 +147,9 @@ impl files::HostObject for HostContext {
         let attributes = Attributes { mode: None, ..checked(attributes)? };
         let request = requests::make_symlink(&object.path, &target, attributes);
         self.authorize(&request)?;
-        let made = self.make_object_symlink(&request, &object, &target, attributes);
+        let result = self.make_object_symlink(&request, &object, &target, attributes);
         self.node().packages().file_changed(object.path.as_bytes());
-        made
+        result
     }
 
     fn remove(&mut self, object: Resource<FileHandle>, recursive: bool) -> Result<(), HostCallError> {
@@ -207,7 +207,10 @@ impl HostContext {
         self.authorize(&request)?;
         let found = self.observe_object(&request, object, detail)?;
         let Detail { digest, removal } = detail;
-        self.trace_answer(&found, || Call::Observe { path: object.path.as_bytes().to_vec(), digest, removal });
+        let file = self.tracer.as_mut().and_then(|tracer| tracer.file.take());
+        let metadata =
+            found.clone().map(|found| if file.is_some() { Observation { size: 0, digest: None, ..found } } else { found });
+        self.trace_answer(&(metadata, file), || Call::Observe { path: object.path.as_bytes().to_vec(), digest, removal });
         Ok(found)
     }
 
@@ -239,8 +242,8 @@ impl HostContext {
 impl HostContext {
     /// Returns a copy of the handle, which shares the observed state with the original.
     fn object(&self, object: &Resource<FileHandle>) -> Result<FileHandle, HostCallError> {
-        let FileHandle { path, seen } = self.table.get(object)?;
-        Ok(FileHandle { path: path.clone(), seen: seen.clone() })
+        let FileHandle { path, last_observation } = self.table.get(object)?;
+        Ok(FileHandle { path: path.clone(), last_observation: last_observation.clone() })
     }
 
     /// Calls `commit` with both the context and the staged file.

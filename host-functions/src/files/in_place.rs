@@ -13,9 +13,9 @@ use rustix::io::Errno;
 use super::FileContent;
 use super::attributes::{filled_from, ownership, set_on_open};
 use super::copy::{copy_content, each_chunk};
-use super::extended::{Capabilities, Extended};
+use super::extended::{Capabilities, ExtendedAttributes};
 use super::labels::Label;
-use super::object::{FileHandle, FileKind, LastObservation, SET_ID_BITS, Sameness};
+use super::object::{FileHandle, FileKind, LastObservation, MatchLevel, SET_ID_BITS};
 use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
 use crate::error::HostCallError;
@@ -25,7 +25,7 @@ use crate::tree::resolve::is_trusted_owner;
 use crate::undo::Extent;
 
 /// File that is about to be written.
-struct Target {
+struct InPlaceTarget {
     resolved: ResolvedPath,
     file: OwnedFd,
     stat: Stat,
@@ -40,26 +40,26 @@ impl HostContext {
         request: &AccessRequest,
         object: &FileHandle,
         content: &FileContent,
-        wanted: Attributes,
+        desired: Attributes,
     ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
         let target =
-            self.target_in_place(request, object, content, wanted).inspect_err(|_| self.clear_change_mark(changed_before))?;
-        let Target { resolved, file, stat, capabilities, length } = target;
-        let (keeps_owner, wanted) = (ownership(&stat, wanted).is_none(), filled_from(wanted, &stat));
+            self.target_in_place(request, object, content, desired).inspect_err(|_| self.clear_change_mark(changed_before))?;
+        let InPlaceTarget { resolved, file, stat, capabilities, length } = target;
+        let (keeps_owner, desired) = (ownership(&stat, desired).is_none(), filled_from(desired, &stat));
         // Until the new content is complete, only users who may read both versions have access.
-        let both = wanted.mode.map(|mode| mode & stat.st_mode & 0o777);
-        set_on_open(&resolved, file.as_fd(), Attributes { mode: both, ..wanted })?;
+        let both = desired.mode.map(|mode| mode & stat.st_mode & 0o777);
+        set_on_open(&resolved, file.as_fd(), Attributes { mode: both, ..desired })?;
         copy_content(&resolved, file.as_fd(), content, self.assets().as_ref(), self.deadline())?;
         rustix::fs::ftruncate(&file, length).map_err(|errno| resolved.failed("truncating", errno))?;
         // Writing to a file clears its set-ID bits and capabilities.
-        set_on_open(&resolved, file.as_fd(), wanted)?;
+        set_on_open(&resolved, file.as_fd(), desired)?;
         if keeps_owner {
             capabilities.give_back(&resolved, file.as_fd())?;
         }
         rustix::fs::fsync(&file).map_err(|errno| resolved.failed("syncing the new content of", errno))?;
         let now = rustix::fs::fstat(&file).map_err(|errno| resolved.failed("accessing", errno))?;
-        object.seen.set(LastObservation::from(Some(&now)));
+        object.last_observation.set(LastObservation::from(Some(&now)));
         if !self.is_secret(content) {
             Label::Secret.remove(file.as_fd());
             self.unmark(&resolved, Some(&now));
@@ -74,26 +74,26 @@ impl HostContext {
         request: &AccessRequest,
         object: &FileHandle,
         content: &FileContent,
-        wanted: Attributes,
-    ) -> Result<Target, HostCallError> {
+        desired: Attributes,
+    ) -> Result<InPlaceTarget, HostCallError> {
         let resolved = self.locate(request, &object.path)?.existing().ok_or(HostCallError::NotFound)?;
         self.record_resolved(object.path.as_bytes(), &resolved, Extent::Whole)?;
         let (handle, stat) = resolved.handle()?.ok_or(HostCallError::NotFound)?;
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
         if kind != FileKind::File {
-            let shown = &resolved.shown;
-            return Err(HostCallError::WrongKind(format!("`{shown}` is {}, not a file", kind.a())));
+            let display_path = &resolved.display_path;
+            return Err(HostCallError::WrongKind(format!("`{display_path}` is {}, not a file", kind.with_article())));
         }
-        object.seen.get().expect(Some(&stat), Sameness::State, &resolved.shown)?;
-        self.allow_mode(request, filled_from(wanted, &stat).mode)?;
-        self.allow_secret_readers(request, filled_from(wanted, &stat))?;
+        object.last_observation.get().expect(Some(&stat), MatchLevel::State, &resolved.display_path)?;
+        self.allow_mode(request, filled_from(desired, &stat).mode)?;
+        self.allow_secret_readers(request, filled_from(desired, &stat))?;
         self.allow_capabilities(request, &resolved, handle.as_fd())?;
         self.refuse_hard_links(&resolved, kind, &stat)?;
         // The old content is still there while the attributes change.
-        self.allow_exposing(request, &resolved, &stat, Attributes { mode: None, ..wanted })?;
+        self.allow_exposing(request, &resolved, &stat, Attributes { mode: None, ..desired })?;
         if self.is_new_secret(content) {
-            self.refuse_open_file(&resolved, handle.as_fd(), &stat, wanted)?;
+            self.refuse_open_file(&resolved, handle.as_fd(), &stat, desired)?;
         }
         if protected::is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
             return Err(self.deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
@@ -111,7 +111,7 @@ impl HostContext {
         }
         self.keep_copy(&object.path, &resolved, &stat)?;
         self.mark_if_secret(&object.path, &resolved, file.as_fd(), content)?;
-        Ok(Target { resolved, file, stat, capabilities, length })
+        Ok(InPlaceTarget { resolved, file, stat, capabilities, length })
     }
 
     /// Fails if a user who must not read the secret may have the file open.
@@ -120,24 +120,24 @@ impl HostContext {
         resolved: &ResolvedPath,
         handle: BorrowedFd<'_>,
         stat: &Stat,
-        wanted: Attributes,
+        desired: Attributes,
     ) -> Result<(), HostCallError> {
-        let shown = &resolved.shown;
+        let display_path = &resolved.display_path;
         let is_planted = self.may_be_planted(resolved)?;
         let Attributes { owner, group, mode } =
-            if is_planted { self.attributes_of_secret(wanted) } else { filled_from(wanted, stat) };
+            if is_planted { self.attributes_of_secret(desired) } else { filled_from(desired, stat) };
         let keeps_owner = owner == Some(stat.st_uid) || is_trusted_owner(self.node().root(), stat.st_uid);
         let keeps_group = group == Some(stat.st_gid) || stat.st_mode & 0o040 == 0;
         if !keeps_owner || !keeps_group || mode.is_some_and(|mode| stat.st_mode & 0o044 & !mode != 0) {
             return Err(HostCallError::UnsafePath(format!(
-                "other users can read `{shown}` and may have it open, so a secret is not written into it; replace or remove the file"
+                "other users can read `{display_path}` and may have it open, so a secret is not written into it; replace or remove the file"
             )));
         }
         // The owner of a planted file may have changed since its maker opened it.
         let is_known = Label::Secret.is_from_root(resolved) || !is_trusted_owner(self.node().root(), stat.st_uid);
-        if is_planted && (!is_known || Extended::of(resolved, handle)?.has_access_list()) {
+        if is_planted && (!is_known || ExtendedAttributes::of(resolved, handle)?.has_access_list()) {
             return Err(HostCallError::UnsafePath(format!(
-                "another user could have planted `{shown}`, so a secret is not written into it; replace or remove the file"
+                "another user could have planted `{display_path}`, so a secret is not written into it; replace or remove the file"
             )));
         }
         Ok(())
@@ -150,7 +150,7 @@ fn open_to_write(resolved: &ResolvedPath, stat: &Stat) -> Result<OwnedFd, HostCa
     let file = rustix::fs::openat(&resolved.parent, &resolved.name, flags, Mode::empty())
         .map_err(|errno| resolved.failed("writing to", errno))?;
     let same = FileIdentity::of_fd(&file).map_err(|errno| resolved.failed("writing to", errno))? == FileIdentity::of(stat);
-    if same { Ok(file) } else { Err(HostCallError::Changed(format!("another process replaced `{}`", resolved.shown))) }
+    if same { Ok(file) } else { Err(HostCallError::Changed(format!("another process replaced `{}`", resolved.display_path))) }
 }
 
 /// Reserves disk space for `length` bytes, so that a full disk is detected before the first write.

@@ -7,7 +7,7 @@ use host_access::{
     Access, CapabilityRequest, DenialRule, Grant, ModuleLabel, PATH, PathPattern, Permissions, PermittedEffect, Phase,
 };
 
-use super::object::{Detail, FileKind, Observation, Sameness};
+use super::object::{Detail, FileKind, MatchLevel, Observation};
 use super::secret_files::has_private_key;
 use super::{MAX_READ, requests};
 use crate::assets::NoAssets;
@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Object at a path.
 #[derive(Debug)]
-pub struct Inspected {
+pub struct InspectedObject {
     /// Kind and attributes.
     pub observation: Observation,
     /// Content of a regular file. `None` for other objects, and for more than [`MAX_READ`] bytes.
@@ -30,14 +30,14 @@ pub struct Inspected {
 ///
 /// # Errors
 /// If the path is protected or denied, if another user could have redirected it, or if the file holds a secret.
-pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Option<Inspected>, HostCallError> {
+pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Option<InspectedObject>, HostCallError> {
     let mut context =
         HostContext::new(Arc::clone(node), host_permissions(deny, path), Arc::new(NoAssets), Instant::now() + TIMEOUT);
     context.set_phase(Phase::Display);
     let object = context.open_traced(path.to_vec())?;
     let Some(observation) = context.observe_traced(&object, Detail::default())? else { return Ok(None) };
     if observation.kind != FileKind::File || observation.size > MAX_READ.into() {
-        return Ok(Some(Inspected { observation, content: None }));
+        return Ok(Some(InspectedObject { observation, content: None }));
     }
     let (content, request) = (context.read_traced(&object, 0, MAX_READ)?, requests::read(&object.path));
     if node.known_secrets().are_in(&content) || has_private_key(&content) {
@@ -45,9 +45,9 @@ pub fn inspect(node: &Arc<Node>, deny: &[PathPattern], path: &[u8]) -> Result<Op
     }
     let resolved = context.locate(&request, &object.path)?.needed()?;
     let stat = resolved.stat()?.ok_or(HostCallError::NotFound)?;
-    object.seen.get().expect(Some(&stat), Sameness::State, &resolved.shown)?;
+    object.last_observation.get().expect(Some(&stat), MatchLevel::State, &resolved.display_path)?;
     context.refuse_hard_links(&resolved, FileKind::File, &stat)?;
-    Ok(Some(Inspected { observation, content: Some(content) }))
+    Ok(Some(InspectedObject { observation, content: Some(content) }))
 }
 
 pub(crate) fn host_permissions(deny: &[PathPattern], path: &[u8]) -> Permissions {

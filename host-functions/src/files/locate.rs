@@ -12,13 +12,13 @@ use super::resolved_path::{CheckedDirectory, ResolvedPath};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::identity::{DirectoryIdentity, FileIdentity};
-use crate::tree::protected::Touch;
-use crate::tree::registry::Holder;
-use crate::tree::resolve::{self, Target};
+use crate::tree::protected::ObjectImpact;
+use crate::tree::registry::ObjectHolder;
+use crate::tree::resolve::{self, PathTarget};
 
 /// Result of resolving a path.
 #[derive(Debug)]
-pub(crate) enum Located {
+pub(crate) enum PathLookup {
     /// The parent directory exists, and the call may use the path. Holds the metadata of the checked object.
     At(ResolvedPath, Option<Stat>),
     /// The parent directory does not exist.
@@ -27,21 +27,21 @@ pub(crate) enum Located {
     Blocked(String),
 }
 
-impl Located {
+impl PathLookup {
     /// Returns the resolved path. Fails if its parent directory does not exist.
     pub(crate) fn needed(self) -> Result<ResolvedPath, HostCallError> {
         match self {
-            Located::At(resolved, _) => Ok(resolved),
-            Located::Nowhere => Err(HostCallError::NotFound),
-            Located::Blocked(at) => Err(HostCallError::WrongKind(format!("`{at}` is not a directory"))),
+            PathLookup::At(resolved, _) => Ok(resolved),
+            PathLookup::Nowhere => Err(HostCallError::NotFound),
+            PathLookup::Blocked(at) => Err(HostCallError::WrongKind(format!("`{at}` is not a directory"))),
         }
     }
 
     /// Returns the resolved path, or `None` if no object can exist there.
     pub(crate) fn existing(self) -> Option<ResolvedPath> {
         match self {
-            Located::At(resolved, _) => Some(resolved),
-            Located::Nowhere | Located::Blocked(_) => None,
+            PathLookup::At(resolved, _) => Some(resolved),
+            PathLookup::Nowhere | PathLookup::Blocked(_) => None,
         }
     }
 }
@@ -49,8 +49,8 @@ impl Located {
 impl HostContext {
     /// Resolves `path` for an authorized `request`, and authorizes the request again for the
     /// resolved path.
-    pub(crate) fn locate(&mut self, request: &AccessRequest, path: &NodePath) -> Result<Located, HostCallError> {
-        let at = |parent, name: &[u8]| ResolvedPath { parent, name: name.to_vec(), shown: path.to_string() };
+    pub(crate) fn locate(&mut self, request: &AccessRequest, path: &NodePath) -> Result<PathLookup, HostCallError> {
+        let at = |parent, name: &[u8]| ResolvedPath { parent, name: name.to_vec(), display_path: path.to_string() };
         let Some((named, name)) = path.split() else {
             let root = self.node().root().fd().try_clone_to_owned();
             let resolved = at(Arc::new(root.map_err(|_| HostCallError::system(Errno::MFILE, "accessing `/`"))?), b".");
@@ -65,7 +65,7 @@ impl HostContext {
             return self.check_object(request, resolved, &real_path);
         }
         match resolve::open_directory(self.node().root(), named)? {
-            Target::Opened { fd, path: real } => {
+            PathTarget::Opened { fd, path: real } => {
                 let real_path = join(&real, name);
                 self.authorize_resolved(request, &real_path)?;
                 let resolved = at(Arc::new(self.confine(request, &real_path, &real)?.unwrap_or(fd)), name);
@@ -77,13 +77,13 @@ impl HostContext {
                 }
                 self.check_object(request, resolved, &real_path)
             }
-            Target::Missing { path: directory } => {
+            PathTarget::Missing { path: directory } => {
                 self.authorize_resolved(request, &join(&directory, name))?;
-                Ok(Located::Nowhere)
+                Ok(PathLookup::Nowhere)
             }
-            Target::NotDirectory { at, path: directory } => {
+            PathTarget::NotDirectory { at, path: directory } => {
                 self.authorize_resolved(request, &join(&directory, name))?;
-                Ok(Located::Blocked(escape_bytes(&at)))
+                Ok(PathLookup::Blocked(escape_bytes(&at)))
             }
         }
     }
@@ -124,13 +124,13 @@ impl HostContext {
         request: &AccessRequest,
         resolved: ResolvedPath,
         real_path: &[u8],
-    ) -> Result<Located, HostCallError> {
+    ) -> Result<PathLookup, HostCallError> {
         let stat = self.guarded_stat(request, &resolved)?;
         self.hold(request, &resolved, real_path)?;
         if request.operation.changes() {
             self.mark_change();
         }
-        Ok(Located::At(resolved, stat))
+        Ok(PathLookup::At(resolved, stat))
     }
 
     /// Registers the resource as the holder of the object. This is needed before a change, and
@@ -142,7 +142,7 @@ impl HostContext {
             return Ok(());
         }
         let node = self.node().clone();
-        let holder = Holder { resource: self.permissions().resource.clone(), path: declared.as_bytes().to_vec() };
+        let holder = ObjectHolder { resource: self.permissions().resource.clone(), path: declared.as_bytes().to_vec() };
         let claims = node.path_claims().filter(|_| is_linked);
         let first = match claims.and_then(|claims| claims.other_holder(real_path, &holder.resource)) {
             Some(other) => Err(other),
@@ -179,9 +179,9 @@ impl HostContext {
 }
 
 /// Returns the effect of the request on the existing object.
-fn touch(request: &AccessRequest) -> Touch {
+fn touch(request: &AccessRequest) -> ObjectImpact {
     match request.path() {
-        Some((_, operation)) if operation.replaces() => Touch::Displace,
-        _ => Touch::InPlace,
+        Some((_, operation)) if operation.replaces() => ObjectImpact::Displace,
+        _ => ObjectImpact::InPlace,
     }
 }

@@ -43,7 +43,7 @@ mod tests;
 
 pub(crate) use denied_objects::DeniedObjects;
 pub(crate) use inspect::host_permissions;
-pub use inspect::{Inspected, inspect};
+pub use inspect::{InspectedObject, inspect};
 pub use known_content::KnownContent;
 pub(crate) use known_content::is_reliable;
 pub use object::{ContentName, Detail, FileContent, FileHandle, FileKind, Observation, Obstacles};

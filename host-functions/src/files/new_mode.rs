@@ -11,10 +11,10 @@ use crate::error::HostCallError;
 /// Usual umask. The umask of this process is ignored.
 const UMASK: u32 = 0o022;
 
-/// Returns the mode of a new object at `resolved`, based on the mode `asked`. The default access
+/// Returns the mode of a new object at `resolved`, based on the mode `requested`. The default access
 /// list of the directory limits it. Without such a list, the umask does.
-pub(super) fn mode_of_new(resolved: &ResolvedPath, asked: u32) -> Result<u32, HostCallError> {
-    Ok(asked & default_mode(resolved)?.unwrap_or(!UMASK))
+pub(super) fn mode_of_new(resolved: &ResolvedPath, requested: u32) -> Result<u32, HostCallError> {
+    Ok(requested & default_mode(resolved)?.unwrap_or(!UMASK))
 }
 
 fn default_mode(resolved: &ResolvedPath) -> Result<Option<u32>, HostCallError> {

@@ -35,12 +35,12 @@ pub enum FileContent {
 #[derive(Debug)]
 pub struct FileHandle {
     pub(super) path: NodePath,
-    pub(super) seen: SharedSeen,
+    pub(super) last_observation: SharedObservation,
 }
 
 impl FileHandle {
     pub(crate) fn new(path: NodePath) -> Self {
-        Self { path, seen: SharedSeen::default() }
+        Self { path, last_observation: SharedObservation::default() }
     }
 
     #[cfg(test)]
@@ -124,7 +124,7 @@ impl FileKind {
     }
 
     /// Returns the kind with its article, for messages.
-    pub(crate) fn a(self) -> &'static str {
+    pub(crate) fn with_article(self) -> &'static str {
         match self {
             FileKind::File => "a file",
             FileKind::Directory => "a directory",
@@ -151,7 +151,7 @@ pub(super) enum LastObservation {
 
 /// Required match between the observed and the current object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sameness {
+pub(super) enum MatchLevel {
     /// Same object, with any content and attributes. Used to set attributes, and for directories.
     Identity,
     /// Same object in the same state. Used to replace or remove it.
@@ -165,19 +165,19 @@ impl LastObservation {
     }
 
     /// Fails unless the current object matches the observed one.
-    pub(super) fn expect(self, now: Option<&Stat>, sameness: Sameness, shown: &str) -> Result<(), HostCallError> {
-        let changed = |what: &str| Err(HostCallError::Changed(format!("`{shown}` {what} since it was observed")));
+    pub(super) fn expect(self, now: Option<&Stat>, match_level: MatchLevel, display_path: &str) -> Result<(), HostCallError> {
+        let changed = |what: &str| Err(HostCallError::Changed(format!("`{display_path}` {what} since it was observed")));
         match (self, now.map(StatFingerprint::of)) {
-            (LastObservation::Never, _) => {
-                Err(HostCallError::invalid(format!("`{shown}` must be observed through the same handle before it is changed")))
-            }
+            (LastObservation::Never, _) => Err(HostCallError::invalid(format!(
+                "`{display_path}` must be observed through the same handle before it is changed"
+            ))),
             (LastObservation::Nothing, None) => Ok(()),
             (LastObservation::Nothing, Some(_)) => changed("was created"),
             (LastObservation::There(_), None) => changed("was removed"),
-            (LastObservation::There(seen), Some(now)) => {
-                let same = match sameness {
-                    Sameness::Identity => seen.identity == now.identity && seen.kind == now.kind,
-                    Sameness::State => seen == now,
+            (LastObservation::There(observed), Some(now)) => {
+                let same = match match_level {
+                    MatchLevel::Identity => observed.identity == now.identity && observed.kind == now.kind,
+                    MatchLevel::State => observed == now,
                 };
                 if same { Ok(()) } else { changed("was changed") }
             }
@@ -187,14 +187,14 @@ impl LastObservation {
 
 /// Last observation of a handle, shared with the files staged through it.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SharedSeen(Arc<Mutex<LastObservation>>);
+pub(super) struct SharedObservation(Arc<Mutex<LastObservation>>);
 
-impl SharedSeen {
+impl SharedObservation {
     pub(super) fn get(&self) -> LastObservation {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn set(&self, seen: LastObservation) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = seen;
+    pub(super) fn set(&self, observed: LastObservation) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = observed;
     }
 }

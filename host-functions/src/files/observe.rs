@@ -9,14 +9,15 @@ use rustix::fs::{FileType, Mode, OFlags, Stat, StatxAttributes};
 use rustix::io::Errno;
 use sha2::{Digest as _, Sha256};
 
-use super::extended::Extended;
+use super::extended::ExtendedAttributes;
 use super::known_content::KnownContent;
-use super::locate::Located;
+use super::locate::PathLookup;
 use super::object::{ContentName, FileHandle, FileKind, LastObservation, Observation, Obstacles};
 use super::resolved_path::ResolvedPath;
 use super::{CHUNK, Detail, MAX_READ, MIN_CHUNK};
 use crate::context::{HostContext, check_deadline};
 use crate::error::HostCallError;
+use crate::trace::UnconcealedFile;
 use crate::tree::identity::{FileIdentity, StatFingerprint};
 
 /// Maximum number of attempts to read a file that keeps changing.
@@ -30,17 +31,17 @@ impl HostContext {
         object: &FileHandle,
         detail: Detail,
     ) -> Result<Option<Observation>, HostCallError> {
-        let Located::At(resolved, mut found) = self.locate(request, &object.path)? else {
-            object.seen.set(LastObservation::Nothing);
+        let PathLookup::At(resolved, mut found) = self.locate(request, &object.path)? else {
+            object.last_observation.set(LastObservation::Nothing);
             return Ok(None);
         };
         for _ in 0..MAX_TRIES {
             let Some(stat) = found else {
-                object.seen.set(LastObservation::Nothing);
+                object.last_observation.set(LastObservation::Nothing);
                 return Ok(None);
             };
             if let Some(observation) = self.describe(&resolved, &stat, detail)? {
-                object.seen.set(LastObservation::from(Some(&stat)));
+                object.last_observation.set(LastObservation::from(Some(&stat)));
                 self.note_exposed_secret(&object.path, &resolved, &observation)?;
                 if detail.removal {
                     let _ = self.find_removable(request, object, true)?;
@@ -49,7 +50,7 @@ impl HostContext {
             }
             found = self.guarded_stat(request, &resolved)?;
         }
-        Err(HostCallError::Busy(format!("`{}` keeps changing while it is read", resolved.shown)))
+        Err(HostCallError::Busy(format!("`{}` keeps changing while it is read", resolved.display_path)))
     }
 
     /// Returns the observation of the object that `stat` describes, or `None` if it has changed since.
@@ -68,13 +69,18 @@ impl HostContext {
         }
         let secret = self.secret_file(resolved, stat);
         let is_concealed = self.permissions().conceals_content();
+        let mut file = UnconcealedFile { size: found.size, digest: None, mark: secret.clone() };
         if detail.digest {
             let Some(digest) = self.digest(resolved, stat)? else { return Ok(None) };
             found.digest = Some(self.content_name(digest, is_concealed || secret.is_some()));
+            file.digest = Some(digest);
+        }
+        if let Some(tracer) = &mut self.tracer {
+            tracer.file = Some(file);
         }
         if !self.node().root().may_set_capabilities() {
             let Some((file, _)) = handle()? else { return Ok(None) };
-            found.obstacles.loses_capabilities = Extended::of(resolved, file.as_fd())?.raises_rights();
+            found.obstacles.loses_capabilities = ExtendedAttributes::of(resolved, file.as_fd())?.raises_rights();
         }
         if is_concealed || secret.is_some_and(|file| !self.may_read_secret(&file.path)) {
             found.size = 0;
@@ -129,10 +135,10 @@ impl HostContext {
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
         if kind != FileKind::File {
-            return Err(HostCallError::WrongKind(format!("`{}` is {}, not a file", resolved.shown, kind.a())));
+            return Err(HostCallError::WrongKind(format!("`{}` is {}, not a file", resolved.display_path, kind.with_article())));
         }
         let file = open_file(&resolved, &stat)?
-            .ok_or_else(|| HostCallError::Busy(format!("another process replaced `{}`", resolved.shown)))?;
+            .ok_or_else(|| HostCallError::Busy(format!("another process replaced `{}`", resolved.display_path)))?;
         self.node().note_read(&stat);
         self.allow_reading(request, &resolved, &stat)?;
         let bytes = read_at(&resolved, &file, offset, length.min(MAX_READ) as usize)?;
@@ -142,7 +148,7 @@ impl HostContext {
 
     /// Returns true if the object is a file that holds a secret. The caller has authorized the request.
     pub(super) fn holds_secret(&mut self, request: &AccessRequest, object: &FileHandle) -> Result<bool, HostCallError> {
-        let Located::At(resolved, Some(stat)) = self.locate(request, &object.path)? else { return Ok(false) };
+        let PathLookup::At(resolved, Some(stat)) = self.locate(request, &object.path)? else { return Ok(false) };
         Ok(self.secret_file(&resolved, &stat).is_some())
     }
 }

@@ -56,7 +56,7 @@ impl PermissionChange {
 
 /// Objects that differ.
 #[derive(Debug, Default)]
-pub(crate) struct Differing {
+pub(crate) struct PermissionDifferences {
     pub(crate) count: u64,
     pub(crate) first: Vec<String>,
 }
@@ -69,10 +69,10 @@ impl HostContext {
         path: &NodePath,
         change: PermissionChange,
         set: bool,
-    ) -> Result<Differing, HostCallError> {
+    ) -> Result<PermissionDifferences, HostCallError> {
         let (_, directory) = self.open_archive_directory(request, path)?;
         let directory = directory.ok_or(HostCallError::NotFound)?;
-        let (mut pending, mut differing) = (vec![String::new()], Differing::default());
+        let (mut pending, mut differing) = (vec![String::new()], PermissionDifferences::default());
         let secret_files = self.node().secret_files().existing(self.node().root());
         while let Some(name) = pending.pop() {
             self.check_deadline()?;
@@ -123,14 +123,14 @@ impl HostContext {
         };
         let (Some(fd), Some((parent, last))) = (fd, directory.parent(name)?) else { return Ok(()) };
         let last = if last.is_empty() { "." } else { last };
-        let resolved = ResolvedPath { parent: parent.into(), name: last.into(), shown: directory.path(name) };
+        let resolved = ResolvedPath { parent: parent.into(), name: last.into(), display_path: directory.path(name) };
         let stat = rustix::fs::fstat(&fd).map_err(|errno| resolved.failed("changing", errno))?;
         let ownership = Attributes { owner: change.owner, group: change.group, mode: None };
-        let mode = filled_from(ownership, &stat).mode.map(|kept| change.mode(kept, is_directory));
+        let mode = filled_from(ownership, &stat).mode.map(|current| change.mode(current, is_directory));
         if !is_directory {
             if stat.st_nlink > 1 {
                 let message =
-                    format!("`{}` has several hard links, and another may lie outside of the directory", resolved.shown);
+                    format!("`{}` has several hard links, and another may lie outside of the directory", resolved.display_path);
                 return Err(HostCallError::UnsafePath(message));
             }
             self.allow_mode(request, Some(stat.st_mode & SET_ID_BITS))?;

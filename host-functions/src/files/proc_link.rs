@@ -21,7 +21,7 @@ impl<'h> ProcLink<'h> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let links = rustix::fs::open("/proc/self/fd", flags, Mode::empty()).map_err(failed)?;
         if rustix::fs::fstatfs(links.as_fd()).map_err(failed)?.f_type as u64 != PROC_MAGIC {
-            return Err(HostCallError::Other(format!("accessing `{}`: `/proc` is not a procfs mount", resolved.shown)));
+            return Err(HostCallError::Other(format!("accessing `{}`: `/proc` is not a procfs mount", resolved.display_path)));
         }
         Ok(Self { path: format!("/proc/self/fd/{}", handle.as_raw_fd()), _handle: handle })
     }

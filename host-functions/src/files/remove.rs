@@ -5,7 +5,7 @@ use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{AtFlags, FileType, Stat, StatxAttributes};
 use rustix::io::Errno;
 
-use super::object::{FileHandle, FileKind, LastObservation, Sameness};
+use super::object::{FileHandle, FileKind, LastObservation, MatchLevel};
 use super::resolved_path::ResolvedPath;
 use super::{atomic_replace, requests, tree};
 use crate::context::HostContext;
@@ -24,7 +24,7 @@ impl HostContext {
         let changed_before = self.may_have_changed();
         let found = self.find_removable(request, object, recursive).inspect_err(|_| self.clear_change_mark(changed_before))?;
         let Some((resolved, directory, stat)) = found else {
-            object.seen.set(LastObservation::Nothing);
+            object.last_observation.set(LastObservation::Nothing);
             return Ok(());
         };
         let is_directory = FileKind::of(&stat)? == FileKind::Directory;
@@ -37,7 +37,7 @@ impl HostContext {
         }
         let removed = match is_directory {
             true => remove_directory(&resolved),
-            false => atomic_replace::take_out(&resolved, self.staging_name()?, object.seen.get()),
+            false => atomic_replace::take_out(&resolved, self.staging_name()?, object.last_observation.get()),
         };
         let is_there = |now: Stat| FileIdentity::of(&now) == FileIdentity::of(&stat);
         if removed.is_err() && !(is_directory && recursive) && resolved.stat().is_ok_and(|now| now.is_some_and(is_there)) {
@@ -46,7 +46,7 @@ impl HostContext {
         removed?;
         self.unmark(&resolved, None);
         self.node().secret_files().unmark_beneath(object.path.as_bytes());
-        object.seen.set(LastObservation::Nothing);
+        object.last_observation.set(LastObservation::Nothing);
         Ok(())
     }
 
@@ -63,8 +63,8 @@ impl HostContext {
         self.guard(request, &stat)?;
         // The content of a directory may change while it stays the observed directory.
         let is_directory = FileKind::of(&stat)? == FileKind::Directory;
-        let sameness = if is_directory { Sameness::Identity } else { Sameness::State };
-        object.seen.get().expect(Some(&stat), sameness, &resolved.shown)?;
+        let match_level = if is_directory { MatchLevel::Identity } else { MatchLevel::State };
+        object.last_observation.get().expect(Some(&stat), match_level, &resolved.display_path)?;
         if resolved.has(&resolved.name, StatxAttributes::MOUNT_ROOT) {
             return Err(resolved.failed("removing", Errno::BUSY));
         }
@@ -101,7 +101,7 @@ impl HostContext {
             return Ok(false);
         }
         let was_there = remove_staged(&resolved, staging)?;
-        Ok(self.settle_kept(path, &resolved)? || was_there)
+        Ok(self.settle_backup(path, &resolved)? || was_there)
     }
 }
 

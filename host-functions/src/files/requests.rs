@@ -83,7 +83,7 @@ fn write(
     attributes: Attributes,
 ) -> AccessRequest {
     let asset = match content {
-        FileContent::Asset(name) => Some(Permission::Asset { name: name.clone(), wanted: AssetUse::Write }),
+        FileContent::Asset(name) => Some(Permission::Asset { name: name.clone(), usage: AssetUse::Write }),
         FileContent::Inline(_) => None,
     };
     change(function, path, operation).needs(Permission::Attributes(attributes)).needs_all(asset)

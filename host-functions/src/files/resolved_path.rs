@@ -26,7 +26,7 @@ pub(crate) struct ResolvedPath {
     /// Name in the parent directory. `.` is the root itself.
     pub name: Vec<u8>,
     /// Path as the guest named it, escaped.
-    pub shown: String,
+    pub display_path: String,
 }
 
 impl ResolvedPath {
@@ -68,9 +68,9 @@ impl ResolvedPath {
         let statx = rustix::fs::statx(&self.parent, "", AtFlags::EMPTY_PATH, StatxFlags::empty());
         let statx = statx.map_err(|errno| self.failed("accessing the parent directory of", errno))?;
         if statx.stx_attributes.contains(StatxAttributes::APPEND) {
-            let shown = &self.shown;
+            let display_path = &self.display_path;
             return Err(HostCallError::PermissionDenied(format!(
-                "the parent directory of `{shown}` is append-only (chattr +a), so staged files in it cannot be renamed"
+                "the parent directory of `{display_path}` is append-only (chattr +a), so staged files in it cannot be renamed"
             )));
         }
         Ok(())
@@ -78,7 +78,7 @@ impl ResolvedPath {
 
     /// Converts `errno` to an error. If a flag or a mount forbids the change, the error names it.
     pub(crate) fn failed(&self, doing: &str, errno: Errno) -> HostCallError {
-        let doing = format!("{doing} `{}`", self.shown);
+        let doing = format!("{doing} `{}`", self.display_path);
         match self.obstacle(errno) {
             Some(why) if errno == Errno::BUSY => HostCallError::Busy(format!("{doing}: {why}")),
             Some(why) => HostCallError::PermissionDenied(format!("{doing}: {why}")),

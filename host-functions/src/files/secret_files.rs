@@ -16,7 +16,7 @@ use super::resolved_path::ResolvedPath;
 use crate::accounts::AccountKind;
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::tree::resolve::{Target, open_directory};
+use crate::tree::resolve::{PathTarget, open_directory};
 use crate::tree::secret_files::SecretFile;
 
 /// Returns true if `content` has a private key in the format PEM or OpenPGP, on lines of its own or in a JSON string.
@@ -32,13 +32,13 @@ pub(super) fn has_private_key(content: &[u8]) -> bool {
 }
 
 impl HostContext {
-    /// Returns the mark of the object at `resolved`, if it is a file that holds a secret. No trace is kept then.
+    /// Returns the mark of the object at `resolved`, if it is a file that holds a secret.
     pub(crate) fn secret_file(&mut self, resolved: &ResolvedPath, stat: &Stat) -> Option<SecretFile> {
         if !FileType::from_raw_mode(stat.st_mode).is_file() {
             return None;
         }
         let file = self.node().secret_files().find(self.node().root(), resolved, stat)?;
-        self.spoil_trace();
+        self.trace_secret();
         Some(file)
     }
 
@@ -69,11 +69,11 @@ impl HostContext {
         request: &AccessRequest,
         resolved: &ResolvedPath,
         stat: &Stat,
-        wanted: Attributes,
+        desired: Attributes,
     ) -> Result<(), HostCallError> {
-        let gained = wanted.mode.map_or(0, |mode| mode & 0o777 & !stat.st_mode);
+        let gained = desired.mode.map_or(0, |mode| mode & 0o777 & !stat.st_mode);
         // Another user may have moved a secret, or its closed directory, to a path that the manifest opens to them.
-        if (gained != 0 || ownership(stat, wanted).is_some()) && self.has_moved_secret(resolved, stat)? {
+        if (gained != 0 || ownership(stat, desired).is_some()) && self.has_moved_secret(resolved, stat)? {
             return Err(self.deny(request, DenialRule::SecretExposed));
         }
         let Some(SecretFile { path, widest_mode }) = self.secret_file(resolved, stat) else { return Ok(()) };
@@ -84,9 +84,9 @@ impl HostContext {
         let Some(widest) = widest_mode.filter(|widest| *widest != SecretLimit::ANY_MODE) else { return Ok(()) };
         // Only a resource that may use the secret has a row that names accounts.
         let is_own = permissions.secret_limit.is_some() && self.node().secret_files().at(self.node().root(), resolved).is_some();
-        let is_given_away = !is_own && ownership(stat, wanted).is_some();
+        let changes_ownership = !is_own && ownership(stat, desired).is_some();
         let is_widened = gained & !widest != 0;
-        if is_given_away || is_widened { Err(self.deny(request, DenialRule::SecretExposed)) } else { Ok(()) }
+        if changes_ownership || is_widened { Err(self.deny(request, DenialRule::SecretExposed)) } else { Ok(()) }
     }
 
     /// Returns true if the object is a secret that another user could have moved here, or a closed directory with one.
@@ -106,8 +106,8 @@ impl HostContext {
         self.node().secret_files().paths().iter().any(|path| {
             let mut directories = std::iter::successors(split(path), |(directory, _)| split(directory));
             let nearest = directories.find_map(|(directory, name)| match open_directory(self.node().root(), directory) {
-                Ok(Target::Opened { fd, .. }) => {
-                    Some(ResolvedPath { parent: fd.into(), name: name.to_vec(), shown: String::new() })
+                Ok(PathTarget::Opened { fd, .. }) => {
+                    Some(ResolvedPath { parent: fd.into(), name: name.to_vec(), display_path: String::new() })
                 }
                 _ => None,
             });
@@ -126,7 +126,7 @@ impl HostContext {
         let failed = |errno| resolved.failed("listing", errno);
         for entry in Dir::read_from(&parent).map_err(failed)?.filter(|_| depth < MAX_DEPTH) {
             let name = entry.map_err(failed)?.file_name().to_bytes().to_vec();
-            let inner = ResolvedPath { parent: Arc::clone(&parent), name, shown: resolved.shown.clone() };
+            let inner = ResolvedPath { parent: Arc::clone(&parent), name, display_path: resolved.display_path.clone() };
             if !matches!(inner.name.as_slice(), b"." | b"..") && self.contains_moved_secret(&inner, depth + 1)? {
                 return Ok(true);
             }
@@ -158,6 +158,7 @@ impl HostContext {
             && (has_limit || has_secret)
             && let Some(rule) = self.broken_secret_rule(attributes)?
         {
+            self.spoil_trace();
             self.exposed_secret = Some(format!("`{path}` holds a secret, and has too many readers: {rule}"));
         }
         Ok(())

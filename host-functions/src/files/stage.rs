@@ -10,10 +10,10 @@ use super::atomic_replace::{StagedObject, occupied};
 use super::attributes::{filled_from, ownership, set_on_open};
 use super::copy::copy_content;
 use super::directory::SET_GROUP_ID;
-use super::extended::{ACCESS_LIST, CAPABILITY, Extended};
-use super::locate::Located;
+use super::extended::{ACCESS_LIST, CAPABILITY, ExtendedAttributes};
+use super::locate::PathLookup;
 use super::new_mode::mode_of_new;
-use super::object::{FileHandle, FileKind, Sameness};
+use super::object::{FileHandle, FileKind, MatchLevel};
 use super::resolved_path::ResolvedPath;
 use super::staged::Staged;
 use super::takeover::{clear_access_lists, inherits_from_other, is_takeover};
@@ -80,7 +80,7 @@ impl HostContext {
             }
             return Err(error);
         }
-        object.seen.set(staging.seen()?);
+        object.last_observation.set(staging.observation()?);
         Ok(())
     }
 
@@ -91,7 +91,7 @@ impl HostContext {
             // Another lookup would be denied again.
             return false;
         }
-        let resolved = self.locate(request, &object.path).and_then(Located::needed);
+        let resolved = self.locate(request, &object.path).and_then(PathLookup::needed);
         resolved.is_ok_and(|resolved| {
             self.staging_name().and_then(|name| resolved.stat_name(name.as_bytes())).is_ok_and(|stat| stat.is_none())
         })
@@ -115,7 +115,7 @@ impl HostContext {
         if self.adds_secret && now.as_ref().is_some_and(|stat| filled_from(attributes, stat) != filled_from(declared, stat)) {
             return Err(HostCallError::UnsafePath(format!(
                 "another user could have planted `{}`, so its readers do not get a secret; declare `owner`, `group` and `mode`",
-                resolved.shown
+                resolved.display_path
             )));
         }
         let changes_owner = now.as_ref().is_some_and(|stat| ownership(stat, attributes).is_some());
@@ -126,10 +126,10 @@ impl HostContext {
         let has_named_readers =
             is_new_secret && self.permissions().secret_limit.as_ref().is_some_and(|limit| limit.accounts.is_some());
         let attributes = self.attributes_of_new(request, &resolved, now.as_ref(), attributes, content)?;
-        object.seen.get().expect(now.as_ref(), Sameness::State, &resolved.shown)?;
+        object.last_observation.get().expect(now.as_ref(), MatchLevel::State, &resolved.display_path)?;
         let extended = match self.extended_of_replaced(request, &resolved)? {
-            _ if may_be_planted => Some(Extended::default()),
-            None if is_new_secret => Some(Extended::default()),
+            _ if may_be_planted => Some(ExtendedAttributes::default()),
+            None if is_new_secret => Some(ExtendedAttributes::default()),
             Some(extended) if changes_owner && is_new_secret => Some(extended.without(&[CAPABILITY, ACCESS_LIST])),
             Some(extended) if changes_owner => Some(extended.without(&[CAPABILITY])),
             extended => extended,
@@ -148,7 +148,15 @@ impl HostContext {
         set_on_open(&staging.resolved, file.as_fd(), attributes)?;
         rustix::fs::fsync(&file).map_err(|errno| staging.resolved.failed("syncing the new content of", errno))?;
         let (changes, is_secret) = (self.changes(), self.is_secret(content));
-        Ok(Staged { path: object.path.clone(), seen: object.seen.clone(), file, staging, is_secret, changed_before, changes })
+        Ok(Staged {
+            path: object.path.clone(),
+            last_observation: object.last_observation.clone(),
+            file,
+            staging,
+            is_secret,
+            changed_before,
+            changes,
+        })
     }
 
     /// Returns the attributes of a secret in a directory that others can write. It takes none from the existing file or
@@ -173,7 +181,7 @@ impl HostContext {
             (Some(FileKind::Directory), _) => {
                 return Err(HostCallError::WrongKind(format!(
                     "`{}` is a directory, which a file cannot replace",
-                    resolved.shown
+                    resolved.display_path
                 )));
             }
             (Some(FileKind::File), Some(stat)) => {
@@ -202,13 +210,13 @@ impl HostContext {
         &mut self,
         request: &AccessRequest,
         resolved: &ResolvedPath,
-    ) -> Result<Option<Extended>, HostCallError> {
+    ) -> Result<Option<ExtendedAttributes>, HostCallError> {
         let Some((handle, stat)) = resolved.handle()? else { return Ok(None) };
         if FileKind::of(&stat)? != FileKind::File {
             return Ok(None);
         }
         self.allow_capabilities(request, resolved, handle.as_fd())?;
-        Extended::of(resolved, handle.as_fd()).map(Some)
+        ExtendedAttributes::of(resolved, handle.as_fd()).map(Some)
     }
 
     pub(super) fn create_staged(&self, resolved: ResolvedPath) -> Result<(OwnedFd, StagedObject), HostCallError> {
@@ -248,7 +256,7 @@ impl HostContext {
         if directory(&resolved)? != directory(&staged.staging.resolved)? {
             return Err(HostCallError::Changed(format!(
                 "the parent directory of `{}` was replaced since the file was staged",
-                resolved.shown
+                resolved.display_path
             )));
         }
         Ok(resolved)

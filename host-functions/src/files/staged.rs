@@ -4,7 +4,7 @@ use host_access::NodePath;
 use rustix::fd::OwnedFd;
 
 use super::atomic_replace::StagedObject;
-use super::object::{LastObservation, SharedSeen};
+use super::object::{LastObservation, SharedObservation};
 use crate::error::HostCallError;
 use crate::tree::identity::StatFingerprint;
 
@@ -12,7 +12,7 @@ use crate::tree::identity::StatFingerprint;
 #[derive(Debug)]
 pub struct Staged {
     pub(super) path: NodePath,
-    pub(super) seen: SharedSeen,
+    pub(super) last_observation: SharedObservation,
     pub(super) file: OwnedFd,
     pub(super) staging: StagedObject,
     /// True if the content is a secret.
@@ -31,8 +31,8 @@ impl Staged {
     }
 
     /// Returns the last observation of the target.
-    pub(super) fn seen(&self) -> LastObservation {
-        self.seen.get()
+    pub(super) fn last_observation(&self) -> LastObservation {
+        self.last_observation.get()
     }
 
     pub(super) fn is_in_place(&self) -> bool {
@@ -41,10 +41,10 @@ impl Staged {
 
     /// Puts the file in place. `seen` is the current state of the target, if it differs from the
     /// last observation.
-    pub(super) fn replace(&mut self, seen: Option<StatFingerprint>) -> Result<(), HostCallError> {
-        self.staging.replace(seen.map_or_else(|| self.seen.get(), LastObservation::There))?;
+    pub(super) fn replace(&mut self, observed: Option<StatFingerprint>) -> Result<(), HostCallError> {
+        self.staging.replace(observed.map_or_else(|| self.last_observation.get(), LastObservation::There))?;
         let now = rustix::fs::fstat(&self.file).map_err(|errno| self.staging.resolved.failed("accessing", errno))?;
-        self.seen.set(LastObservation::from(Some(&now)));
+        self.last_observation.set(LastObservation::from(Some(&now)));
         Ok(())
     }
 }

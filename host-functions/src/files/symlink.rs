@@ -8,12 +8,12 @@ use rustix::io::Errno;
 
 use super::atomic_replace::{StagedObject, occupied};
 use super::attributes::{filled_from, ownership};
-use super::object::{FileHandle, FileKind, Sameness};
+use super::object::{FileHandle, FileKind, MatchLevel};
 use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::resolve;
-use crate::tree::resolve::Target;
+use crate::tree::resolve::PathTarget;
 use crate::undo::Extent;
 
 impl HostContext {
@@ -21,8 +21,8 @@ impl HostContext {
     /// a path. Any access to it needs a handle of its own.
     pub(super) fn destination_of(&mut self, request: &AccessRequest, object: &FileHandle) -> Result<Vec<u8>, HostCallError> {
         let (path, blocked) = match resolve::open(self.node().root(), object.path.as_bytes(), OFlags::PATH)? {
-            Target::Opened { path, .. } | Target::Missing { path } => (path, None),
-            Target::NotDirectory { at, path } => (path, Some(at)),
+            PathTarget::Opened { path, .. } | PathTarget::Missing { path } => (path, None),
+            PathTarget::NotDirectory { at, path } => (path, Some(at)),
         };
         self.authorize_resolved(request, &path)?;
         match blocked {
@@ -41,7 +41,7 @@ impl HostContext {
     ) -> Result<(), HostCallError> {
         let changed_before = self.may_have_changed();
         let staged = self.stage_symlink(request, object, target, attributes);
-        self.put_in_place(request, object, changed_before, staged, |staging| staging.replace(object.seen.get()))
+        self.put_in_place(request, object, changed_before, staged, |staging| staging.replace(object.last_observation.get()))
     }
 
     fn stage_symlink(
@@ -61,12 +61,12 @@ impl HostContext {
             Some((kind, _)) => {
                 return Err(HostCallError::WrongKind(format!(
                     "`{}` is {}, which a symbolic link cannot replace",
-                    resolved.shown,
-                    kind.a()
+                    resolved.display_path,
+                    kind.with_article()
                 )));
             }
         };
-        object.seen.get().expect(now.as_ref(), Sameness::State, &resolved.shown)?;
+        object.last_observation.get().expect(now.as_ref(), MatchLevel::State, &resolved.display_path)?;
         stage_link(resolved, self.staging_name()?, target, attributes)
     }
 }
@@ -80,7 +80,7 @@ fn stage_link(resolved: ResolvedPath, name: &str, target: &[u8], attributes: Att
     })?;
     let stat: Stat = match resolved.stat_name(name.as_bytes())? {
         Some(stat) => stat,
-        None => return Err(HostCallError::Changed(format!("the staged link next to `{}` was removed", resolved.shown))),
+        None => return Err(HostCallError::Changed(format!("the staged link next to `{}` was removed", resolved.display_path))),
     };
     let staging = StagedObject::new(resolved, name, &stat)?;
     let resolved = &staging.resolved;

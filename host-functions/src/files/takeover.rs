@@ -39,8 +39,13 @@ pub(crate) fn remove_named_entries(object: BorrowedFd<'_>) -> Result<(), Errno> 
     done(rustix::fs::fgetxattr(object, ACCESS_LIST, list.as_mut_slice()).and_then(|length| {
         // Without the whole list, the group would get the rights of the mask.
         let (version, entries) = list[..length].split_at(length.min(4));
-        let kept = entries.chunks_exact(8).filter(|entry| !NAMED_TAGS.contains(&entry[0])).flatten();
-        rustix::fs::fsetxattr(object, ACCESS_LIST, &version.iter().chain(kept).copied().collect::<Vec<u8>>(), XattrFlags::empty())
+        let base_entries = entries.chunks_exact(8).filter(|entry| !NAMED_TAGS.contains(&entry[0])).flatten();
+        rustix::fs::fsetxattr(
+            object,
+            ACCESS_LIST,
+            &version.iter().chain(base_entries).copied().collect::<Vec<u8>>(),
+            XattrFlags::empty(),
+        )
     }))
 }
 

@@ -17,7 +17,7 @@ use super::resolved_path::ResolvedPath;
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::identity::FileIdentity;
-use crate::tree::protected::{Touch, is_of_kernel};
+use crate::tree::protected::{ObjectImpact, is_of_kernel};
 
 /// Maximum depth of a directory tree to remove. Each level keeps one file descriptor open.
 const MAX_DEPTH: usize = 128;
@@ -37,7 +37,11 @@ impl HostContext {
         self.guard(request, &stat)?;
         let kind = FileKind::of(&stat)?;
         if kind != FileKind::Directory {
-            return Err(HostCallError::WrongKind(format!("`{}` is {}, not a directory", resolved.shown, kind.a())));
+            return Err(HostCallError::WrongKind(format!(
+                "`{}` is {}, not a directory",
+                resolved.display_path,
+                kind.with_article()
+            )));
         }
         if is_of_kernel(handle.as_fd()).map_err(|errno| resolved.failed("accessing", errno))? {
             return Err(self.deny(request, DenialRule::Protected { what: "a kernel file system".to_owned() }));
@@ -48,7 +52,10 @@ impl HostContext {
             let name = name?.into_bytes();
             size += name.len();
             if size > MAX_NAMES {
-                return Err(HostCallError::TooLarge(format!("the file names in `{}` exceed the limit of 1 MiB", resolved.shown)));
+                return Err(HostCallError::TooLarge(format!(
+                    "the file names in `{}` exceed the limit of 1 MiB",
+                    resolved.display_path
+                )));
             }
             names.push(name);
         }
@@ -59,13 +66,13 @@ impl HostContext {
 
 /// Purpose of a walk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Pass {
+enum WalkPurpose {
     Judge,
     Remove,
 }
 
 /// One level of a walk.
-struct Level {
+struct WalkLevel {
     directory: OwnedFd,
     /// Remaining names, last first.
     names: Vec<CString>,
@@ -80,7 +87,7 @@ pub(super) fn judge(
     resolved: &ResolvedPath,
     handle: BorrowedFd<'_>,
 ) -> Result<(), HostCallError> {
-    walk(context, request, resolved, top(resolved, handle)?, Pass::Judge)
+    walk(context, request, resolved, top(resolved, handle)?, WalkPurpose::Judge)
 }
 
 /// Removes everything beneath the directory behind `handle`, after `judge` has checked it.
@@ -90,7 +97,7 @@ pub(super) fn empty(
     resolved: &ResolvedPath,
     handle: BorrowedFd<'_>,
 ) -> Result<(), HostCallError> {
-    walk(context, request, resolved, top(resolved, handle)?, Pass::Remove)
+    walk(context, request, resolved, top(resolved, handle)?, WalkPurpose::Remove)
 }
 
 fn top(resolved: &ResolvedPath, handle: BorrowedFd<'_>) -> Result<OwnedFd, HostCallError> {
@@ -104,7 +111,7 @@ fn walk(
     request: &AccessRequest,
     resolved: &ResolvedPath,
     top: OwnedFd,
-    pass: Pass,
+    pass: WalkPurpose,
 ) -> Result<(), HostCallError> {
     let mut levels = vec![level(resolved, top, None)?];
     while let Some(current) = levels.last_mut() {
@@ -115,16 +122,19 @@ fn walk(
         };
         let Some(directory) = visit(context, request, resolved, current.directory.as_fd(), &name, pass)? else { continue };
         if levels.len() == MAX_DEPTH {
-            return Err(HostCallError::TooLarge(format!("`{}` is more than {MAX_DEPTH} directories deep", resolved.shown)));
+            return Err(HostCallError::TooLarge(format!(
+                "`{}` is more than {MAX_DEPTH} directories deep",
+                resolved.display_path
+            )));
         }
         levels.push(level(resolved, directory, Some(name))?);
     }
     Ok(())
 }
 
-fn level(resolved: &ResolvedPath, directory: OwnedFd, name: Option<CString>) -> Result<Level, HostCallError> {
+fn level(resolved: &ResolvedPath, directory: OwnedFd, name: Option<CString>) -> Result<WalkLevel, HostCallError> {
     let names = names_in(resolved, &directory)?.collect::<Result<_, _>>()?;
-    Ok(Level { directory, names, name })
+    Ok(WalkLevel { directory, names, name })
 }
 
 /// Returns the names in a directory, in the order of the file system.
@@ -140,9 +150,9 @@ fn names_in<'r>(
 }
 
 /// Leaves a directory after its last entry. The second walk also removes it.
-fn finish(resolved: &ResolvedPath, levels: &mut Vec<Level>, pass: Pass) -> Result<(), HostCallError> {
+fn finish(resolved: &ResolvedPath, levels: &mut Vec<WalkLevel>, pass: WalkPurpose) -> Result<(), HostCallError> {
     let done = levels.pop().and_then(|level| level.name);
-    if pass == Pass::Judge {
+    if pass == WalkPurpose::Judge {
         return Ok(());
     }
     let (Some(name), Some(above)) = (done, levels.last()) else { return Ok(()) };
@@ -161,22 +171,22 @@ fn visit(
     resolved: &ResolvedPath,
     directory: BorrowedFd<'_>,
     name: &CString,
-    pass: Pass,
+    pass: WalkPurpose,
 ) -> Result<Option<OwnedFd>, HostCallError> {
     let stat = match rustix::fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW) {
         Ok(stat) => stat,
         Err(Errno::NOENT) => return Ok(None),
         Err(errno) => return Err(resolved.failed("accessing an object beneath", errno)),
     };
-    if let Some(what) = context.node().protected().find_object(FileIdentity::of(&stat), Touch::Displace) {
+    if let Some(what) = context.node().protected().find_object(FileIdentity::of(&stat), ObjectImpact::Displace) {
         return Err(context.deny(request, DenialRule::Protected { what }));
     }
     if FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
         return enter(resolved, directory, name).map(Some);
     }
     match pass {
-        Pass::Judge => Ok(None),
-        Pass::Remove => match rustix::fs::unlinkat(directory, name, AtFlags::empty()) {
+        WalkPurpose::Judge => Ok(None),
+        WalkPurpose::Remove => match rustix::fs::unlinkat(directory, name, AtFlags::empty()) {
             Ok(()) | Err(Errno::NOENT) => Ok(None),
             Err(errno) => Err(resolved.failed("removing a file beneath", errno)),
         },
@@ -187,9 +197,9 @@ fn visit(
 fn enter(resolved: &ResolvedPath, directory: BorrowedFd<'_>, name: &CString) -> Result<OwnedFd, HostCallError> {
     let within = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_MAGICLINKS | ResolveFlags::NO_XDEV;
     rustix::fs::openat2(directory, name, FLAGS, Mode::empty(), within).map_err(|errno| match errno {
-        Errno::XDEV => HostCallError::UnsafePath(format!("`{}` contains a mount point", resolved.shown)),
+        Errno::XDEV => HostCallError::UnsafePath(format!("`{}` contains a mount point", resolved.display_path)),
         Errno::LOOP | Errno::NOTDIR | Errno::NOENT => {
-            HostCallError::Busy(format!("another process changed `{}` during its removal", resolved.shown))
+            HostCallError::Busy(format!("another process changed `{}` during its removal", resolved.display_path))
         }
         _ => resolved.failed("opening a directory beneath", errno),
     })

@@ -12,7 +12,7 @@ use rustix::fs::{AtFlags, Dir, FileType, Gid, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 
 use super::attributes::set_on_open;
-use super::extended::Extended;
+use super::extended::ExtendedAttributes;
 use super::labels::Label;
 use super::observe::open_file;
 use super::resolved_path::ResolvedPath;
@@ -20,8 +20,8 @@ use super::secret_files::has_private_key;
 use super::{MAX_READ, diff};
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::tree::protected::Touch;
-use crate::tree::resolve::{Target, open_directory};
+use crate::tree::protected::ObjectImpact;
+use crate::tree::resolve::{PathTarget, open_directory};
 use crate::undo::{Extent, ObjectName, ObjectState, PathKind, PathState, TextOrBytes};
 
 /// Name under which an undo stages objects. It makes one step at a time, and a later one removes what a crash has left.
@@ -29,24 +29,25 @@ const STAGING_NAME: &str = ".runtime-undo";
 
 impl HostContext {
     /// Returns the open directory of a recorded path, or `None` if it is missing. Fails if a link leads there now.
-    fn recorded_place(&self, path: &[u8]) -> Result<Option<ResolvedPath>, HostCallError> {
+    fn resolve_recorded(&self, path: &[u8]) -> Result<Option<ResolvedPath>, HostCallError> {
         let (directory, name) = split(path).ok_or_else(|| HostCallError::invalid("`/` has no record"))?;
         match open_directory(self.node().root(), directory)? {
-            Target::Opened { fd, path: real } if real == directory => {
-                Ok(Some(ResolvedPath { parent: Arc::new(fd), name: name.to_vec(), shown: escape_bytes(path) }))
+            PathTarget::Opened { fd, path: real } if real == directory => {
+                Ok(Some(ResolvedPath { parent: Arc::new(fd), name: name.to_vec(), display_path: escape_bytes(path) }))
             }
-            Target::Opened { .. } => Err(HostCallError::UnsafePath(format!("a link leads to `{}` now", escape_bytes(path)))),
-            Target::Missing { .. } | Target::NotDirectory { .. } => Ok(None),
+            PathTarget::Opened { .. } => Err(HostCallError::UnsafePath(format!("a link leads to `{}` now", escape_bytes(path)))),
+            PathTarget::Missing { .. } | PathTarget::NotDirectory { .. } => Ok(None),
         }
     }
 
     /// Returns the state of the object at `path`. With `stores`, it has all that restoring the object needs.
     pub(crate) fn path_state(&self, path: &[u8], extent: Extent, stores: bool) -> Result<ObjectState, HostCallError> {
-        let Some(resolved) = self.recorded_place(path)? else { return Ok(ObjectState::Absent) };
+        let Some(resolved) = self.resolve_recorded(path)? else { return Ok(ObjectState::Absent) };
         let Some((handle, stat)) = resolved.handle()? else { return Ok(ObjectState::Absent) };
         let file_type = FileType::from_raw_mode(stat.st_mode);
         let has_extended = matches!(file_type, FileType::RegularFile | FileType::Directory);
-        let extended = if has_extended { Extended::of(&resolved, handle.as_fd())? } else { Extended::default() };
+        let extended =
+            if has_extended { ExtendedAttributes::of(&resolved, handle.as_fd())? } else { ExtendedAttributes::default() };
         // Whoever gets such a file may change it, so its rights return only with its content.
         let raises_rights = stores && (stat.st_mode & 0o6000 != 0 || extended.raises_rights());
         let kind = match file_type {
@@ -72,7 +73,7 @@ impl HostContext {
 
     /// Returns the names in the directory at `path`, or `None` if there is no directory.
     pub(crate) fn entry_names(&self, path: &[u8]) -> Option<Vec<Vec<u8>>> {
-        let resolved = self.recorded_place(path).ok()??;
+        let resolved = self.resolve_recorded(path).ok()??;
         let entries = Dir::new(open_subdirectory(&resolved, &resolved.name).ok()?).ok()?;
         let names = entries.filter_map(|entry| Some(entry.ok()?.file_name().to_bytes().to_vec()));
         Some(names.filter(|name| !matches!(name.as_slice(), b"." | b"..") && name != STAGING_NAME.as_bytes()).collect())
@@ -81,7 +82,7 @@ impl HostContext {
     /// Returns the device of the nearest directory above `path` that exists.
     pub(crate) fn device_above(&self, path: &[u8]) -> Option<u64> {
         let mut paths = std::iter::successors(Some(path), |path| Some(split(path)?.0));
-        paths.find_map(|path| Some(rustix::fs::fstat(&self.recorded_place(path).ok()??.parent).ok()?.st_dev))
+        paths.find_map(|path| Some(rustix::fs::fstat(&self.resolve_recorded(path).ok()??.parent).ok()?.st_dev))
     }
 
     /// Returns the real paths of the object at `path` and all beneath it, each directory before its contents.
@@ -101,10 +102,12 @@ impl HostContext {
         let path = path.strip_suffix(b"/").unwrap_or(path);
         let real = split(path).and_then(|(directory, name)| Some(join(&self.node().real_directory(directory)?, name)));
         let Some(real) = real else { return Ok(None) };
-        let directory_of = |place: &ResolvedPath| rustix::fs::fstat(&place.parent).ok().map(|stat| identity(&stat));
-        match self.recorded_place(&real)?.is_some_and(|place| directory_of(&place) == directory_of(resolved)) {
+        let directory_of = |candidate: &ResolvedPath| rustix::fs::fstat(&candidate.parent).ok().map(|stat| identity(&stat));
+        match self.resolve_recorded(&real)?.is_some_and(|candidate| directory_of(&candidate) == directory_of(resolved)) {
             true => Ok(Some(real)),
-            false => Err(HostCallError::UnsafePath(format!("another process replaced a directory above `{}`", resolved.shown))),
+            false => {
+                Err(HostCallError::UnsafePath(format!("another process replaced a directory above `{}`", resolved.display_path)))
+            }
         }
     }
 
@@ -132,7 +135,7 @@ impl HostContext {
             let is_plain = !has_private_key(&bytes) && !self.node().known_secrets().are_in(&bytes);
             Some(bytes).filter(|bytes| is_plain && bytes.len() <= MAX_READ as usize)
         };
-        let found = self.recorded_place(path).ok()?.and_then(|resolved| Some((resolved.stat().ok()??, resolved)));
+        let found = self.resolve_recorded(path).ok()?.and_then(|resolved| Some((resolved.stat().ok()??, resolved)));
         let present = found.map_or(Some(Vec::new()), |(stat, resolved)| text(opened(&resolved, &stat).ok()?))?;
         diff::of_texts(&present, &text(File::open(copy).ok()?)?)
     }
@@ -140,13 +143,13 @@ impl HostContext {
     /// Gives the object at `path` this state. `contents` is the directory with the copies of old contents.
     #[expect(clippy::disallowed_methods, reason = "the copy lies in the program's own state directory")]
     pub(crate) fn restore_path(&self, path: &[u8], state: &ObjectState, contents: &Path) -> Result<(), HostCallError> {
-        let Some(resolved) = self.recorded_place(path)? else {
+        let Some(resolved) = self.resolve_recorded(path)? else {
             let missing = || HostCallError::WrongKind(format!("the directory of `{}` does not exist", escape_bytes(path)));
             return if *state == ObjectState::Absent { Ok(()) } else { Err(missing()) };
         };
-        let touch = if state == &ObjectState::Absent { Touch::Displace } else { Touch::InPlace };
+        let touch = if state == &ObjectState::Absent { ObjectImpact::Displace } else { ObjectImpact::InPlace };
         if self.node().protected().find_path(path, touch).is_some() {
-            return Err(HostCallError::PermissionDenied(format!("`{}` belongs to this program now", resolved.shown)));
+            return Err(HostCallError::PermissionDenied(format!("`{}` belongs to this program now", resolved.display_path)));
         }
         self.node().packages().file_changed(path);
         let ObjectState::Path(state) = state else {
@@ -160,13 +163,16 @@ impl HostContext {
                 let read = |error| failed(&resolved, "reading the old content of", &error);
                 let mut copy = File::open(contents.join(digest)).map_err(read)?;
                 if self.node().recorder().digest(&copy, false).map_err(read)? != *digest {
-                    return Err(HostCallError::Other(format!("the copy of the old content of `{}` is damaged", resolved.shown)));
+                    return Err(HostCallError::Other(format!(
+                        "the copy of the old content of `{}` is damaged",
+                        resolved.display_path
+                    )));
                 }
                 copy.rewind().map_err(read)?;
                 self.put_file(&resolved, path, state, &mut copy)
             }
             (PathKind::File(None), Some(stat)) if stat.st_nlink == 1 || identity(&stat) == state.identity => {
-                give(&resolved, &opened(&resolved, &stat)?, state)
+                set_metadata(&resolved, &opened(&resolved, &stat)?, state)
             }
             (PathKind::Directory, _) => {
                 if !found.is_some_and(|stat| FileType::from_raw_mode(stat.st_mode).is_dir()) {
@@ -176,7 +182,7 @@ impl HostContext {
                 }
                 let directory =
                     open_subdirectory(&resolved, &resolved.name).map_err(|errno| resolved.failed("opening", errno))?;
-                give(&resolved, &directory.into(), state).and_then(|()| resolved.sync_directory())
+                set_metadata(&resolved, &directory.into(), state).and_then(|()| resolved.sync_directory())
             }
             (PathKind::Symlink(TextOrBytes(target)), _) => {
                 remove(&resolved, STAGING_NAME.as_bytes())?;
@@ -186,14 +192,17 @@ impl HostContext {
                     .map_err(|errno| resolved.failed("creating the link", errno))?;
                 commit(&resolved)
             }
-            _ => Err(HostCallError::UnsafePath(format!("`{}` is another object now, or has other hard links", resolved.shown))),
+            _ => Err(HostCallError::UnsafePath(format!(
+                "`{}` is another object now, or has other hard links",
+                resolved.display_path
+            ))),
         }
     }
 
     /// Replaces the content of an existing file of the host, and keeps its attributes.
     pub(crate) fn rewrite_file(&self, path: &[u8], content: &[u8]) -> Result<(), HostCallError> {
         let (ObjectState::Path(state), Some(resolved)) =
-            (self.path_state(path, Extent::Attributes, true)?, self.recorded_place(path)?)
+            (self.path_state(path, Extent::Attributes, true)?, self.resolve_recorded(path)?)
         else {
             return Err(HostCallError::NotFound);
         };
@@ -231,8 +240,9 @@ impl HostContext {
             self.node().secret_files().add([mark]).map_err(|error| failed(resolved, "recording the secret in", &error))?;
         }
         let written = io::copy(content, &mut file).map_err(|error| failed(resolved, "writing", &error));
-        let placed =
-            written.and_then(|_| give(resolved, &file, state)).and_then(|()| if is_in_place { Ok(()) } else { commit(resolved) });
+        let placed = written
+            .and_then(|_| set_metadata(resolved, &file, state))
+            .and_then(|()| if is_in_place { Ok(()) } else { commit(resolved) });
         placed.inspect_err(|_| drop(remove(resolved, STAGING_NAME.as_bytes())))?;
         if state.secret.is_none() {
             self.unmark(resolved, rustix::fs::fstat(&file).ok().as_ref());
@@ -261,7 +271,7 @@ fn identity(stat: &Stat) -> (u64, u64) {
 
 fn opened(resolved: &ResolvedPath, stat: &Stat) -> Result<File, HostCallError> {
     let file = open_file(resolved, stat)?;
-    file.map(File::from).ok_or_else(|| HostCallError::Busy(format!("another process replaced `{}`", resolved.shown)))
+    file.map(File::from).ok_or_else(|| HostCallError::Busy(format!("another process replaced `{}`", resolved.display_path)))
 }
 
 fn open_subdirectory(resolved: &ResolvedPath, name: &[u8]) -> Result<rustix::fd::OwnedFd, Errno> {
@@ -274,10 +284,10 @@ fn open_subdirectory(resolved: &ResolvedPath, name: &[u8]) -> Result<rustix::fd:
 }
 
 /// Sets owner, extended attributes and mode, in the order in which none undoes another, and syncs the object.
-fn give(resolved: &ResolvedPath, object: &File, state: &PathState) -> Result<(), HostCallError> {
+fn set_metadata(resolved: &ResolvedPath, object: &File, state: &PathState) -> Result<(), HostCallError> {
     let attributes = Attributes { owner: Some(state.owner), group: Some(state.group), mode: Some(state.mode) };
     set_on_open(resolved, object.as_fd(), Attributes { mode: None, ..attributes })?;
-    Extended(state.extended.iter().map(|(name, value)| (name.0.clone(), value.0.clone())).collect())
+    ExtendedAttributes(state.extended.iter().map(|(name, value)| (name.0.clone(), value.0.clone())).collect())
         .give(resolved, object.as_fd())?;
     set_on_open(resolved, object.as_fd(), attributes)?;
     object.sync_all().map_err(|error| failed(resolved, "syncing", &error))

@@ -2,7 +2,7 @@
 
 use crate::context::HostContext;
 use crate::error::HostCallError;
-use crate::packages::tools::{Finished, Mode, NodeTools, ToolInvocation, Tools as _};
+use crate::packages::tools::{NodeTools, ToolInvocation, ToolMode, ToolOutput, Tools as _};
 
 /// Maximum size of the rules, in bytes.
 const MAX_RULES: usize = 100 << 10;
@@ -67,8 +67,8 @@ fn script(name: &str, rules: Option<&str>) -> String {
 impl HostContext {
     /// Returns the rules of a table, or `None` if it does not exist.
     pub(crate) fn firewall_table(&self, name: &str) -> Result<Option<String>, HostCallError> {
-        let order = ToolInvocation::new(Mode::Fetch, NFT, &["--stateless", "list", "table", "inet", name]);
-        let finished = self.nft(&order)?;
+        let invocation = ToolInvocation::new(ToolMode::Fetch, NFT, &["--stateless", "list", "table", "inet", name]);
+        let finished = self.nft(&invocation)?;
         match finished.code {
             Some(0) => Ok(Some(rules_of(&finished))),
             _ if finished.everything().contains("No such file or directory") => Ok(None),
@@ -79,8 +79,9 @@ impl HostContext {
     /// Returns the rules as the kernel lists them. Tries them in a network of its own. The caller has checked them.
     pub(super) fn tried_firewall_table(&self, name: &str, rules: &str) -> Result<String, HostCallError> {
         let script = script(name, Some(rules));
-        let order = ToolInvocation::new(Mode::Fetch, UNSHARE, &["--net", "--", SHELL[0], "-c", TRY, "sh", name, &script]);
-        let finished = self.nft(&order)?;
+        let invocation =
+            ToolInvocation::new(ToolMode::Fetch, UNSHARE, &["--net", "--", SHELL[0], "-c", TRY, "sh", name, &script]);
+        let finished = self.nft(&invocation)?;
         match finished.code {
             Some(0) => Ok(rules_of(&finished)),
             Some(127) => Err(HostCallError::Unsupported("`nft` is not installed".to_owned())),
@@ -92,19 +93,19 @@ impl HostContext {
     /// Replaces the table, or removes it.
     pub(crate) fn replace_firewall_table(&self, name: &str, rules: Option<&str>) -> Result<(), HostCallError> {
         rules.map_or(Ok(()), check_rules)?;
-        let finished = self.nft(&ToolInvocation::new(Mode::Fetch, NFT, &[&script(name, rules)]))?;
+        let finished = self.nft(&ToolInvocation::new(ToolMode::Fetch, NFT, &[&script(name, rules)]))?;
         if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("nft")) }
     }
 
-    fn nft(&self, order: &ToolInvocation) -> Result<Finished, HostCallError> {
+    fn nft(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError> {
         let node = self.node();
         NodeTools { root: node.root(), systemd: node.systemd(), interrupt: node.interrupt(), deadline: self.deadline() }
-            .run(order)
+            .run(invocation)
     }
 }
 
 /// Returns what stands between the braces of the listed table, without its indentation.
-fn rules_of(finished: &Finished) -> String {
+fn rules_of(finished: &ToolOutput) -> String {
     let text = finished.text();
     let lines: Vec<&str> = text.trim_end().lines().collect();
     let inner = lines.get(1..lines.len().saturating_sub(1)).unwrap_or_default();
@@ -114,7 +115,7 @@ fn rules_of(finished: &Finished) -> String {
 /// Leaves out the elements of sets that packets and other programs fill while the firewall works. `nft` lists
 /// the flags of a set before its elements.
 fn without_live_elements<'t>(lines: &[&'t str]) -> Vec<&'t str> {
-    let (mut kept, mut is_live, mut open) = (Vec::new(), false, 0_usize);
+    let (mut static_lines, mut is_live, mut open) = (Vec::new(), false, 0_usize);
     for line in lines {
         let text = line.trim();
         is_live = match text {
@@ -127,10 +128,10 @@ fn without_live_elements<'t>(lines: &[&'t str]) -> Vec<&'t str> {
         if is_element {
             open = (open + text.matches('{').count()).saturating_sub(text.matches('}').count());
         } else {
-            kept.push(*line);
+            static_lines.push(*line);
         }
     }
-    kept
+    static_lines
 }
 
 #[cfg(test)]
@@ -151,8 +152,11 @@ mod tests {
     fn live_elements_are_left_out() {
         let set = |flags, elements| ["set a {", "\ttype ipv4_addr", flags, elements, "\t\t10.0.0.2 }", "}", "chain b {"];
         let elements = "\telements = { 10.0.0.1 timeout 1h expires 9m,";
-        let kept = |flags| without_live_elements(&set(flags, elements)).len();
-        assert_eq!((kept("\tflags dynamic,timeout"), kept("\tflags timeout"), kept("\tflags interval")), (5, 5, 7));
+        let line_count = |flags| without_live_elements(&set(flags, elements)).len();
+        assert_eq!(
+            (line_count("\tflags dynamic,timeout"), line_count("\tflags timeout"), line_count("\tflags interval")),
+            (5, 5, 7)
+        );
     }
 
     #[test]

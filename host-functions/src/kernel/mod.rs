@@ -29,9 +29,6 @@ pub struct ParameterName(String);
 
 impl ParameterName {
     /// Checks a name. Its parts are separated by dots, and a `/` in a part stands for a dot.
-    ///
-    /// # Errors
-    /// If it is no such name.
     pub fn parse(name: &str) -> Result<Self, HostCallError> {
         let is_part = |part: &str| !part.is_empty() && !matches!(part, "/" | "//");
         let is_known = |c: char| c.is_ascii_alphanumeric() || "_-./:@".contains(c);

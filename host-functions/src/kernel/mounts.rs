@@ -11,8 +11,8 @@ use rustix::fs::{FileType, OFlags};
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::facts::mounts::{Mount, read};
-use crate::tree::protected::Touch;
-use crate::tree::resolve::{self, Target};
+use crate::tree::protected::ObjectImpact;
+use crate::tree::resolve::{self, PathTarget};
 
 /// Directories with a link for each block device, by the tag in `/etc/fstab`.
 const TAGS: [(&str, &str); 4] = [
@@ -43,7 +43,7 @@ impl HostContext {
         let source_path = NodePath::parse(names.fold(b"/".to_vec(), |path, name| join(&path, name.as_bytes())))?;
         let real_source = self.resolve_fixed(source_path.as_bytes())?;
         let source_type = match resolve::open(self.node().root(), &real_source, OFlags::PATH)? {
-            Target::Opened { fd, .. } => rustix::fs::fstat(fd).ok().map(|stat| FileType::from_raw_mode(stat.st_mode)),
+            PathTarget::Opened { fd, .. } => rustix::fs::fstat(fd).ok().map(|stat| FileType::from_raw_mode(stat.st_mode)),
             _ => None,
         };
         // The files of the kernel are recognized under any path.
@@ -59,7 +59,7 @@ impl HostContext {
 
     /// Fails if `path` is protected or denied, or contains such a path. Under an overlay, they would have another identity.
     fn refuse_guarded_tree(&mut self, request: &AccessRequest, path: &[u8]) -> Result<(), HostCallError> {
-        if let Some(what) = self.node().protected().find_path(path, Touch::Displace) {
+        if let Some(what) = self.node().protected().find_path(path, ObjectImpact::Displace) {
             return Err(self.deny(request, DenialRule::Protected { what }));
         }
         let denied =
@@ -77,8 +77,9 @@ impl HostContext {
     /// Returns `path` without symbolic links. Fails if another user can write to a directory above it.
     fn resolve_fixed(&self, path: &[u8]) -> Result<Vec<u8>, HostCallError> {
         let root = self.node().root();
-        let (Target::Opened { path: real, .. } | Target::Missing { path: real } | Target::NotDirectory { path: real, .. }) =
-            resolve::open(root, path, OFlags::PATH)?;
+        let (PathTarget::Opened { path: real, .. }
+        | PathTarget::Missing { path: real }
+        | PathTarget::NotDirectory { path: real, .. }) = resolve::open(root, path, OFlags::PATH)?;
         self.check_directories_above(path)?;
         self.check_directories_above(&real).map(|()| real)
     }

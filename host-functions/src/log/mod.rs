@@ -57,12 +57,12 @@ impl LogBook {
 
     /// Removes all messages and returns those for the operator. Warnings get a prefix.
     pub(crate) fn take(&mut self) -> Vec<String> {
-        let shown = |line: Line| match line.level {
+        let format_line = |line: Line| match line.level {
             Level::Debug => None,
             Level::Info => Some(line.text),
             Level::Warning => Some(format!("warning: {}", line.text)),
         };
-        std::mem::take(&mut self.lines).into_iter().filter_map(shown).collect()
+        std::mem::take(&mut self.lines).into_iter().filter_map(format_line).collect()
     }
 
     /// Adds the messages of a provider, which are already escaped.
@@ -99,14 +99,14 @@ fn shorten(message: &str) -> String {
     }
     // Escaping makes text longer, so the limit applies again to the result.
     let escaped = escape(&message[..end]);
-    let mut kept = escaped.len().min(MAX_MESSAGE);
-    while !escaped.is_char_boundary(kept) {
-        kept -= 1;
+    let mut length = escaped.len().min(MAX_MESSAGE);
+    while !escaped.is_char_boundary(length) {
+        length -= 1;
     }
-    if end == message.len() && kept == escaped.len() {
+    if end == message.len() && length == escaped.len() {
         return escaped;
     }
-    format!("{} (truncated: the message had {} bytes)", &escaped[..kept], message.len())
+    format!("{} (truncated: the message had {} bytes)", &escaped[..length], message.len())
 }
 
 #[cfg(test)]

@@ -10,51 +10,51 @@ use crate::error::{HostCallError, MAX_ERROR_TEXT};
 use crate::undo::{Extent, ObjectName, UndoAction};
 
 /// Maximum size of an invalid name in an error text, in bytes.
-const MAX_SHOWN: usize = 80;
+const MAX_DISPLAY_NAME: usize = 80;
 
 /// Error output of the tool, if it failed.
-type Said = Result<Option<String>, HostCallError>;
+type ChangeResult = Result<Option<String>, HostCallError>;
 
 impl wit::Host for HostContext {
     fn status(&mut self, name: String) -> Result<Option<wit::Service>, HostCallError> {
         let name = service_name(&name)?;
         self.authorize(&requests::status(&name))?;
-        Ok(self.node().openrc().service(&name).map_err(failed)?.map(told))
+        Ok(self.node().openrc().service(&name).map_err(failed)?.map(to_wit))
     }
 
-    fn start(&mut self, name: String) -> Said {
+    fn start(&mut self, name: String) -> ChangeResult {
         self.openrc(requests::start, &name, OpenrcChange::Start)
     }
 
-    fn stop(&mut self, name: String) -> Said {
+    fn stop(&mut self, name: String) -> ChangeResult {
         self.openrc(requests::stop, &name, OpenrcChange::Stop)
     }
 
-    fn restart(&mut self, name: String) -> Said {
+    fn restart(&mut self, name: String) -> ChangeResult {
         self.openrc(requests::restart, &name, OpenrcChange::Restart)
     }
 
-    fn reload(&mut self, name: String) -> Said {
+    fn reload(&mut self, name: String) -> ChangeResult {
         self.openrc(requests::reload, &name, OpenrcChange::Reload)
     }
 
-    fn zap(&mut self, name: String) -> Said {
+    fn zap(&mut self, name: String) -> ChangeResult {
         self.openrc(requests::zap, &name, OpenrcChange::Zap)
     }
 
-    fn add(&mut self, name: String, runlevel: String) -> Said {
+    fn add(&mut self, name: String, runlevel: String) -> ChangeResult {
         let runlevel = service_name(&runlevel)?;
         self.openrc(|name| requests::add(name, &runlevel), &name, OpenrcChange::Add(runlevel.clone()))
     }
 
-    fn remove(&mut self, name: String, runlevel: String) -> Said {
+    fn remove(&mut self, name: String, runlevel: String) -> ChangeResult {
         let runlevel = service_name(&runlevel)?;
         self.openrc(|name| requests::remove(name, &runlevel), &name, OpenrcChange::Remove(runlevel.clone()))
     }
 }
 
 impl HostContext {
-    fn openrc(&mut self, request: impl FnOnce(&ServiceName) -> AccessRequest, name: &str, change: OpenrcChange) -> Said {
+    fn openrc(&mut self, request: impl FnOnce(&ServiceName) -> AccessRequest, name: &str, change: OpenrcChange) -> ChangeResult {
         let name = service_name(name)?;
         self.authorize(&request(&name))?;
         let service = ObjectName::OpenrcService(name.as_str().to_owned());
@@ -63,21 +63,21 @@ impl HostContext {
             self.record_action(UndoAction::Refresh { service, is_reload: matches!(change, OpenrcChange::Reload) })?;
         }
         self.mark_change();
-        let said = self.node().openrc().change(&change, &name, self.deadline());
+        let result = self.node().openrc().change(&change, &name, self.deadline());
         // Scripts of the service may have changed packages.
         self.node().packages().invalidate();
-        Ok(said.map_err(failed)?.map(|text| escape(&text)))
+        Ok(result.map_err(failed)?.map(|text| escape(&text)))
     }
 }
 
 pub(super) fn service_name(name: &str) -> Result<ServiceName, HostCallError> {
     ServiceName::parse(name).map_err(|error| {
-        let shown: String = truncate(name, MAX_SHOWN);
-        HostCallError::invalid(format!("invalid service or runlevel name `{}`: {error}", escape(&shown)))
+        let display_name: String = truncate(name, MAX_DISPLAY_NAME);
+        HostCallError::invalid(format!("invalid service or runlevel name `{}`: {error}", escape(&display_name)))
     })
 }
 
-fn told(service: Service) -> wit::Service {
+fn to_wit(service: Service) -> wit::Service {
     let state = match service.state {
         OpenrcState::Stopped => wit::State::Stopped,
         OpenrcState::Started => wit::State::Started,

@@ -2,17 +2,17 @@
 
 use std::io;
 use std::os::unix::process::CommandExt as _;
-use std::process::{Child, ChildStderr, Command, Stdio};
-use std::thread::sleep;
+use std::process::{Child, ChildStderr, Stdio};
 use std::time::{Duration, Instant};
 
 use super::OpenrcError;
+use crate::system_tool;
 
 /// Maximum size of the error output kept from a tool, in bytes.
-const MAX_SAID: usize = 2_048;
+const MAX_STDERR: usize = 2_048;
 
 /// Interval between checks if the tool has exited.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs a tool and waits for it. Returns `None` if it exits with 0, or else the end of its error
 /// output.
@@ -22,52 +22,34 @@ const LOOK: Duration = Duration::from_millis(10);
 pub(super) fn run(program: &str, arguments: &[&str], deadline: Instant) -> Result<Option<String>, OpenrcError> {
     let failed = |source| OpenrcError::System { doing: "running a program of OpenRC", source };
     let mut child = start(program, arguments).map_err(failed)?;
-    let mut said = Said::new(child.stderr.take()).map_err(failed)?;
-    loop {
-        said.read();
-        match child.try_wait().map_err(failed)? {
-            Some(status) if status.success() => return Ok(None),
-            Some(status) => {
-                said.read();
-                return Ok(Some(said.words().unwrap_or_else(|| status.to_string())));
-            }
-            None if Instant::now() >= deadline => {
-                let _ = child.kill();
-                let _ = child.wait();
-                return Err(OpenrcError::Deadline);
-            }
-            None => sleep(LOOK),
-        }
+    let mut stderr = StderrTail::new(child.stderr.take()).map_err(failed)?;
+    let Some(status) = system_tool::wait_until(&mut child, deadline, POLL_INTERVAL, || stderr.read()).map_err(failed)? else {
+        // Not the process group: it may contain the service.
+        let _ = child.kill();
+        let _ = child.wait();
+        return Err(OpenrcError::Deadline);
+    };
+    if status.success() {
+        return Ok(None);
     }
+    stderr.read();
+    Ok(Some(stderr.message().unwrap_or_else(|| status.to_string())))
 }
 
-#[allow(clippy::disallowed_methods, reason = "host function that controls services with OpenRC's own tools")]
 fn start(program: &str, arguments: &[&str]) -> io::Result<Child> {
-    Command::new(program)
-        .args(arguments)
-        .env_clear()
-        .env("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
-        .env("LC_ALL", "C")
-        .current_dir("/")
-        .process_group(0)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
+    let mut command = system_tool::command(program, "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "C");
+    command.args(arguments).current_dir("/").process_group(0).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()
 }
 
 /// Last part of a tool's error output.
-struct Said {
+struct StderrTail {
     stream: Option<ChildStderr>,
     end: Vec<u8>,
 }
 
-impl Said {
+impl StderrTail {
     fn new(stream: Option<ChildStderr>) -> io::Result<Self> {
-        if let Some(stream) = &stream {
-            let flags = rustix::fs::fcntl_getfl(stream)?;
-            rustix::fs::fcntl_setfl(stream, flags | rustix::fs::OFlags::NONBLOCK)?;
-        }
+        stream.iter().try_for_each(system_tool::set_nonblocking)?;
         Ok(Self { stream, end: Vec::new() })
     }
 
@@ -82,11 +64,11 @@ impl Said {
                 _ => break,
             }
         }
-        let surplus = self.end.len().saturating_sub(MAX_SAID);
+        let surplus = self.end.len().saturating_sub(MAX_STDERR);
         self.end.drain(..surplus);
     }
 
-    fn words(&self) -> Option<String> {
+    fn message(&self) -> Option<String> {
         let text = String::from_utf8_lossy(&self.end);
         let lines: Vec<&str> =
             text.lines().map(|line| line.trim().trim_start_matches("* ")).filter(|line| !line.is_empty()).collect();
@@ -109,12 +91,12 @@ mod tests {
     #[test]
     fn failed_tool_returns_error_output() {
         assert!(matches!(shell("echo ignored; echo warning >&2", soon()), Ok(None)));
-        let said = shell("echo ' * demo failed to start' >&2; echo why >&2; exit 3", soon()).unwrap();
-        assert_eq!(said.as_deref(), Some("demo failed to start; why"));
+        let stderr = shell("echo ' * demo failed to start' >&2; echo why >&2; exit 3", soon()).unwrap();
+        assert_eq!(stderr.as_deref(), Some("demo failed to start; why"));
         assert_eq!(shell("exit 3", soon()).unwrap().as_deref(), Some("exit status: 3"));
-        let much = shell("head -c 1000000 /dev/zero | tr '\\0' x >&2; echo end >&2; exit 1", soon()).unwrap().unwrap();
-        assert!(much.ends_with("xx; end") || much.ends_with("xxend"), "{} bytes", much.len());
-        assert!(much.len() <= MAX_SAID + 2);
+        let truncated = shell("head -c 1000000 /dev/zero | tr '\\0' x >&2; echo end >&2; exit 1", soon()).unwrap().unwrap();
+        assert!(truncated.ends_with("xx; end") || truncated.ends_with("xxend"), "{} bytes", truncated.len());
+        assert!(truncated.len() <= MAX_STDERR + 2);
         assert!(matches!(run("/nonexistent", &[], soon()), Err(OpenrcError::System { .. })));
     }
 
@@ -133,7 +115,7 @@ mod tests {
         let deadline = soon();
         while !done.exists() {
             assert!(Instant::now() < deadline, "the background process has ended");
-            sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 

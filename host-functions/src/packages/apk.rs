@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::driver::{Driver, PackageFile};
-use super::index::{Dated, Index};
-use super::table::Table;
-use super::tools::{Finished, Mode, ToolInvocation, Tools};
+use super::index::{FetchTimeSource, PackageIndex};
+use super::table::PackageTable;
+use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::verify_transaction::{TransactionStep, removed_besides};
 use super::{Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction};
 use crate::error::HostCallError;
@@ -30,14 +30,14 @@ const MAX_DATABASE: u64 = 256 * 1024 * 1024;
 pub(super) struct Apk;
 
 impl Driver for Apk {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
+    fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         for path in DATABASES {
             if let Some(content) = tools.root().read_file(path, MAX_DATABASE)? {
                 let mut table = table(&String::from_utf8_lossy(&content));
                 let world = tools.root().read_file(WORLD, 1024 * 1024)?.unwrap_or_default();
                 let world = String::from_utf8_lossy(&world).into_owned();
-                let wanted: BTreeSet<&str> = world.split_whitespace().map(name_of).collect();
-                table.mark_automatic(|package| !wanted.contains(package.name.as_str()));
+                let explicit: BTreeSet<&str> = world.split_whitespace().map(name_of).collect();
+                table.mark_automatic(|package| !explicit.contains(package.name.as_str()));
                 return Ok(table);
             }
         }
@@ -45,12 +45,12 @@ impl Driver for Apk {
     }
 
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
-        Ok(tools.run(&ToolInvocation::new(Mode::Read, APK, &["--no-network", "search", "--quiet"]))?.text().into_owned())
+        Ok(tools.run(&ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "search", "--quiet"]))?.text().into_owned())
     }
 
     fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
-        let order = ToolInvocation::new(Mode::Read, APK, &["--no-network", "policy"]);
-        let finished = tools.run(&order.and(subjects.iter().map(|subject| subject.name.clone())))?;
+        let invocation = ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "policy"]);
+        let finished = tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())))?;
         let mut offers = policy(&finished.text());
         if finished.code.is_none() {
             return Err(finished.failure("apk"));
@@ -62,13 +62,13 @@ impl Driver for Apk {
         &self,
         tools: &dyn Tools,
         transaction: &Transaction,
-        _before: &Table,
+        _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         let mut steps = Vec::new();
         for (arguments, words) in commands(transaction) {
-            let order =
-                ToolInvocation::new(Mode::Read, APK, &["--no-network", "--no-progress"]).and(arguments).and(["--simulate"]);
-            steps.extend(simulated(tools, order.and(words))?);
+            let invocation =
+                ToolInvocation::new(ToolMode::Read, APK, &["--no-network", "--no-progress"]).and(arguments).and(["--simulate"]);
+            steps.extend(simulated(tools, invocation.and(words))?);
         }
         Ok(steps)
     }
@@ -78,7 +78,7 @@ impl Driver for Apk {
             return Err(HostCallError::Unsupported("apk does not support holding packages".into()));
         }
         let change =
-            |arguments: Vec<&str>| ToolInvocation::new(Mode::Change, APK, &["--no-progress"]).and(wait(tools)).and(arguments);
+            |arguments: Vec<&str>| ToolInvocation::new(ToolMode::Change, APK, &["--no-progress"]).and(wait(tools)).and(arguments);
         let excluded: Vec<&str> = removed_besides(transaction, steps).collect();
         for (arguments, words) in commands(transaction) {
             let constraints = excluded.iter().filter(|_| arguments[0] == "add").map(|name| format!("!{name}"));
@@ -89,18 +89,19 @@ impl Driver for Apk {
     }
 
     /// Adds the packages to `/etc/apk/world`. apk never removes packages in this file by itself.
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
-        let order = ToolInvocation::new(Mode::Change, APK, &["--no-network", "--no-progress"]).and(wait(tools)).and(["add"]);
-        changed(tools, order.and(subjects.iter().map(|subject| subject.name.clone())))
+    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+        let invocation =
+            ToolInvocation::new(ToolMode::Change, APK, &["--no-network", "--no-progress"]).and(wait(tools)).and(["add"]);
+        changed(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        changed(tools, ToolInvocation::new(Mode::Fetch, APK, &["--no-progress"]).and(wait(tools)).and(["update"]))
+        changed(tools, ToolInvocation::new(ToolMode::Fetch, APK, &["--no-progress"]).and(wait(tools)).and(["update"]))
     }
 
-    fn index(&self) -> Index {
+    fn index(&self) -> PackageIndex {
         let sources = &["/etc/apk/repositories", "/etc/apk/repositories.d"];
-        Index { directories: &["/etc/apk/cache", "/var/cache/apk"], dated: Dated::Directory, sources }
+        PackageIndex { directories: &["/etc/apk/cache", "/var/cache/apk"], dated: FetchTimeSource::Directory, sources }
     }
 
     /// Returns no files. apk uses a kind of lock whose holder the kernel does not report, and apk
@@ -144,8 +145,8 @@ fn name_of(word: &str) -> &str {
 /// Returns apk's commands for a transaction, in order, each with its package arguments. apk does
 /// not support `--`, but no valid argument starts with `-`.
 fn commands(transaction: &Transaction) -> Vec<(Vec<&'static str>, Vec<String>)> {
-    let of = |wanted: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
-        transaction.changes.iter().filter(|change| wanted(change)).map(change_word).collect()
+    let of = |predicate: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
+        transaction.changes.iter().filter(|change| predicate(change)).map(change_word).collect()
     };
     let commands = [
         (vec!["del"], of(&|change| change.verb == PackageVerb::Remove)),
@@ -164,7 +165,7 @@ fn change_word(change: &PackageChange) -> String {
 /// Parses apk's database, with one paragraph for each package. `P:` is the name, `V:` the version
 /// and `A:` the architecture. The flags `f`, `s` and `x` in the line `f:` mark files, scripts and
 /// attributes that could not be installed.
-fn table(text: &str) -> Table {
+fn table(text: &str) -> PackageTable {
     let packages = text.split("\n\n").filter_map(|paragraph| {
         let field = |key: &str| paragraph.lines().find_map(|line| line.strip_prefix(key));
         // The first `f:` line belongs to the package. Lines after the first `F:` describe
@@ -180,7 +181,7 @@ fn table(text: &str) -> Table {
             automatic: false,
         })
     });
-    Table::new(packages, None)
+    PackageTable::new(packages, None)
 }
 
 /// Parses the output of `apk policy`: the versions of each package that a repository offers. The
@@ -233,11 +234,11 @@ fn step(line: &str) -> Option<TransactionStep> {
 
 /// Simulates a command. apk never removes a package that is in `/etc/apk/world`. If such a package
 /// conflicts, this repeats the simulation with a constraint that excludes it.
-fn simulated(tools: &dyn Tools, order: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
-    let mut finished = tools.run(&order)?;
+fn simulated(tools: &dyn Tools, invocation: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
+    let mut finished = tools.run(&invocation)?;
     let excluded = excluded(&finished.everything());
     if finished.code != Some(0) && !excluded.is_empty() {
-        finished = tools.run(&order.and(excluded))?;
+        finished = tools.run(&invocation.and(excluded))?;
     }
     match finished.code {
         Some(0) => steps(&finished.text()),
@@ -255,12 +256,12 @@ fn excluded(text: &str) -> BTreeSet<String> {
 }
 
 /// Returns true if a package or version is not in the index.
-fn is_unknown(finished: &Finished) -> bool {
+fn is_unknown(finished: &ToolOutput) -> bool {
     finished.everything().contains("no such package")
 }
 
-fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
-    let finished = tools.run(&order)?;
+fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+    let finished = tools.run(&invocation)?;
     match finished.code {
         Some(0) => Ok(()),
         _ if finished.everything().contains("Unable to lock database") => {
@@ -299,9 +300,9 @@ mod tests {
         let text =
             "(1/3) Upgrading demo (1.0-r0 -> 2.0-r0)\n(2/3) Installing needs (1.0-r0)\n(3/3) Purging old (1-r0)\nOK: 67 MiB\n";
         let steps = steps(text).unwrap();
-        let told: Vec<_> = steps.iter().map(|s| (&*s.name, s.before.as_deref(), s.after.as_deref())).collect();
+        let summary: Vec<_> = steps.iter().map(|s| (&*s.name, s.before.as_deref(), s.after.as_deref())).collect();
         assert_eq!(
-            told,
+            summary,
             [("demo", Some("1.0-r0"), Some("2.0-r0")), ("needs", None, Some("1.0-r0")), ("old", Some("1-r0"), None)]
         );
         assert!(super::steps("(1/1) Frobnicating demo (1)\n").is_err());

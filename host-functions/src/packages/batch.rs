@@ -3,7 +3,7 @@
 //! A manager is faster with ten packages at once than with one package ten times, and it resolves
 //! conflicts between them: `at` with `postfix` does not install another mail server first. Each
 //! resource puts its transaction into a queue. Once no further one can join
-//! ([`Declared`](super::declared::Declared)), one of them makes all that are compatible.
+//! ([`DeclaredPackageChanges`](super::declared::DeclaredPackageChanges)), one of them makes all that are compatible.
 //!
 //! If they fail together before anything has changed, each half is tried. What is left runs one by
 //! one, so that each resource gets its own error. Removals come last, since an installation may replace what they remove.
@@ -13,39 +13,45 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Instant;
 
-use super::table::Table;
+use super::table::PackageTable;
 use super::tools::Tools;
-use super::transaction::Work;
+use super::transaction::TransactionJob;
 use super::{Changed, MAX_PACKAGES, PackageManager, PackageName, Transaction, transaction};
 use crate::error::HostCallError;
 
 /// Requested transaction of one resource.
 #[derive(Debug)]
-pub(crate) struct Ticket {
+pub(crate) struct BatchTicket {
     pub(super) manager: PackageManager,
     pub(super) transaction: Transaction,
     pub(super) deadline: Instant,
-    answer: Mutex<Answer>,
+    answer: Mutex<TicketOutcome>,
     /// Tickets of its batch that install packages, if it installs none.
-    installations: OnceLock<Vec<Weak<Ticket>>>,
+    installations: OnceLock<Vec<Weak<BatchTicket>>>,
 }
 
 /// Result of a ticket.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Answer {
+enum TicketOutcome {
     /// Not processed yet.
     Waiting,
     /// The combined transaction did not complete this one, so its owner must run it alone.
     Alone,
     /// The transaction was made and changed these packages.
-    Made(Vec<Changed>),
+    Applied(Vec<Changed>),
     /// The package manager continues after the deadline.
     StillAtWork(String),
 }
 
-impl Ticket {
+impl BatchTicket {
     pub(super) fn new(manager: PackageManager, transaction: Transaction, deadline: Instant) -> Arc<Self> {
-        Arc::new(Self { manager, transaction, deadline, answer: Mutex::new(Answer::Waiting), installations: OnceLock::new() })
+        Arc::new(Self {
+            manager,
+            transaction,
+            deadline,
+            answer: Mutex::new(TicketOutcome::Waiting),
+            installations: OnceLock::new(),
+        })
     }
 
     /// Returns true while an installation from its batch has not ended.
@@ -58,19 +64,19 @@ impl Ticket {
     }
 
     /// Returns the packages that changed, or `None` if the owner must run the transaction.
-    pub(super) fn made(&self) -> Option<Result<Vec<Changed>, HostCallError>> {
+    pub(super) fn result(&self) -> Option<Result<Vec<Changed>, HostCallError>> {
         match &*self.answer.lock().unwrap_or_else(PoisonError::into_inner) {
-            Answer::Made(changed) => Some(Ok(changed.clone())),
-            Answer::StillAtWork(told) => Some(Err(HostCallError::StillAtWork(told.clone()))),
-            Answer::Waiting | Answer::Alone => None,
+            TicketOutcome::Applied(changed) => Some(Ok(changed.clone())),
+            TicketOutcome::StillAtWork(message) => Some(Err(HostCallError::StillAtWork(message.clone()))),
+            TicketOutcome::Waiting | TicketOutcome::Alone => None,
         }
     }
 
     fn is_waiting(&self) -> bool {
-        *self.answer.lock().unwrap_or_else(PoisonError::into_inner) == Answer::Waiting
+        *self.answer.lock().unwrap_or_else(PoisonError::into_inner) == TicketOutcome::Waiting
     }
 
-    fn answer(&self, answer: Answer) {
+    fn answer(&self, answer: TicketOutcome) {
         *self.answer.lock().unwrap_or_else(PoisonError::into_inner) = answer;
     }
 
@@ -88,7 +94,7 @@ impl Ticket {
     }
 
     /// Returns true if all requested changes are in place.
-    fn is_done(&self, before: &Table, after: &Table) -> bool {
+    fn is_done(&self, before: &PackageTable, after: &PackageTable) -> bool {
         let is_unmarked = |subject| after.find(self.manager, subject).is_some_and(|package| package.automatic);
         self.transaction.changes.iter().all(|change| {
             transaction::is_done(self.manager, change, before, after) && !(change.verb.installs() && is_unmarked(&change.subject))
@@ -106,16 +112,16 @@ impl Ticket {
 
 /// Tickets that wait for the running transaction.
 #[derive(Debug, Default)]
-pub(super) struct Queue(Mutex<Vec<Arc<Ticket>>>);
+pub(super) struct TicketQueue(Mutex<Vec<Arc<BatchTicket>>>);
 
-impl Queue {
+impl TicketQueue {
     /// Adds a ticket.
-    pub(super) fn join(&self, ticket: &Arc<Ticket>) {
+    pub(super) fn join(&self, ticket: &Arc<BatchTicket>) {
         self.waiting(|waiting| waiting.push(Arc::clone(ticket)));
     }
 
     /// Removes a ticket. Returns false if another resource has already taken it.
-    pub(super) fn leave(&self, ticket: &Arc<Ticket>) -> bool {
+    pub(super) fn leave(&self, ticket: &Arc<BatchTicket>) -> bool {
         self.waiting(|waiting| {
             let before = waiting.len();
             waiting.retain(|other| !Arc::ptr_eq(other, ticket));
@@ -125,7 +131,7 @@ impl Queue {
 
     /// Removes a ticket and all others that can run with it. Returns them in order of arrival, the
     /// given ticket first.
-    pub(super) fn take_with(&self, ticket: &Arc<Ticket>) -> Vec<Arc<Ticket>> {
+    pub(super) fn take_with(&self, ticket: &Arc<BatchTicket>) -> Vec<Arc<BatchTicket>> {
         let _ = self.leave(ticket);
         if !ticket.is_waiting() {
             return vec![Arc::clone(ticket)];
@@ -150,44 +156,48 @@ impl Queue {
         })
     }
 
-    fn waiting<T>(&self, act: impl FnOnce(&mut Vec<Arc<Ticket>>) -> T) -> T {
+    fn waiting<T>(&self, act: impl FnOnce(&mut Vec<Arc<BatchTicket>>) -> T) -> T {
         act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-/// Makes all tickets in one transaction and sets the answer of each. A ticket that fails must be
+/// Runs all tickets in one transaction and sets the answer of each. A ticket that fails must be
 /// run alone by its owner. Returns true if the manager has started to make changes, even if it
 /// failed later.
 ///
 /// The deadline of `tools` must be the earliest of all tickets.
-pub(super) fn make(tools: &dyn Tools, group: &[Arc<Ticket>]) -> bool {
+pub(super) fn run(tools: &dyn Tools, group: &[Arc<BatchTicket>]) -> bool {
     for ticket in group.iter().filter(|ticket| !ticket.installs()) {
         ticket.installations.get_or_init(|| group.iter().filter(|other| other.installs()).map(Arc::downgrade).collect());
     }
     let begun = Cell::new(false);
-    let answers = if group.len() > 1 { made(tools, group, &begun) } else { Ok(Vec::new()) };
+    let answers = if group.len() > 1 { run_combined(tools, group, &begun) } else { Ok(Vec::new()) };
     if group.len() > 2 && !begun.get() && !matches!(answers, Ok(_) | Err(HostCallError::Deadline | HostCallError::Busy(_))) {
         let (first, second) = group.split_at(group.len() / 2);
         // Both must run.
-        return make(tools, first) | make(tools, second);
+        return run(tools, first) | run(tools, second);
     }
     for (at, ticket) in group.iter().enumerate() {
         ticket.answer(match &answers {
-            Ok(answers) => answers.get(at).cloned().flatten().map_or(Answer::Alone, Answer::Made),
-            Err(HostCallError::StillAtWork(told)) => Answer::StillAtWork(told.clone()),
-            Err(_) => Answer::Alone,
+            Ok(answers) => answers.get(at).cloned().flatten().map_or(TicketOutcome::Alone, TicketOutcome::Applied),
+            Err(HostCallError::StillAtWork(message)) => TicketOutcome::StillAtWork(message.clone()),
+            Err(_) => TicketOutcome::Alone,
         });
     }
     begun.get()
 }
 
 /// Returns the changes of each ticket, or `None` for a ticket whose changes are not in place.
-fn made(tools: &dyn Tools, group: &[Arc<Ticket>], begun: &Cell<bool>) -> Result<Vec<Option<Vec<Changed>>>, HostCallError> {
+fn run_combined(
+    tools: &dyn Tools,
+    group: &[Arc<BatchTicket>],
+    begun: &Cell<bool>,
+) -> Result<Vec<Option<Vec<Changed>>>, HostCallError> {
     let first = group.first().ok_or_else(|| HostCallError::Other("the batch has no transactions".into()))?;
     let changes = group.iter().flat_map(|ticket| ticket.transaction.changes.iter().cloned()).collect();
     let transaction = Transaction { changes, ..first.transaction.clone() };
     let before = first.manager.driver().read(tools)?;
-    let work = Work { manager: first.manager, transaction: &transaction, file: None, begun };
+    let work = TransactionJob { manager: first.manager, transaction: &transaction, file: None, begun };
     // An extra change, such as a removal, needs a permission. It is unknown which resource has to
     // provide it, so this refuses all extra changes. Each ticket then runs alone.
     let all = transaction::apply(tools, &work, &mut |_| {
@@ -195,7 +205,7 @@ fn made(tools: &dyn Tools, group: &[Arc<Ticket>], begun: &Cell<bool>) -> Result<
     });
     // One report lists the dependencies, always the same.
     let with_dependencies = group.iter().min_by_key(|ticket| ticket.names().next().cloned());
-    let share = |ticket: &Arc<Ticket>, changed: &[Changed]| {
+    let share = |ticket: &Arc<BatchTicket>, changed: &[Changed]| {
         ticket.share(changed, with_dependencies.is_some_and(|chosen| Arc::ptr_eq(chosen, ticket)))
     };
     if let Ok(changed) = all {
@@ -214,7 +224,7 @@ mod tests {
     use std::cell::RefCell;
     use std::time::Duration;
 
-    use super::super::tools::{Finished, Mode, ToolInvocation};
+    use super::super::tools::{ToolInvocation, ToolMode, ToolOutput};
     use super::*;
     use crate::packages::{ConfigurationFiles, Package, PackageChange, PackageState, PackageVerb};
     use crate::tree::root::Root;
@@ -224,14 +234,14 @@ mod tests {
         PackageChange { subject, verb, version: version.map(str::to_owned) }
     }
 
-    fn ticket(names: &[&str], change_held: bool) -> Arc<Ticket> {
+    fn ticket(names: &[&str], change_held: bool) -> Arc<BatchTicket> {
         let changes = names.iter().map(|name| change(PackageVerb::Install, name, None)).collect();
         let configuration_files = ConfigurationFiles::Keep;
         let transaction = Transaction { changes, configuration_files, change_held, recommends: None, start_services: true };
-        Ticket::new(PackageManager::Apt, transaction, Instant::now() + Duration::from_secs(60))
+        BatchTicket::new(PackageManager::Apt, transaction, Instant::now() + Duration::from_secs(60))
     }
 
-    fn table(packages: &[(&str, &str, PackageState)]) -> Table {
+    fn table(packages: &[(&str, &str, PackageState)]) -> PackageTable {
         let package = |(name, version, state): &(&str, &str, PackageState)| Package {
             name: (*name).to_owned(),
             architecture: "amd64".into(),
@@ -241,18 +251,18 @@ mod tests {
             held: false,
             automatic: false,
         };
-        Table::new(packages.iter().map(package), None)
+        PackageTable::new(packages.iter().map(package), None)
     }
 
     #[test]
     fn take_with_returns_compatible_tickets() {
-        let queue = Queue::default();
+        let queue = TicketQueue::default();
         let [one, two, other, same] =
             [ticket(&["a"], false), ticket(&["b", "c"], false), ticket(&["d"], true), ticket(&["c"], false)];
         for ticket in [&one, &two, &other, &same] {
             queue.join(ticket);
         }
-        let names = |group: &[Arc<Ticket>]| {
+        let names = |group: &[Arc<BatchTicket>]| {
             group.iter().flat_map(|ticket| ticket.names().map(|subject| subject.name.clone())).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(names(&queue.take_with(&one)), "a b c", "neither another way of doing it, nor a package twice");
@@ -263,9 +273,9 @@ mod tests {
 
     #[test]
     fn failed_ticket_runs_alone() {
-        let queue = Queue::default();
+        let queue = TicketQueue::default();
         let [one, two] = [ticket(&["a"], false), ticket(&["b"], false)];
-        one.answer(Answer::Alone);
+        one.answer(TicketOutcome::Alone);
         queue.join(&two);
         assert_eq!(queue.take_with(&one).len(), 1);
         assert_eq!(queue.take_with(&two).len(), 1);
@@ -286,33 +296,33 @@ mod tests {
     }
 
     /// apt on a node without packages. It refuses every transaction with the package `bad`.
-    struct Refusing {
+    struct RefusingApt {
         root: Root,
         installed: RefCell<Vec<String>>,
         /// Number of packages in each transaction.
-        made: RefCell<Vec<usize>>,
+        batch_sizes: RefCell<Vec<usize>>,
     }
 
-    impl Tools for Refusing {
-        fn run(&self, order: &ToolInvocation) -> Result<Finished, HostCallError> {
-            let names: Vec<&String> = order.arguments.iter().skip_while(|word| *word != "--").skip(1).collect();
-            let (code, lines) = match order.name() {
+    impl Tools for RefusingApt {
+        fn run(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError> {
+            let names: Vec<&String> = invocation.arguments.iter().skip_while(|word| *word != "--").skip(1).collect();
+            let (code, lines) = match invocation.name() {
                 "dpkg-query" => {
                     let line = |name: &String| format!("{name}\tamd64\t1\tinstall\tok\tinstalled\n");
                     (0, std::iter::once(&"dpkg".to_owned()).chain(self.installed.borrow().iter()).map(line).collect())
                 }
                 "apt-get" if names.iter().any(|name| *name == "bad") => (100, String::new()),
-                "apt-get" if order.mode == Mode::Read => {
+                "apt-get" if invocation.mode == ToolMode::Read => {
                     (0, names.iter().map(|name| format!("Inst {name} (1 x [amd64])\nConf {name} (1 x [amd64])\n")).collect())
                 }
                 "apt-get" => {
-                    self.made.borrow_mut().push(names.len());
+                    self.batch_sizes.borrow_mut().push(names.len());
                     self.installed.borrow_mut().extend(names.into_iter().cloned());
                     (0, String::new())
                 }
                 other => panic!("`{other}` is not expected"),
             };
-            Ok(Finished { code: Some(code), stdout: lines.into_bytes(), stderr: Vec::new() })
+            Ok(ToolOutput { code: Some(code), stdout: lines.into_bytes(), stderr: Vec::new() })
         }
 
         fn root(&self) -> &Root {
@@ -328,18 +338,18 @@ mod tests {
     fn refused_transaction_is_halved() {
         let directory = tempfile::tempdir().unwrap();
         let root = Root::open(directory.path()).unwrap();
-        let tools = Refusing { root, installed: RefCell::default(), made: RefCell::default() };
+        let tools = RefusingApt { root, installed: RefCell::default(), batch_sizes: RefCell::default() };
         let group = ["a", "b", "c", "bad"].map(|name| ticket(&[name], false));
-        assert!(make(&tools, &group));
-        assert_eq!(*tools.made.borrow(), [2], "`a` and `b` together");
-        assert_eq!(group.each_ref().map(|ticket| ticket.made().is_some()), [true, true, false, false]);
+        assert!(run(&tools, &group));
+        assert_eq!(*tools.batch_sizes.borrow(), [2], "`a` and `b` together");
+        assert_eq!(group.each_ref().map(|ticket| ticket.result().is_some()), [true, true, false, false]);
     }
 
     #[test]
     fn is_done_compares_package_tables() {
         use PackageState::{ConfigurationFiles, Installed, Partial};
         let before = table(&[("a", "1", Installed), ("r", "1", Installed)]);
-        let done = |verb, name, version, after: &Table| {
+        let done = |verb, name, version, after: &PackageTable| {
             transaction::is_done(PackageManager::Apt, &change(verb, name, version), &before, after)
         };
         let after = table(&[("a", "1", Installed), ("b", "2", Installed), ("c", "1", Partial), ("r", "1", ConfigurationFiles)]);

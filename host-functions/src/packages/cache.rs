@@ -15,9 +15,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use host_access::Domain;
 
-use super::batch::{Queue, Ticket};
+use super::batch::{BatchTicket, TicketQueue};
 use super::declared::DeclaredPackageChanges;
-use super::table::Table;
+use super::table::PackageTable;
 use super::tools::Tools;
 use super::{Changed, PackageManager, PackageName, PackageOffer};
 use crate::error::HostCallError;
@@ -49,7 +49,7 @@ const SETTINGS: [&[u8]; 15] = [
 pub(crate) struct PackageCache {
     /// Counter of events that may have changed packages. Data of an earlier generation is invalid.
     generation: AtomicU64,
-    known: Mutex<BTreeMap<PackageManager, Known>>,
+    known: Mutex<BTreeMap<PackageManager, CachedPackages>>,
     /// Names of packages that resources of this run may touch. A query for one candidate also
     /// looks up all of these.
     announced: Mutex<BTreeSet<String>>,
@@ -59,27 +59,27 @@ pub(crate) struct PackageCache {
     /// Lock for the one transaction that runs at a time.
     transaction: Mutex<()>,
     /// Transactions that wait for this lock.
-    queue: Queue,
+    queue: TicketQueue,
 }
 
 /// Result of waiting for the transaction lock.
-pub(super) enum Turn<'c> {
+pub(super) enum LockOutcome<'c> {
     /// The caller holds the lock and must make these transactions. Its own is the first.
-    Own(MutexGuard<'c, ()>, Vec<Arc<Ticket>>),
+    Own(MutexGuard<'c, ()>, Vec<Arc<BatchTicket>>),
     /// Another resource has made the transaction, which changed these packages.
-    Made(Vec<Changed>),
+    Applied(Vec<Changed>),
 }
 
 #[derive(Debug)]
-struct Known {
+struct CachedPackages {
     generation: u64,
-    table: Arc<Table>,
+    table: Arc<PackageTable>,
     offers: BTreeMap<PackageName, PackageOffer>,
 }
 
 /// Packages on the node, and the requested offers.
 pub(super) struct PackageReading {
-    pub table: Arc<Table>,
+    pub table: Arc<PackageTable>,
     /// Offers in the order of the subjects. Empty if they were not requested.
     pub offers: Vec<PackageOffer>,
 }
@@ -136,7 +136,7 @@ impl PackageCache {
     ///
     /// # Errors
     /// Fails at the deadline.
-    pub(super) fn begin_or_join(&self, ticket: &Arc<Ticket>) -> Result<Turn<'_>, HostCallError> {
+    pub(super) fn begin_or_join(&self, ticket: &Arc<BatchTicket>) -> Result<LockOutcome<'_>, HostCallError> {
         let joined = Instant::now();
         // The transaction itself needs time too.
         let latest = joined + ticket.deadline.saturating_duration_since(joined) / 2;
@@ -149,11 +149,11 @@ impl PackageCache {
                 Err(TryLockError::Poisoned(poisoned)) => Some(PoisonError::into_inner(poisoned)),
                 Err(TryLockError::WouldBlock) => None,
             };
-            if let Some(made) = ticket.made() {
-                return made.map(Turn::Made);
+            if let Some(result) = ticket.result() {
+                return result.map(LockOutcome::Applied);
             }
             match turn {
-                Some(guard) => return Ok(Turn::Own(guard, self.queue.take_with(ticket))),
+                Some(guard) => return Ok(LockOutcome::Own(guard, self.queue.take_with(ticket))),
                 // A ticket that another resource has already taken keeps waiting. The combined
                 // transaction ends at the earliest deadline of all.
                 None if Instant::now() >= ticket.deadline && self.queue.leave(ticket) => return Err(HostCallError::Deadline),
@@ -174,8 +174,8 @@ impl PackageCache {
         let mut known = acquire(&self.known, tools.deadline())?;
         let generation = self.generation.load(Ordering::SeqCst);
         if known.get(&manager).is_none_or(|known| known.generation != generation) {
-            let table = Arc::new(undisturbed(tools, manager, || manager.driver().read(tools))?);
-            known.insert(manager, Known { generation, table, offers: BTreeMap::new() });
+            let table = Arc::new(read_with_retry(tools, manager, || manager.driver().read(tools))?);
+            known.insert(manager, CachedPackages { generation, table, offers: BTreeMap::new() });
         }
         let Some(entry) = known.get_mut(&manager) else {
             return Err(HostCallError::Other("the package cache has no entry for this manager".into()));
@@ -193,8 +193,8 @@ impl PackageCache {
         with_offers: bool,
     ) -> Result<PackageReading, HostCallError> {
         let generation = self.generation.load(Ordering::SeqCst);
-        let table = Arc::new(undisturbed(tools, manager, || manager.driver().read(tools))?);
-        let read_offers = || undisturbed(tools, manager, || manager.driver().offers(tools, subjects));
+        let table = Arc::new(read_with_retry(tools, manager, || manager.driver().read(tools))?);
+        let read_offers = || read_with_retry(tools, manager, || manager.driver().offers(tools, subjects));
         let offers = if with_offers { read_offers()? } else { Vec::new() };
         self.keep(manager, generation, &table);
         Ok(PackageReading { table, offers })
@@ -202,7 +202,7 @@ impl PackageCache {
 
     /// Caches a table that was read at `generation`, unless packages may have changed since. Does
     /// nothing if another thread is using the cache.
-    fn keep(&self, manager: PackageManager, generation: u64, table: &Arc<Table>) {
+    fn keep(&self, manager: PackageManager, generation: u64, table: &Arc<PackageTable>) {
         let Ok(mut known) = self.known.try_lock() else { return };
         if self.generation.load(Ordering::SeqCst) != generation {
             return;
@@ -210,7 +210,7 @@ impl PackageCache {
         match known.get_mut(&manager) {
             Some(entry) if entry.generation == generation => entry.table = Arc::clone(table),
             _ => {
-                known.insert(manager, Known { generation, table: Arc::clone(table), offers: BTreeMap::new() });
+                known.insert(manager, CachedPackages { generation, table: Arc::clone(table), offers: BTreeMap::new() });
             }
         }
     }
@@ -219,23 +219,28 @@ impl PackageCache {
     /// announced packages.
     fn offers(
         &self,
-        known: &mut Known,
+        known: &mut CachedPackages,
         tools: &dyn Tools,
         manager: PackageManager,
         subjects: &[PackageName],
     ) -> Result<Vec<PackageOffer>, HostCallError> {
         let missing: BTreeSet<&PackageName> = subjects.iter().filter(|subject| !known.offers.contains_key(subject)).collect();
         if !missing.is_empty() {
-            let asked = self.with_announced(known, manager, &missing);
-            let found = undisturbed(tools, manager, || manager.driver().offers(tools, &asked))?;
-            known.offers.extend(asked.into_iter().zip(found));
+            let to_query = self.with_announced(known, manager, &missing);
+            let found = read_with_retry(tools, manager, || manager.driver().offers(tools, &to_query))?;
+            known.offers.extend(to_query.into_iter().zip(found));
         }
         Ok(subjects.iter().map(|subject| known.offers.get(subject).cloned().unwrap_or_default()).collect())
     }
 
     /// Returns these subjects and all announced packages that are not cached, for the same
     /// architectures.
-    fn with_announced(&self, known: &Known, manager: PackageManager, missing: &BTreeSet<&PackageName>) -> Vec<PackageName> {
+    fn with_announced(
+        &self,
+        known: &CachedPackages,
+        manager: PackageManager,
+        missing: &BTreeSet<&PackageName>,
+    ) -> Vec<PackageName> {
         let announced = self.announced.lock().unwrap_or_else(PoisonError::into_inner);
         let architectures: BTreeSet<&Option<String>> = missing.iter().map(|subject| &subject.architecture).collect();
         // Names that are invalid for this manager were announced for another one.
@@ -244,16 +249,16 @@ impl PackageCache {
             let subject = |name: &&String| PackageName { name: (*name).clone(), architecture: architecture.clone() };
             names.iter().map(subject).collect::<Vec<_>>()
         };
-        let mut asked: BTreeSet<PackageName> = architectures.into_iter().flat_map(of).collect();
-        asked.retain(|subject| !known.offers.contains_key(subject));
-        asked.extend(missing.iter().copied().cloned());
-        asked.into_iter().collect()
+        let mut to_query: BTreeSet<PackageName> = architectures.into_iter().flat_map(of).collect();
+        to_query.retain(|subject| !known.offers.contains_key(subject));
+        to_query.extend(missing.iter().copied().cloned());
+        to_query.into_iter().collect()
     }
 }
 
 /// Reads data of a manager. A read can fail because the manager is changing packages at the same
 /// time. It is then repeated once the manager has finished.
-fn undisturbed<T>(
+fn read_with_retry<T>(
     tools: &dyn Tools,
     manager: PackageManager,
     read: impl Fn() -> Result<T, HostCallError>,

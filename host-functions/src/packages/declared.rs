@@ -13,7 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use host_access::{AuthorizationContext, Domain, Permissions};
 
-use super::verify_transaction::Extra;
+use super::verify_transaction::ExtraStep;
 use super::{ConfigurationFiles, MAX_WAITING, PackageChange, PackageName, PackageVerb, Transaction, requests};
 
 /// Declared changes of one run, by resource address.
@@ -83,7 +83,7 @@ impl DeclaredPackageChanges {
 
     /// Returns true if another resource of the run declares this change. That resource must not
     /// wait for any resource except the one that `context` belongs to.
-    pub(super) fn has(&self, context: &AuthorizationContext<'_>, extra: &Extra) -> bool {
+    pub(super) fn has(&self, context: &AuthorizationContext<'_>, extra: &ExtraStep) -> bool {
         let own = &context.permissions.resource;
         // Purging a package includes removing it.
         let verbs = [Some(extra.verb), (extra.verb == PackageVerb::Remove).then_some(PackageVerb::Purge)];
@@ -145,14 +145,14 @@ mod tests {
             staging_name: None,
             run_as: (0, 0),
         };
-        let removal = |name: &str| Extra { name: name.to_owned(), verb: PackageVerb::Remove };
+        let removal = |name: &str| ExtraStep { name: name.to_owned(), verb: PackageVerb::Remove };
         assert!(!declared.has(&context, &removal("exim")), "the backup is not made yet");
         declared.end("exec.backup", false);
         assert!(!declared.has(&context, &removal("exim")), "the backup failed");
         declared.end("exec.backup", true);
         assert!(declared.has(&context, &removal("exim")));
         assert!(!declared.has(&context, &removal("apache2")), "no resource declares it");
-        assert!(!declared.has(&context, &Extra { name: "exim".into(), verb: PackageVerb::Downgrade }));
+        assert!(!declared.has(&context, &ExtraStep { name: "exim".into(), verb: PackageVerb::Downgrade }));
     }
 
     #[test]

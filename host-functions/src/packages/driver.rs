@@ -1,8 +1,8 @@
 //! Interface to package managers, with one implementation for each. Only these implementations
 //! know the managers' programs.
 
-use super::index::Index;
-use super::table::Table;
+use super::index::PackageIndex;
+use super::table::PackageTable;
 use super::tools::Tools;
 use super::verify_transaction::TransactionStep;
 use super::{PackageManager, PackageName, PackageOffer, Transaction, apk, apt, dnf, pacman, zypper};
@@ -19,7 +19,7 @@ pub(super) struct PackageFile {
 /// Runs a manager's programs and parses their output.
 pub(super) trait Driver: Sync {
     /// Returns every package on the node, with its state.
-    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError>;
+    fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError>;
 
     /// Returns the versions that the repositories offer for each subject, in the order of the
     /// subjects.
@@ -33,20 +33,20 @@ pub(super) trait Driver: Sync {
         &self,
         tools: &dyn Tools,
         transaction: &Transaction,
-        before: &Table,
+        before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError>;
 
     /// Makes the changes of a transaction.
     fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError>;
 
-    /// Marks installed packages as wanted, so that they stay when no other package needs them.
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError>;
+    /// Marks installed packages as manually installed, so that they stay when no other package needs them.
+    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError>;
 
     /// Fetches the index.
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError>;
 
     /// Returns the location of the index, and the files that show when it was fetched.
-    fn index(&self) -> Index;
+    fn index(&self) -> PackageIndex;
 
     /// Returns the files that the manager locks while it works. A `!` at the end of a path means
     /// that the file itself is the lock.

@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::assets::AssetSource;
 use crate::error::HostCallError;
-use crate::tree::resolve::{Target, open_directory};
+use crate::tree::resolve::{PathTarget, open_directory};
 use crate::tree::root::Root;
 
 /// Maximum size of a package file, in bytes.
@@ -34,7 +34,7 @@ impl WaitingFile {
         digest: &Digest,
         deadline: Instant,
     ) -> Result<Self, HostCallError> {
-        let Target::Opened { fd: directory, .. } = open_directory(root, WAITING)? else {
+        let PathTarget::Opened { fd: directory, .. } = open_directory(root, WAITING)? else {
             return Err(HostCallError::NotFound);
         };
         let failed = |errno| HostCallError::system(errno, "writing a package file to `/var/cache`");

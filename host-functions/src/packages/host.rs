@@ -6,13 +6,13 @@ use std::time::{Instant, SystemTime};
 
 use host_access::{AccessRequest, AssetName, AssetNameError, DenialRule, Phase};
 
-use super::batch::Ticket;
-use super::cache::{PackageReading, Turn};
+use super::batch::BatchTicket;
+use super::cache::{LockOutcome, PackageReading};
 use super::declared::transaction_of;
 use super::driver::PackageFile;
 use super::files::WaitingFile;
 use super::tools::NodeTools;
-use super::transaction::{self, Work};
+use super::transaction::{self, TransactionJob};
 use super::{Changed, MAX_PACKAGES, PackageChange, PackageManager, PackageName, PackageState, Transaction, batch, requests};
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
@@ -77,7 +77,7 @@ impl packages::Host for HostContext {
         let transaction = Transaction::from(transaction);
         let request = requests::apply(&transaction);
         self.authorize(&request)?;
-        transaction::check(manager, &transaction).map_err(|error| self.refuse_words(&request, error))?;
+        transaction::check(manager, &transaction).map_err(|error| self.deny_invalid_name(&request, error))?;
         let changed =
             self.recording(manager, &transaction.changes.clone(), |context| context.change_together(manager, transaction));
         self.note_still_at_work(changed)
@@ -96,7 +96,7 @@ impl packages::Host for HostContext {
         let change = PackageChange::from(change);
         let request = requests::install_file(&asset, &change);
         self.authorize(&request)?;
-        transaction::check_change(manager, &change).map_err(|error| self.refuse_words(&request, error))?;
+        transaction::check_change(manager, &change).map_err(|error| self.deny_invalid_name(&request, error))?;
         if !change.verb.installs() {
             return Err(HostCallError::invalid(format!("`{}` does not accept a package file", change.verb)));
         }
@@ -117,7 +117,7 @@ impl packages::Host for HostContext {
             recommends: None,
             start_services,
         };
-        let work = Work { manager, transaction: &transaction, file: Some(&path), begun: &Cell::new(false) };
+        let work = TransactionJob { manager, transaction: &transaction, file: Some(&path), begun: &Cell::new(false) };
         let changed = self.recording(manager, &transaction.changes, |context| context.change(&work));
         self.note_still_at_work(changed)
     }
@@ -174,10 +174,10 @@ impl HostContext {
     ) -> Result<packages::Order, HostCallError> {
         self.authorize(&requests::compare_versions(manager))?;
         [left, right].into_iter().try_for_each(|version| manager.check_version(version))?;
-        let order = manager.compare(left, right).into();
+        let ordering = manager.compare(left, right).into();
         let text = str::to_owned;
-        self.trace_debug(&order, || Call::CompareVersions { manager, left: text(left), right: text(right) });
-        Ok(order)
+        self.trace_debug(&ordering, || Call::CompareVersions { manager, left: text(left), right: text(right) });
+        Ok(ordering)
     }
 }
 
@@ -188,16 +188,16 @@ impl HostContext {
 
     /// Records if the package manager continues after the deadline.
     fn note_still_at_work<T>(&mut self, result: Result<T, HostCallError>) -> Result<T, HostCallError> {
-        if let Err(HostCallError::StillAtWork(told)) = &result {
+        if let Err(HostCallError::StillAtWork(message)) = &result {
             self.mark_change();
-            self.set_still_at_work(told.clone());
+            self.set_still_at_work(message.clone());
         }
         result
     }
 
     /// Converts an invalid name or version to a denial. It may be an attempt to pass something
     /// else to the manager, such as an option.
-    fn refuse_words(&mut self, request: &AccessRequest, error: HostCallError) -> HostCallError {
+    fn deny_invalid_name(&mut self, request: &AccessRequest, error: HostCallError) -> HostCallError {
         match error {
             HostCallError::InvalidArgument(what) => self.deny(request, DenialRule::PackageWords { what }),
             other => other,
@@ -212,14 +212,14 @@ impl HostContext {
         transaction: Transaction,
     ) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
-        let ticket = Ticket::new(manager, transaction, self.deadline());
+        let ticket = BatchTicket::new(manager, transaction, self.deadline());
         node.packages().declared().join(&self.permissions().resource);
-        let lent = node.places().lend();
+        let lent_permit = node.worker_permits().lend();
         let turn = node.packages().begin_or_join(&ticket)?;
-        drop(lent);
+        drop(lent_permit);
         let (alone, group) = match turn {
-            Turn::Own(guard, group) => (guard, group),
-            Turn::Made(changed) => {
+            LockOutcome::Own(guard, group) => (guard, group),
+            LockOutcome::Applied(changed) => {
                 self.mark_change();
                 return Ok(changed.into_iter().map(Into::into).collect());
             }
@@ -227,31 +227,31 @@ impl HostContext {
         if group.len() > 1 {
             let first = group.iter().map(|ticket| ticket.deadline).min().unwrap_or(ticket.deadline);
             node.packages().invalidate();
-            let begun = batch::make(&tools(&node, first), &group);
+            let begun = batch::run(&tools(&node, first), &group);
             node.packages().invalidate();
             if begun {
                 self.mark_change();
             }
-            if let Some(made) = ticket.made() {
-                return Ok(made?.into_iter().map(Into::into).collect());
+            if let Some(result) = ticket.result() {
+                return Ok(result?.into_iter().map(Into::into).collect());
             }
         }
-        let work = Work { manager, transaction: &ticket.transaction, file: None, begun: &Cell::new(false) };
+        let work = TransactionJob { manager, transaction: &ticket.transaction, file: None, begun: &Cell::new(false) };
         drop(group);
         if !ticket.awaits_installation() {
             return self.change_alone(&work);
         }
         drop(alone);
-        let lent = node.places().lend();
+        let lent_permit = node.worker_permits().lend();
         while ticket.awaits_installation() && Instant::now() < ticket.deadline {
             std::thread::sleep(std::time::Duration::from_millis(10));
         }
-        drop(lent);
+        drop(lent_permit);
         self.change(&work)
     }
 
     /// Makes the change of an authorised call in a transaction of its own.
-    fn change(&mut self, work: &Work<'_>) -> Result<Vec<packages::Changed>, HostCallError> {
+    fn change(&mut self, work: &TransactionJob<'_>) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
         let _alone = node.packages().begin(self.deadline())?;
         self.change_alone(work)
@@ -259,7 +259,7 @@ impl HostContext {
 
     /// Makes changes while the caller holds the transaction lock. Invalidates the cache before and
     /// after.
-    fn change_alone(&mut self, work: &Work<'_>) -> Result<Vec<packages::Changed>, HostCallError> {
+    fn change_alone(&mut self, work: &TransactionJob<'_>) -> Result<Vec<packages::Changed>, HostCallError> {
         let node = Arc::clone(self.node());
         let tools = self.tools(&node);
         node.packages().invalidate();
@@ -310,17 +310,15 @@ fn check_subject(manager: PackageManager, subject: &PackageName) -> Result<(), H
 
 /// Checks that a package file has the name, version and architecture that the change declares.
 fn check_file(change: &PackageChange, manager: PackageManager, file: &PackageFile) -> Result<(), HostCallError> {
-    let shown = host_access::text::escape(&format!("{} {} ({})", file.name, file.version, file.architecture));
-    let version = change.version.as_ref().is_none_or(|wanted| manager.compare(wanted, &file.version).is_eq());
-    let architecture = change
-        .subject
-        .architecture
-        .as_ref()
-        .is_none_or(|wanted| *wanted == file.architecture || matches!(file.architecture.as_str(), "all" | "noarch" | "any"));
+    let display_name = host_access::text::escape(&format!("{} {} ({})", file.name, file.version, file.architecture));
+    let version = change.version.as_ref().is_none_or(|requested| manager.compare(requested, &file.version).is_eq());
+    let architecture = change.subject.architecture.as_ref().is_none_or(|requested| {
+        *requested == file.architecture || matches!(file.architecture.as_str(), "all" | "noarch" | "any")
+    });
     if file.name == change.subject.name && version && architecture {
         return Ok(());
     }
-    Err(HostCallError::invalid(format!("the package file contains {shown}, which does not match the declaration")))
+    Err(HostCallError::invalid(format!("the package file contains {display_name}, which does not match the declaration")))
 }
 
 fn observations(

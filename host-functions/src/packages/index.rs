@@ -2,7 +2,7 @@
 //! changed.
 //!
 //! Managers also write other files next to the fetched ones, and failed fetches leave files
-//! behind. Each manager therefore defines which files show the time of a fetch ([`Index`]). Other
+//! behind. Each manager therefore defines which files show the time of a fetch ([`PackageIndex`]). Other
 //! files do not affect the age.
 
 use std::time::{Duration, SystemTime};
@@ -12,7 +12,7 @@ use rustix::fs::{AtFlags, FileType, Mode, OFlags, Stat, Timespec, Timestamps};
 use rustix::io::Errno;
 
 use crate::error::HostCallError;
-use crate::tree::resolve::{Target, open};
+use crate::tree::resolve::{PathTarget, open};
 use crate::tree::root::Root;
 
 /// Maximum number of entries read from an index. Further entries would hardly change its age.
@@ -23,16 +23,16 @@ const MAX_DEPTH: usize = 4;
 
 /// Location of a manager's index, and the files that show when it was last fetched.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Index {
+pub(super) struct PackageIndex {
     pub directories: &'static [&'static str],
-    pub dated: Dated,
+    pub dated: FetchTimeSource,
     /// Files and directories that list the repositories.
     pub sources: &'static [&'static str],
 }
 
 /// Files whose modification time shows the last fetch.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Dated {
+pub(super) enum FetchTimeSource {
     /// The directory and the files directly in it. For managers that give each file the time from
     /// its server. The host then sets the time of the directory after each fetch.
     Directory,
@@ -41,16 +41,18 @@ pub(super) enum Dated {
     Files(&'static [&'static str]),
 }
 
-impl Dated {
+impl FetchTimeSource {
     fn counts(self, name: &[u8]) -> bool {
         match self {
-            Dated::Directory => name != b"lock",
-            Dated::Files(words) => words.iter().any(|word| name.windows(word.len()).any(|part| part == word.as_bytes())),
+            FetchTimeSource::Directory => name != b"lock",
+            FetchTimeSource::Files(words) => {
+                words.iter().any(|word| name.windows(word.len()).any(|part| part == word.as_bytes()))
+            }
         }
     }
 }
 
-impl Index {
+impl PackageIndex {
     /// Returns the time of the last fetch, or `None` if there is no index.
     pub(super) fn fetched(&self, root: &Root) -> Result<Option<SystemTime>, HostCallError> {
         let newest = self.newest(root, self.directories, self.dated)?;
@@ -59,32 +61,32 @@ impl Index {
 
     /// Returns the time when the list of repositories last changed.
     pub(super) fn sources_changed(&self, root: &Root) -> Result<SystemTime, HostCallError> {
-        Ok(self.newest(root, self.sources, Dated::Directory)?.time)
+        Ok(self.newest(root, self.sources, FetchTimeSource::Directory)?.time)
     }
 
-    fn newest(&self, root: &Root, paths: &[&str], dated: Dated) -> Result<Newest, HostCallError> {
-        let mut newest = Newest { dated, time: SystemTime::UNIX_EPOCH, has_files: false, entries: 0 };
+    fn newest(&self, root: &Root, paths: &[&str], dated: FetchTimeSource) -> Result<NewestFileSearch, HostCallError> {
+        let mut newest = NewestFileSearch { dated, time: SystemTime::UNIX_EPOCH, has_files: false, entries: 0 };
         let doing = |errno| HostCallError::system(errno, "reading the package index");
         for path in paths {
-            let Target::Opened { fd, .. } = open(root, path.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK)? else { continue };
+            let PathTarget::Opened { fd, .. } = open(root, path.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK)? else { continue };
             let stat = rustix::fs::fstat(&fd).map_err(doing)?;
             if FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
-                newest.look_into(fd, 0).map_err(doing)?;
+                newest.scan(fd, 0).map_err(doing)?;
             } else {
-                newest.see(&stat);
+                newest.record(&stat);
             }
         }
         Ok(newest)
     }
 
     /// Records the current times of the index, to restore them if a fetch fails.
-    pub(super) fn before(&self, root: &Root) -> Result<Before, HostCallError> {
+    pub(super) fn before(&self, root: &Root) -> Result<IndexTimes, HostCallError> {
         let time = |directory: OwnedFd| {
             let stat = rustix::fs::fstat(&directory)?;
             Ok((directory, Timespec { tv_sec: stat.st_mtime, tv_nsec: stat.st_mtime_nsec.try_into().unwrap_or(0) }))
         };
         let times: Result<_, Errno> = self.dated_directories(root)?.into_iter().map(time).collect();
-        times.map(Before).map_err(|errno| HostCallError::system(errno, "reading the time of the package index"))
+        times.map(IndexTimes).map_err(|errno| HostCallError::system(errno, "reading the time of the package index"))
     }
 
     /// Sets the time of the index to `began`, the start of a fetch. Without this, an index with no
@@ -95,22 +97,22 @@ impl Index {
         let time = Timespec { tv_sec: began.as_secs().cast_signed(), tv_nsec: began.subsec_nanos().into() };
         self.dated_directories(root)?
             .iter()
-            .try_for_each(|directory| date(directory, time))
+            .try_for_each(|directory| set_time(directory, time))
             .map_err(|errno| HostCallError::system(errno, "setting the time of the package index"))
     }
 
     /// Returns the directories of the index, if their times count.
     fn dated_directories(&self, root: &Root) -> Result<Vec<OwnedFd>, HostCallError> {
         match self.dated {
-            Dated::Directory => self.open(root),
-            Dated::Files(_) => Ok(Vec::new()),
+            FetchTimeSource::Directory => self.open(root),
+            FetchTimeSource::Files(_) => Ok(Vec::new()),
         }
     }
 
     fn open(&self, root: &Root) -> Result<Vec<OwnedFd>, HostCallError> {
         let mut directories = Vec::new();
         for directory in self.directories {
-            if let Target::Opened { fd, .. } = open(root, directory.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)? {
+            if let PathTarget::Opened { fd, .. } = open(root, directory.as_bytes(), OFlags::RDONLY | OFlags::DIRECTORY)? {
                 directories.push(fd);
             }
         }
@@ -119,35 +121,35 @@ impl Index {
 }
 
 /// Directories of an index, with their times before a fetch.
-pub(super) struct Before(Vec<(OwnedFd, Timespec)>);
+pub(super) struct IndexTimes(Vec<(OwnedFd, Timespec)>);
 
-impl Before {
+impl IndexTimes {
     /// Restores the old times after a failed fetch.
     pub(super) fn restore(&self) {
         for (directory, time) in &self.0 {
-            if let Err(errno) = date(directory, *time) {
+            if let Err(errno) = set_time(directory, *time) {
                 tracing::warn!(%errno, "cannot restore the time of the package index after a failed fetch");
             }
         }
     }
 }
 
-fn date(directory: &OwnedFd, time: Timespec) -> Result<(), Errno> {
+fn set_time(directory: &OwnedFd, time: Timespec) -> Result<(), Errno> {
     rustix::fs::futimens(directory, &Timestamps { last_access: time, last_modification: time })
 }
 
-struct Newest {
-    dated: Dated,
+struct NewestFileSearch {
+    dated: FetchTimeSource,
     time: SystemTime,
     has_files: bool,
     entries: usize,
 }
 
-impl Newest {
-    fn look_into(&mut self, directory: OwnedFd, depth: usize) -> Result<(), Errno> {
-        let is_deep = matches!(self.dated, Dated::Files(_));
+impl NewestFileSearch {
+    fn scan(&mut self, directory: OwnedFd, depth: usize) -> Result<(), Errno> {
+        let is_deep = matches!(self.dated, FetchTimeSource::Files(_));
         if !is_deep {
-            self.see(&rustix::fs::fstat(&directory)?);
+            self.record(&rustix::fs::fstat(&directory)?);
         }
         for entry in rustix::fs::Dir::read_from(&directory)? {
             let entry = entry?;
@@ -163,12 +165,12 @@ impl Newest {
             match FileType::from_raw_mode(stat.st_mode) {
                 FileType::RegularFile if self.dated.counts(name.to_bytes()) => {
                     self.has_files = true;
-                    self.see(&stat);
+                    self.record(&stat);
                 }
                 FileType::Directory if is_deep && depth < MAX_DEPTH => {
                     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
                     let inner = rustix::fs::openat(&directory, name, flags, Mode::empty())?;
-                    self.look_into(inner, depth + 1)?;
+                    self.scan(inner, depth + 1)?;
                 }
                 _ => {}
             }
@@ -176,7 +178,7 @@ impl Newest {
         Ok(())
     }
 
-    fn see(&mut self, stat: &Stat) {
+    fn record(&mut self, stat: &Stat) {
         let since = Duration::new(stat.st_mtime.try_into().unwrap_or(0), stat.st_mtime_nsec.try_into().unwrap_or(0));
         self.time = self.time.max(SystemTime::UNIX_EPOCH + since);
     }
@@ -189,9 +191,10 @@ mod tests {
 
     use super::*;
 
-    const DIRECTORY: Index =
-        Index { directories: &["/lists"], dated: Dated::Directory, sources: &["/sources.list", "/sources.d"] };
-    const FILES: Index = Index { directories: &["/raw"], dated: Dated::Files(&["repomd.xml"]), sources: &[] };
+    const DIRECTORY: PackageIndex =
+        PackageIndex { directories: &["/lists"], dated: FetchTimeSource::Directory, sources: &["/sources.list", "/sources.d"] };
+    const FILES: PackageIndex =
+        PackageIndex { directories: &["/raw"], dated: FetchTimeSource::Files(&["repomd.xml"]), sources: &[] };
 
     /// Minimum age of a file after `make_old`, more than eleven days.
     const OLD: Duration = Duration::from_secs(1_000_000);
@@ -202,7 +205,7 @@ mod tests {
         rustix::fs::utimensat(rustix::fs::CWD, path, &times, AtFlags::empty()).unwrap();
     }
 
-    fn age(index: &Index, root: &Root) -> Option<Duration> {
+    fn age(index: &PackageIndex, root: &Root) -> Option<Duration> {
         index.fetched(root).unwrap().map(|fetched| fetched.elapsed().unwrap_or_default())
     }
 

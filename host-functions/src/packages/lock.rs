@@ -12,7 +12,7 @@ use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 use super::tools::Tools;
 use crate::error::HostCallError;
-use crate::tree::resolve::{Target, open};
+use crate::tree::resolve::{PathTarget, open};
 use crate::tree::root::Root;
 
 /// Interval between checks of a lock.
@@ -41,10 +41,10 @@ pub(super) fn wait(tools: &dyn Tools, files: &[&str]) -> Result<(), HostCallErro
 fn holder(root: &Root, path: &str) -> Result<Option<String>, HostCallError> {
     // For a path with `!`, the existence of the file is the lock.
     if let Some(path) = path.strip_suffix('!') {
-        let there = matches!(open(root, path.as_bytes(), OFlags::PATH)?, Target::Opened { .. });
+        let there = matches!(open(root, path.as_bytes(), OFlags::PATH)?, PathTarget::Opened { .. });
         return Ok(there.then(|| format!("the lock file `{path}` exists: a package manager is running or was interrupted")));
     }
-    let Target::Opened { fd, .. } = open(root, path.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)? else {
+    let PathTarget::Opened { fd, .. } = open(root, path.as_bytes(), OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)? else {
         return Ok(None);
     };
     let lock =

@@ -130,8 +130,11 @@ impl PackageManager {
         if starts && text.len() <= longest && text.bytes().all(allowed) {
             return Ok(());
         }
-        let shown = escape(&truncate(text, 80));
-        Err(HostCallError::invalid(format!("invalid {kind} `{shown}` for {}: expected 1 to {longest} {what}", self.name())))
+        let display_text = escape(&truncate(text, 80));
+        Err(HostCallError::invalid(format!(
+            "invalid {kind} `{display_text}` for {}: expected 1 to {longest} {what}",
+            self.name()
+        )))
     }
 }
 

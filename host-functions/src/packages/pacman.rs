@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 
 use super::driver::{Driver, PackageFile};
-use super::index::{Dated, Index};
-use super::table::Table;
-use super::tools::{Finished, Mode, ToolInvocation, Tools};
+use super::index::{FetchTimeSource, PackageIndex};
+use super::table::PackageTable;
+use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::verify_transaction::{TransactionStep, removed_first};
 use super::{Package, PackageChange, PackageName, PackageOffer, PackageState, PackageVerb, Transaction};
 use crate::error::HostCallError;
@@ -25,25 +25,25 @@ const REPLACING: &str = "--ask=4";
 pub(super) struct Pacman;
 
 impl Driver for Pacman {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
-        let finished = tools.run(&ToolInvocation::new(Mode::Read, PACMAN, &["-Q", "--info"]))?;
+    fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
+        let finished = tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN, &["-Q", "--info"]))?;
         if finished.code != Some(0) && !finished.stdout.is_empty() {
             return Err(finished.failure("pacman"));
         }
         let text = finished.text();
-        let mut table = Table::new(records(&text).filter_map(|record| package(&record)), None);
+        let mut table = PackageTable::new(records(&text).filter_map(|record| package(&record)), None);
         let ignored = ignored(tools)?;
         table.hold(|name| ignored.iter().any(|ignored| ignored == name));
         Ok(table)
     }
 
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
-        Ok(tools.run(&ToolInvocation::new(Mode::Read, PACMAN, &["-S", "--list", "--quiet"]))?.text().into_owned())
+        Ok(tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN, &["-S", "--list", "--quiet"]))?.text().into_owned())
     }
 
     fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
-        let order = ToolInvocation::new(Mode::Read, PACMAN, &["-S", "--info", "--"]);
-        let finished = tools.run(&order.and(subjects.iter().map(|subject| subject.name.clone())))?;
+        let invocation = ToolInvocation::new(ToolMode::Read, PACMAN, &["-S", "--info", "--"]);
+        let finished = tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())))?;
         if finished.code != Some(0) && !is_unknown(&finished) {
             return Err(finished.failure("pacman"));
         }
@@ -61,7 +61,7 @@ impl Driver for Pacman {
         &self,
         tools: &dyn Tools,
         transaction: &Transaction,
-        _before: &Table,
+        _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         let mut steps = Vec::new();
         if let Some(words) = installed(transaction) {
@@ -78,8 +78,9 @@ impl Driver for Pacman {
     fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
         refuse_holds(transaction)?;
         let change = |arguments: &[&str], words| {
-            let order = ToolInvocation::new(Mode::Change, PACMAN, arguments).and(["--noconfirm", "--noprogressbar", "--"]);
-            changed(tools, order.and(words))
+            let invocation =
+                ToolInvocation::new(ToolMode::Change, PACMAN, arguments).and(["--noconfirm", "--noprogressbar", "--"]);
+            changed(tools, invocation.and(words))
         };
         for (arguments, words) in removals(transaction, steps) {
             change(arguments, words)?;
@@ -89,18 +90,18 @@ impl Driver for Pacman {
         change(if replaces { &["-S", REPLACING] } else { &["-S"] }, words)
     }
 
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
-        let order = ToolInvocation::new(Mode::Change, PACMAN, &["-D", "--asexplicit", "--"]);
-        changed(tools, order.and(subjects.iter().map(|subject| subject.name.clone())))
+    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+        let invocation = ToolInvocation::new(ToolMode::Change, PACMAN, &["-D", "--asexplicit", "--"]);
+        changed(tools, invocation.and(subjects.iter().map(|subject| subject.name.clone())))
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        changed(tools, ToolInvocation::new(Mode::Fetch, PACMAN, &["-S", "--refresh", "--noconfirm", "--noprogressbar"]))
+        changed(tools, ToolInvocation::new(ToolMode::Fetch, PACMAN, &["-S", "--refresh", "--noconfirm", "--noprogressbar"]))
     }
 
-    fn index(&self) -> Index {
+    fn index(&self) -> PackageIndex {
         let sources = &["/etc/pacman.conf", "/etc/pacman.d"];
-        Index { directories: &["/var/lib/pacman/sync"], dated: Dated::Directory, sources }
+        PackageIndex { directories: &["/var/lib/pacman/sync"], dated: FetchTimeSource::Directory, sources }
     }
 
     fn lock_files(&self) -> &'static [&'static str] {
@@ -108,7 +109,7 @@ impl Driver for Pacman {
     }
 
     fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
-        let finished = tools.run(&ToolInvocation::new(Mode::Read, PACMAN, &["-Q", "--info", "--file", "--", path]))?;
+        let finished = tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN, &["-Q", "--info", "--file", "--", path]))?;
         let text = finished.text();
         match (finished.code, records(&text).find_map(|record| package(&record))) {
             (Some(0), Some(Package { name, version, architecture, .. })) => Ok(PackageFile { name, version, architecture }),
@@ -126,7 +127,7 @@ impl Driver for Pacman {
     }
 
     fn execute_file(&self, tools: &dyn Tools, path: &str, _transaction: &Transaction) -> Result<(), HostCallError> {
-        changed(tools, ToolInvocation::new(Mode::Change, PACMAN, &["-U", "--noconfirm", "--noprogressbar", "--", path]))
+        changed(tools, ToolInvocation::new(ToolMode::Change, PACMAN, &["-U", "--noconfirm", "--noprogressbar", "--", path]))
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -167,7 +168,7 @@ fn refuse_holds(transaction: &Transaction) -> Result<(), HostCallError> {
 /// Returns the entries of `IgnorePkg`. Patterns are not expanded, so a package that only matches a
 /// pattern is not reported as held.
 fn ignored(tools: &dyn Tools) -> Result<Vec<String>, HostCallError> {
-    let finished = tools.run(&ToolInvocation::new(Mode::Read, PACMAN_CONF, &["IgnorePkg"]))?;
+    let finished = tools.run(&ToolInvocation::new(ToolMode::Read, PACMAN_CONF, &["IgnorePkg"]))?;
     if finished.code != Some(0) {
         return Err(finished.failure("pacman-conf"));
     }
@@ -195,9 +196,9 @@ fn package(record: &BTreeMap<&str, &str>) -> Option<Package> {
     })
 }
 
-fn is_unknown(finished: &Finished) -> bool {
-    let told = finished.everything();
-    told.contains("target not found") || told.contains("was not found") || told.contains("could not find database")
+fn is_unknown(finished: &ToolOutput) -> bool {
+    let output = finished.everything();
+    output.contains("target not found") || output.contains("was not found") || output.contains("could not find database")
 }
 
 fn simulated(
@@ -206,9 +207,14 @@ fn simulated(
     words: Vec<String>,
     removes: bool,
 ) -> Result<Vec<TransactionStep>, HostCallError> {
-    let order =
-        ToolInvocation::new(Mode::Read, PACMAN, &[operation]).and(["--noconfirm", "--print", "--print-format", "%n %v", "--"]);
-    let finished = tools.run(&order.and(words))?;
+    let invocation = ToolInvocation::new(ToolMode::Read, PACMAN, &[operation]).and([
+        "--noconfirm",
+        "--print",
+        "--print-format",
+        "%n %v",
+        "--",
+    ]);
+    let finished = tools.run(&invocation.and(words))?;
     match finished.code {
         Some(0) => steps(&finished.text(), removes),
         _ if is_unknown(&finished) => Err(HostCallError::NotFound),
@@ -220,10 +226,11 @@ fn simulated(
 /// print them in advance. This therefore runs the transaction on a copy of the database. It stops
 /// there, because it has no directory for package files.
 fn replaced(tools: &dyn Tools, words: Vec<String>) -> Result<Vec<TransactionStep>, HostCallError> {
-    let order = ToolInvocation::new(Mode::Read, PACMAN, &["-S", "--noconfirm", "--noprogressbar", "--dbonly", REPLACING, "--"]);
-    let mut order = order.and(words).scratch(&["/var/lib/pacman"]);
-    order.environment = &[("TMPDIR", "/nonexistent")];
-    let finished = tools.run(&order)?;
+    let invocation =
+        ToolInvocation::new(ToolMode::Read, PACMAN, &["-S", "--noconfirm", "--noprogressbar", "--dbonly", REPLACING, "--"]);
+    let mut invocation = invocation.and(words).scratch(&["/var/lib/pacman"]);
+    invocation.environment = &[("TMPDIR", "/nonexistent")];
+    let finished = tools.run(&invocation)?;
     let text = finished.everything();
     if text.contains("failed to prepare transaction") {
         return Err(finished.failure("pacman"));
@@ -252,8 +259,8 @@ fn steps(text: &str, removes: bool) -> Result<Vec<TransactionStep>, HostCallErro
     text.lines().filter(|line| !line.is_empty() && !line.starts_with("::")).map(step).collect()
 }
 
-fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
-    let finished = tools.run(&order)?;
+fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+    let finished = tools.run(&invocation)?;
     match finished.code {
         Some(0) => Ok(()),
         // This error occurs before the first change. The cause is a conflict, or a package that

@@ -30,7 +30,7 @@ pub(crate) fn apply(transaction: &Transaction) -> AccessRequest {
 
 pub(crate) fn install_file(asset: &AssetName, change: &PackageChange) -> AccessRequest {
     AccessRequest::new("packages.install-file", Operation::Change, super::changes(std::slice::from_ref(change)))
-        .needs(Permission::Asset { name: asset.clone(), wanted: AssetUse::Read })
+        .needs(Permission::Asset { name: asset.clone(), usage: AssetUse::Read })
         .needs_all(to_change(change))
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::driver::PackageFile;
-use super::table::Table;
-use super::tools::{Mode, ToolInvocation, Tools};
+use super::table::PackageTable;
+use super::tools::{ToolInvocation, ToolMode, Tools};
 use super::{Package, PackageOffer, PackageState};
 use crate::error::HostCallError;
 
@@ -17,8 +17,8 @@ pub(super) const DATABASES: &[&str] = &["/var/lib/rpm", "/usr/lib/sysimage/rpm",
 const FORMAT: &str = "%{NAME}\t%{ARCH}\t%{EPOCHNUM}:%{VERSION}-%{RELEASE}\n";
 
 /// Reads the packages in rpm's database. Ignores repository keys, which rpm stores as packages.
-pub(super) fn read(tools: &dyn Tools) -> Result<Table, HostCallError> {
-    let finished = tools.run(&ToolInvocation::new(Mode::Read, RPM, &["-qa", "--qf", FORMAT]).scratch(DATABASES))?;
+pub(super) fn read(tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
+    let finished = tools.run(&ToolInvocation::new(ToolMode::Read, RPM, &["-qa", "--qf", FORMAT]).scratch(DATABASES))?;
     if finished.code != Some(0) {
         return Err(finished.failure("rpm"));
     }
@@ -27,11 +27,11 @@ pub(super) fn read(tools: &dyn Tools) -> Result<Table, HostCallError> {
 
 /// Trusts the keys in these files. rpm ignores those that it already has.
 pub(super) fn import_keys(tools: &dyn Tools, files: BTreeSet<String>) -> Result<(), HostCallError> {
-    let finished = tools.run(&ToolInvocation::new(Mode::Change, RPM, &["--import", "--"]).and(files))?;
+    let finished = tools.run(&ToolInvocation::new(ToolMode::Change, RPM, &["--import", "--"]).and(files))?;
     if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("rpm")) }
 }
 
-fn table(text: &str) -> Result<Table, HostCallError> {
+fn table(text: &str) -> Result<PackageTable, HostCallError> {
     let mut packages = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with("gpg-pubkey\t")) {
         packages.push(package(line).ok_or_else(|| HostCallError::Other("unexpected line in the output of `rpm -qa`".into()))?);
@@ -42,7 +42,7 @@ fn table(text: &str) -> Result<Table, HostCallError> {
         *counts.entry(package.architecture.clone()).or_default() += 1;
     }
     let native = counts.into_iter().max_by_key(|(_, count)| *count).map(|(architecture, _)| architecture);
-    Ok(Table::new(packages, native))
+    Ok(PackageTable::new(packages, native))
 }
 
 fn package(line: &str) -> Option<Package> {
@@ -72,8 +72,8 @@ pub(super) fn offer(versions: Vec<String>) -> PackageOffer {
 
 /// Reads the metadata of a package file.
 pub(super) fn inspect_file(tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
-    let order = ToolInvocation::new(Mode::Read, RPM, &["-q", "--nosignature", "--qf", FORMAT, "-p", "--", path]);
-    let finished = tools.run(&order.scratch(DATABASES))?;
+    let invocation = ToolInvocation::new(ToolMode::Read, RPM, &["-q", "--nosignature", "--qf", FORMAT, "-p", "--", path]);
+    let finished = tools.run(&invocation.scratch(DATABASES))?;
     match (finished.code, finished.text().lines().next().and_then(package)) {
         (Some(0), Some(Package { name, version, architecture, .. })) => Ok(PackageFile { name, version, architecture }),
         _ => Err(HostCallError::invalid(format!("invalid `.rpm` package file: {}", finished.failure("rpm")))),

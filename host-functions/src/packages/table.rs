@@ -7,14 +7,14 @@ use super::{Changed, Package, PackageManager, PackageName, PackageState, Transac
 /// Packages of a node, by name. A name can have several architectures, and a kernel several
 /// versions.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Table {
+pub(crate) struct PackageTable {
     packages: BTreeMap<String, Vec<Package>>,
     /// Default architecture for subjects without one. `None` if the manager supports only one
     /// architecture.
     native: Option<String>,
 }
 
-impl Table {
+impl PackageTable {
     pub(crate) fn new(packages: impl IntoIterator<Item = Package>, native: Option<String>) -> Self {
         let mut table = Self { packages: BTreeMap::new(), native };
         for package in packages {
@@ -32,8 +32,8 @@ impl Table {
     /// several versions, returns the highest.
     pub(crate) fn find(&self, manager: PackageManager, subject: &PackageName) -> Option<&Package> {
         let named = self.packages.get(&subject.name)?;
-        let highest = |wanted: &dyn Fn(&Package) -> bool| {
-            named.iter().filter(|package| wanted(package)).max_by(|a, b| manager.compare(&a.version, &b.version))
+        let highest = |predicate: &dyn Fn(&Package) -> bool| {
+            named.iter().filter(|package| predicate(package)).max_by(|a, b| manager.compare(&a.version, &b.version))
         };
         match &subject.architecture {
             Some(architecture) => highest(&|package| fits(architecture, &package.architecture)),
@@ -96,10 +96,10 @@ impl Table {
     }
 }
 
-/// Returns true if a package of `architecture` matches the architecture `wanted`. A package for
+/// Returns true if a package of `architecture` matches the architecture `requested`. A package for
 /// all architectures always matches.
-fn fits(wanted: &str, architecture: &str) -> bool {
-    wanted == architecture || matches!(architecture, "all" | "noarch" | "any")
+fn fits(requested: &str, architecture: &str) -> bool {
+    requested == architecture || matches!(architecture, "all" | "noarch" | "any")
 }
 
 #[cfg(test)]
@@ -125,7 +125,7 @@ mod tests {
             package("kernel", "amd64", "10-1"),
             package("data", "all", "1"),
         ];
-        let table = Table::new(packages, Some("amd64".into()));
+        let table = PackageTable::new(packages, Some("amd64".into()));
         let found = |name, architecture| {
             table.find(PackageManager::Apt, &subject(name, architecture)).map(|p| (&*p.architecture, &*p.version))
         };

@@ -40,44 +40,44 @@ fn machine(repository: Repository) -> Machine {
 }
 
 /// Runs the steps that all managers support.
-fn all_of_it(repository: Repository, manager: &str) {
+fn run_common_steps(repository: Repository, manager: &str) {
     let machine = machine(repository);
-    step(&machine, "steps::a_package_is_installed_with_what_it_needs", manager);
-    step(&machine, "steps::reading_changes_nothing_and_is_not_repeated", manager);
+    step(&machine, "steps::install_includes_dependencies", manager);
+    step(&machine, "steps::query_is_read_only_and_cached", manager);
     if repository != Repository::Apk {
         // apk reads a local repository directly, so the node has no index of it.
-        step(&machine, "steps::an_index_is_as_old_as_its_last_fetch", manager);
+        step(&machine, "steps::index_age_follows_last_fetch", manager);
     }
     repositories::offer(&machine, repository);
-    step(&machine, "steps::the_index_is_fetched_and_a_package_upgraded", manager);
-    step(&machine, "steps::what_nobody_asked_for_is_denied", manager);
-    step(&machine, "steps::packages_are_removed", manager);
-    step(&machine, "versions::versions_have_the_managers_own_order", manager);
+    step(&machine, "steps::upgrade_uses_refreshed_index", manager);
+    step(&machine, "steps::undeclared_changes_are_denied", manager);
+    step(&machine, "steps::purge_removes_packages", manager);
+    step(&machine, "versions::version_order_matches_manager", manager);
 }
 
 #[test]
 fn apt_installs_upgrades_and_removes() {
-    all_of_it(Repository::Apt, "apt");
+    run_common_steps(Repository::Apt, "apt");
 }
 
 #[test]
 fn dnf_installs_upgrades_and_removes() {
-    all_of_it(Repository::Dnf, "dnf");
+    run_common_steps(Repository::Dnf, "dnf");
 }
 
 #[test]
 fn zypper_installs_upgrades_and_removes() {
-    all_of_it(Repository::Zypper, "zypper");
+    run_common_steps(Repository::Zypper, "zypper");
 }
 
 #[test]
 fn pacman_installs_upgrades_and_removes() {
-    all_of_it(Repository::Pacman, "pacman");
+    run_common_steps(Repository::Pacman, "pacman");
 }
 
 #[test]
 fn apk_installs_upgrades_and_removes() {
-    all_of_it(Repository::Apk, "apk");
+    run_common_steps(Repository::Apk, "apk");
 }
 
 #[test]
@@ -85,27 +85,27 @@ fn apt_supports_holds_and_package_files() {
     let machine = machine(Repository::Apt);
     repositories::offer(&machine, Repository::Apt);
     machine.shell("apt-get update -qq");
-    step(&machine, "steps::apt_holds_a_package", "apt");
-    step(&machine, "steps::apt_keeps_or_replaces_configuration_files", "apt");
-    step(&machine, "steps::apt_installs_a_package_file", "apt");
-    step(&machine, "steps::apt_waits_for_the_lock_and_names_its_holder", "apt");
-    step(&machine, "steps::apt_tells_what_broke_off", "apt");
+    step(&machine, "steps::apt_holds_package", "apt");
+    step(&machine, "steps::apt_honors_conffile_option", "apt");
+    step(&machine, "steps::apt_installs_package_file", "apt");
+    step(&machine, "steps::apt_reports_lock_holder", "apt");
+    step(&machine, "steps::apt_reports_partial_install", "apt");
 }
 
 #[test]
 fn waiting_transactions_are_combined() {
     let machine = machine(Repository::Apt);
-    step(&machine, "steps::what_waits_is_made_as_one", "apt");
-    let told = machine.read("/var/log/apt/history.log");
-    let commands: Vec<&str> = told.lines().filter(|line| line.starts_with("Install:")).collect();
-    assert_eq!(commands.len(), 1, "{told}");
-    step(&machine, "steps::what_fails_together_is_made_by_each", "apt");
+    step(&machine, "steps::waiting_installs_are_batched", "apt");
+    let history = machine.read("/var/log/apt/history.log");
+    let commands: Vec<&str> = history.lines().filter(|line| line.starts_with("Install:")).collect();
+    assert_eq!(commands.len(), 1, "{history}");
+    step(&machine, "steps::failed_batch_retries_individually", "apt");
 }
 
 #[test]
 fn missing_manager_is_unsupported() {
     let machine = machine(Repository::Apt);
-    step(&machine, "steps::apk_is_not_on_debian", "apk");
+    step(&machine, "steps::apk_is_unsupported_on_debian", "apk");
 }
 
 fn subject(name: &str) -> Subject {
@@ -124,9 +124,9 @@ fn attempt(effects: &[(&str, &[&str])]) -> HostContext {
 
 /// Creates the same attempt in a run with other attempts.
 fn attempt_of(node: &Arc<Node>, effects: &[(&str, &[&str])]) -> HostContext {
-    let ask = |verb: &&'static str| CapabilityRequest::parse("packages", verb, "*").unwrap();
+    let capability = |verb: &&'static str| CapabilityRequest::parse("packages", verb, "*").unwrap();
     let interface = HostInterface::Packages;
-    let requested: Vec<CapabilityRequest> = interface.verbs().iter().chain(interface.maintenance()).map(ask).collect();
+    let requested: Vec<CapabilityRequest> = interface.verbs().iter().chain(interface.maintenance()).map(capability).collect();
     let effect = |(name, verbs): &(&str, &[&str])| PermittedEffect {
         domain: "package".into(),
         key: name.as_bytes().to_vec(),
@@ -176,7 +176,7 @@ fn find(context: &mut HostContext, name: &str) -> packages::Observation {
     context.query(manager(), vec![subject(name)], Detail::CANDIDATE).unwrap().remove(0)
 }
 
-fn told(changed: &[Changed]) -> Vec<(String, Option<String>, Option<String>, bool)> {
+fn summary(changed: &[Changed]) -> Vec<(String, Option<String>, Option<String>, bool)> {
     changed.iter().map(|c| (c.name.clone(), c.before.clone(), c.after.clone(), c.requested)).collect()
 }
 
@@ -187,6 +187,6 @@ fn shell(script: &str) -> String {
 }
 
 /// Returns a digest of name, mode, size and times of all files on the machine's own disk.
-fn everything() -> String {
+fn disk_digest() -> String {
     shell("find /etc /usr /var /root /srv -xdev | sort | tr '\\n' '\\0' | xargs -0 stat -c '%n %a %s %Y %Z' | md5sum")
 }

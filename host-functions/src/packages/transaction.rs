@@ -4,19 +4,19 @@
 use std::cell::Cell;
 
 use super::driver::Driver;
-use super::table::Table;
+use super::table::PackageTable;
 use super::tools::Tools;
-use super::verify_transaction::{Extra, TransactionStep, judge, preconditions};
+use super::verify_transaction::{ExtraStep, TransactionStep, check_steps, preconditions};
 use super::{
     Changed, ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction, lock,
 };
 use crate::error::HostCallError;
 
 /// Function that authorises the extra changes of a transaction.
-pub(super) type Permit<'p> = dyn FnMut(&[Extra]) -> Result<(), HostCallError> + 'p;
+pub(super) type AuthorizeExtraSteps<'p> = dyn FnMut(&[ExtraStep]) -> Result<(), HostCallError> + 'p;
 
 /// Transaction to make, from the repositories or from a package file.
-pub(super) struct Work<'w> {
+pub(super) struct TransactionJob<'w> {
     pub manager: PackageManager,
     pub transaction: &'w Transaction,
     /// Path of the package file on the node.
@@ -27,12 +27,16 @@ pub(super) struct Work<'w> {
 }
 
 /// Makes the changes and returns the packages whose versions differ afterwards.
-pub(super) fn apply(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>) -> Result<Vec<Changed>, HostCallError> {
+pub(super) fn apply(
+    tools: &dyn Tools,
+    work: &TransactionJob<'_>,
+    permit: &mut AuthorizeExtraSteps<'_>,
+) -> Result<Vec<Changed>, HostCallError> {
     let (manager, transaction) = (work.manager, work.transaction);
     let driver = manager.driver();
     if transaction.configuration_files == ConfigurationFiles::Replace && !driver.replaces_configuration() {
-        let told = format!("{} cannot replace changed configuration files", manager.name());
-        return Err(HostCallError::Unsupported(told));
+        let message = format!("{} cannot replace changed configuration files", manager.name());
+        return Err(HostCallError::Unsupported(message));
     }
     lock::wait(tools, driver.lock_files())?;
     let before = driver.read(tools)?;
@@ -42,7 +46,12 @@ pub(super) fn apply(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>)
     let after = if changes.is_empty() {
         None
     } else {
-        Some(make(tools, &Work { transaction: &Transaction { changes, ..transaction.clone() }, ..*work }, permit, &before)?)
+        Some(make(
+            tools,
+            &TransactionJob { transaction: &Transaction { changes, ..transaction.clone() }, ..*work },
+            permit,
+            &before,
+        )?)
     };
     let after = after.as_ref().unwrap_or(&before);
     let installed = transaction.changes.iter().filter(|change| change.verb.installs()).map(|change| &change.subject);
@@ -50,26 +59,31 @@ pub(super) fn apply(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>)
         installed.filter(|subject| after.find(manager, subject).is_some_and(|package| package.automatic)).cloned().collect();
     if !unmarked.is_empty() {
         work.begun.set(true);
-        driver.mark_wanted(tools, &unmarked)?;
+        driver.mark_manual(tools, &unmarked)?;
     }
     Ok(before.changes(after, transaction))
 }
 
 /// Makes changes that are not in place yet, and reads all packages again.
-fn make(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>, before: &Table) -> Result<Table, HostCallError> {
+fn make(
+    tools: &dyn Tools,
+    work: &TransactionJob<'_>,
+    permit: &mut AuthorizeExtraSteps<'_>,
+    before: &PackageTable,
+) -> Result<PackageTable, HostCallError> {
     let (manager, transaction) = (work.manager, work.transaction);
     let driver = manager.driver();
     preconditions(manager, transaction, before)?;
     let steps = simulate(driver, tools, work, before).map_err(cannot)?;
-    let extras = judge(manager, transaction, before, &steps)?;
+    let extras = check_steps(manager, transaction, before, &steps)?;
     if !extras.is_empty() {
         permit(&extras)?;
     }
     lock::wait(tools, driver.lock_files())?;
     work.begun.set(true);
     let executed = execute(driver, tools, work, &steps);
-    if let Err(HostCallError::StillAtWork(told)) = executed {
-        return Err(HostCallError::StillAtWork(told));
+    if let Err(HostCallError::StillAtWork(message)) = executed {
+        return Err(HostCallError::StillAtWork(message));
     }
     let after = driver.read(tools)?;
     if let Err(error) = executed {
@@ -86,7 +100,7 @@ fn make(tools: &dyn Tools, work: &Work<'_>, permit: &mut Permit<'_>, before: &Ta
 
 /// Returns true if a package already has the requested state. Ignores whether it is marked as
 /// wanted.
-fn is_in_place(manager: PackageManager, change: &PackageChange, table: &Table) -> bool {
+fn is_in_place(manager: PackageManager, change: &PackageChange, table: &PackageTable) -> bool {
     let found = table.find(manager, &change.subject);
     let state = found.map_or(PackageState::NotInstalled, |package| package.state);
     let installed = found.filter(|_| state == PackageState::Installed);
@@ -102,7 +116,7 @@ fn is_in_place(manager: PackageManager, change: &PackageChange, table: &Table) -
 }
 
 /// Returns true if a change was made between two reads.
-pub(super) fn is_done(manager: PackageManager, change: &PackageChange, before: &Table, after: &Table) -> bool {
+pub(super) fn is_done(manager: PackageManager, change: &PackageChange, before: &PackageTable, after: &PackageTable) -> bool {
     if change.verb != PackageVerb::Upgrade || change.version.is_some() {
         return is_in_place(manager, change, after);
     }
@@ -117,8 +131,8 @@ fn hold_again(
     driver: &dyn Driver,
     tools: &dyn Tools,
     transaction: &Transaction,
-    before: &Table,
-    after: &Table,
+    before: &PackageTable,
+    after: &PackageTable,
 ) -> Result<(), HostCallError> {
     let let_go = |change: &PackageChange| {
         let name = &change.subject.name;
@@ -146,8 +160,8 @@ fn cannot(error: HostCallError) -> HostCallError {
 fn simulate(
     driver: &dyn Driver,
     tools: &dyn Tools,
-    work: &Work<'_>,
-    before: &Table,
+    work: &TransactionJob<'_>,
+    before: &PackageTable,
 ) -> Result<Vec<TransactionStep>, HostCallError> {
     match work.file {
         Some(path) => driver.simulate_file(tools, path, work.transaction),
@@ -156,7 +170,12 @@ fn simulate(
     }
 }
 
-fn execute(driver: &dyn Driver, tools: &dyn Tools, work: &Work<'_>, steps: &[TransactionStep]) -> Result<(), HostCallError> {
+fn execute(
+    driver: &dyn Driver,
+    tools: &dyn Tools,
+    work: &TransactionJob<'_>,
+    steps: &[TransactionStep],
+) -> Result<(), HostCallError> {
     match work.file {
         Some(path) => driver.execute_file(tools, path, work.transaction),
         None => driver.execute(tools, work.transaction, steps),
@@ -179,10 +198,10 @@ pub(super) fn check(manager: PackageManager, transaction: &Transaction) -> Resul
             changes.len()
         )));
     }
-    let mut seen = std::collections::BTreeSet::new();
+    let mut visited = std::collections::BTreeSet::new();
     for change in changes {
         check_change(manager, change)?;
-        if !seen.insert((&change.subject, changes_versions(change))) {
+        if !visited.insert((&change.subject, changes_versions(change))) {
             return Err(HostCallError::invalid(format!(
                 "duplicate change of package `{}` in one transaction",
                 change.subject.name

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use super::host::tools;
-use super::transaction::{self, Work};
+use super::transaction::{self, TransactionJob};
 use super::{ConfigurationFiles, PackageChange, PackageManager, PackageName, PackageState, PackageVerb, Transaction};
 use crate::bindings::runtime::host::packages;
 use crate::context::HostContext;
@@ -59,7 +59,7 @@ impl HostContext {
         let transaction = Transaction { changes, configuration_files, change_held: true, recommends: None, start_services: true };
         let restored = self.recording(manager, &transaction.changes, |context| {
             let node = Arc::clone(context.node());
-            let work = Work { manager, transaction: &transaction, file: None, begun: &Cell::new(false) };
+            let work = TransactionJob { manager, transaction: &transaction, file: None, begun: &Cell::new(false) };
             let changed = transaction::apply(&tools(&node, context.deadline()), &work, &mut |extras| {
                 let other = extras.iter().find(|extra| !extra.verb.installs());
                 other.map_or(Ok(()), |other| Err(HostCallError::invalid(format!("the package `{}` would go too", other.name))))

@@ -9,7 +9,7 @@
 
 use std::cmp::Ordering;
 
-use super::table::Table;
+use super::table::PackageTable;
 use super::{PackageChange, PackageManager, PackageState, PackageVerb, Transaction};
 use crate::error::HostCallError;
 
@@ -30,7 +30,7 @@ pub(super) struct TransactionStep {
 
 /// Extra step that needs its own permission.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Extra {
+pub(super) struct ExtraStep {
     pub name: String,
     /// Either `remove` or `downgrade`.
     pub verb: PackageVerb,
@@ -40,7 +40,11 @@ pub(super) struct Extra {
 ///
 /// # Errors
 /// Fails with `changed` if a package has another state.
-pub(super) fn preconditions(manager: PackageManager, transaction: &Transaction, before: &Table) -> Result<(), HostCallError> {
+pub(super) fn preconditions(
+    manager: PackageManager,
+    transaction: &Transaction,
+    before: &PackageTable,
+) -> Result<(), HostCallError> {
     transaction.changes.iter().try_for_each(|change| precondition(manager, change, transaction, before))
 }
 
@@ -48,7 +52,7 @@ fn precondition(
     manager: PackageManager,
     change: &PackageChange,
     transaction: &Transaction,
-    before: &Table,
+    before: &PackageTable,
 ) -> Result<(), HostCallError> {
     let found = before.find(manager, &change.subject);
     let state = found.map_or(PackageState::NotInstalled, |package| package.state);
@@ -56,7 +60,7 @@ fn precondition(
     let changed = |what: String| Err(HostCallError::Changed(format!("cannot {} package `{name}`: {what}", change.verb)));
     let installed = found.map(|package| package.version.as_str());
     let order = match (&change.version, installed) {
-        (Some(wanted), Some(installed)) => Some(manager.compare(wanted, installed)),
+        (Some(requested), Some(installed)) => Some(manager.compare(requested, installed)),
         _ => None,
     };
     if before.is_held(name)
@@ -102,12 +106,12 @@ fn unheld(transaction: &Transaction, name: &str) -> bool {
 /// Fails with `unsupported` if the manager would not make a requested change, and with `changed`
 /// if there is no higher version to upgrade to. Fails with `busy` if it would change a held
 /// package that the transaction does not name.
-pub(super) fn judge(
+pub(super) fn check_steps(
     manager: PackageManager,
     transaction: &Transaction,
-    before: &Table,
+    before: &PackageTable,
     steps: &[TransactionStep],
-) -> Result<Vec<Extra>, HostCallError> {
+) -> Result<Vec<ExtraStep>, HostCallError> {
     for change in transaction.changes.iter().filter(|change| change.verb.installs() || change.verb.removes()) {
         answered(manager, change, before, steps)?;
     }
@@ -119,8 +123,8 @@ pub(super) fn judge(
                 step.name
             )));
         }
-        if let Some(verb) = liberty(manager, step, before) {
-            extras.push(Extra { name: step.name.clone(), verb });
+        if let Some(verb) = required_verb(manager, step, before) {
+            extras.push(ExtraStep { name: step.name.clone(), verb });
         }
     }
     extras.sort_by(|a, b| a.name.cmp(&b.name));
@@ -147,13 +151,13 @@ pub(super) fn removed_first<'t>(
 
 /// Returns the permission that an extra step needs, or `None` if it installs or upgrades a
 /// package.
-fn liberty(manager: PackageManager, step: &TransactionStep, before: &Table) -> Option<PackageVerb> {
+fn required_verb(manager: PackageManager, step: &TransactionStep, before: &PackageTable) -> Option<PackageVerb> {
     let Some(after) = &step.after else { return Some(PackageVerb::Remove) };
     let installed = installed_version(manager, step, before)?;
     manager.compare(after, &installed).is_lt().then_some(PackageVerb::Downgrade)
 }
 
-fn installed_version(manager: PackageManager, step: &TransactionStep, before: &Table) -> Option<String> {
+fn installed_version(manager: PackageManager, step: &TransactionStep, before: &PackageTable) -> Option<String> {
     let subject = super::PackageName { name: step.name.clone(), architecture: step.architecture.clone() };
     let found =
         before.find(manager, &subject).filter(|package| matches!(package.state, PackageState::Installed | PackageState::Partial));
@@ -161,25 +165,25 @@ fn installed_version(manager: PackageManager, step: &TransactionStep, before: &T
 }
 
 /// Returns true if the transaction requests this step.
-fn is_asked_for(manager: PackageManager, transaction: &Transaction, step: &TransactionStep, before: &Table) -> bool {
-    transaction.changes.iter().any(|change| is_about(change, step) && does(manager, change, step, before))
+fn is_asked_for(manager: PackageManager, transaction: &Transaction, step: &TransactionStep, before: &PackageTable) -> bool {
+    transaction.changes.iter().any(|change| is_about(change, step) && performs(manager, change, step, before))
 }
 
 fn is_about(change: &PackageChange, step: &TransactionStep) -> bool {
     let architectures = match (&change.subject.architecture, &step.architecture) {
-        (Some(wanted), Some(found)) => wanted == found || matches!(found.as_str(), "all" | "noarch" | "any"),
+        (Some(requested), Some(found)) => requested == found || matches!(found.as_str(), "all" | "noarch" | "any"),
         _ => true,
     };
     change.subject.name == step.name && architectures
 }
 
 /// Returns true if a step makes a change. Both must be for the same package.
-fn does(manager: PackageManager, change: &PackageChange, step: &TransactionStep, before: &Table) -> bool {
+fn performs(manager: PackageManager, change: &PackageChange, step: &TransactionStep, before: &PackageTable) -> bool {
     match (change.verb, &step.after) {
         (PackageVerb::Remove | PackageVerb::Purge, after) => after.is_none(),
         (PackageVerb::Hold | PackageVerb::Unhold, _) | (_, None) => false,
         (verb, Some(after)) => {
-            let versions = change.version.as_ref().is_none_or(|wanted| manager.compare(wanted, after) == Ordering::Equal);
+            let versions = change.version.as_ref().is_none_or(|requested| manager.compare(requested, after) == Ordering::Equal);
             let order = installed_version(manager, step, before).map(|installed| manager.compare(after, &installed));
             let direction = match verb {
                 PackageVerb::Upgrade => order.is_some_and(Ordering::is_gt),
@@ -196,15 +200,15 @@ fn does(manager: PackageManager, change: &PackageChange, step: &TransactionStep,
 fn answered(
     manager: PackageManager,
     change: &PackageChange,
-    before: &Table,
+    before: &PackageTable,
     steps: &[TransactionStep],
 ) -> Result<(), HostCallError> {
-    if steps.iter().any(|step| is_about(change, step) && does(manager, change, step, before)) {
+    if steps.iter().any(|step| is_about(change, step) && performs(manager, change, step, before)) {
         return Ok(());
     }
     let version = change.version.as_ref().map(|version| format!(" {version}")).unwrap_or_default();
     let name = &change.subject.name;
-    let does_instead: Vec<String> = steps.iter().filter(|step| step.name == *name).map(told).collect();
+    let does_instead: Vec<String> = steps.iter().filter(|step| step.name == *name).map(describe_step).collect();
     if change.verb == PackageVerb::Upgrade && change.version.is_none() && does_instead.is_empty() {
         return Err(HostCallError::Changed(format!("{} offers no higher version of package `{name}`", manager.name())));
     }
@@ -216,7 +220,7 @@ fn answered(
     )))
 }
 
-fn told(step: &TransactionStep) -> String {
+fn describe_step(step: &TransactionStep) -> String {
     match &step.after {
         Some(after) => format!("install version {}", host_access::text::escape(after)),
         None => "remove it".to_owned(),
@@ -241,8 +245,8 @@ mod tests {
         }
     }
 
-    fn before() -> Table {
-        Table::new(
+    fn before() -> PackageTable {
+        PackageTable::new(
             [
                 package("demo", "1.0", false),
                 package("apache2", "2.4", false),
@@ -272,50 +276,52 @@ mod tests {
         TransactionStep { name: name.into(), after: after.map(str::to_owned), ..TransactionStep::default() }
     }
 
-    fn judged(changes: Vec<PackageChange>, steps: &[TransactionStep]) -> Result<Vec<Extra>, HostCallError> {
-        judge(PackageManager::Apt, &transaction(changes), &before(), steps)
+    fn check_plan(changes: Vec<PackageChange>, steps: &[TransactionStep]) -> Result<Vec<ExtraStep>, HostCallError> {
+        check_steps(PackageManager::Apt, &transaction(changes), &before(), steps)
     }
 
     #[test]
     fn judge_returns_extra_removals_and_downgrades() {
         let install = || vec![change(PackageVerb::Install, "nginx", None)];
         let nginx = step("nginx", Some("1.22"));
-        assert_eq!(judged(install(), &[nginx.clone(), step("libx", Some("1")), step("lib", Some("6"))]).unwrap(), []);
-        let removes = judged(install(), &[nginx.clone(), step("apache2", None), step("lib", Some("4"))]).unwrap();
+        assert_eq!(check_plan(install(), &[nginx.clone(), step("libx", Some("1")), step("lib", Some("6"))]).unwrap(), []);
+        let removes = check_plan(install(), &[nginx.clone(), step("apache2", None), step("lib", Some("4"))]).unwrap();
         let expected = [
-            Extra { name: "apache2".into(), verb: PackageVerb::Remove },
-            Extra { name: "lib".into(), verb: PackageVerb::Downgrade },
+            ExtraStep { name: "apache2".into(), verb: PackageVerb::Remove },
+            ExtraStep { name: "lib".into(), verb: PackageVerb::Downgrade },
         ];
         assert_eq!(removes, expected);
-        let held = judged(install(), &[nginx, step("fixed", Some("2"))]);
+        let held = check_plan(install(), &[nginx, step("fixed", Some("2"))]);
         assert!(matches!(held, Err(HostCallError::Busy(text)) if text.contains("fixed")));
     }
 
     #[test]
     fn judge_rejects_other_package_or_version() {
-        let pattern = judged(vec![change(PackageVerb::Install, "dem.", None)], &[step("demo", Some("2.0"))]);
+        let pattern = check_plan(vec![change(PackageVerb::Install, "dem.", None)], &[step("demo", Some("2.0"))]);
         assert!(matches!(pattern, Err(HostCallError::Unsupported(text)) if text.contains("would leave it unchanged")));
-        let other = judged(vec![change(PackageVerb::Upgrade, "demo", Some("2.0"))], &[step("demo", Some("3.0"))]);
+        let other = check_plan(vec![change(PackageVerb::Upgrade, "demo", Some("2.0"))], &[step("demo", Some("3.0"))]);
         assert!(matches!(other, Err(HostCallError::Unsupported(text)) if text.contains("it would install version 3.0")));
-        let removed = judged(vec![change(PackageVerb::Install, "demo-", None)], &[step("demo", None)]);
+        let removed = check_plan(vec![change(PackageVerb::Install, "demo-", None)], &[step("demo", None)]);
         assert!(removed.is_err(), "a name that a manager takes for a removal");
-        let backwards = judged(vec![change(PackageVerb::Upgrade, "demo", None)], &[step("demo", Some("0.9"))]);
+        let backwards = check_plan(vec![change(PackageVerb::Upgrade, "demo", None)], &[step("demo", Some("0.9"))]);
         assert!(backwards.is_err(), "an upgrade goes up");
-        assert_eq!(judged(vec![change(PackageVerb::Upgrade, "demo", None)], &[step("demo", Some("1.1"))]).unwrap(), []);
-        assert_eq!(judged(vec![change(PackageVerb::Remove, "demo", None)], &[step("demo", None)]).unwrap(), []);
+        assert_eq!(check_plan(vec![change(PackageVerb::Upgrade, "demo", None)], &[step("demo", Some("1.1"))]).unwrap(), []);
+        assert_eq!(check_plan(vec![change(PackageVerb::Remove, "demo", None)], &[step("demo", None)]).unwrap(), []);
     }
 
     #[test]
     fn preconditions_reject_changed_package_state() {
-        let refused = |change: PackageChange| preconditions(PackageManager::Apt, &transaction(vec![change]), &before()).is_err();
-        assert!(refused(change(PackageVerb::Install, "demo", None)), "installed already");
-        assert!(refused(change(PackageVerb::Upgrade, "nginx", None)), "not installed");
-        assert!(refused(change(PackageVerb::Upgrade, "demo", Some("1.0"))), "at it already");
-        assert!(refused(change(PackageVerb::Downgrade, "demo", Some("2.0"))), "that is up");
-        assert!(refused(change(PackageVerb::Remove, "nginx", None)), "not there");
-        assert!(refused(change(PackageVerb::Upgrade, "fixed", Some("2"))), "held");
+        let is_rejected =
+            |change: PackageChange| preconditions(PackageManager::Apt, &transaction(vec![change]), &before()).is_err();
+        assert!(is_rejected(change(PackageVerb::Install, "demo", None)), "installed already");
+        assert!(is_rejected(change(PackageVerb::Upgrade, "nginx", None)), "not installed");
+        assert!(is_rejected(change(PackageVerb::Upgrade, "demo", Some("1.0"))), "at it already");
+        assert!(is_rejected(change(PackageVerb::Downgrade, "demo", Some("2.0"))), "that is up");
+        assert!(is_rejected(change(PackageVerb::Remove, "nginx", None)), "not there");
+        assert!(is_rejected(change(PackageVerb::Upgrade, "fixed", Some("2"))), "held");
         assert!(
-            !refused(change(PackageVerb::Upgrade, "demo", Some("1.1"))) && !refused(change(PackageVerb::Hold, "nginx", None))
+            !is_rejected(change(PackageVerb::Upgrade, "demo", Some("1.1")))
+                && !is_rejected(change(PackageVerb::Hold, "nginx", None))
         );
         let let_go = vec![change(PackageVerb::Unhold, "fixed", None), change(PackageVerb::Upgrade, "fixed", Some("2"))];
         preconditions(PackageManager::Apt, &transaction(let_go), &before()).unwrap();

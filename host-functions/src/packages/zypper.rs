@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use super::driver::{Driver, PackageFile};
-use super::index::{Dated, Index};
-use super::table::Table;
-use super::tools::{Finished, Mode, ToolInvocation, Tools};
+use super::index::{FetchTimeSource, PackageIndex};
+use super::table::PackageTable;
+use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::transaction::changes_versions;
 use super::verify_transaction::{TransactionStep, removed_besides};
 use super::{PackageChange, PackageName, PackageOffer, PackageVerb, Transaction, rpm};
@@ -59,7 +59,7 @@ const LOCKED: i32 = 7;
 
 /// Creates a zypper command that waits for the lock. Otherwise a query of one resource would fail
 /// during a transaction of another.
-fn zypper(mode: Mode, arguments: &[&str]) -> ToolInvocation {
+fn zypper(mode: ToolMode, arguments: &[&str]) -> ToolInvocation {
     ToolInvocation { environment: &[("ZYPP_LOCK_TIMEOUT", "3600")], ..ToolInvocation::new(mode, ZYPPER, arguments) }
 }
 
@@ -67,7 +67,7 @@ fn zypper(mode: Mode, arguments: &[&str]) -> ToolInvocation {
 pub(super) struct Zypper;
 
 impl Driver for Zypper {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
+    fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         let mut table = rpm::read(tools)?;
         let locks = tools.root().read_file(b"/etc/zypp/locks", 1024 * 1024)?.unwrap_or_default();
         let locks = String::from_utf8_lossy(&locks).into_owned();
@@ -81,13 +81,13 @@ impl Driver for Zypper {
     }
 
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
-        let finished = tools.run(&zypper(Mode::Read, &QUIET).and(["search", "-s", "-t", "package"]).scratch(SCRATCH))?;
+        let finished = tools.run(&zypper(ToolMode::Read, &QUIET).and(["search", "-s", "-t", "package"]).scratch(SCRATCH))?;
         Ok(solvables(&finished.text()).map(|solvable| format!("{}\n", solvable.name)).collect())
     }
 
     fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
-        let order = zypper(Mode::Read, &QUIET).and(["search", "-s", "--match-exact", "-t", "package", "--"]);
-        let finished = tools.run(&order.and(subjects.iter().map(|subject| subject.name.clone())).scratch(SCRATCH))?;
+        let invocation = zypper(ToolMode::Read, &QUIET).and(["search", "-s", "--match-exact", "-t", "package", "--"]);
+        let finished = tools.run(&invocation.and(subjects.iter().map(|subject| subject.name.clone())).scratch(SCRATCH))?;
         match finished.code {
             Some(0) => {}
             Some(UNKNOWN | 6) => return Ok(vec![PackageOffer::default(); subjects.len()]),
@@ -101,7 +101,7 @@ impl Driver for Zypper {
         &self,
         tools: &dyn Tools,
         transaction: &Transaction,
-        _before: &Table,
+        _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         // The simulation may remove conflicting packages. `judge` checks these removals
         // afterwards.
@@ -113,33 +113,36 @@ impl Driver for Zypper {
         if transaction.changes.iter().any(changes_versions) {
             let removes = removed_besides(transaction, steps).next().is_some();
             let resolution = if removes { "--force-resolution" } else { "--no-force-resolution" };
-            changed(tools, ToolInvocation { mode: Mode::Change, ..install(transaction, &[resolution]).and(words(transaction)) })?;
+            changed(
+                tools,
+                ToolInvocation { mode: ToolMode::Change, ..install(transaction, &[resolution]).and(words(transaction)) },
+            )?;
         }
         lock(tools, transaction, PackageVerb::Hold, "addlock")
     }
 
     /// Removes the packages from libzypp's list of automatic ones. zypper has no command for this.
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
         let line = |subject: &PackageName| format!("-e/^{}$/d", subject.name.replace('.', "\\."));
-        let order = ToolInvocation::new(Mode::Change, SED, &["-i"]).and(subjects.iter().map(line)).and([AUTOMATIC]);
-        let finished = tools.run(&order)?;
+        let invocation = ToolInvocation::new(ToolMode::Change, SED, &["-i"]).and(subjects.iter().map(line)).and([AUTOMATIC]);
+        let finished = tools.run(&invocation)?;
         if finished.code == Some(0) { Ok(()) } else { Err(finished.failure("sed")) }
     }
 
     /// Also trusts the keys that repositories declare. Without a user to ask, zypper would reject them.
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        let exported = tools.run(&zypper(Mode::Read, &["--non-interactive", "repos", "--export", "-"]).scratch(SCRATCH))?;
+        let exported = tools.run(&zypper(ToolMode::Read, &["--non-interactive", "repos", "--export", "-"]).scratch(SCRATCH))?;
         let keys = declared_keys(&exported.text());
         if !keys.is_empty() {
             rpm::import_keys(tools, keys)?;
         }
-        changed(tools, zypper(Mode::Fetch, &["--non-interactive", "--xmlout", "refresh"]))
+        changed(tools, zypper(ToolMode::Fetch, &["--non-interactive", "--xmlout", "refresh"]))
     }
 
     /// Each word matches the metadata file of one kind of repository.
-    fn index(&self) -> Index {
-        let dated = Dated::Files(&["repomd.xml", "content", "cookie"]);
-        Index { directories: &["/var/cache/zypp/raw"], dated, sources: &["/etc/zypp/repos.d"] }
+    fn index(&self) -> PackageIndex {
+        let dated = FetchTimeSource::Files(&["repomd.xml", "content", "cookie"]);
+        PackageIndex { directories: &["/var/cache/zypp/raw"], dated, sources: &["/etc/zypp/repos.d"] }
     }
 
     fn lock_files(&self) -> &'static [&'static str] {
@@ -160,8 +163,8 @@ impl Driver for Zypper {
     }
 
     fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError> {
-        let order = install(transaction, &["--no-force-resolution", "--allow-unsigned-rpm"]).and(["--", path]);
-        changed(tools, ToolInvocation { mode: Mode::Change, ..order })
+        let invocation = install(transaction, &["--no-force-resolution", "--allow-unsigned-rpm"]).and(["--", path]);
+        changed(tools, ToolInvocation { mode: ToolMode::Change, ..invocation })
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -171,9 +174,9 @@ impl Driver for Zypper {
 
 fn install(transaction: &Transaction, more: &[&str]) -> ToolInvocation {
     let downgrades = transaction.changes.iter().any(|change| change.verb == PackageVerb::Downgrade);
-    let recommends = transaction.recommends.map(|wanted| if wanted { "--recommends" } else { "--no-recommends" });
-    let order = zypper(Mode::Read, &QUIET).and(["install", "--auto-agree-with-licenses"]);
-    order.and(more.iter().copied()).and(downgrades.then_some("--oldpackage")).and(recommends).scratch(SCRATCH)
+    let recommends = transaction.recommends.map(|enabled| if enabled { "--recommends" } else { "--no-recommends" });
+    let invocation = zypper(ToolMode::Read, &QUIET).and(["install", "--auto-agree-with-licenses"]);
+    invocation.and(more.iter().copied()).and(downgrades.then_some("--oldpackage")).and(recommends).scratch(SCRATCH)
 }
 
 /// Returns `--` and one argument for each change. A `!` before the name means removal.
@@ -199,7 +202,7 @@ fn automatic(tools: &dyn Tools) -> Result<String, HostCallError> {
 /// Returns the versions of a subject that the repositories offer.
 fn offered(text: &str, subject: &PackageName) -> PackageOffer {
     let rows = solvables(text).filter(|solvable| {
-        let fits = |found: &str| subject.architecture.as_deref().is_none_or(|wanted| wanted == found || found == "noarch");
+        let fits = |found: &str| subject.architecture.as_deref().is_none_or(|requested| requested == found || found == "noarch");
         solvable.name == subject.name && fits(solvable.architecture) && solvable.repository != "(System Packages)"
     });
     rpm::offer(rows.map(|solvable| rpm::plain(solvable.edition)).collect())
@@ -258,8 +261,8 @@ fn summary(text: &str) -> Result<Vec<TransactionStep>, HostCallError> {
     Ok(steps)
 }
 
-fn simulated(tools: &dyn Tools, order: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
-    let finished = tools.run(&order)?;
+fn simulated(tools: &dyn Tools, invocation: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
+    let finished = tools.run(&invocation)?;
     match finished.code {
         Some(code) if DONE.contains(&code) => summary(&finished.text()),
         Some(UNKNOWN) => Err(HostCallError::NotFound),
@@ -274,8 +277,8 @@ fn declared_keys(exported: &str) -> BTreeSet<String> {
     keys.map(|path| format!("/{}", path.trim_start_matches('/'))).collect()
 }
 
-fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
-    let finished = tools.run(&order)?;
+fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+    let finished = tools.run(&invocation)?;
     match finished.code {
         Some(code) if DONE.contains(&code) => Ok(()),
         Some(LOCKED) => Err(HostCallError::Busy(messages(&finished))),
@@ -283,13 +286,13 @@ fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError
     }
 }
 
-fn failure(finished: &Finished) -> HostCallError {
-    let told = Finished { code: finished.code, stdout: Vec::new(), stderr: messages(finished).into_bytes() };
-    told.failure("zypper")
+fn failure(finished: &ToolOutput) -> HostCallError {
+    let with_messages = ToolOutput { code: finished.code, stdout: Vec::new(), stderr: messages(finished).into_bytes() };
+    with_messages.failure("zypper")
 }
 
 /// Returns zypper's error messages.
-fn messages(finished: &Finished) -> String {
+fn messages(finished: &ToolOutput) -> String {
     let text = finished.text();
     let errors =
         text.split("<message type=\"error\">").skip(1).filter_map(|rest| rest.split_once('<').map(|(message, _)| message));
@@ -303,7 +306,7 @@ fn lock(tools: &dyn Tools, transaction: &Transaction, verb: PackageVerb, command
     if named.is_empty() {
         return Ok(());
     }
-    changed(tools, zypper(Mode::Change, &QUIET).and([command, "-t", "package", "--"]).and(named))
+    changed(tools, zypper(ToolMode::Change, &QUIET).and([command, "-t", "package", "--"]).and(named))
 }
 
 #[cfg(test)]
@@ -323,8 +326,8 @@ mod tests {
             edition-old=\"2.0-1\" arch-old=\"noarch\" summary=\"a &lt;b&gt; name=&quot;x&quot;\">\n<description>demo</description></solvable>\n</to-downgrade>\
             <to-remove><solvable type=\"package\" name=\"old\" edition=\"2.0-1\" arch=\"x86_64\" summary=\"demo\"/></to-remove></install-summary>";
         let steps = summary(text).unwrap();
-        let told: Vec<_> = steps.iter().map(|step| (step.name.as_str(), step.after.as_deref())).collect();
-        assert_eq!(told, [("demo", Some("1.0-1")), ("old", None)]);
+        let versions: Vec<_> = steps.iter().map(|step| (step.name.as_str(), step.after.as_deref())).collect();
+        assert_eq!(versions, [("demo", Some("1.0-1")), ("old", None)]);
         assert!(summary("<install-summary><to-frobnicate></to-frobnicate>").is_err());
         assert!(summary("nothing").unwrap().is_empty());
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use host_access::text::{escape, escape_bytes, truncate};
 use host_access::{EnvironmentVariable, MAX_ARGUMENTS, NodePath};
+use serde::{Deserialize, Serialize};
 
 use crate::error::HostCallError;
 
@@ -24,7 +25,7 @@ pub const MAX_TEXT: usize = 2 * 1024 * 1024;
 pub const MAX_OUTPUT: u32 = 1024 * 1024;
 
 /// Text for a program: an argument, an environment variable, or its input.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CommandText {
     /// Plain text.
     Plain(String),
@@ -42,7 +43,7 @@ impl CommandText {
 }
 
 /// Program with all its inputs. Contains the slots of sensitive values, not the values.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
     /// Absolute path of the program.
     pub program: NodePath,
@@ -118,20 +119,20 @@ impl Command {
     }
 
     /// Returns the command line for messages, escaped and truncated.
-    pub fn shown(&self) -> String {
-        let mut shown = escape_bytes(self.program.as_bytes());
+    pub fn display_line(&self) -> String {
+        let mut display_line = escape_bytes(self.program.as_bytes());
         for argument in &self.arguments {
-            shown.push(' ');
+            display_line.push(' ');
             match argument {
-                CommandText::Plain(text) if text.is_empty() => shown.push_str("''"),
-                CommandText::Plain(text) => shown.push_str(&escape(&truncate(text.clone(), 200))),
-                CommandText::Secret(_) => shown.push_str("(sensitive)"),
+                CommandText::Plain(text) if text.is_empty() => display_line.push_str("''"),
+                CommandText::Plain(text) => display_line.push_str(&escape(&truncate(text.clone(), 200))),
+                CommandText::Secret(_) => display_line.push_str("(sensitive)"),
             }
-            if shown.len() > 512 {
+            if display_line.len() > 512 {
                 break;
             }
         }
-        truncate(shown, 512)
+        truncate(display_line, 512)
     }
 
     /// Fails if a value is invalid or a limit is exceeded.
@@ -227,7 +228,7 @@ mod tests {
             CommandText::Plain("a\nb".into()),
         ];
         let command = Command { arguments, ..command(&[]) };
-        assert_eq!(command.shown(), "/bin/x -p (sensitive) a\\u{a}b");
+        assert_eq!(command.display_line(), "/bin/x -p (sensitive) a\\u{a}b");
         assert_eq!(command.line()[2], None);
         assert!(command.withholds());
     }

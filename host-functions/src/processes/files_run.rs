@@ -11,7 +11,7 @@ use super::command::CommandText;
 use crate::context::HostContext;
 use crate::error::HostCallError;
 use crate::tree::identity::FileIdentity;
-use crate::tree::resolve::{self, Target};
+use crate::tree::resolve::{self, PathTarget};
 
 impl HostContext {
     /// Checks the program of an authorized command, and for `run` its directory and the absolute paths
@@ -50,7 +50,7 @@ impl HostContext {
     /// Returns the pattern of `denied` that covers the program `found` at `path`: by its path after
     /// links, or because it is the same file. Some programs, such as busybox, do something else under
     /// each name. If a denied name is a link to such a file, only that name is denied.
-    fn denying(&self, denied: &[NamePattern], path: &[u8], found: &Found) -> Option<NamePattern> {
+    fn denying(&self, denied: &[NamePattern], path: &[u8], found: &ResolvedFile) -> Option<NamePattern> {
         let real_path = String::from_utf8_lossy(&found.path);
         let is_same = |pattern: &&NamePattern| {
             let name = pattern.as_str();
@@ -68,24 +68,24 @@ impl HostContext {
     }
 
     /// Returns the object at `path`. `None` if there is none.
-    fn find(&self, path: &[u8]) -> Result<Option<Found>, HostCallError> {
+    fn find(&self, path: &[u8]) -> Result<Option<ResolvedFile>, HostCallError> {
         // An argument may look like a path, but be too long for one.
         if path.len() > MAX_PATH || path.split(|byte| *byte == b'/').any(|name| name.len() > MAX_NAME) {
             return Ok(None);
         }
         match resolve::open(self.node().root(), path, OFlags::PATH)? {
-            Target::Opened { fd, path } => {
+            PathTarget::Opened { fd, path } => {
                 let stat = rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, "accessing a program"))?;
                 let is_directory = FileType::from_raw_mode(stat.st_mode).is_dir();
-                Ok(Some(Found { identity: FileIdentity::of(&stat), path, is_directory }))
+                Ok(Some(ResolvedFile { identity: FileIdentity::of(&stat), path, is_directory }))
             }
-            Target::Missing { .. } | Target::NotDirectory { .. } => Ok(None),
+            PathTarget::Missing { .. } | PathTarget::NotDirectory { .. } => Ok(None),
         }
     }
 }
 
 /// Existing file, with its path after links.
-struct Found {
+struct ResolvedFile {
     identity: FileIdentity,
     path: Vec<u8>,
     is_directory: bool,

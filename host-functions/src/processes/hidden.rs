@@ -32,7 +32,7 @@ impl HostContext {
         Ok(hidden)
     }
 
-    /// Returns the value for [`View::known_secret_files`](super::native::View): `None` if no run has written a secret.
+    /// Returns the value for [`PrivateCopy::known_secret_files`](super::native::PrivateCopy): `None` if no run has written a secret.
     pub(super) fn known_secret_files(&self) -> Option<Vec<PathBuf>> {
         let files = self.node().secret_files();
         (!files.paths().is_empty()).then(|| files.existing(self.node().root()))

@@ -10,30 +10,12 @@ use super::requests;
 use crate::bindings::runtime::host::processes as wit;
 use crate::context::HostContext;
 use crate::error::HostCallError;
+use crate::trace::Call;
 use crate::undo::UndoAction;
 
 impl wit::Host for HostContext {
     fn query(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
-        let command = Command::try_from(command)?;
-        let request = requests::query(&command, self.inputs(&command)?);
-        self.authorize(&request)?;
-        self.check_files_run(&request, &command)?;
-        let secret_files = self.secret_files_not_granted();
-        let known_secret_files = self.known_secret_files().filter(|_| !self.permissions().reads_secret_files);
-        // A module that is not built in could learn the content from exit codes.
-        let is_builtin = self.permissions().grant.builtin;
-        let view = match is_builtin {
-            true => PrivateCopy { watched: secret_files, known_secret_files, ..PrivateCopy::default() },
-            false => PrivateCopy { hidden: secret_files, known_secret_files, ..PrivateCopy::default() },
-        };
-        let report = self.query_program(&command, view)?;
-        if !is_builtin && report.opened_moved_secret == Some(true) {
-            return Err(HostCallError::UnsafePath(format!(
-                "`{}` opens a file with a secret that somebody has moved",
-                command.program
-            )));
-        }
-        Ok(self.finished(report, &command))
+        self.query_traced_program(&Command::try_from(command)?)
     }
 
     fn run(&mut self, command: wit::Command) -> Result<wit::Finished, HostCallError> {
@@ -98,20 +80,53 @@ impl From<wit::Text> for CommandText {
 }
 
 impl HostContext {
+    /// Implements `query`. A [trace](crate::trace) can repeat this call.
+    pub(crate) fn query_traced_program(&mut self, command: &Command) -> Result<wit::Finished, HostCallError> {
+        let request = requests::query(command, self.inputs(command)?);
+        self.authorize(&request)?;
+        self.check_files_run(&request, command)?;
+        let secret_files = self.secret_files_not_granted();
+        let known_secret_files = self.known_secret_files().filter(|_| !self.permissions().reads_secret_files);
+        // A module that is not built in could learn the content from exit codes.
+        let is_builtin = self.permissions().grant.builtin;
+        let view = match is_builtin {
+            true => PrivateCopy { watched: secret_files, known_secret_files, ..PrivateCopy::default() },
+            false => PrivateCopy { hidden: secret_files, known_secret_files, ..PrivateCopy::default() },
+        };
+        let report = self.query_program(command, view)?;
+        if !is_builtin && report.opened_moved_secret == Some(true) {
+            return Err(HostCallError::UnsafePath(format!(
+                "`{}` opens a file with a secret that somebody has moved",
+                command.program
+            )));
+        }
+        let finished = self.finished(report, command);
+        // A guest that has read a secret may have put it into the command. An unconfined program may change the node.
+        if self.has_read_secret
+            || command.withholds()
+            || command.stdin.is_some()
+            || self.permissions().grant.objects.unconfined_queries
+        {
+            self.spoil_trace();
+        }
+        self.trace_debug(&finished, || Call::Query { command: Box::new(command.clone()) });
+        Ok(finished)
+    }
+
     /// Converts a report for the guest. Withholds the output if the program may have read a secret.
     fn finished(&self, mut report: ProcessReport, command: &Command) -> wit::Finished {
         let known = self.node().known_secrets();
         let has_read_secret = report.touched_watched || report.opened_moved_secret == Some(true);
         let withheld = command.withholds() || has_read_secret || known.are_in(&report.stdout) || known.are_in(&report.stderr);
-        let told = |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
+        let take_output = |bytes: &mut Vec<u8>| if withheld { Vec::new() } else { std::mem::take(bytes) };
         wit::Finished {
             status: match report.ended {
                 ProcessStatus::Exited(code) => wit::Status::Exited(code),
                 ProcessStatus::Killed(signal) => wit::Status::Killed(signal),
                 ProcessStatus::TimedOut => wit::Status::TimedOut,
             },
-            stdout: told(&mut report.stdout),
-            stderr: told(&mut report.stderr),
+            stdout: take_output(&mut report.stdout),
+            stderr: take_output(&mut report.stderr),
             cut: report.cut && !withheld,
             withheld,
             left_processes: report.left_processes,

@@ -18,44 +18,38 @@ const OWN_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 const PRIVATE: [&str; 2] = ["/etc/runtime/secrets", "/var/lib/runtime"];
 
 /// Runs a system tool that a host function needs, with the rights of the run.
-///
-/// # Errors
-/// Fails if the tool does not start, or cannot be killed.
 pub(crate) fn run_tool(root: &Root, runner: &Runner, command: &[String], timeout: Duration) -> Result<ProcessReport, RunError> {
-    runner.run(&own_order(root, command, timeout, ProcessIsolation::Free)?)
+    runner.run(&own_spec(root, command, timeout, ProcessIsolation::Free)?)
 }
 
 /// Runs a program of the node's owner, which cannot change anything. No module is involved.
-///
-/// # Errors
-/// Fails if the program does not start, cannot be confined, or cannot be killed.
 pub(crate) fn run_query(root: &Root, runner: &Runner, program: String, timeout: Duration) -> Result<ProcessReport, RunError> {
     let view = PrivateCopy { hidden: PRIVATE.map(PathBuf::from).into(), ..PrivateCopy::default() };
-    runner.run(&own_order(root, &[program], timeout, ProcessIsolation::Confined(view))?)
+    runner.run(&own_spec(root, &[program], timeout, ProcessIsolation::Confined(view))?)
 }
 
-/// Returns the order for such a program. Its environment contains only `PATH`.
-pub(crate) fn own_order(
+/// Returns the spec for such a program. Its environment contains only `PATH`.
+pub(crate) fn own_spec(
     root: &Root,
     command: &[String],
     timeout: Duration,
-    manner: ProcessIsolation,
+    isolation: ProcessIsolation,
 ) -> Result<ProcessSpec, RunError> {
     let bytes = |text: &String| Zeroizing::new(text.clone().into_bytes());
-    let lost =
+    let root_error =
         |error: HostCallError| RunError::Helper { doing: "finding the root of the node".to_owned(), why: error.to_string() };
     Ok(ProcessSpec {
         program: command.first().cloned().unwrap_or_default(),
         arguments: command.iter().skip(1).map(bytes).collect(),
         environment: vec![("PATH".to_owned(), bytes(&OWN_PATH.to_owned()))],
         directory: "/".to_owned(),
-        root: if root.is_system() { None } else { Some(root.real_path().map_err(lost)?) },
+        root: if root.is_system() { None } else { Some(root.real_path().map_err(root_error)?) },
         identity: None,
         umask: USUAL_UMASK,
         stdin: Zeroizing::default(),
         output_limit: MAX_OUTPUT,
         timeout,
-        manner,
+        isolation,
         leftovers: Leftovers::End,
         control_group: None,
     })

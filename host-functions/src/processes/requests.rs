@@ -33,7 +33,7 @@ fn about(
         arguments: vec![std::str::from_utf8(socket.as_bytes()).ok().map(str::to_owned)],
         inputs: ProgramInputs::default(),
     });
-    AccessRequest::new(function, operation, command.shown())
+    AccessRequest::new(function, operation, command.display_line())
         .needs(Permission::Command { verb, arguments: command.line(), inputs })
         .needs_all(sockets)
         .needs_all(command.slots().map(|slot| Permission::Secret { slot: slot.to_owned() }))

@@ -1,4 +1,4 @@
-//! Converts an authorized command to an order for the helper: resolves sensitive values, ids and
+//! Converts an authorized command to a spec for the helper: resolves sensitive values, ids and
 //! the time limit.
 
 use std::path::PathBuf;
@@ -21,7 +21,7 @@ use crate::context::HostContext;
 use crate::error::{HostCallError, MAX_ERROR_TEXT};
 use crate::node::Node;
 use crate::tree::resolve;
-use crate::tree::resolve::Target;
+use crate::tree::resolve::PathTarget;
 use crate::tree::secret_files::is_password_file;
 use crate::undo::{self, Extent, ObjectName, RecordedCommand, UndoAction};
 
@@ -35,7 +35,7 @@ impl HostContext {
         let has_planned = !view.objects.is_empty();
         view.network = if view.sockets.is_empty() && !has_planned { Network::Node } else { Network::Own };
         view.hidden.extend(self.hidden_from_queries()?);
-        let confined = self.order(command, ProcessIsolation::Confined(view))?;
+        let confined = self.spec(command, ProcessIsolation::Confined(view))?;
         let failed = match self.node().runner().run(&confined) {
             Ok(report) => return Ok(report),
             Err(RunError::Confine { doing, why }) => format!("{}: {}", escape(&doing), escape(&why)),
@@ -57,7 +57,7 @@ impl HostContext {
             )));
         }
         tracing::warn!(resource = self.permissions().resource, "a query runs without confinement, as policy allows: {failed}");
-        let free = ProcessSpec { manner: ProcessIsolation::NoNewRights, ..confined };
+        let free = ProcessSpec { isolation: ProcessIsolation::NoNewRights, ..confined };
         let report = self.node().runner().run(&free).map_err(|error| call_error(error, command))?;
         Ok(ProcessReport { touched_watched: has_secrets, ..report })
     }
@@ -67,7 +67,7 @@ impl HostContext {
     fn resolved_sockets(&mut self, command: &Command) -> Result<Vec<PathBuf>, HostCallError> {
         let mut sockets = Vec::new();
         for declared in &command.sockets {
-            let Target::Opened { path, .. } = resolve::open(self.node().root(), declared.as_bytes(), OFlags::PATH)? else {
+            let PathTarget::Opened { path, .. } = resolve::open(self.node().root(), declared.as_bytes(), OFlags::PATH)? else {
                 continue;
             };
             let path = String::from_utf8(path).map_err(|_| HostCallError::invalid("the path of a socket is not UTF-8"))?;
@@ -105,16 +105,16 @@ impl HostContext {
 
     /// Implements `run`. The caller has authorized the request.
     pub(super) fn run_program(&mut self, command: &Command) -> Result<ProcessReport, HostCallError> {
-        let mut order = self.order(command, ProcessIsolation::Free)?;
+        let mut spec = self.spec(command, ProcessIsolation::Free)?;
         let group = self.control_group().cloned();
         if let Some(group) = &group {
             group.make().map_err(|error| HostCallError::Other(text(&error)))?;
-            order.control_group = Some(group.directory());
+            spec.control_group = Some(group.directory());
         }
         self.record_program(command)?;
         let before = self.may_have_changed();
         self.mark_change();
-        let result = self.node().runner().run(&order);
+        let result = self.node().runner().run(&spec);
         if let Err(RunError::Start { .. }) = &result {
             self.clear_change_mark(before);
         }
@@ -149,10 +149,14 @@ impl HostContext {
     }
 
     pub(super) fn recorded_command(&self, command: &Command) -> Result<RecordedCommand, HostCallError> {
-        Ok(RecordedCommand::new(&self.order(command, ProcessIsolation::Free)?, command.shown().to_string(), command.withholds()))
+        Ok(RecordedCommand::new(
+            &self.spec(command, ProcessIsolation::Free)?,
+            command.display_line().to_string(),
+            command.withholds(),
+        ))
     }
 
-    fn order(&self, command: &Command, manner: ProcessIsolation) -> Result<ProcessSpec, HostCallError> {
+    fn spec(&self, command: &Command, isolation: ProcessIsolation) -> Result<ProcessSpec, HostCallError> {
         let utf8 = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).map_err(|_| HostCallError::invalid("a path is not UTF-8"));
         let root = self.node().root();
         let resolved = |text: &CommandText| self.resolved(text);
@@ -173,13 +177,13 @@ impl HostContext {
             stdin: command.stdin.as_ref().map(resolved).transpose()?.unwrap_or_default(),
             output_limit: command.output_limit,
             timeout: command.timeout.unwrap_or(Duration::MAX).min(self.remaining()),
-            manner,
+            isolation,
             leftovers: Leftovers::End,
             control_group: None,
         })
     }
 
-    /// Returns the bytes of a text for a program. Only the order contains the bytes of a sensitive
+    /// Returns the bytes of a text for a program. Only the spec contains the bytes of a sensitive
     /// value.
     fn resolved(&self, text: &CommandText) -> Result<Zeroizing<Vec<u8>>, HostCallError> {
         match text {
@@ -212,9 +216,6 @@ impl HostContext {
 
 /// Runs a health check that a manifest declares, with the rights of the run. No module is
 /// involved.
-///
-/// # Errors
-/// Fails if the program does not start, or cannot be killed.
 pub fn check_health(node: &Node, command: &[String], timeout: Duration) -> Result<ProcessReport, RunError> {
     run_tool(node.root(), node.runner(), command, timeout)
 }

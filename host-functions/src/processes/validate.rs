@@ -66,9 +66,6 @@ impl HostContext {
 
     /// Runs `command` on a private copy of the node where the `planned` objects already exist.
     /// Needs the rights of `processes.query`.
-    ///
-    /// # Errors
-    /// Fails for the same reasons as `processes.query`.
     pub fn validate(&mut self, command: &Command, planned: Vec<PlannedObject>) -> Result<ValidatorResult, HostCallError> {
         command.check()?;
         let request = requests::query(command, self.inputs(command)?);

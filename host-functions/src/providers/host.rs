@@ -3,7 +3,7 @@
 use host_access::text::truncate;
 use host_access::{AccessRequest, Phase};
 
-use super::{AttemptState, MAX_STATE_BYTES, ProviderCall, Reply, requests};
+use super::{AttemptState, MAX_STATE_BYTES, ProviderCall, ProviderReply, requests};
 use crate::bindings::runtime::host::provider_types::{
     self, Complaint, EffectClass, Failure, Interrupted, Outcome, ProviderError,
 };
@@ -18,7 +18,7 @@ impl provider_types::Host for HostContext {}
 
 impl providers::Host for HostContext {
     async fn selected(&mut self) -> Result<providers::Provider, HostCallError> {
-        let super::Selected { name, schema_version } = self.selected_traced()?;
+        let super::ProviderSelection { name, schema_version } = self.selected_traced()?;
         Ok(providers::Provider { name, schema_version })
     }
 
@@ -50,7 +50,7 @@ impl providers::Host for HostContext {
 
 /// Calls that a [trace](crate::trace) can repeat.
 impl HostContext {
-    pub(crate) fn selected_traced(&mut self) -> Result<super::Selected, HostCallError> {
+    pub(crate) fn selected_traced(&mut self) -> Result<super::ProviderSelection, HostCallError> {
         self.authorize(&requests::selected())?;
         let provider =
             self.provider().ok_or_else(|| HostCallError::Other("another call to the provider is still running".to_owned()))?;
@@ -83,7 +83,7 @@ impl HostContext {
 impl HostContext {
     async fn state(&mut self, request: AccessRequest, forwarded: ProviderCall) -> Answer<String> {
         match self.call_provider(&request, forwarded).await? {
-            Ok(Reply::State(text)) => Ok(Ok(text)),
+            Ok(ProviderReply::State(text)) => Ok(Ok(text)),
             Ok(_) => Err(wasmtime::Error::msg("the provider returned the result of another function")),
             Err(error) => Ok(Err(error)),
         }
@@ -91,7 +91,7 @@ impl HostContext {
 
     async fn outcome(&mut self, request: AccessRequest, forwarded: ProviderCall) -> Answer<Outcome> {
         match self.call_provider(&request, forwarded).await? {
-            Ok(Reply::Outcome(outcome)) => Ok(Ok(outcome)),
+            Ok(ProviderReply::Outcome(outcome)) => Ok(Ok(outcome)),
             Ok(_) => Err(wasmtime::Error::msg("the provider returned the result of another function")),
             Err(error) => Ok(Err(error)),
         }
@@ -99,14 +99,14 @@ impl HostContext {
 
     /// Authorises a call and forwards it to the provider. Adds the provider's denials, changes and
     /// messages to this attempt, even after a failure.
-    async fn call_provider(&mut self, request: &AccessRequest, forwarded: ProviderCall) -> Answer<Reply> {
+    async fn call_provider(&mut self, request: &AccessRequest, forwarded: ProviderCall) -> Answer<ProviderReply> {
         if let Err(error) = self.authorize(request).and_then(|()| check_size(&forwarded)) {
-            return refused(error).map(Err);
+            return to_provider_error(error).map(Err);
         }
         let attempt_state = self.attempt_state();
         let is_traced = self.tracer.is_some() && matches!(forwarded, ProviderCall::Inspect { .. } | ProviderCall::Read { .. });
         let Some(mut provider) = self.take_provider() else {
-            return refused(HostCallError::Other("another call to the provider is still running".to_owned())).map(Err);
+            return to_provider_error(HostCallError::Other("another call to the provider is still running".to_owned())).map(Err);
         };
         if let Some(own) = provider.context().filter(|_| is_traced) {
             own.start_trace();
@@ -140,7 +140,7 @@ fn check_size(call: &ProviderCall) -> Result<(), HostCallError> {
 
 /// Converts an error of the host to the error that the resource type receives. Nothing has changed
 /// at this point.
-fn refused(error: HostCallError) -> wasmtime::Result<ProviderError> {
+fn to_provider_error(error: HostCallError) -> wasmtime::Result<ProviderError> {
     if let HostCallError::Trap(error) = error {
         return Err(error);
     }
@@ -160,19 +160,19 @@ mod tests {
     use host_access::{ModuleLabel, Permissions};
     use providers::Host as _;
 
-    use super::super::{ProviderAnswer, Selected, SelectedProvider};
+    use super::super::{ProviderAnswer, ProviderSelection, SelectedProvider};
     use super::*;
     use crate::testing::{STAGING, TestAssets, TestAttempt, all_permissions, attempt_on, effect};
 
     /// Provider that writes a file with its own permissions when it is asked to apply.
-    struct Writer {
+    struct WritingProvider {
         own: HostContext,
         path: &'static str,
     }
 
-    impl SelectedProvider for Writer {
-        fn selected(&self) -> Selected {
-            Selected { name: "writer".into(), schema_version: 2 }
+    impl SelectedProvider for WritingProvider {
+        fn selected(&self) -> ProviderSelection {
+            ProviderSelection { name: "writer".into(), schema_version: 2 }
         }
 
         fn call<'a>(
@@ -182,11 +182,11 @@ mod tests {
         ) -> Pin<Box<dyn Future<Output = ProviderAnswer> + Send + 'a>> {
             self.own.set_attempt_state(attempt_state);
             let reply = match call {
-                ProviderCall::Read { desired } => Reply::State(desired),
+                ProviderCall::Read { desired } => ProviderReply::State(desired),
                 _ => {
                     let written = crate::testing::put_at(&mut self.own, self.path);
                     let output = Some(written.map_or_else(|error| error.to_string(), |()| "written".to_owned()));
-                    Reply::Outcome(Outcome { executed: false, handled_refresh: false, output })
+                    ProviderReply::Outcome(Outcome { executed: false, handled_refresh: false, output })
                 }
             };
             Box::pin(std::future::ready(Ok(Ok(reply))))
@@ -212,7 +212,7 @@ mod tests {
         };
         let node = Arc::clone(attempt.context.node());
         let own = attempt_on(node, permissions, Arc::new(TestAssets::default()), attempt.gate.clone());
-        attempt.context.set_provider(Box::new(Writer { own, path }));
+        attempt.context.set_provider(Box::new(WritingProvider { own, path }));
         attempt
     }
 

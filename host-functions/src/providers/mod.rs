@@ -22,7 +22,7 @@ pub const MAX_STATE_BYTES: usize = 4 << 20;
 
 /// Selected provider, as its resource type sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Selected {
+pub struct ProviderSelection {
     /// Name, such as `apt`.
     pub name: String,
     /// Version of its options schema.
@@ -43,7 +43,7 @@ pub enum ProviderCall {
 
 /// Successful result of a provider call.
 #[derive(Debug, Clone)]
-pub enum Reply {
+pub enum ProviderReply {
     /// Canonical JSON, returned by `inspect` and `read`.
     State(String),
     /// Result of a call that makes changes.
@@ -68,12 +68,12 @@ pub struct AttemptState {
 
 /// Answer of a provider. The outer error ends the attempt: the provider trapped or exceeded a
 /// limit.
-pub type ProviderAnswer = wasmtime::Result<Result<Reply, ProviderError>>;
+pub type ProviderAnswer = wasmtime::Result<Result<ProviderReply, ProviderError>>;
 
 /// Running provider of one attempt. The engine implements it.
 pub trait SelectedProvider: Send {
     /// Returns name and version of the provider.
-    fn selected(&self) -> Selected;
+    fn selected(&self) -> ProviderSelection;
 
     /// Calls a function of the provider.
     fn call<'a>(
@@ -92,13 +92,13 @@ pub trait SelectedProvider: Send {
 /// Provider without a component. It only repeats the host calls of a [trace](crate::trace).
 pub struct TracedProvider {
     /// Name and version of the provider that made the calls.
-    pub selected: Selected,
+    pub selected: ProviderSelection,
     /// Context with the permissions of that provider.
     pub context: HostContext,
 }
 
 impl SelectedProvider for TracedProvider {
-    fn selected(&self) -> Selected {
+    fn selected(&self) -> ProviderSelection {
         self.selected.clone()
     }
 

@@ -12,7 +12,7 @@ use std::time::Instant;
 use tokio::runtime::Runtime;
 use zbus::Connection;
 
-use super::error::{SystemdError, shown};
+use super::error::{SystemdError, sanitize};
 use super::manager::SystemdManager;
 
 /// Bus client for one socket. It connects on first use.
@@ -73,7 +73,7 @@ async fn connection(held: &tokio::sync::Mutex<Option<Connection>>, socket: &Path
     }
     let address = format!("unix:path={}", escaped(socket));
     let connection = zbus::connection::Builder::address(address.as_str()).build().await.map_err(|error| {
-        SystemdError::Bus(shown(&format!(
+        SystemdError::Bus(sanitize(&format!(
             "cannot connect to `{}`: {error}; check that D-Bus is installed and running",
             socket.display()
         )))

@@ -85,9 +85,9 @@ pub(super) fn script_is_enabled(base: &Path, script: &str) -> bool {
     RUNLEVELS.iter().any(|directory| names(&base.join(directory)).iter().any(starts))
 }
 
-/// Effect of enabling a unit, from the `[Install]` sections of its files.
+/// Effect of enabling a unit, from the `[InstallSection]` sections of its files.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Install {
+pub(super) struct InstallSection {
     /// True if enabling creates links to the unit itself.
     pub(super) has_links: bool,
     /// Other units that are enabled with it.
@@ -97,8 +97,8 @@ pub(super) struct Install {
 }
 
 /// Reads the effect of enabling `unit`.
-pub(super) fn install(base: &Path, unit: &Unit) -> Install {
-    let mut install = Install::default();
+pub(super) fn install(base: &Path, unit: &Unit) -> InstallSection {
+    let mut install = InstallSection::default();
     for path in unit.fragment_path.iter().chain(&unit.drop_ins) {
         install.add(&read(&base.join(path.trim_start_matches('/'))).unwrap_or_default());
     }
@@ -107,7 +107,7 @@ pub(super) fn install(base: &Path, unit: &Unit) -> Install {
 
 /// Returns true if a target in the `WantedBy` of `unit` links to it. `None` without targets, or with a template among them.
 pub(super) fn is_wanted(base: &Path, unit: &Unit) -> Option<bool> {
-    let Install { wanted_by, .. } = install(base, unit);
+    let InstallSection { wanted_by, .. } = install(base, unit);
     let has_link = |target: &String, directory: &str| {
         let path = base.join(directory).join(format!("{target}.wants")).join(&unit.id);
         rustix::fs::statat(CWD, path, AtFlags::SYMLINK_NOFOLLOW).is_ok()
@@ -117,7 +117,7 @@ pub(super) fn is_wanted(base: &Path, unit: &Unit) -> Option<bool> {
     is_plain.then(|| wanted_by.iter().any(|target| DIRECTORIES.iter().any(|directory| has_link(target, directory))))
 }
 
-impl Install {
+impl InstallSection {
     fn add(&mut self, definition: &str) {
         let mut in_section = false;
         for line in definition.replace("\\\n", " ").lines().map(str::trim) {
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn install_names_links_and_other_units() {
         let install = |text: &str| {
-            let mut install = Install::default();
+            let mut install = InstallSection::default();
             install.add(text);
             (install.has_links, install.also.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
         };

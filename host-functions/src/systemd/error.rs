@@ -37,40 +37,40 @@ pub enum SystemdError {
 impl From<BusError> for SystemdError {
     fn from(error: BusError) -> Self {
         match error {
-            BusError::MethodError(name, text, _) => refused(name.as_str(), text.as_deref().unwrap_or_default()),
-            BusError::FDO(error) => standard(&error),
-            other => SystemdError::Bus(shown(&other.to_string())),
+            BusError::MethodError(name, text, _) => from_method_error(name.as_str(), text.as_deref().unwrap_or_default()),
+            BusError::FDO(error) => from_standard_error(&error),
+            other => SystemdError::Bus(sanitize(&other.to_string())),
         }
     }
 }
 
 /// Converts an error that systemd itself returns.
-fn refused(name: &str, text: &str) -> SystemdError {
+fn from_method_error(name: &str, text: &str) -> SystemdError {
     let kind = name.strip_prefix("org.freedesktop.systemd1.").unwrap_or(name);
-    let said = || shown(&format!("{text} ({kind})"));
+    let message = || sanitize(&format!("{text} ({kind})"));
     match kind {
         "NoSuchUnit" | "NoSuchUnitFile" => SystemdError::NoSuchUnit,
         "UnitMasked" => SystemdError::Masked,
-        "JobTypeNotApplicable" | "OnlyByDependency" | "TransactionIsDestructive" => SystemdError::NotApplicable(said()),
-        "UnitExists" | "LinkExists" | "UnitFileExists" => SystemdError::InTheWay(said()),
-        _ => SystemdError::Refused(said()),
+        "JobTypeNotApplicable" | "OnlyByDependency" | "TransactionIsDestructive" => SystemdError::NotApplicable(message()),
+        "UnitExists" | "LinkExists" | "UnitFileExists" => SystemdError::InTheWay(message()),
+        _ => SystemdError::Refused(message()),
     }
 }
 
 /// Converts a standard D-Bus error, which any service may return.
-fn standard(error: &fdo::Error) -> SystemdError {
+fn from_standard_error(error: &fdo::Error) -> SystemdError {
     match error {
         fdo::Error::FileNotFound(_) => SystemdError::NoSuchUnit,
-        fdo::Error::FileExists(text) => SystemdError::InTheWay(shown(text)),
+        fdo::Error::FileExists(text) => SystemdError::InTheWay(sanitize(text)),
         fdo::Error::ServiceUnknown(_) | fdo::Error::NameHasNoOwner(_) => {
             SystemdError::Unsupported("systemd is not available on the system bus of this node")
         }
-        fdo::Error::Timeout(_) | fdo::Error::NoReply(_) => SystemdError::Bus(shown(&error.to_string())),
-        other => SystemdError::Refused(shown(&other.to_string())),
+        fdo::Error::Timeout(_) | fdo::Error::NoReply(_) => SystemdError::Bus(sanitize(&error.to_string())),
+        other => SystemdError::Refused(sanitize(&other.to_string())),
     }
 }
 
 /// Escapes and truncates text from the bus.
-pub(super) fn shown(text: &str) -> String {
+pub(super) fn sanitize(text: &str) -> String {
     truncate(escape(text), MAX_TEXT)
 }

@@ -14,7 +14,7 @@ use crate::trace::Call;
 use crate::undo::{Extent, ObjectName, UndoAction};
 
 /// Maximum size of an invalid name in an error text, in bytes.
-const MAX_SHOWN: usize = 80;
+const MAX_DISPLAY_NAME: usize = 80;
 
 impl wit::Host for HostContext {
     fn identity(&mut self, name: String) -> Result<Option<Vec<String>>, HostCallError> {
@@ -118,8 +118,8 @@ impl HostContext {
     /// permission could cover it.
     pub(super) fn unit_name(&self, name: &str) -> Result<UnitName, HostCallError> {
         UnitName::parse(name).map_err(|error| {
-            let shown: String = truncate(name, MAX_SHOWN);
-            HostCallError::invalid(format!("invalid unit name `{}`: {error}", escape(&shown)))
+            let display_name: String = truncate(name, MAX_DISPLAY_NAME);
+            HostCallError::invalid(format!("invalid unit name `{}`: {error}", escape(&display_name)))
         })
     }
 
@@ -181,8 +181,8 @@ impl HostContext {
 pub(super) fn failed(name: &UnitName, error: SystemdError) -> HostCallError {
     match error {
         SystemdError::Masked => HostCallError::PermissionDenied(format!("`{name}` is masked")),
-        SystemdError::NotApplicable(said) => HostCallError::invalid(format!("`{name}`: {said}")),
-        SystemdError::Refused(said) => HostCallError::Other(format!("systemd refused the operation for `{name}`: {said}")),
+        SystemdError::NotApplicable(message) => HostCallError::invalid(format!("`{name}`: {message}")),
+        SystemdError::Refused(message) => HostCallError::Other(format!("systemd refused the operation for `{name}`: {message}")),
         other => convert::error(other),
     }
 }

@@ -10,7 +10,7 @@ use zbus::message::Type;
 use zbus::names::OwnedUniqueName;
 use zbus::{Connection, DynamicType, MatchRule, MessageStream, ObjectPath, OwnedObjectPath, OwnedVariant, Variant};
 
-use super::error::{SystemdError, shown};
+use super::error::{SystemdError, sanitize};
 use super::name::UnitName;
 
 pub(super) const DESTINATION: &str = "org.freedesktop.systemd1";
@@ -39,7 +39,7 @@ impl SystemdManager {
     }
 
     /// Calls a method of the manager and returns its result.
-    pub(super) async fn ask<B, R>(&self, method: &'static str, body: &B) -> Result<R, SystemdError>
+    pub(super) async fn call<B, R>(&self, method: &'static str, body: &B) -> Result<R, SystemdError>
     where
         B: Serialize + DynamicType,
         R: for<'r> zbus::wire::DynamicDeserialize<'r>,
@@ -56,9 +56,9 @@ impl SystemdManager {
         unit: &UnitName,
         deadline: tokio::time::Instant,
     ) -> Result<String, SystemdError> {
-        let mut ends = self.ends().await?;
-        let job: OwnedObjectPath = self.ask(method, &(unit.as_str(), "replace")).await?;
-        match tokio::time::timeout_at(deadline, ends.of(&job)).await {
+        let mut job_removals = self.job_removals().await?;
+        let job: OwnedObjectPath = self.call(method, &(unit.as_str(), "replace")).await?;
+        match tokio::time::timeout_at(deadline, job_removals.of(&job)).await {
             Ok(result) => result,
             Err(_) => {
                 let _ = tokio::time::timeout(CANCEL, self.cancel(&job)).await;
@@ -77,9 +77,9 @@ impl SystemdManager {
             ("CollectMode", Variant::new("inactive-or-failed")),
         ];
         let auxiliary: [(&str, Vec<(&str, Variant<'_>)>); 0] = [];
-        let mut ends = self.ends().await?;
-        let job = self.ask("StartTransientUnit", &(name, "fail", &properties[..], &auxiliary[..])).await?;
-        match ends.of(&job).await?.as_str() {
+        let mut job_removals = self.job_removals().await?;
+        let job = self.call("StartTransientUnit", &(name, "fail", &properties[..], &auxiliary[..])).await?;
+        match job_removals.of(&job).await?.as_str() {
             "done" => Ok(()),
             other => Err(SystemdError::Bus(format!("the scope `{name}` did not start: {other}"))),
         }
@@ -87,7 +87,7 @@ impl SystemdManager {
 
     /// Subscribes to `JobRemoved` signals. Call this before starting a job, so that its signal is
     /// not missed.
-    async fn ends(&self) -> Result<Ends, SystemdError> {
+    async fn job_removals(&self) -> Result<JobRemovals, SystemdError> {
         // Every client of the bus can send this signal. Only those from systemd count.
         let owner: OwnedUniqueName = self
             .connection
@@ -104,12 +104,12 @@ impl SystemdManager {
         let rule = MatchRule::builder().msg_type(Type::Signal).sender(&owner).path(PATH).interface(INTERFACE);
         let rule = rule.member("JobRemoved").build()?.to_owned();
         let stream = MessageStream::for_match_rule(rule, &self.connection, NonZeroUsize::new(MAX_ENDS)).await?;
-        match self.ask::<_, ()>("Subscribe", &()).await {
+        match self.call::<_, ()>("Subscribe", &()).await {
             // systemd refuses a second subscription on the same connection.
             Ok(()) | Err(SystemdError::Refused(_)) => {}
             Err(other) => return Err(other),
         }
-        Ok(Ends { stream, owner })
+        Ok(JobRemovals { stream, owner })
     }
 
     async fn cancel(&self, job: &OwnedObjectPath) -> Result<(), SystemdError> {
@@ -121,12 +121,12 @@ impl SystemdManager {
 }
 
 /// Stream of `JobRemoved` signals.
-struct Ends {
+struct JobRemovals {
     stream: MessageStream,
     owner: OwnedUniqueName,
 }
 
-impl Ends {
+impl JobRemovals {
     /// Waits for a job and returns its result: `done`, `failed`, `canceled`, `timeout`,
     /// `dependency` or `skipped`.
     async fn of(&mut self, job: &OwnedObjectPath) -> Result<String, SystemdError> {
@@ -140,7 +140,7 @@ impl Ends {
             let body = message.body();
             let (_, path, _, result): (u32, ObjectPath<'_>, &str, &str) = body.deserialize()?;
             if path == job.as_ref() {
-                return Ok(shown(result));
+                return Ok(sanitize(result));
             }
         }
     }

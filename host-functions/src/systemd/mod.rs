@@ -24,7 +24,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bus::{Bus, until};
-use definitions::Install;
+use definitions::InstallSection;
 pub use definitions::is_read_at_reload;
 pub use error::SystemdError;
 pub use name::{MAX_UNIT_NAME, UnitName, UnitNameError};
@@ -118,9 +118,6 @@ impl Systemd {
     }
 
     /// Returns the canonical name and all names of a unit, or `None` if it does not exist.
-    ///
-    /// # Errors
-    /// Fails if systemd does not answer.
     pub fn identity(&self, name: &UnitName, deadline: Instant) -> Result<Option<(String, Vec<String>)>, SystemdError> {
         self.require()?;
         let name = name.clone();
@@ -131,9 +128,6 @@ impl Systemd {
     }
 
     /// Returns the current state of a unit. For a missing unit, its load state is `not-found`.
-    ///
-    /// # Errors
-    /// Fails if systemd does not answer.
     pub fn unit(&self, name: &UnitName, deadline: Instant) -> Result<Unit, SystemdError> {
         let now = Wait { patience: Duration::ZERO, steady: Duration::ZERO };
         self.settled(name, now, deadline)
@@ -141,9 +135,6 @@ impl Systemd {
 
     /// Waits until a unit has stayed in one state for `steady` and is not changing to another.
     /// Returns its state then, or after `patience`.
-    ///
-    /// # Errors
-    /// Fails if systemd does not answer, or if the deadline passes first.
     pub fn settled(&self, name: &UnitName, wait: Wait, deadline: Instant) -> Result<Unit, SystemdError> {
         self.require()?;
         let name = name.clone();
@@ -173,7 +164,7 @@ impl Systemd {
         }
         // `indirect` has two meanings: the unit only enables others, or another instance of its
         // template is enabled.
-        let Install { has_links, also, .. } = definitions::install(base, unit);
+        let InstallSection { has_links, also, .. } = definitions::install(base, unit);
         let states = self.bus.with_manager(deadline, move |manager, deadline| async move {
             until(deadline, unit::file_states(&manager, &also)).await
         })?;
@@ -181,9 +172,6 @@ impl Systemd {
     }
 
     /// Returns the init script of a generated service, or `None` for a unit with its own file.
-    ///
-    /// # Errors
-    /// Fails if systemd does not answer.
     pub(crate) fn init_script(&self, name: &UnitName, deadline: Instant) -> Result<Option<String>, SystemdError> {
         let unit = self.unit(name, deadline)?;
         Ok(self.base.as_deref().and_then(|base| definitions::init_script(base, &unit)))
@@ -207,22 +195,16 @@ impl Systemd {
     }
 
     /// Clears the failed state of a unit, and its count of recent starts.
-    ///
-    /// # Errors
-    /// Fails if systemd refuses.
     pub fn reset_failed(&self, name: &UnitName, deadline: Instant) -> Result<(), SystemdError> {
         self.require()?;
         let name = name.clone();
         self.bus.with_manager(deadline, move |manager, deadline| async move {
-            until(deadline, manager.ask("ResetFailedUnit", &name.as_str())).await
+            until(deadline, manager.call("ResetFailedUnit", &name.as_str())).await
         })
     }
 
     /// Changes the links of a unit's file permanently. Returns true if a link changed. systemd then
     /// reloads its files, as after `systemctl enable`. It also does so before a changed unit is enabled.
-    ///
-    /// # Errors
-    /// Fails if systemd refuses.
     pub fn change_file(&self, change: FileChange, name: &UnitName, deadline: Instant) -> Result<bool, SystemdError> {
         self.require()?;
         let name = name.clone();
@@ -230,7 +212,7 @@ impl Systemd {
             until(deadline, async {
                 let changed = change_file(&manager, change, &name).await?;
                 if changed || (change == FileChange::Enable && unit::read(&manager, &name).await?.need_daemon_reload) {
-                    manager.ask::<_, ()>("Reload", &()).await?;
+                    manager.call::<_, ()>("Reload", &()).await?;
                 }
                 Ok(changed)
             })
@@ -239,14 +221,11 @@ impl Systemd {
     }
 
     /// Returns the full names of the services that start at boot, sorted. Omits templates.
-    ///
-    /// # Errors
-    /// Fails if systemd does not answer.
     pub fn enabled_services(&self, deadline: Instant) -> Result<Vec<String>, SystemdError> {
         self.require()?;
         self.bus.with_manager(deadline, move |manager, deadline| async move {
             let files: Vec<(String, String)> =
-                until(deadline, manager.ask("ListUnitFilesByPatterns", &(vec!["enabled"], vec!["*.service"]))).await?;
+                until(deadline, manager.call("ListUnitFilesByPatterns", &(vec!["enabled"], vec!["*.service"]))).await?;
             let names = files.into_iter().filter_map(|(path, _)| Some(path.rsplit_once('/')?.1.to_owned()));
             let mut names: Vec<String> = names.filter(|name| !name.contains("@.")).collect();
             names.sort_unstable();
@@ -263,7 +242,7 @@ impl Systemd {
         let writers = self.take_unread_writers();
         let reloaded = self
             .bus
-            .with_manager(deadline, move |manager, deadline| async move { until(deadline, manager.ask("Reload", &())).await });
+            .with_manager(deadline, move |manager, deadline| async move { until(deadline, manager.call("Reload", &())).await });
         reloaded.inspect_err(|_| writers.iter().for_each(|resource| self.note_unread(resource)))
     }
 
@@ -279,7 +258,7 @@ impl Systemd {
 }
 
 /// Changed links of unit files: kind of change, path and target.
-type Changes = Vec<(String, String, String)>;
+type LinkChanges = Vec<(String, String, String)>;
 
 async fn change_file(manager: &manager::SystemdManager, change: FileChange, name: &UnitName) -> Result<bool, SystemdError> {
     // A mask applies to the given name. The other changes work only with the canonical name.
@@ -290,14 +269,14 @@ async fn change_file(manager: &manager::SystemdManager, change: FileChange, name
     let names = vec![own.as_deref().unwrap_or(name.as_str())];
     // The changes survive a reboot, and never replace an existing file.
     let (runtime, force) = (false, false);
-    let changes: Changes = match change {
+    let changes: LinkChanges = match change {
         FileChange::Enable => {
-            let (_, changes): (bool, Changes) = manager.ask("EnableUnitFiles", &(names, runtime, force)).await?;
+            let (_, changes): (bool, LinkChanges) = manager.call("EnableUnitFiles", &(names, runtime, force)).await?;
             changes
         }
-        FileChange::Disable => manager.ask("DisableUnitFiles", &(names, runtime)).await?,
-        FileChange::Mask => manager.ask("MaskUnitFiles", &(names, runtime, force)).await?,
-        FileChange::Unmask => manager.ask("UnmaskUnitFiles", &(names, runtime)).await?,
+        FileChange::Disable => manager.call("DisableUnitFiles", &(names, runtime)).await?,
+        FileChange::Mask => manager.call("MaskUnitFiles", &(names, runtime, force)).await?,
+        FileChange::Unmask => manager.call("UnmaskUnitFiles", &(names, runtime)).await?,
     };
     Ok(!changes.is_empty())
 }

@@ -35,9 +35,6 @@ pub enum UnitNameError {
 
 impl UnitName {
     /// Parses a name. It must be complete: no suffix is added, and nothing is escaped.
-    ///
-    /// # Errors
-    /// Fails if the name is not valid for a unit.
     pub fn parse(name: &str) -> Result<Self, UnitNameError> {
         if name.is_empty() || name.len() > MAX_UNIT_NAME {
             return Err(UnitNameError::Length);

@@ -120,8 +120,8 @@ mod tests {
     fn reload_or_restart_needs_restart_permission() {
         let reloading = permissions(&["reload"], &["reload", "restart"]);
         assert_eq!(rule(&reloading, Phase::Apply, on(reload, "demo.service")), None);
-        let refused = rule(&reloading, Phase::Apply, on(reload_or_restart, "demo.service"));
-        assert_eq!(refused, Some(DenialRule::ObjectEffects { domain: Domain::Unit, verb: "restart" }));
+        let denied_by = rule(&reloading, Phase::Apply, on(reload_or_restart, "demo.service"));
+        assert_eq!(denied_by, Some(DenialRule::ObjectEffects { domain: Domain::Unit, verb: "restart" }));
     }
 
     #[test]
@@ -135,7 +135,7 @@ mod tests {
         assert_eq!(phases(daemon_reload()), [Phase::Perform]);
         assert!(!phases(on(status, "demo.service")).contains(&Phase::Inspect));
         assert!(phases(on(identity, "demo.service")).contains(&Phase::Inspect), "claims depend on it");
-        let refused = rule(&all, Phase::Check, on(start, "demo.service"));
-        assert_eq!(refused, Some(DenialRule::Phase { phase: Phase::Check, operation: Operation::Change }));
+        let denied_by = rule(&all, Phase::Check, on(start, "demo.service"));
+        assert_eq!(denied_by, Some(DenialRule::Phase { phase: Phase::Check, operation: Operation::Change }));
     }
 }

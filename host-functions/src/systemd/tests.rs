@@ -196,8 +196,8 @@ fn changed_unit_file_needs_daemon_reload() {
     // systemd does not notice the first file in a new drop-in directory.
     let drop_in = "/etc/systemd/system/demo.service.d/more.conf";
     node.machine.write(drop_in, "[Unit]\nDescription=first\n");
-    let shown = node.machine.shell("systemctl show -P NeedDaemonReload demo.service");
-    assert_eq!((shown.as_str(), node.unit("demo.service").need_daemon_reload), ("no\n", true));
+    let stdout = node.machine.shell("systemctl show -P NeedDaemonReload demo.service");
+    assert_eq!((stdout.as_str(), node.unit("demo.service").need_daemon_reload), ("no\n", true));
     node.machine.shell("ln -s /dev/null /etc/systemd/system/demo.service.d/none.conf; systemctl daemon-reload");
     assert!(!node.unit("demo.service").need_daemon_reload);
     node.machine.write(drop_in, "[Unit]\nDescription=changed\n");
@@ -238,8 +238,8 @@ fn unit_fails_without_systemd() {
     let machine = Machine::enter(System::Debian);
     let systemd = Systemd::new(Some(&machine.root()));
     assert!(!systemd.is_init());
-    let refused = systemd.unit(&named("dbus.service"), soon()).unwrap_err();
-    assert_eq!(refused.to_string(), "systemd is not the init system of this node");
-    let refused = Systemd::new(None).unit(&named("dbus.service"), soon()).unwrap_err();
-    assert_eq!(refused.to_string(), "units are supported only on the running system, not with `--root`");
+    let error = systemd.unit(&named("dbus.service"), soon()).unwrap_err();
+    assert_eq!(error.to_string(), "systemd is not the init system of this node");
+    let error = Systemd::new(None).unit(&named("dbus.service"), soon()).unwrap_err();
+    assert_eq!(error.to_string(), "units are supported only on the running system, not with `--root`");
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::time::{ClockId, clock_gettime};
 use zbus::{Connection, OwnedObjectPath, OwnedVariant};
 
-use super::error::{SystemdError, shown};
+use super::error::{SystemdError, sanitize};
 use super::manager::{SystemdManager, UNIT_INTERFACE, property};
 use super::name::UnitName;
 
@@ -79,7 +79,7 @@ impl Unit {
 
 /// Reads a unit. If the unit does not exist, its load state is `not-found`.
 pub(super) async fn read(manager: &SystemdManager, name: &UnitName) -> Result<Unit, SystemdError> {
-    let path: OwnedObjectPath = manager.ask("LoadUnit", &name.as_str()).await?;
+    let path: OwnedObjectPath = manager.call("LoadUnit", &name.as_str()).await?;
     let connection = manager.connection();
     let mut properties = Properties(all(connection, &path).await?);
     let id = properties.text("Id")?;
@@ -127,7 +127,7 @@ fn active_for(properties: &mut Properties) -> Result<Duration, SystemdError> {
 
 /// Returns the canonical name and all names of a unit, or `None` if it does not exist.
 pub(super) async fn identity(manager: &SystemdManager, name: &UnitName) -> Result<Option<(String, Vec<String>)>, SystemdError> {
-    let path: OwnedObjectPath = manager.ask("LoadUnit", &name.as_str()).await?;
+    let path: OwnedObjectPath = manager.call("LoadUnit", &name.as_str()).await?;
     let get = |property_name| property(manager.connection(), &path, UNIT_INTERFACE, property_name);
     let state = text(get("LoadState").await?, "LoadState")?;
     if state == "not-found" {
@@ -135,15 +135,15 @@ pub(super) async fn identity(manager: &SystemdManager, name: &UnitName) -> Resul
     }
     let id = text(get("Id").await?, "Id")?;
     let names: Vec<String> = get("Names").await?.try_into().map_err(|_| malformed("Names"))?;
-    let mut names: Vec<String> = names.iter().take(MAX_LIST).map(|name| shown(name)).collect();
+    let mut names: Vec<String> = names.iter().take(MAX_LIST).map(|name| sanitize(name)).collect();
     names.sort();
     Ok(Some((id, names)))
 }
 
 /// Reads the current state of the unit file. The property of the unit may be outdated.
 async fn file_state(manager: &SystemdManager, name: &UnitName) -> Result<Option<String>, SystemdError> {
-    match manager.ask::<_, String>("GetUnitFileState", &name.as_str()).await {
-        Ok(state) => Ok(Some(shown(&state)).filter(|state| !state.is_empty())),
+    match manager.call::<_, String>("GetUnitFileState", &name.as_str()).await {
+        Ok(state) => Ok(Some(sanitize(&state)).filter(|state| !state.is_empty())),
         Err(SystemdError::NoSuchUnit) => Ok(None),
         Err(other) => Err(other),
     }
@@ -216,12 +216,12 @@ impl Properties {
 
     fn list(&mut self, name: &'static str) -> Result<Vec<String>, SystemdError> {
         let list: Vec<String> = self.take(name)?.try_into().map_err(|_| malformed(name))?;
-        Ok(list.iter().take(MAX_LIST).map(|item| shown(item)).collect())
+        Ok(list.iter().take(MAX_LIST).map(|item| sanitize(item)).collect())
     }
 }
 
 fn text(value: OwnedVariant, name: &'static str) -> Result<String, SystemdError> {
-    String::try_from(value).map(|text| shown(&text)).map_err(|_| malformed(name))
+    String::try_from(value).map(|text| sanitize(&text)).map_err(|_| malformed(name))
 }
 
 fn malformed(property: &str) -> SystemdError {

@@ -9,5 +9,5 @@ pub mod root;
 pub(crate) mod secret_files;
 pub mod staging;
 
-pub use registry::{Holder, PathClaims};
+pub use registry::{ObjectHolder, PathClaims};
 pub use root::{Root, RootError};

@@ -42,7 +42,7 @@ const MAX_DEPTH: usize = 4096;
 
 /// Protected objects of a node.
 #[derive(Debug)]
-pub(crate) struct Protected {
+pub(crate) struct ProtectedObjects {
     root: FileIdentity,
     root_path: PathBuf,
     inner: RwLock<Inner>,
@@ -60,14 +60,14 @@ struct Inner {
 
 /// Effect of a call on an existing object, as far as protection is concerned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Touch {
+pub(crate) enum ObjectImpact {
     /// The object stays in place. The call reads it or changes it.
     InPlace,
     /// The call replaces or removes the object.
     Displace,
 }
 
-impl Protected {
+impl ProtectedObjects {
     pub(crate) fn new(root: &Root) -> Self {
         let inner = Inner { paths: NEVER.map(<[u8]>::to_vec).into(), ..Inner::default() };
         let protected = Self { root: root.identity(), root_path: root.path().to_owned(), inner: RwLock::new(inner) };
@@ -118,12 +118,12 @@ impl Protected {
 
     /// Returns a description of the protected path that a call would touch, if any. `path` has no
     /// symbolic links.
-    pub(crate) fn find_path(&self, path: &[u8], touch: Touch) -> Option<String> {
+    pub(crate) fn find_path(&self, path: &[u8], touch: ObjectImpact) -> Option<String> {
         let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
         if let Some(found) = inner.paths.iter().find(|protected| *protected == path || is_beneath(path, protected)) {
             return Some(format!("`{}`", escape_bytes(found)));
         }
-        let found = inner.paths.iter().find(|protected| touch == Touch::Displace && is_beneath(protected, path))?;
+        let found = inner.paths.iter().find(|protected| touch == ObjectImpact::Displace && is_beneath(protected, path))?;
         Some(format!("the directory that contains `{}`", escape_bytes(found)))
     }
 
@@ -165,17 +165,17 @@ impl Protected {
 
     /// Returns a description of the protected object if `object` is one. If the call displaces
     /// `object`, also checks for protected objects inside it.
-    pub(crate) fn find_object(&self, object: FileIdentity, touch: Touch) -> Option<String> {
+    pub(crate) fn find_object(&self, object: FileIdentity, touch: ObjectImpact) -> Option<String> {
         self.inner.read().unwrap_or_else(PoisonError::into_inner).of_object(object, touch)
     }
 }
 
 impl Inner {
-    fn of_object(&self, object: FileIdentity, touch: Touch) -> Option<String> {
+    fn of_object(&self, object: FileIdentity, touch: ObjectImpact) -> Option<String> {
         let itself = self.objects.get(&object).map(|name| format!("`{name}`"));
         match touch {
-            Touch::InPlace => itself,
-            Touch::Displace => {
+            ObjectImpact::InPlace => itself,
+            ObjectImpact::Displace => {
                 itself.or_else(|| self.ancestors.get(&object).map(|name| format!("the directory that contains `{name}`")))
             }
         }

@@ -11,8 +11,8 @@ use super::identity::DirectoryIdentity;
 
 /// Objects that the run has changed or is about to change.
 #[derive(Debug, Default)]
-pub(crate) struct Registry {
-    held: Mutex<HashMap<(DirectoryIdentity, Vec<u8>), Holder>>,
+pub(crate) struct HolderRegistry {
+    held: Mutex<HashMap<(DirectoryIdentity, Vec<u8>), ObjectHolder>>,
     /// Addresses of resources by the paths that they manage in the real home of a user.
     in_homes: Mutex<HashMap<Vec<u8>, String>>,
 }
@@ -21,7 +21,7 @@ pub(crate) struct Registry {
 /// the text comparison of claims does not cover.
 pub trait PathClaims: std::fmt::Debug + Send + Sync {
     /// Returns a resource other than `resource` that claims `path`, or else the nearest tree around it.
-    fn other_holder(&self, path: &[u8], resource: &str) -> Option<Holder>;
+    fn other_holder(&self, path: &[u8], resource: &str) -> Option<ObjectHolder>;
 
     /// Returns for owner, group and mode of `path` whether another resource decides on it, instead of `resource`, which
     /// manages all of `directory`. `None` if no other one has a say.
@@ -32,21 +32,21 @@ pub trait PathClaims: std::fmt::Debug + Send + Sync {
 
 /// Resource that holds an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holder {
+pub struct ObjectHolder {
     /// Address of the resource, such as `file.motd`.
     pub resource: String,
     /// Path under which the resource declared the object.
     pub path: Vec<u8>,
 }
 
-impl Registry {
+impl HolderRegistry {
     pub(crate) fn note_in_home(&self, path: &[u8], resource: &str) {
         self.in_homes.lock().unwrap_or_else(PoisonError::into_inner).insert(path.to_vec(), resource.to_owned());
     }
 
-    pub(crate) fn holder_in_home(&self, path: &[u8]) -> Option<Holder> {
+    pub(crate) fn holder_in_home(&self, path: &[u8]) -> Option<ObjectHolder> {
         let resource = self.in_homes.lock().unwrap_or_else(PoisonError::into_inner).get(path)?.clone();
-        Some(Holder { resource, path: path.to_vec() })
+        Some(ObjectHolder { resource, path: path.to_vec() })
     }
 
     /// Records `holder` as the holder of the object `name` in `directory`.
@@ -56,7 +56,7 @@ impl Registry {
     ///
     /// # Errors
     /// Returns the first holder.
-    pub(crate) fn hold(&self, directory: DirectoryIdentity, name: &[u8], holder: Holder) -> Result<(), Holder> {
+    pub(crate) fn hold(&self, directory: DirectoryIdentity, name: &[u8], holder: ObjectHolder) -> Result<(), ObjectHolder> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         let first = held.entry((directory, name.to_vec())).or_insert_with(|| holder.clone());
         if first.resource == holder.resource || first.path == holder.path { Ok(()) } else { Err(first.clone()) }

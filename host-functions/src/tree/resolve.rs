@@ -32,7 +32,7 @@ const NO_LINKS: ResolveFlags = ResolveFlags::NO_SYMLINKS.union(ResolveFlags::NO_
 
 /// Result of resolving a path.
 #[derive(Debug)]
-pub(crate) enum Target {
+pub(crate) enum PathTarget {
     /// The object exists. `path` is its path without symbolic links.
     Opened { fd: OwnedFd, path: Vec<u8> },
     /// The object or one of its parents does not exist. `path` is the expected path without links.
@@ -42,30 +42,30 @@ pub(crate) enum Target {
 }
 
 /// Opens the directory `path`, to use it as the parent in further calls.
-pub(crate) fn open_directory(root: &Root, path: &[u8]) -> Result<Target, HostCallError> {
+pub(crate) fn open_directory(root: &Root, path: &[u8]) -> Result<PathTarget, HostCallError> {
     open(root, path, OFlags::PATH | OFlags::DIRECTORY)
 }
 
 /// Opens the object at `path`, which must be absolute and normalized. Follows trusted links,
 /// including one at the last part.
-pub(crate) fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<Target, HostCallError> {
+pub(crate) fn open(root: &Root, path: &[u8], flags: OFlags) -> Result<PathTarget, HostCallError> {
     let doing = || format!("resolving `{}`", escape_bytes(path));
     let mut links = 0;
     let mut expanded = path.to_vec();
     for _ in 0..MAX_TRIES {
         match open_plain(root.fd(), &expanded, flags, ResolveFlags::IN_ROOT) {
-            Ok(fd) => return Ok(Target::Opened { fd, path: expanded }),
-            Err(Errno::NOENT) => return Ok(Target::Missing { path: expanded }),
+            Ok(fd) => return Ok(PathTarget::Opened { fd, path: expanded }),
+            Err(Errno::NOENT) => return Ok(PathTarget::Missing { path: expanded }),
             Err(Errno::LOOP | Errno::NOTDIR) => match Walk::new(root, path, &mut links).run()? {
-                Walked::Path(path) => expanded = path,
-                Walked::Missing(path) => return Ok(Target::Missing { path }),
-                Walked::NotDirectory { at, path } => return Ok(Target::NotDirectory { at, path }),
+                WalkOutcome::Path(path) => expanded = path,
+                WalkOutcome::Missing(path) => return Ok(PathTarget::Missing { path }),
+                WalkOutcome::NotDirectory { at, path } => return Ok(PathTarget::NotDirectory { at, path }),
             },
             Err(errno) => return Err(HostCallError::system(errno, &doing())),
         }
         // The path has no links left, but is still not a directory.
         if flags.contains(OFlags::DIRECTORY) && is_not_directory(root, &expanded, flags) {
-            return Ok(Target::NotDirectory { at: expanded.clone(), path: expanded });
+            return Ok(PathTarget::NotDirectory { at: expanded.clone(), path: expanded });
         }
     }
     Err(HostCallError::Busy(format!("{}: the path keeps changing", doing())))
@@ -108,7 +108,7 @@ fn open_plain(directory: BorrowedFd<'_>, path: &[u8], flags: OFlags, within: Res
 }
 
 /// Result of a walk along a path.
-enum Walked {
+enum WalkOutcome {
     /// Path without links.
     Path(Vec<u8>),
     /// Something on the path is missing. Holds the expected path.
@@ -140,7 +140,7 @@ impl<'r> Walk<'r> {
         self.rest.extend(path.split(|byte| *byte == b'/').rev().filter(|part| !part.is_empty()).map(<[u8]>::to_vec));
     }
 
-    fn run(mut self) -> Result<Walked, HostCallError> {
+    fn run(mut self) -> Result<WalkOutcome, HostCallError> {
         let mut directory = self.open_here()?;
         while let Some(part) = self.rest.pop() {
             match part.as_slice() {
@@ -150,47 +150,53 @@ impl<'r> Walk<'r> {
                     directory = self.open_here()?;
                 }
                 name => match self.step(directory.as_fd(), name)? {
-                    Step::Into(fd) => directory = fd,
-                    Step::Jump => directory = self.open_here()?,
-                    Step::End(walked) => return Ok(walked),
+                    WalkStep::Into(fd) => directory = fd,
+                    WalkStep::Jump => directory = self.open_here()?,
+                    WalkStep::End(walked) => return Ok(walked),
                 },
             }
         }
-        Ok(Walked::Path(self.at))
+        Ok(WalkOutcome::Path(self.at))
     }
 
     /// Advances to `name` in `directory`, the current position.
-    fn step(&mut self, directory: BorrowedFd<'_>, name: &[u8]) -> Result<Step, HostCallError> {
+    fn step(&mut self, directory: BorrowedFd<'_>, name: &[u8]) -> Result<WalkStep, HostCallError> {
         let next = join(&self.at, name);
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let fd = match rustix::fs::openat2(directory, name, flags, Mode::empty(), ResolveFlags::BENEATH | NO_LINKS) {
             Ok(fd) => fd,
-            Err(Errno::NOENT) => return Ok(Step::End(Walked::Missing(self.guess(next)))),
+            Err(Errno::NOENT) => return Ok(WalkStep::End(WalkOutcome::Missing(self.append_remaining(next)))),
             Err(errno) => return Err(self.failed(errno)),
         };
         let stat = rustix::fs::fstat(&fd).map_err(|errno| self.failed(errno))?;
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::Symlink => {
-                self.judge(directory, fd.as_fd(), stat.st_uid, &next)?;
+                self.check_link_owner(directory, fd.as_fd(), stat.st_uid, &next)?;
                 let target = rustix::fs::readlinkat(&fd, "", Vec::new()).map_err(|errno| self.failed(errno))?;
                 self.follow(target.as_bytes())?;
-                Ok(Step::Jump)
+                Ok(WalkStep::Jump)
             }
             FileType::Directory => {
                 self.at = next;
-                Ok(Step::Into(fd))
+                Ok(WalkStep::Into(fd))
             }
             _ if self.rest.is_empty() => {
                 self.at = next;
-                Ok(Step::Into(fd))
+                Ok(WalkStep::Into(fd))
             }
-            _ => Ok(Step::End(Walked::NotDirectory { path: self.guess(next.clone()), at: next })),
+            _ => Ok(WalkStep::End(WalkOutcome::NotDirectory { path: self.append_remaining(next.clone()), at: next })),
         }
     }
 
     /// Fails if anyone except root and the user of this process could have created the link at
     /// `next`, in `directory`.
-    fn judge(&self, directory: BorrowedFd<'_>, link: BorrowedFd<'_>, owner: u32, next: &[u8]) -> Result<(), HostCallError> {
+    fn check_link_owner(
+        &self,
+        directory: BorrowedFd<'_>,
+        link: BorrowedFd<'_>,
+        owner: u32,
+        next: &[u8],
+    ) -> Result<(), HostCallError> {
         let refuse = |why: &str| {
             let text = format!("symbolic link `{}` in the path `{}` {why}", escape_bytes(next), escape_bytes(self.declared));
             Err(HostCallError::UnsafePath(truncate(text, crate::error::MAX_ERROR_TEXT)))
@@ -231,7 +237,7 @@ impl<'r> Walk<'r> {
     }
 
     /// Appends the remaining parts to `path`, beyond the part that exists.
-    fn guess(&mut self, mut path: Vec<u8>) -> Vec<u8> {
+    fn append_remaining(&mut self, mut path: Vec<u8>) -> Vec<u8> {
         while let Some(part) = self.rest.pop() {
             match part.as_slice() {
                 b"." => {}
@@ -248,10 +254,10 @@ impl<'r> Walk<'r> {
 }
 
 /// Result of one step.
-enum Step {
+enum WalkStep {
     Into(OwnedFd),
     Jump,
-    End(Walked),
+    End(WalkOutcome),
 }
 
 /// Returns true for root and for the user of this process.

@@ -13,7 +13,7 @@ use rustix::thread::CapabilitySet;
 
 use super::identity::FileIdentity;
 use super::resolve;
-use super::resolve::Target;
+use super::resolve::PathTarget;
 use crate::error::HostCallError;
 
 /// Root directory of the node. The kernel resolves every path beneath it (`openat2`), without any
@@ -116,7 +116,7 @@ impl Root {
     pub fn read_file(&self, path: &[u8], cap: u64) -> Result<Option<Vec<u8>>, HostCallError> {
         let doing = format!("reading `{}`", escape_bytes(path));
         let target = resolve::open(self, path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY)?;
-        let Target::Opened { fd, .. } = target else { return Ok(None) };
+        let PathTarget::Opened { fd, .. } = target else { return Ok(None) };
         let stat = rustix::fs::fstat(&fd).map_err(|errno| HostCallError::system(errno, &doing))?;
         if FileType::from_raw_mode(stat.st_mode) != FileType::RegularFile {
             return Err(HostCallError::WrongKind(format!("{doing}: it is not a regular file")));

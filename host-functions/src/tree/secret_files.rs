@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::identity::FileIdentity;
-use super::resolve::{Target, open_directory};
+use super::resolve::{PathTarget, open_directory};
 use super::root::Root;
 use super::staging::STAGING_PREFIX;
 use crate::files::labels::Label;
@@ -61,9 +61,6 @@ enum MarkState {
 
 impl SecretFiles {
     /// Marks files.
-    ///
-    /// # Errors
-    /// If the marks have changed and cannot be saved.
     pub fn add(&self, files: impl IntoIterator<Item = SecretFile>) -> io::Result<()> {
         self.update(|marks| {
             for file in files {
@@ -79,9 +76,6 @@ impl SecretFiles {
     }
 
     /// Saves the marks through `save` from now on. `saved` are those that it has stored last.
-    ///
-    /// # Errors
-    /// If the marks differ from `saved` and cannot be saved.
     pub fn save_with(&self, saved: &[SecretFile], save: SaveSecretFiles) -> io::Result<()> {
         let (save, current) =
             (self.save.get_or_init(|| save), current(&self.marks.read().unwrap_or_else(PoisonError::into_inner)));
@@ -116,7 +110,7 @@ impl SecretFiles {
             let may_have_label =
                 stat.st_mode & 0o004 == 0 || !self.marks.read().unwrap_or_else(PoisonError::into_inner).is_empty();
             let (widest_mode, _) = may_have_label.then(|| read_label(resolved))??;
-            Some(SecretFile { path: resolved.shown.clone().into_bytes(), widest_mode })
+            Some(SecretFile { path: resolved.display_path.clone().into_bytes(), widest_mode })
         })
     }
 
@@ -240,6 +234,6 @@ fn password_file(root: &Root, resolved: &ResolvedPath, stat: &Stat) -> Option<Se
 /// Returns the directory of `path`, and the object at `path` if there is one.
 fn entry(root: &Root, path: &[u8]) -> Option<(FileIdentity, Option<Stat>)> {
     let (directory, name) = split(path)?;
-    let Target::Opened { fd, .. } = open_directory(root, directory).ok()? else { return None };
+    let PathTarget::Opened { fd, .. } = open_directory(root, directory).ok()? else { return None };
     Some((FileIdentity::of_fd(&fd).ok()?, rustix::fs::statat(&fd, name, AtFlags::SYMLINK_NOFOLLOW).ok()))
 }

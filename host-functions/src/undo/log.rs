@@ -76,23 +76,23 @@ pub(crate) struct RecordedCommand {
 }
 
 impl RecordedCommand {
-    pub(crate) fn new(order: &ProcessSpec, shown: String, has_secret: bool) -> Self {
+    pub(crate) fn new(spec: &ProcessSpec, display_line: String, has_secret: bool) -> Self {
         Self {
-            shown,
+            shown: display_line,
             has_secret,
-            program: order.program.clone(),
-            arguments: order.arguments.iter().map(|argument| TextOrBytes(argument.to_vec())).collect(),
-            environment: order.environment.iter().map(|(name, value)| (name.clone(), TextOrBytes(value.to_vec()))).collect(),
-            directory: order.directory.clone(),
-            identity: order.identity.clone(),
-            umask: order.umask,
-            stdin: TextOrBytes(order.stdin.to_vec()),
-            timeout: order.timeout,
+            program: spec.program.clone(),
+            arguments: spec.arguments.iter().map(|argument| TextOrBytes(argument.to_vec())).collect(),
+            environment: spec.environment.iter().map(|(name, value)| (name.clone(), TextOrBytes(value.to_vec()))).collect(),
+            directory: spec.directory.clone(),
+            identity: spec.identity.clone(),
+            umask: spec.umask,
+            stdin: TextOrBytes(spec.stdin.to_vec()),
+            timeout: spec.timeout,
         }
     }
 
     /// Returns `base` with this command.
-    pub(super) fn order(&self, base: ProcessSpec) -> ProcessSpec {
+    pub(super) fn spec(&self, base: ProcessSpec) -> ProcessSpec {
         let bytes = |TextOrBytes(bytes): &TextOrBytes| Zeroizing::new(bytes.clone());
         ProcessSpec {
             program: self.program.clone(),
@@ -137,9 +137,6 @@ impl Log {
     }
 
     /// Reads the log in `directory`. Skips an entry that a crash has cut, since its change never began.
-    ///
-    /// # Errors
-    /// If the file cannot be read.
     pub fn read(directory: &Path) -> io::Result<Self> {
         let (mut objects, mut positions) = (Vec::<ChangedObject>::new(), BTreeMap::new());
         let (mut actions, mut done, mut open) = (Vec::new(), BTreeSet::new(), BTreeSet::new());

@@ -277,12 +277,12 @@ fn keep_occupied_directories(context: &HostContext, log: &Log, steps: &mut [Undo
     }
     // Contents come before their directory.
     leaving.sort_by(|left, right| right.0.cmp(left.0).then(left.1.cmp(&right.1)));
-    let mut gone = BTreeSet::new();
+    let mut removed = BTreeSet::new();
     for (path, is_path, step) in leaving {
         let mut entries = context.entry_names(path).unwrap_or_default().into_iter().map(|name| join(path, &name));
-        match entries.find(|entry| !gone.contains(entry.as_slice())) {
+        match entries.find(|entry| !removed.contains(entry.as_slice())) {
             Some(entry) => step.effect = StepEffect::Keep(format!("it holds `{}`", host_access::text::escape_bytes(&entry))),
-            None if is_path && step.effect == StepEffect::Delete => drop(gone.insert(path)),
+            None if is_path && step.effect == StepEffect::Delete => drop(removed.insert(path)),
             None => {}
         }
     }

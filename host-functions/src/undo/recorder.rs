@@ -65,17 +65,11 @@ impl Recorder {
     }
 
     /// Creates the log now.
-    ///
-    /// # Errors
-    /// If it cannot be written.
     pub fn open_now(&self) -> io::Result<()> {
         self.log().map(drop)
     }
 
     /// Ends the record, and makes it durable.
-    ///
-    /// # Errors
-    /// If the log cannot be written.
     pub fn finish(&self) -> io::Result<()> {
         std::mem::take(&mut *self.lock()).log.map_or(Ok(()), |log| log.file.sync_data())
     }

@@ -12,11 +12,11 @@ use crate::accounts::AccountKind;
 use crate::error::HostCallError;
 use crate::packages::{PackageChange, PackageManager, PackageVerb};
 use crate::processes::native::{ProcessIsolation, ProcessStatus};
-use crate::processes::own::own_order;
+use crate::processes::own::own_spec;
 
 /// Part of an undo. Each has its steps in the order of the plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stage {
+enum UndoStage {
     /// They need the files and services of the run.
     UndoCommands,
     /// systemd needs the file of a unit to stop and disable it.
@@ -37,53 +37,57 @@ impl Undo {
     ///
     /// Each step can be made again, so a new plan completes an undo that was killed.
     pub fn apply(&mut self) {
-        self.make_stage(Stage::UndoCommands);
+        self.make_stage(UndoStage::UndoCommands);
         self.stop_units_that_lose_their_file();
-        self.make_stage(Stage::StopServices);
-        self.make_stage(Stage::Directories);
-        self.make_stage(Stage::Objects);
-        self.make_stage(Stage::Memberships);
+        self.make_stage(UndoStage::StopServices);
+        self.make_stage(UndoStage::Directories);
+        self.make_stage(UndoStage::Objects);
+        self.make_stage(UndoStage::Memberships);
         self.restore_packages();
         self.reload_units();
-        self.make_stage(Stage::StartServices);
-        self.make_stage(Stage::Refreshes);
+        self.make_stage(UndoStage::StartServices);
+        self.make_stage(UndoStage::Refreshes);
     }
 
-    fn positions(&self, stage: Stage) -> Vec<usize> {
+    fn positions(&self, stage: UndoStage) -> Vec<usize> {
         let is_in_stage = |position: &usize| match self.steps[*position].source {
             LogPosition::Action(index) => match self.log.actions[index].2 {
-                UndoAction::Undo(_) => stage == Stage::UndoCommands,
-                _ => stage == Stage::Refreshes,
+                UndoAction::Undo(_) => stage == UndoStage::UndoCommands,
+                _ => stage == UndoStage::Refreshes,
             },
             LogPosition::Object(index) => match &self.log.objects[index] {
                 ChangedObject { before: ObjectState::Service(_), .. } => {
-                    matches!(stage, Stage::StopServices | Stage::StartServices)
+                    matches!(stage, UndoStage::StopServices | UndoStage::StartServices)
                 }
-                ChangedObject { name: ObjectName::Package(..) | ObjectName::Hold(..), .. } => stage == Stage::Packages,
-                ChangedObject { before, .. } if before.path_kind() == Some(&PathKind::Directory) => stage == Stage::Directories,
-                ChangedObject { name: ObjectName::Memberships(_), .. } => matches!(stage, Stage::Objects | Stage::Memberships),
-                _ => stage == Stage::Objects,
+                ChangedObject { name: ObjectName::Package(..) | ObjectName::Hold(..), .. } => stage == UndoStage::Packages,
+                ChangedObject { before, .. } if before.path_kind() == Some(&PathKind::Directory) => {
+                    stage == UndoStage::Directories
+                }
+                ChangedObject { name: ObjectName::Memberships(_), .. } => {
+                    matches!(stage, UndoStage::Objects | UndoStage::Memberships)
+                }
+                _ => stage == UndoStage::Objects,
             },
         };
         let mut positions: Vec<usize> =
             (0..self.steps.len()).filter(|it| self.steps[*it].is_change()).filter(is_in_stage).collect();
         match stage {
-            Stage::Directories => positions.sort_by_key(|position| &self.steps[*position].subject),
-            Stage::UndoCommands | Stage::StartServices => positions.reverse(),
+            UndoStage::Directories => positions.sort_by_key(|position| &self.steps[*position].subject),
+            UndoStage::UndoCommands | UndoStage::StartServices => positions.reverse(),
             _ => {}
         }
         positions
     }
 
-    fn make_stage(&mut self, stage: Stage) {
+    fn make_stage(&mut self, stage: UndoStage) {
         for position in self.positions(stage) {
             self.begin(position);
-            let made = match self.steps[position].source {
+            let result = match self.steps[position].source {
                 LogPosition::Object(index) => self.restore(index, stage),
                 LogPosition::Action(index) => self.act(index),
             };
             self.context.end_change();
-            if let Err(error) = made {
+            if let Err(error) = result {
                 self.steps[position].effect = StepEffect::Failed(error.to_string());
             }
         }
@@ -115,7 +119,7 @@ impl Undo {
         self.context.set_deadline(Instant::now() + TIMEOUT);
     }
 
-    fn restore(&mut self, index: usize, stage: Stage) -> Result<(), HostCallError> {
+    fn restore(&mut self, index: usize, stage: UndoStage) -> Result<(), HostCallError> {
         let (object, context) = (&self.log.objects[index], &mut self.context);
         if !context.record_object(object.name.clone(), object.before.extent())? {
             return Err(HostCallError::TooLarge("there is no room for a copy of its present content".to_owned()));
@@ -130,10 +134,10 @@ impl Undo {
         match (&object.name, &earlier) {
             (ObjectName::Path(TextOrBytes(path)), _) => context.restore_path(path, &earlier, &self.log.directory),
             (ObjectName::Unit(name), ObjectState::Service(state)) => {
-                context.restore_unit(name, state, stage == Stage::StartServices)
+                context.restore_unit(name, state, stage == UndoStage::StartServices)
             }
             (ObjectName::OpenrcService(name), ObjectState::Service(state)) => {
-                context.restore_openrc_service(name, state, stage == Stage::StartServices)
+                context.restore_openrc_service(name, state, stage == UndoStage::StartServices)
             }
             (ObjectName::User(name), _) => context.restore_account(AccountKind::User, name, &earlier),
             (ObjectName::Group(name), _) => context.restore_account(AccountKind::Group, name, &earlier),
@@ -157,7 +161,7 @@ impl Undo {
     /// Restores all packages of a manager in one transaction, since they may need each other.
     fn restore_packages(&mut self) {
         let mut transactions = BTreeMap::<(u8, PackageManager), Vec<(usize, PackageChange)>>::new();
-        for position in self.positions(Stage::Packages) {
+        for position in self.positions(UndoStage::Packages) {
             let LogPosition::Object(index) = self.steps[position].source else { continue };
             let ChangedObject { name, before, .. } = &self.log.objects[index];
             let (ObjectName::Package(manager, subject) | ObjectName::Hold(manager, subject)) = name else { continue };
@@ -230,7 +234,7 @@ impl Undo {
     fn run(&self, command: &RecordedCommand) -> Result<(), HostCallError> {
         let node = self.context.node();
         let ran =
-            own_order(node.root(), &[], TIMEOUT, ProcessIsolation::Free).and_then(|base| node.runner().run(&command.order(base)));
+            own_spec(node.root(), &[], TIMEOUT, ProcessIsolation::Free).and_then(|base| node.runner().run(&command.spec(base)));
         let report = ran.map_err(|error| HostCallError::Other(format!("cannot run the command: {error}")))?;
         node.packages().invalidate();
         match report.ended {

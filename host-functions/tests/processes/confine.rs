@@ -14,7 +14,7 @@ use host_functions::processes::native::{
     ProcessStatus,
 };
 
-use crate::support::{HELPER, bytes, confined, lives, mark, order, output, put_busybox, run, seeing};
+use crate::support::{HELPER, bytes, confined, lives, mark, output, put_busybox, run, seeing, spec};
 
 /// Returns everything beneath a directory, with its metadata and the length of its content.
 fn everything(directory: &Path) -> BTreeMap<PathBuf, String> {
@@ -50,13 +50,13 @@ fn confined_program_changes_nothing() {
     assert!(Command::new("mknod").arg(&device).args(["c", "1", "3"]).status().unwrap().success());
     let before = everything(directory.path());
     let (prey_text, device_text) = (prey.to_str().unwrap(), device.to_str().unwrap());
-    let attack = order(attack.to_str().unwrap(), &["attack", prey_text, device_text]);
-    let told = output(&ProcessSpec { manner: ProcessIsolation::Confined(PrivateCopy::default()), ..attack });
-    let done: Vec<&str> = told.lines().filter_map(|line| line.strip_suffix(" done")).collect();
+    let attack = spec(attack.to_str().unwrap(), &["attack", prey_text, device_text]);
+    let stdout = output(&ProcessSpec { isolation: ProcessIsolation::Confined(PrivateCopy::default()), ..attack });
+    let done: Vec<&str> = stdout.lines().filter_map(|line| line.strip_suffix(" done")).collect();
     let in_the_copy = "write append truncate create make-directory hard-link symbolic-link mode mode-of-opened owner-of-opened \
                        attribute times owner rename remove remove-directory own-files null-device change-root";
-    assert_eq!(done.join(" "), in_the_copy, "{told}");
-    assert_eq!(told.lines().count(), 35, "every attempt is told of:\n{told}");
+    assert_eq!(done.join(" "), in_the_copy, "{stdout}");
+    assert_eq!(stdout.lines().count(), 35, "each attack must print one line:\n{stdout}");
     assert_eq!(everything(directory.path()), before);
     let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
     assert_ne!(hostname.trim(), "changed");
@@ -67,11 +67,11 @@ fn confined_program_sees_the_node() {
     let directory = tempfile::tempdir_in("/run").unwrap();
     std::fs::write(directory.path().join("pid"), "1\n").unwrap();
     let script = format!("head -1 /etc/passwd; cat {}/pid; ls /dev; ls -d /proc/[0-9]* | wc -l", directory.path().display());
-    let told = output(&confined(&script));
+    let stdout = output(&confined(&script));
     let first = std::fs::read_to_string("/etc/passwd").unwrap().lines().next().unwrap().to_owned();
     let devices = "fd\nfull\nnull\nrandom\nshm\nstderr\nstdin\nstdout\nurandom\nzero\n";
-    let rest = told.strip_prefix(&format!("{first}\n1\n{devices}")).unwrap_or_else(|| panic!("{told}"));
-    assert!(rest.trim().parse::<u32>().unwrap() <= 6, "the first process, the shell and its own: {told}");
+    let rest = stdout.strip_prefix(&format!("{first}\n1\n{devices}")).unwrap_or_else(|| panic!("{stdout}"));
+    assert!(rest.trim().parse::<u32>().unwrap() <= 6, "the first process, the shell and its own: {stdout}");
 }
 
 #[test]
@@ -79,8 +79,8 @@ fn confined_program_sees_node_network() {
     let forwards = std::fs::read_to_string("/proc/sys/net/ipv4/ip_forward").unwrap();
     assert_eq!(output(&confined("cat /proc/sys/net/ipv4/ip_forward")), forwards);
     let interfaces = |text: &str| text.lines().skip(2).map(|line| line.split(':').next().unwrap().to_owned()).collect::<Vec<_>>();
-    let seen = output(&confined("cat /proc/net/dev"));
-    assert_eq!(interfaces(&seen), interfaces(&std::fs::read_to_string("/proc/net/dev").unwrap()));
+    let devices = output(&confined("cat /proc/net/dev"));
+    assert_eq!(interfaces(&devices), interfaces(&std::fs::read_to_string("/proc/net/dev").unwrap()));
 }
 
 #[test]
@@ -102,7 +102,7 @@ fn only_named_sockets_are_reachable() {
     std::thread::spawn(move || listener.incoming().for_each(|peer| peer.unwrap().write_all(b"hello").unwrap()));
     let ask =
         format!("import socket; s = socket.socket(socket.AF_UNIX); s.connect('{}'); print(s.recv(9).decode())", socket.display());
-    let ask = |view| run(&ProcessSpec { manner: ProcessIsolation::Confined(view), ..order("/usr/bin/python3", &["-c", &ask]) });
+    let ask = |view| run(&ProcessSpec { isolation: ProcessIsolation::Confined(view), ..spec("/usr/bin/python3", &["-c", &ask]) });
     let blocked = ask(PrivateCopy::default());
     assert_eq!((blocked.ended, blocked.blocked), (ProcessStatus::Exited(1), vec![socket.display().to_string()]));
     for named in [&socket, directory.path()] {
@@ -136,16 +136,16 @@ fn planned_objects_exist_in_copy() {
 fn confined_program_listens_on_any_port() {
     let bind = "import socket; s = socket.socket(); s.bind(('127.0.0.1', 80)); s.listen(); print('listens')";
     let view = PrivateCopy { network: Network::Own, ..PrivateCopy::default() };
-    let order = order("/usr/bin/python3", &["-c", bind]);
-    let order = ProcessSpec { manner: ProcessIsolation::Confined(view), ..order };
-    assert_eq!(output(&order), "listens\n");
+    let spec = spec("/usr/bin/python3", &["-c", bind]);
+    let spec = ProcessSpec { isolation: ProcessIsolation::Confined(view), ..spec };
+    assert_eq!(output(&spec), "listens\n");
 
     // Containers have a read-only `/proc/sys`.
     nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS).unwrap();
     for arguments in ["--make-rprivate /", "--bind /proc/sys /proc/sys", "-o remount,bind,ro /proc/sys"] {
         assert!(Command::new("mount").args(arguments.split(' ')).status().unwrap().success(), "{arguments}");
     }
-    assert_eq!(output(&order), "listens\n");
+    assert_eq!(output(&spec), "listens\n");
 }
 
 #[test]
@@ -168,12 +168,12 @@ fn setuid_program_gains_no_rights() {
     assert!(Command::new("chmod").arg("4755").arg(&program).status().unwrap().success());
     assert!(Command::new("chmod").arg("755").arg(directory.path()).status().unwrap().success());
     let identity = Some(ProcessCredentials { user: 65_534, group: 65_534, groups: vec![65_534] });
-    let told = output(&ProcessSpec {
-        manner: ProcessIsolation::Confined(PrivateCopy::default()),
+    let stdout = output(&ProcessSpec {
+        isolation: ProcessIsolation::Confined(PrivateCopy::default()),
         identity,
-        ..order(program.to_str().unwrap(), &["-u"])
+        ..spec(program.to_str().unwrap(), &["-u"])
     });
-    assert_eq!(told, "65534\n");
+    assert_eq!(stdout, "65534\n");
 }
 
 #[test]
@@ -199,9 +199,9 @@ fn confined_program_sees_other_root() {
     }
     put_busybox(&root);
     let script = "busybox=/bin/busybox; $busybox ls /; $busybox touch /etc/x /tmp/x && $busybox ls /etc";
-    let order = order("/bin/busybox", &["sh", "-c", script]);
+    let spec = spec("/bin/busybox", &["sh", "-c", script]);
     let report =
-        run(&ProcessSpec { manner: ProcessIsolation::Confined(PrivateCopy::default()), root: Some(root.clone()), ..order });
+        run(&ProcessSpec { isolation: ProcessIsolation::Confined(PrivateCopy::default()), root: Some(root.clone()), ..spec });
     assert_eq!(String::from_utf8_lossy(&report.stdout), "bin\ndev\netc\nproc\ntmp\nx\n");
     assert!(!root.join("etc/x").exists() && !root.join("tmp/x").exists());
 }

@@ -78,7 +78,7 @@ fn program_ends_with_host() {
 #[test]
 fn control_group_ends_leftover_processes() {
     let mark = mark(7);
-    let group = ControlGroup::beside_us(&mark).expect("this test needs control groups of version 2");
+    let group = ControlGroup::below_current(&mark).expect("this test needs control groups of version 2");
     group.make().unwrap();
     let report = run(&ProcessSpec { control_group: Some(group.directory()), ..shell("grep '^0::' /proc/self/cgroup") });
     assert_eq!(String::from_utf8_lossy(&report.stdout), format!("0::{}\n", group.path()));

@@ -76,8 +76,8 @@ fn invalid_fact_output_is_not_quoted() {
     assert_eq!(refusal("exit 3"), format!("{path} the program exited with code 3; "));
     assert_eq!(refusal("kill -TERM $$"), format!("{path} the program was killed by signal 15; "));
     assert_eq!(refusal("echo hunter2"), format!("{path} the program printed invalid JSON at line 1, column 1; "));
-    let much = "i=0; while [ $i -lt 66 ]; do printf '%01024d' 1; i=$((i+1)); done";
-    assert_eq!(refusal(much), format!("{path} the output exceeds the limit of 65536 bytes; "));
+    let long_output = "i=0; while [ $i -lt 66 ]; do printf '%01024d' 1; i=$((i+1)); done";
+    assert_eq!(refusal(long_output), format!("{path} the output exceeds the limit of 65536 bytes; "));
     assert!(refusal(r#"echo '"\u001b[0m"'"#).contains("control characters"));
     assert!(refusal("echo 1; echo 2").contains("invalid JSON at line 2"));
 }
@@ -89,24 +89,24 @@ fn endless_fact_program_is_killed() {
 
 #[test]
 fn fact_program_writable_by_others_fails() {
-    let told = |path: &str, mode: u32| {
+    let error_with_mode = |path: &str, mode: u32| {
         let root = root(&[("a", "echo 1")]);
         set_mode(&root.path().join(path), mode);
         custom(root.path()).expect_err(path)
     };
-    assert!(told("etc/runtime/facts.d/a", 0o775).contains("other users can write to the file"));
+    assert!(error_with_mode("etc/runtime/facts.d/a", 0o775).contains("other users can write to the file"));
     for directory in [DIRECTORY, "etc/runtime", "etc", ""] {
-        assert!(told(directory, 0o777).contains("other users can write to a directory in its path"), "{directory}");
+        assert!(error_with_mode(directory, 0o777).contains("other users can write to a directory in its path"), "{directory}");
     }
-    assert!(told("etc/runtime/facts.d/a", 0o644).contains("expected an executable file"));
+    assert!(error_with_mode("etc/runtime/facts.d/a", 0o644).contains("expected an executable file"));
 }
 
 #[test]
 fn unconfined_fact_program_is_rejected() {
     let root = root(&[("a", "echo 1 > /ran; echo 1")]);
     give_up_namespaces();
-    let told = custom(root.path()).expect_err("it cannot be confined");
-    assert!(told.contains("this node cannot confine the program"), "{told}");
-    assert!(told.contains("creating a process namespace"), "{told}");
+    let error = custom(root.path()).expect_err("it cannot be confined");
+    assert!(error.contains("this node cannot confine the program"), "{error}");
+    assert!(error.contains("creating a process namespace"), "{error}");
     assert!(!root.path().join("ran").exists());
 }

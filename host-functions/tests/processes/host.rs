@@ -17,9 +17,9 @@ use zeroize::Zeroizing;
 
 use crate::support::{give_up_namespaces, lives, mark, runner};
 
-struct Open;
+struct OpenGate;
 
-impl IntentGate for Open {
+impl IntentGate for OpenGate {
     fn is_open(&self) -> bool {
         true
     }
@@ -68,7 +68,7 @@ fn attempt(phase: Phase, limit: impl FnOnce(&mut Grant)) -> HostContext {
     let node = Node::open_with(Path::new("/"), &[], runner()).unwrap();
     node.audit().keep();
     let mut context = HostContext::new(Arc::new(node), permissions, Arc::new(Secrets), Instant::now() + Duration::from_secs(30));
-    context.set_intent(Arc::new(Open), ".runtime-0a".parse().unwrap());
+    context.set_intent(Arc::new(OpenGate), ".runtime-0a".parse().unwrap());
     context.set_phase(phase);
     context
 }
@@ -117,17 +117,17 @@ fn phase_decides_which_programs_run() {
 #[test]
 fn sensitive_value_reaches_only_the_program() {
     let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("told");
+    let file = directory.path().join("received");
     let secret = |place: &str| Text::Secret(format!("exec.a/{place}"));
-    let mut given = command(
+    let mut invocation = command(
         "/bin/sh",
         &["-c", &format!("printf '%s %s ' \"$1\" \"$S\" > {0}; cat >> {0}; echo leaked", file.display()), "sh"],
     );
-    given.arguments.push(secret("command/1"));
-    given.environment.push(("S".into(), secret("environment/S")));
-    given.stdin = Some(secret("stdin"));
+    invocation.arguments.push(secret("command/1"));
+    invocation.environment.push(("S".into(), secret("environment/S")));
+    invocation.stdin = Some(secret("stdin"));
     let mut context = attempt(Phase::Apply, |_| ());
-    let finished = context.run(given).unwrap();
+    let finished = context.run(invocation).unwrap();
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "hunter2 hunter2 hunter2");
     assert!(matches!(finished.status, Status::Exited(0)) && finished.withheld && finished.stdout.is_empty());
     let records = context.node().audit().records();
@@ -137,9 +137,9 @@ fn sensitive_value_reaches_only_the_program() {
 
 #[test]
 fn slot_of_other_resource_is_denied() {
-    let mut given = shell("cat");
-    given.stdin = Some(Text::Secret("exec.b/stdin".into()));
-    let denied = attempt(Phase::Apply, |_| ()).run(given).unwrap_err();
+    let mut invocation = shell("cat");
+    invocation.stdin = Some(Text::Secret("exec.b/stdin".into()));
+    let denied = attempt(Phase::Apply, |_| ()).run(invocation).unwrap_err();
     assert!(denied.to_string().ends_with("is denied: the sensitive value belongs to another resource"), "{denied}");
 }
 
@@ -187,8 +187,8 @@ fn failed_start_changes_nothing() {
     let within = |directory: &str| Command { directory: Some(directory.into()), ..command("/bin/true", &[]) };
     for (directory, why) in [("/no/such/directory", "no such file or directory"), ("/etc/passwd", "Not a directory")] {
         for error in [context.run(within(directory)).unwrap_err(), context.query(within(directory)).unwrap_err()] {
-            let wanted = format!("entering the directory `{directory}`: {why}");
-            assert!(matches!(&error, HostCallError::WrongKind(text) if *text == wanted), "{error}");
+            let expected = format!("entering the directory `{directory}`: {why}");
+            assert!(matches!(&error, HostCallError::WrongKind(text) if *text == expected), "{error}");
         }
     }
     assert!(!context.may_have_changed());
@@ -200,19 +200,19 @@ fn program_ends_at_resource_deadline() {
     let mark = mark(30);
     let mut context = attempt(Phase::Apply, |_| ());
     context.set_deadline(Instant::now() + Duration::from_millis(600));
-    let given = Command { timeout_ms: Some(600_000), ..shell(&format!("setsid sh -c 'setsid sleep {mark} &'; sleep 600")) };
-    assert!(matches!(context.run(given).unwrap().status, Status::TimedOut));
+    let invocation = Command { timeout_ms: Some(600_000), ..shell(&format!("setsid sh -c 'setsid sleep {mark} &'; sleep 600")) };
+    assert!(matches!(context.run(invocation).unwrap().status, Status::TimedOut));
     assert!(!lives(&mark));
     assert!(matches!(context.pause(1), Err(HostCallError::Deadline)));
 }
 
 #[test]
 fn program_runs_in_recorded_control_group() {
-    let group = ControlGroup::beside_us(&mark(31)).expect("this test needs control groups of version 2");
+    let group = ControlGroup::below_current(&mark(31)).expect("this test needs control groups of version 2");
     let mut context = attempt(Phase::Apply, |_| ());
     context.set_control_group(group.clone());
-    let told = text(&context.run(shell("grep '^0::' /proc/self/cgroup")).unwrap());
-    assert_eq!(told, format!("0::{}\n", group.path()));
+    let stdout = text(&context.run(shell("grep '^0::' /proc/self/cgroup")).unwrap());
+    assert_eq!(stdout, format!("0::{}\n", group.path()));
     assert!(!group.directory().exists(), "it ends with the program");
 }
 
@@ -232,8 +232,8 @@ fn program_needs_execute_permission() {
     let program = directory.path().join("private");
     std::fs::copy("/bin/true", &program).unwrap();
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o700)).unwrap();
-    let given = Command { user: Some(65_534), ..command(program.to_str().unwrap(), &[]) };
-    assert!(matches!(attempt(Phase::Apply, |_| ()).run(given), Err(HostCallError::PermissionDenied(_))));
+    let invocation = Command { user: Some(65_534), ..command(program.to_str().unwrap(), &[]) };
+    assert!(matches!(attempt(Phase::Apply, |_| ()).run(invocation), Err(HostCallError::PermissionDenied(_))));
 }
 
 #[test]
@@ -253,11 +253,8 @@ fn module_cannot_run_writable_link() {
         context.run(command(program, arguments))
     };
     for (program, arguments) in [(link, &[][..]), ("/bin/sh", &[link])] {
-        let refused = run(script, program, arguments);
-        assert!(
-            matches!(&refused, Err(HostCallError::Denied(denial)) if denial.to_string().contains("may write")),
-            "{refused:?}"
-        );
+        let result = run(script, program, arguments);
+        assert!(matches!(&result, Err(HostCallError::Denied(denial)) if denial.to_string().contains("may write")), "{result:?}");
         run("/srv/other", program, arguments).unwrap();
     }
 }

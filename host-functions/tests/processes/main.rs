@@ -6,6 +6,6 @@
 mod confine;
 mod end;
 mod facts;
-mod given;
 mod host;
+mod inputs;
 mod support;

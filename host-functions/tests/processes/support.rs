@@ -1,4 +1,4 @@
-//! Helpers that create orders for programs and find leftover processes.
+//! Helpers that create specs for programs and find leftover processes.
 
 use std::time::{Duration, Instant};
 
@@ -10,8 +10,8 @@ use zeroize::Zeroizing;
 
 pub(crate) const HELPER: &str = env!("CARGO_BIN_EXE_process-helper");
 
-/// Returns an order for `program`, with a time limit of half a minute.
-pub(crate) fn order(program: &str, arguments: &[&str]) -> ProcessSpec {
+/// Returns a spec for `program`, with a time limit of half a minute.
+pub(crate) fn spec(program: &str, arguments: &[&str]) -> ProcessSpec {
     assert!(rustix::process::geteuid().is_root(), "these tests become other users and make namespaces: run them as root");
     ProcessSpec {
         program: program.to_owned(),
@@ -24,25 +24,25 @@ pub(crate) fn order(program: &str, arguments: &[&str]) -> ProcessSpec {
         stdin: Zeroizing::default(),
         output_limit: 64 * 1024,
         timeout: Duration::from_secs(30),
-        manner: ProcessIsolation::Free,
+        isolation: ProcessIsolation::Free,
         leftovers: Leftovers::End,
         control_group: None,
     }
 }
 
-/// Returns an order for a shell script.
+/// Returns a spec for a shell script.
 pub(crate) fn shell(script: &str) -> ProcessSpec {
-    order("/bin/sh", &["-c", script])
+    spec("/bin/sh", &["-c", script])
 }
 
-/// Returns an order for a shell script on a private copy of the node.
+/// Returns a spec for a shell script on a private copy of the node.
 pub(crate) fn confined(script: &str) -> ProcessSpec {
     seeing(PrivateCopy::default(), script)
 }
 
-/// Returns an order for a shell script with this view of the node.
+/// Returns a spec for a shell script with this view of the node.
 pub(crate) fn seeing(view: PrivateCopy, script: &str) -> ProcessSpec {
-    ProcessSpec { manner: ProcessIsolation::Confined(view), ..shell(script) }
+    ProcessSpec { isolation: ProcessIsolation::Confined(view), ..shell(script) }
 }
 
 pub(crate) fn bytes(text: &str) -> Zeroizing<Vec<u8>> {
@@ -53,13 +53,13 @@ pub(crate) fn runner() -> Runner {
     Runner::with_helper(HELPER.into())
 }
 
-pub(crate) fn run(order: &ProcessSpec) -> ProcessReport {
-    runner().run(order).unwrap_or_else(|error| panic!("{error:?}"))
+pub(crate) fn run(spec: &ProcessSpec) -> ProcessReport {
+    runner().run(spec).unwrap_or_else(|error| panic!("{error:?}"))
 }
 
 /// Returns the output of a program, which must succeed.
-pub(crate) fn output(order: &ProcessSpec) -> String {
-    let report = run(order);
+pub(crate) fn output(spec: &ProcessSpec) -> String {
+    let report = run(spec);
     assert_eq!(report.ended, ProcessStatus::Exited(0), "{}", String::from_utf8_lossy(&report.stderr));
     String::from_utf8_lossy(&report.stdout).into_owned()
 }

@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn invalid_attributes_are_rejected() {
-        let refused = [
+        let invalid = [
             Declaration::new().set("path", "/opt/tool"),
             tool().set("path", "/"),
             tool().set("path", "opt"),
@@ -143,7 +143,7 @@ mod tests {
             tool().set("ensure", "absent"),
             tool().set("source", "http://example.org/tool.zip"),
         ];
-        for declaration in refused {
+        for declaration in invalid {
             assert!(testing::compile::<Archive>(&declaration, testing::any_digest).is_err());
         }
     }

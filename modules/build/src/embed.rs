@@ -47,7 +47,7 @@ pub enum EmbedError {
 ///
 /// # Errors
 /// If the directory is relative, or a file is missing or is not a component.
-pub fn given(directory: &Path, names: &Names) -> Result<Vec<Component>, EmbedError> {
+pub fn read_prebuilt(directory: &Path, names: &Names) -> Result<Vec<Component>, EmbedError> {
     if directory.is_relative() {
         return Err(EmbedError::Relative { directory: directory.to_owned() });
     }
@@ -64,9 +64,6 @@ pub fn given(directory: &Path, names: &Names) -> Result<Vec<Component>, EmbedErr
 /// Writes the components and `components.rs` into a build script's output directory.
 /// `components.rs` contains an expression for `include!`. Its type is
 /// `&[(&str, &[u8], [u8; 32])]`: name, bytes and SHA-256 digest of each component.
-///
-/// # Errors
-/// If a file cannot be written.
 pub fn embed(out_directory: &Path, components: &[Component]) -> Result<(), EmbedError> {
     let mut code = String::from("&[\n");
     for component in components {
@@ -97,13 +94,13 @@ mod tests {
     fn prebuilt_files_must_be_components() {
         let directory = tempfile::tempdir().unwrap();
         let names = Names::parse("file").unwrap();
-        assert!(matches!(given(Path::new("out"), &names), Err(EmbedError::Relative { .. })));
-        assert!(matches!(given(directory.path(), &names), Err(EmbedError::Read { .. })));
+        assert!(matches!(read_prebuilt(Path::new("out"), &names), Err(EmbedError::Relative { .. })));
+        assert!(matches!(read_prebuilt(directory.path(), &names), Err(EmbedError::Read { .. })));
         std::fs::write(directory.path().join("file.wasm"), "text").unwrap();
-        assert!(matches!(given(directory.path(), &names), Err(EmbedError::NotAComponent { .. })));
+        assert!(matches!(read_prebuilt(directory.path(), &names), Err(EmbedError::NotAComponent { .. })));
         // The smallest component: only a header.
         std::fs::write(directory.path().join("file.wasm"), b"\0asm\x0d\0\x01\0").unwrap();
-        assert_eq!(given(directory.path(), &names).unwrap()[0].bytes, b"\0asm\x0d\0\x01\0");
+        assert_eq!(read_prebuilt(directory.path(), &names).unwrap()[0].bytes, b"\0asm\x0d\0\x01\0");
     }
 
     #[test]

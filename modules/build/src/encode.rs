@@ -83,9 +83,6 @@ fn encode(module: &[u8]) -> Result<Vec<u8>, EncodeError> {
 }
 
 /// Returns the imports and exports of a component.
-///
-/// # Errors
-/// If the bytes are not a valid component.
 pub fn interfaces(component: &[u8]) -> Result<Interfaces, EncodeError> {
     let decoded = wit_component::decode(component).map_err(|source| EncodeError::Unreadable(source.into()))?;
     let DecodedWasm::Component(resolve, world) = decoded else {

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 /// Prefixes of cargo's variables that configure paths and network access, but not compilation.
-const KEPT_CARGO_PREFIXES: &[&str] =
+const INHERITED_CARGO_PREFIXES: &[&str] =
     &["CARGO_HOME", "CARGO_HTTP_", "CARGO_NET_", "CARGO_REGISTRIES_", "CARGO_REGISTRY_", "CARGO_SOURCE_"];
 
 /// Other variables that influence a compiler, or that cargo sets for build scripts.
@@ -90,9 +90,9 @@ fn is_cleared(name: &OsStr) -> bool {
     let Some(name) = name.to_str() else {
         return false;
     };
-    let kept = KEPT_CARGO_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    let is_inherited = INHERITED_CARGO_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
     let of_cargo = name == "CARGO" || name.starts_with("CARGO_") || name.starts_with("DEP_");
-    CLEARED.contains(&name) || (of_cargo && !kept)
+    CLEARED.contains(&name) || (of_cargo && !is_inherited)
 }
 
 #[cfg(test)]
@@ -118,8 +118,8 @@ mod tests {
             "RUSTUP_TOOLCHAIN",
             "TARGET",
         ];
-        let kept: Vec<&str> = names.into_iter().filter(|name| !is_cleared(OsStr::new(name))).collect();
-        assert_eq!(kept, ["CARGO_HOME", "CARGO_NET_OFFLINE", "HOME", "PATH", "RUSTUP_TOOLCHAIN"]);
+        let inherited: Vec<&str> = names.into_iter().filter(|name| !is_cleared(OsStr::new(name))).collect();
+        assert_eq!(inherited, ["CARGO_HOME", "CARGO_NET_OFFLINE", "HOME", "PATH", "RUSTUP_TOOLCHAIN"]);
     }
 
     #[test]

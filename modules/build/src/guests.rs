@@ -118,11 +118,11 @@ pub fn build(toolchain: &Toolchain, guests: &Guests<'_>) -> Result<Vec<Component
 /// # Errors
 /// If cargo fails, the crate has no `cdylib`, or the output is not a component.
 pub fn build_crate(toolchain: &Toolchain, directory: &Path, target_directory: &Path) -> Result<Component, BuildError> {
-    let shown = directory.display().to_string();
-    let modules = cargo(toolchain, directory, target_directory, &["--release", "--lib"], std::slice::from_ref(&shown))?;
+    let display_path = directory.display().to_string();
+    let modules = cargo(toolchain, directory, target_directory, &["--release", "--lib"], std::slice::from_ref(&display_path))?;
     let manifest = canonical(&directory.join("Cargo.toml"));
     let own = modules.modules.iter().find(|module| canonical(&module.manifest) == manifest);
-    modules.encode(own.ok_or(BuildError::NoModule { package: shown })?)
+    modules.encode(own.ok_or(BuildError::NoModule { package: display_path })?)
 }
 
 /// WebAssembly modules that one cargo call built or found up to date.

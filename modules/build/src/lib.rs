@@ -17,13 +17,13 @@ pub use environment::Environment;
 pub use explain::explain;
 pub use names::{Names, NamesError};
 pub use prepare::{PrepareError, prepare};
-pub use toolchain::{FORCE_VARIABLE, Target, Toolchain, ToolchainError, Way};
+pub use toolchain::{FORCE_VARIABLE, Target, Toolchain, ToolchainError, ToolchainOrigin};
 #[cfg(feature = "encoder")]
 pub use {
-    embed::{EmbedError, embed, given},
+    embed::{EmbedError, embed, read_prebuilt},
     encode::{EncodeError, Interfaces, interfaces, to_component},
     guests::{BuildError, Component, Guests, build, build_crate},
-    script::{Script, ScriptError, nested_target_directory},
+    script::{BuildScript, ScriptError, nested_target_directory},
 };
 
 #[cfg(feature = "encoder")]

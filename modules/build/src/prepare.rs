@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::ExitStatus;
 
 use crate::Environment;
-use crate::toolchain::{Target, Toolchain, ToolchainError, Way};
+use crate::toolchain::{Target, Toolchain, ToolchainError, ToolchainOrigin};
 
-/// Debian packages of the toolchain for `Way::Debian`.
+/// Debian packages of the toolchain for `ToolchainOrigin::Debian`.
 const DEBIAN_PACKAGES: &[&str] = &["rustc-web", "rust-web-src", "cargo-web"];
 
 /// Debian package of a linker, for machines where no installed toolchain includes one.
@@ -39,19 +39,16 @@ impl PrepareError {
 }
 
 /// Finds a toolchain for `target`. If there is none, adds the target with rustup, or else installs
-/// Debian's packages. Passes each command to `say` before running it.
-///
-/// # Errors
-/// If there is still no toolchain.
-pub fn prepare(environment: &Environment, target: Target, say: &mut dyn FnMut(&str)) -> Result<Toolchain, PrepareError> {
+/// Debian's packages. Passes each command to `report` before running it.
+pub fn prepare(environment: &Environment, target: Target, report: &mut dyn FnMut(&str)) -> Result<Toolchain, PrepareError> {
     let mut attempts = Vec::new();
     let mut found = Toolchain::find(environment, target);
-    for step in [Step::Rustup, Step::Debian, Step::DebianAfterUpdate, Step::DebianLinker] {
+    for step in [InstallStep::Rustup, InstallStep::Debian, InstallStep::DebianAfterUpdate, InstallStep::DebianLinker] {
         if found.is_ok() || !step.applies(environment, target) {
             continue;
         }
         for command in step.commands(target) {
-            say(&command.join(" "));
+            report(&command.join(" "));
             attempts.push(format!("`{}`: {}", command.join(" "), ended(&run(environment, &command))));
         }
         found = Toolchain::find(environment, target);
@@ -61,7 +58,7 @@ pub fn prepare(environment: &Environment, target: Target, say: &mut dyn FnMut(&s
 
 /// Installation steps, in the order in which they are tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Step {
+enum InstallStep {
     Rustup,
     Debian,
     /// For a new machine, whose package lists are missing or outdated.
@@ -69,13 +66,13 @@ enum Step {
     DebianLinker,
 }
 
-impl Step {
+impl InstallStep {
     fn applies(self, environment: &Environment, target: Target) -> bool {
-        let forced = Way::forced(environment).ok().flatten();
+        let forced = ToolchainOrigin::forced(environment).ok().flatten();
         match self {
-            Self::Rustup => forced != Some(Way::Debian) && environment.find_program("rustup").is_some(),
+            Self::Rustup => forced != Some(ToolchainOrigin::Debian) && environment.find_program("rustup").is_some(),
             Self::Debian | Self::DebianAfterUpdate | Self::DebianLinker => {
-                forced != Some(Way::Rustup) && target == Target::Bare && Path::new("/usr/bin/apt-get").is_file()
+                forced != Some(ToolchainOrigin::Rustup) && target == Target::Bare && Path::new("/usr/bin/apt-get").is_file()
             }
         }
     }
@@ -118,9 +115,9 @@ mod tests {
 
     #[test]
     fn forced_way_limits_steps() {
-        assert!(!Step::Rustup.applies(&environment("debian"), Target::Bare));
-        assert!(!Step::Debian.applies(&environment("rustup"), Target::Bare));
-        assert!(!Step::Debian.applies(&environment(""), Target::Wasip2));
+        assert!(!InstallStep::Rustup.applies(&environment("debian"), Target::Bare));
+        assert!(!InstallStep::Debian.applies(&environment("rustup"), Target::Bare));
+        assert!(!InstallStep::Debian.applies(&environment(""), Target::Wasip2));
     }
 
     #[test]
@@ -134,9 +131,9 @@ mod tests {
         }
         let search = format!("{}:/usr/bin:/bin", path.display());
         let environment = environment("rustup").with("PATH", search).with("RUSTC", path.join("rustc"));
-        let mut said = Vec::new();
-        let error = prepare(&environment, Target::Bare, &mut |line| said.push(line.to_owned())).unwrap_err();
-        assert_eq!(said, ["rustup target add wasm32-unknown-unknown"]);
+        let mut lines = Vec::new();
+        let error = prepare(&environment, Target::Bare, &mut |line| lines.push(line.to_owned())).unwrap_err();
+        assert_eq!(lines, ["rustup target add wasm32-unknown-unknown"]);
         assert_eq!(
             error.to_string(),
             "cannot install the WebAssembly target \

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::Environment;
-use crate::embed::{EmbedError, embed, given};
+use crate::embed::{EmbedError, embed, read_prebuilt};
 use crate::guests::{BuildError, Guests, build};
 use crate::names::{Names, NamesError};
 use crate::toolchain::{FORCE_VARIABLE, Target, Toolchain, ToolchainError};
@@ -14,7 +14,7 @@ const SHARED_INPUTS: &[&str] = &["Cargo.lock", "Cargo.toml", "wit"];
 
 /// Build settings that cargo passes to a build script.
 #[derive(Debug, Clone)]
-pub struct Script {
+pub struct BuildScript {
     environment: Environment,
     out_directory: PathBuf,
     workspace: PathBuf,
@@ -59,7 +59,7 @@ impl ScriptError {
     }
 }
 
-impl Script {
+impl BuildScript {
     /// Reads the settings of a build script. `depth` is the number of directories between the
     /// workspace and the package.
     ///
@@ -80,9 +80,6 @@ impl Script {
     }
 
     /// Reads a list of components. `list` is relative to the workspace.
-    ///
-    /// # Errors
-    /// As [`Names::read`].
     pub fn read_names(&mut self, list: &str) -> Result<Names, ScriptError> {
         let path = self.workspace.join(list);
         let names = Names::read(&path)?;
@@ -96,15 +93,12 @@ impl Script {
         paths.chain(self.watched_variables.iter().map(|name| format!("cargo::rerun-if-env-changed={name}\n"))).collect()
     }
 
-    /// Builds the components and embeds them (see [`embed`]). If the variable `given_variable`
+    /// Builds the components and embeds them (see [`embed`]). If the variable `prebuilt_variable`
     /// names a directory, uses the prebuilt `DIRECTORY/NAME.wasm` instead.
-    ///
-    /// # Errors
-    /// If a component cannot be built, or a prebuilt one cannot be used.
-    pub fn embed(&mut self, names: &Names, given_variable: Option<&'static str>) -> Result<(), ScriptError> {
-        self.watched_variables.extend(given_variable);
-        let components = match given_variable.and_then(|name| self.environment.path(name)) {
-            Some(directory) => given(&directory, names)?,
+    pub fn embed(&mut self, names: &Names, prebuilt_variable: Option<&'static str>) -> Result<(), ScriptError> {
+        self.watched_variables.extend(prebuilt_variable);
+        let components = match prebuilt_variable.and_then(|name| self.environment.path(name)) {
+            Some(directory) => read_prebuilt(&directory, names)?,
             None => self.build(names)?,
         };
         self.watched_paths.extend(components.iter().flat_map(|component| component.sources.iter().cloned()));
@@ -113,9 +107,6 @@ impl Script {
 
     /// Writes generated code to the file `generated` in the output directory: a list with the text
     /// of `modules/NAME/FILE` for each name.
-    ///
-    /// # Errors
-    /// If a file cannot be read, or the code cannot be written.
     pub fn embed_texts(&mut self, names: &Names, file: &str, generated: &str) -> Result<(), ScriptError> {
         let mut code = "&[\n".to_owned();
         for name in names.iter() {
@@ -130,7 +121,7 @@ impl Script {
 
     fn build(&self, names: &Names) -> Result<Vec<crate::Component>, ScriptError> {
         let toolchain = Toolchain::find(&self.environment, Target::Bare)?;
-        let target_directory = nested_target_directory(&self.out_directory).join(toolchain.way().name());
+        let target_directory = nested_target_directory(&self.out_directory).join(toolchain.origin().name());
         let guests = Guests { workspace: &self.workspace, packages: &names.to_vec(), target_directory: &target_directory };
         Ok(build(&toolchain, &guests)?)
     }

@@ -48,14 +48,14 @@ impl fmt::Display for Target {
 
 /// Source of the target's standard library.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
+pub enum ToolchainOrigin {
     /// The current toolchain has it installed.
     Rustup,
     /// Debian's toolchain compiles it from source.
     Debian,
 }
 
-impl Way {
+impl ToolchainOrigin {
     /// Returns the name that is used in [`FORCE_VARIABLE`] and for the target directory.
     pub fn name(self) -> &'static str {
         match self {
@@ -130,7 +130,7 @@ impl ToolchainError {
 pub struct Toolchain {
     environment: Environment,
     target: Target,
-    way: Way,
+    origin: ToolchainOrigin,
     cargo: PathBuf,
     rustc: PathBuf,
     identity: Identity,
@@ -163,14 +163,14 @@ impl Toolchain {
     /// If neither is complete, or the one that [`FORCE_VARIABLE`] forces is incomplete.
     pub fn find(environment: &Environment, target: Target) -> Result<Self, ToolchainError> {
         let mut missing = Vec::new();
-        let ways = match Way::forced(environment)? {
-            Some(way) => vec![way],
-            None => vec![Way::Rustup, Way::Debian],
+        let origins = match ToolchainOrigin::forced(environment)? {
+            Some(origin) => vec![origin],
+            None => vec![ToolchainOrigin::Rustup, ToolchainOrigin::Debian],
         };
-        for way in ways {
-            let found = match way {
-                Way::Rustup => Self::in_use(environment, target)?,
-                Way::Debian => Self::debian(environment, target)?,
+        for origin in origins {
+            let found = match origin {
+                ToolchainOrigin::Rustup => Self::in_use(environment, target)?,
+                ToolchainOrigin::Debian => Self::debian(environment, target)?,
             };
             match found {
                 Ok(toolchain) => return Ok(toolchain),
@@ -180,8 +180,8 @@ impl Toolchain {
         Err(ToolchainError::NotInstalled { target, missing })
     }
 
-    pub fn way(&self) -> Way {
-        self.way
+    pub fn origin(&self) -> ToolchainOrigin {
+        self.origin
     }
 
     pub fn target(&self) -> Target {
@@ -204,7 +204,7 @@ impl Toolchain {
         let identity = Identity::of(environment, &rustc)?;
         let cargo = environment.path("CARGO").unwrap_or_else(|| PathBuf::from("cargo"));
         let environment = environment.clone();
-        Ok(Ok(Self { environment, target, way: Way::Rustup, cargo, rustc, identity, linker: None }))
+        Ok(Ok(Self { environment, target, origin: ToolchainOrigin::Rustup, cargo, rustc, identity, linker: None }))
     }
 
     /// Returns Debian's toolchain, or a description of its missing part.
@@ -230,7 +230,7 @@ impl Toolchain {
             return Ok(Err("WebAssembly linker not found (Debian package `lld`)".to_owned()));
         };
         let (environment, cargo) = (environment.clone(), PathBuf::from(DEBIAN_CARGO));
-        Ok(Ok(Self { environment, target, way: Way::Debian, cargo, rustc, identity, linker: Some(linker) }))
+        Ok(Ok(Self { environment, target, origin: ToolchainOrigin::Debian, cargo, rustc, identity, linker: Some(linker) }))
     }
 
     /// Returns a command that runs `program` with this toolchain and without the variables of the
@@ -238,7 +238,7 @@ impl Toolchain {
     pub fn command(&self, program: &Path) -> Command {
         let mut command = self.environment.command(program);
         command.env("RUSTC", &self.rustc).env("CARGO", &self.cargo);
-        if self.way == Way::Debian {
+        if self.origin == ToolchainOrigin::Debian {
             // Allows `-Z` on a stable compiler. `LD_LIBRARY_PATH` may point to the libraries of
             // another compiler.
             command.env("RUSTC_BOOTSTRAP", "1").env_remove("LD_LIBRARY_PATH");
@@ -264,7 +264,7 @@ impl Toolchain {
     /// Returns the arguments that make cargo compile for the target.
     pub fn build_arguments(&self) -> Vec<&'static str> {
         let mut arguments = vec!["build", "--target", self.target.triple()];
-        if self.way == Way::Debian {
+        if self.origin == ToolchainOrigin::Debian {
             arguments.extend(["-Z", "build-std=std,panic_abort"]);
         }
         arguments

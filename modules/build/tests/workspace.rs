@@ -4,7 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use component_build::{
-    Component, Environment, FORCE_VARIABLE, Guests, Names, Target, Toolchain, Way, build, interfaces, nested_target_directory,
+    Component, Environment, FORCE_VARIABLE, Guests, Names, Target, Toolchain, ToolchainOrigin, build, interfaces,
+    nested_target_directory,
 };
 
 fn workspace() -> PathBuf {
@@ -28,8 +29,8 @@ fn copy_sources(from: &Path, to: &Path) {
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let (name, kind) = (entry.file_name(), entry.file_type().unwrap());
-        let made_by_tools = name == "target" || name == ".git" || entry.path().join("CACHEDIR.TAG").is_file();
-        if kind.is_dir() && !made_by_tools {
+        let is_generated = name == "target" || name == ".git" || entry.path().join("CACHEDIR.TAG").is_file();
+        if kind.is_dir() && !is_generated {
             copy_sources(&entry.path(), &to.join(name));
         } else if kind.is_file() {
             std::fs::copy(entry.path(), to.join(name)).unwrap();
@@ -41,7 +42,7 @@ fn copy_sources(from: &Path, to: &Path) {
 #[ignore = "slow"]
 fn builds_are_identical_across_directories() {
     let toolchain = Toolchain::find(&process(), Target::Bare).unwrap();
-    let here = build_builtins(&workspace(), &toolchain, toolchain.way().name());
+    let here = build_builtins(&workspace(), &toolchain, toolchain.origin().name());
 
     // The directory is always the same, so that cargo compiles unchanged dependencies only once.
     let clone = Path::new(env!("CARGO_TARGET_TMPDIR")).join("another directory/with a longer name");
@@ -71,12 +72,12 @@ fn debian_toolchain_builds_same_interfaces() {
     let toolchain = Toolchain::find(&forced, Target::Bare).unwrap_or_else(|error| {
         panic!("{error}; this test needs it: {}", error.hint().unwrap_or_default());
     });
-    assert_eq!(toolchain.way(), Way::Debian);
+    assert_eq!(toolchain.origin(), ToolchainOrigin::Debian);
     assert_eq!(toolchain.rustc(), Path::new("/usr/bin/rustc"));
 
-    let second = build_builtins(&workspace(), &toolchain, Way::Debian.name());
+    let second = build_builtins(&workspace(), &toolchain, ToolchainOrigin::Debian.name());
     let in_use = Toolchain::find(&process(), Target::Bare).unwrap();
-    let first = build_builtins(&workspace(), &in_use, in_use.way().name());
+    let first = build_builtins(&workspace(), &in_use, in_use.origin().name());
     assert!(!second.is_empty());
     for (first, second) in first.iter().zip(&second) {
         assert_eq!(interfaces(&first.bytes).unwrap(), interfaces(&second.bytes).unwrap(), "`{}`", first.name);
@@ -94,5 +95,5 @@ fn missing_target_falls_back_to_debian() {
     let toolchain = Toolchain::find(&environment, Target::Bare).unwrap_or_else(|error| {
         panic!("{error}; this test needs Debian's: {}", error.hint().unwrap_or_default());
     });
-    assert_eq!(toolchain.way(), Way::Debian);
+    assert_eq!(toolchain.origin(), ToolchainOrigin::Debian);
 }

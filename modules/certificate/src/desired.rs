@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn compile_error_names_attribute() {
-        let refused = [
+        let invalid = [
             (certificate().set("names", json!(["a b"])), "names"),
             (certificate().set("names", json!([])), "names"),
             (certificate().set("names", json!(["a", "A"])), "names"),
@@ -197,7 +197,7 @@ mod tests {
             (certificate().set("issuer_key", "/ca.key"), "issuer_key"),
             (certificate().set("common_name", "a=b"), "common_name"),
         ];
-        for (declaration, attribute) in refused {
+        for (declaration, attribute) in invalid {
             match testing::compile::<Certificate>(&declaration, testing::any_digest) {
                 Err(DefinitionError::Invalid(diagnostic)) => assert_eq!(diagnostic.attribute.as_deref(), Some(attribute)),
                 other => panic!("{attribute}: {other:?}"),

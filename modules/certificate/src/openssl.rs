@@ -34,8 +34,8 @@ fn command(words: &[&str]) -> Command {
 /// Prints the properties of a certificate. Exits with 1 if it expires within this number of days.
 pub fn show(path: &str, days: u16) -> Command {
     let seconds = (u64::from(days) * SECONDS_A_DAY).to_string();
-    let shown = ["x509", "-in", path, "-noout", "-subject", "-nameopt", "RFC2253", "-enddate", "-fingerprint", "-sha256"];
-    command(&shown).argument("-pubkey").argument("-text").argument("-checkend").argument(seconds.as_str())
+    let arguments = ["x509", "-in", path, "-noout", "-subject", "-nameopt", "RFC2253", "-enddate", "-fingerprint", "-sha256"];
+    command(&arguments).argument("-pubkey").argument("-text").argument("-checkend").argument(seconds.as_str())
 }
 
 /// Prints the public key that belongs to a private key.
@@ -106,7 +106,7 @@ pub fn failed(finished: &Finished, doing: &str) -> runtime_sdk::LifecycleError {
 
 /// Properties of a certificate, as `show` prints them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shown {
+pub struct CertificateDetails {
     pub common_name: Option<CommonName>,
     /// Sorted.
     pub names: Vec<Name>,
@@ -116,7 +116,7 @@ pub struct Shown {
     pub public_key: String,
 }
 
-impl Shown {
+impl CertificateDetails {
     /// Reads the output of `show`. Returns `None` if it describes no certificate.
     pub fn parse(text: &str) -> Option<Self> {
         let after = |prefix: &str| text.lines().find_map(|line| line.trim().strip_prefix(prefix));
@@ -157,18 +157,18 @@ fn time(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    const SHOWN: &str = "subject=CN=example.org\nnotAfter=Jan  2 23:22:43 2027 GMT\nsha256 Fingerprint=A9:D5\n\
+    const OUTPUT: &str = "subject=CN=example.org\nnotAfter=Jan  2 23:22:43 2027 GMT\nsha256 Fingerprint=A9:D5\n\
         -----BEGIN PUBLIC KEY-----\nMFkw\n-----END PUBLIC KEY-----\nCertificate:\n        X509v3 extensions:\n\
         \u{20}   X509v3 Subject Alternative Name: \n        DNS:example.org, IP Address:2001:DB8:0:0:0:0:0:1\n\
         \u{20}   X509v3 Basic Constraints: critical\n        CA:FALSE\nCertificate will not expire\n";
 
     #[test]
     fn output_is_parsed() {
-        let shown = Shown::parse(SHOWN).unwrap();
-        assert_eq!(shown.common_name, Some(CommonName("example.org".into())));
-        assert_eq!(shown.names, [Name("2001:db8::1".into()), Name("example.org".into())]);
-        assert_eq!((shown.fingerprint.as_str(), shown.not_after.as_str()), ("a9d5", "2027-01-02T23:22:43Z"));
-        assert!(!shown.authority && shown.public_key.ends_with("MFkw"));
-        assert_eq!(Shown::parse("unable to load certificate"), None);
+        let details = CertificateDetails::parse(OUTPUT).unwrap();
+        assert_eq!(details.common_name, Some(CommonName("example.org".into())));
+        assert_eq!(details.names, [Name("2001:db8::1".into()), Name("example.org".into())]);
+        assert_eq!((details.fingerprint.as_str(), details.not_after.as_str()), ("a9d5", "2027-01-02T23:22:43Z"));
+        assert!(!details.authority && details.public_key.ends_with("MFkw"));
+        assert_eq!(CertificateDetails::parse("unable to load certificate"), None);
     }
 }

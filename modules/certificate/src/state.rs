@@ -8,12 +8,12 @@ use serde_json::json;
 
 use crate::desired::Desired;
 use crate::name::Name;
-use crate::openssl::{self, Shown};
+use crate::openssl::{self, CertificateDetails};
 
 /// State that was read from the node for one resource.
 #[derive(Debug, Clone, Serialize)]
 pub struct State {
-    pub certificate: Option<Found>,
+    pub certificate: Option<ObservedCertificate>,
     /// True if the private key exists.
     pub has_key: bool,
     /// True if an earlier run has created the private key.
@@ -38,18 +38,18 @@ pub struct State {
 
 /// Certificate on the node.
 #[derive(Debug, Clone, Serialize)]
-pub struct Found {
+pub struct ObservedCertificate {
     pub fingerprint: String,
     #[serde(skip)]
-    pub shown: Shown,
+    pub details: CertificateDetails,
     /// True if it must be renewed by now.
     #[serde(skip)]
     pub is_due: bool,
 }
 
-impl Found {
+impl ObservedCertificate {
     pub fn outputs(&self, created_key: bool) -> Value {
-        json!({ "fingerprint": self.fingerprint, "not_after": self.shown.not_after, "created_key": created_key })
+        json!({ "fingerprint": self.fingerprint, "not_after": self.details.not_after, "created_key": created_key })
     }
 }
 
@@ -62,7 +62,7 @@ fn key_mode(desired: &Desired) -> u32 {
 const CERTIFICATE_MODE: u32 = 0o644;
 
 /// Returns the certificate at a path. It is due if it expires within this number of days.
-pub fn certificate(path: &str, renew_before: u16) -> NodeResult<Option<Found>> {
+pub fn certificate(path: &str, renew_before: u16) -> NodeResult<Option<ObservedCertificate>> {
     if observe(path)?.is_none() {
         return Ok(None);
     }
@@ -70,13 +70,13 @@ pub fn certificate(path: &str, renew_before: u16) -> NodeResult<Option<Found>> {
         Ok(text) => (text, false),
         Err(finished) => (String::from_utf8_lossy(&finished.stdout).into_owned(), true),
     };
-    let shown = Shown::parse(&text).ok_or_else(|| {
+    let details = CertificateDetails::parse(&text).ok_or_else(|| {
         unchanged(
             Diagnostic::at("path", format!("`{path}` is not a certificate in PEM format"))
                 .hint("move the file away, or choose another `path`"),
         )
     })?;
-    Ok(Some(Found { fingerprint: shown.fingerprint.clone(), shown, is_due }))
+    Ok(Some(ObservedCertificate { fingerprint: details.fingerprint.clone(), details, is_due }))
 }
 
 fn observe(path: &str) -> NodeResult<Option<Observation>> {
@@ -105,7 +105,7 @@ pub fn read(desired: &Desired, prior: Option<&Prior>) -> NodeResult<State> {
     let mut is_known = false;
     if let Some(found) = state.certificate.as_ref().filter(|_| state.has_key) {
         let key = openssl::run(&openssl::public_key(&desired.key), "read the private key")?;
-        state.is_of_key = key.trim().starts_with(&found.shown.public_key);
+        state.is_of_key = key.trim().starts_with(&found.details.public_key);
         // Somebody may have replaced both files since.
         let recorded = prior.map(recorded_outputs).transpose()?.unwrap_or_default();
         is_known = state.is_of_key && recorded["fingerprint"] == found.fingerprint.as_str();
@@ -180,29 +180,29 @@ pub fn needs_new(desired: &Desired, state: &State) -> bool {
 /// Returns the differences that need a new certificate.
 fn reissue(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     let Some(found) = &state.certificate else { return Ok(Vec::new()) };
-    let shown = &found.shown;
+    let details = &found.details;
     let mut changes = Vec::new();
-    if shown.common_name != desired.subject() {
-        let (before, after) = (json!(shown.common_name), json!(desired.subject()));
+    if details.common_name != desired.subject() {
+        let (before, after) = (json!(details.common_name), json!(desired.subject()));
         changes.push(Change::new("common_name", Some(before), Some(after), "the certificate has another subject")?);
     }
     if let Some(names) = &desired.names {
         let mut sorted: Vec<Name> = names.clone();
         sorted.sort();
-        if sorted != shown.names {
+        if sorted != details.names {
             let reason = "the certificate is valid for other names";
-            changes.push(Change::new("names", Some(json!(shown.names)), Some(json!(sorted)), reason)?);
+            changes.push(Change::new("names", Some(json!(details.names)), Some(json!(sorted)), reason)?);
         }
     }
-    if shown.authority != desired.authority {
-        let (before, after) = (shown.authority.into(), desired.authority.into());
+    if details.authority != desired.authority {
+        let (before, after) = (details.authority.into(), desired.authority.into());
         changes.push(Change::new("authority", Some(before), Some(after), "the certificate has another purpose")?);
     }
     if let Some(days) = state.recorded_days.filter(|days| *days != desired.days) {
         changes.push(Change::new("days", Some(days.into()), Some(desired.days.into()), "the certificate has another validity")?);
     }
     if found.is_due {
-        let reason = format!("the certificate expires at {}", shown.not_after);
+        let reason = format!("the certificate expires at {}", details.not_after);
         changes.push(Change::new("renew_before", None, Some(desired.renew_before.into()), reason)?);
     }
     if !state.is_of_key {

@@ -239,7 +239,6 @@ impl StateType for Cron {
     type State = State;
 
     fn read(desired: &Desired, _context: &Context) -> NodeResult<State> {
-        let now = kernel::local_time().before_change("read the time")?;
         let obstacle = desired.job.as_ref().map(|job| job.user.obstacle()).transpose()?.flatten();
         let files = owned_files::read(&desired.file()?)?;
         let has_secret =
@@ -247,7 +246,16 @@ impl StateType for Cron {
         let text = if files[0].is_desired || has_secret { None } else { read_text(&path(&desired.name))? };
         let found = desired.job.as_ref().zip(text).and_then(|(job, text)| job.differing(&text));
         let ignored = if desired.job.is_some() { wrong_owner(&path(&desired.name))? } else { None };
-        Ok(State { files, found, now: now.parse().ok(), obstacle: obstacle.or_else(|| ignored.clone()), ignored })
+        // Only a change shows the next run. A check that reads the time cannot be traced.
+        let has_changes = !owned_files::changes(&desired.file()?, &files)?.is_empty();
+        let now = has_changes.then(kernel::local_time).transpose().before_change("read the time")?;
+        Ok(State {
+            files,
+            found,
+            now: now.and_then(|now| now.parse().ok()),
+            obstacle: obstacle.or_else(|| ignored.clone()),
+            ignored,
+        })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
@@ -298,7 +306,7 @@ mod tests {
         for declaration in [backup(), backup().set("user", "web").set("environment", json!({ "MAILTO": "" })), absent] {
             testing::agree::<Cron>(&declaration);
         }
-        let refused = [
+        let invalid = [
             backup().set("command", "a\nb"),
             backup().set("command", " "),
             backup().set("command", "date +\\%Y"),
@@ -309,7 +317,7 @@ mod tests {
             backup().set("environment", json!({ "A": "a " })),
             Declaration::new().set("name", "backup"),
         ];
-        for declaration in refused {
+        for declaration in invalid {
             assert!(testing::compile::<Cron>(&declaration, testing::any_digest).is_err());
         }
     }

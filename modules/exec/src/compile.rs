@@ -159,8 +159,8 @@ mod tests {
     fn single_argument_can_be_sensitive() {
         let declaration = exec().set("command", json!(["/bin/login", {"$secret": "exec.a/command/1"}]));
         assert_eq!(crate::word::line(&compiled(&declaration).command), "/bin/login (sensitive)");
-        let refused = exec().set("command", json!([{"$secret": "exec.a/command/0"}]));
-        assert_eq!(refusal(&refused).attribute.as_deref(), Some("command"));
+        let invalid = exec().set("command", json!([{"$secret": "exec.a/command/0"}]));
+        assert_eq!(refusal(&invalid).attribute.as_deref(), Some("command"));
     }
 
     #[test]
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn compile_error_names_attribute() {
-        let refused = [
+        let invalid = [
             (Declaration::new().set("creates", "/a"), "command"),
             (exec().set("shell", "true"), "shell"),
             (exec().set("command", json!([])), "command"),
@@ -205,7 +205,7 @@ mod tests {
             (exec().set("tries", 1000).set("timeout", 1000), "tries"),
             (Declaration::new().set("shell", "").set("always", true), "shell"),
         ];
-        for (declaration, attribute) in refused {
+        for (declaration, attribute) in invalid {
             assert_eq!(refusal(&declaration).attribute.as_deref(), Some(attribute));
         }
     }

@@ -11,7 +11,7 @@ use crate::word::Word;
 
 /// Combined result of all guards.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Need {
+pub enum RunDecision {
     /// The command is not needed.
     Not,
     /// The guards cannot be evaluated, for this reason.
@@ -27,7 +27,7 @@ pub enum Need {
 
 /// Result of one guard.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Answer {
+enum GuardResult {
     /// The program exited with code 0.
     Holds,
     /// The program exited with another code. The text describes it.
@@ -39,11 +39,11 @@ enum Answer {
 }
 
 /// Evaluates the guards: `creates` first, since it is the cheapest, and `only_if` last.
-pub fn need(desired: &Desired, ids: Ids) -> NodeResult<Need> {
+pub fn need(desired: &Desired, ids: Ids) -> NodeResult<RunDecision> {
     if let Some(path) = &desired.creates
-        && is_there(path)?
+        && path_exists(path)?
     {
-        return Ok(Need::Not);
+        return Ok(RunDecision::Not);
     }
     let unless = desired.unless.as_ref().map(|words| ask("unless", words, desired, ids)).transpose()?;
     if let Some(decided) = by_unless(unless.as_ref()) {
@@ -54,63 +54,64 @@ pub fn need(desired: &Desired, ids: Ids) -> NodeResult<Need> {
 }
 
 /// Returns the decision if `unless` alone settles it, so that `only_if` need not run.
-fn by_unless(unless: Option<&Answer>) -> Option<Need> {
+fn by_unless(unless: Option<&GuardResult>) -> Option<RunDecision> {
     match unless {
-        Some(Answer::Holds) => Some(Need::Not),
-        Some(Answer::Unanswered(why)) => Some(Need::Unknown(why.clone())),
-        Some(Answer::DoesNot(_) | Answer::Missing(_)) | None => None,
+        Some(GuardResult::Holds) => Some(RunDecision::Not),
+        Some(GuardResult::Unanswered(why)) => Some(RunDecision::Unknown(why.clone())),
+        Some(GuardResult::DoesNot(_) | GuardResult::Missing(_)) | None => None,
     }
 }
 
-fn decide(desired: &Desired, unless: Option<Answer>, only_if: Option<Answer>) -> Need {
+fn decide(desired: &Desired, unless: Option<GuardResult>, only_if: Option<GuardResult>) -> RunDecision {
     let mut reasons = Vec::new();
     if let Some(path) = &desired.creates {
         reasons.push(format!("`{path}` does not exist"));
     }
     let mut incomplete = None;
     match unless {
-        Some(Answer::DoesNot(how)) => reasons.push(format!("`unless` is false: {how}")),
-        Some(Answer::Missing(what)) => {
+        Some(GuardResult::DoesNot(how)) => reasons.push(format!("`unless` is false: {how}")),
+        Some(GuardResult::Missing(what)) => {
             reasons.push(format!("`unless` is false: {what}"));
             incomplete = Some(format!("`unless` cannot be evaluated yet: {what}"));
         }
-        Some(Answer::Holds | Answer::Unanswered(_)) | None => {}
+        Some(GuardResult::Holds | GuardResult::Unanswered(_)) | None => {}
     }
     match only_if {
-        Some(Answer::DoesNot(_)) => return Need::Not,
-        Some(Answer::Missing(what)) => {
-            return Need::Unknown(format!("`only_if` cannot be evaluated: {what}"));
+        Some(GuardResult::DoesNot(_)) => return RunDecision::Not,
+        Some(GuardResult::Missing(what)) => {
+            return RunDecision::Unknown(format!("`only_if` cannot be evaluated: {what}"));
         }
-        Some(Answer::Unanswered(why)) => return Need::Unknown(why),
-        Some(Answer::Holds) => reasons.push("`only_if` is true".to_owned()),
+        Some(GuardResult::Unanswered(why)) => return RunDecision::Unknown(why),
+        Some(GuardResult::Holds) => reasons.push("`only_if` is true".to_owned()),
         None => {}
     }
     if reasons.is_empty() {
         reasons.push("`always` is true".to_owned());
     }
-    Need::Run { reason: reasons.join("; "), incomplete }
+    RunDecision::Run { reason: reasons.join("; "), incomplete }
 }
 
 /// Returns true if anything exists at `path`.
-pub fn is_there(path: &str) -> NodeResult<bool> {
+pub fn path_exists(path: &str) -> NodeResult<bool> {
     let handle = Object::open(path.as_bytes()).before_change("inspect the path in `creates`")?;
     Ok(handle.observe(Detail::empty()).before_change("inspect the path in `creates`")?.is_some())
 }
 
 /// Returns true if `unless` holds now. A program that is missing or cannot run counts as false.
 pub fn holds(words: &[Word], desired: &Desired, ids: Ids) -> NodeResult<bool> {
-    Ok(ask("unless", words, desired, ids)? == Answer::Holds)
+    Ok(ask("unless", words, desired, ids)? == GuardResult::Holds)
 }
 
-fn ask(attribute: &str, words: &[Word], desired: &Desired, ids: Ids) -> NodeResult<Answer> {
+fn ask(attribute: &str, words: &[Word], desired: &Desired, ids: Ids) -> NodeResult<GuardResult> {
     match processes::query(&program::guard(words, desired, ids)) {
         Ok(finished) => {
             // A guard that says "no" on standard error may rather be broken.
-            let is_shown = desired.show_output == ShowOutput::Always
+            let logs_output = desired.show_output == ShowOutput::Always
                 || (desired.show_output == ShowOutput::OnFailure
                     && finished.status != Status::Exited(0)
                     && !finished.stderr.is_empty());
-            for line in finished.last_words(1_000).iter().filter(|_| is_shown && !desired.sensitive).flat_map(|text| text.lines())
+            for line in
+                finished.last_words(1_000).iter().filter(|_| logs_output && !desired.sensitive).flat_map(|text| text.lines())
             {
                 log::info(&format!("`{attribute}`: {line}"));
             }
@@ -118,21 +119,23 @@ fn ask(attribute: &str, words: &[Word], desired: &Desired, ids: Ids) -> NodeResu
         }
         Err(error @ (HostError::NotFound | HostError::WrongKind(_))) => {
             let program = words.first().and_then(Word::plain).unwrap_or_default();
-            Ok(Answer::Missing(program::not_started(program, &error)))
+            Ok(GuardResult::Missing(program::not_started(program, &error)))
         }
-        Err(HostError::Unsupported(why)) => Ok(Answer::Unanswered(why)),
+        Err(HostError::Unsupported(why)) => Ok(GuardResult::Unanswered(why)),
         Err(error) => Err(error).before_change(&format!("run the guard `{attribute}`")),
     }
 }
 
-fn answer(attribute: &str, finished: &Finished) -> NodeResult<Answer> {
+fn answer(attribute: &str, finished: &Finished) -> NodeResult<GuardResult> {
     match finished.status {
-        Status::Exited(_) if finished.has_listed_processes() => Ok(Answer::Unanswered(format!(
+        Status::Exited(_) if finished.has_listed_processes() => Ok(GuardResult::Unanswered(format!(
             "the guard `{attribute}` cannot see the processes of the node: ask `systemctl`, or test a file"
         ))),
-        Status::Exited(0) => Ok(Answer::Holds),
-        Status::Exited(_) if !finished.blocked.is_empty() => Ok(Answer::Unanswered(unreachable(attribute, &finished.blocked))),
-        Status::Exited(_) => Ok(Answer::DoesNot(finished.status.words())),
+        Status::Exited(0) => Ok(GuardResult::Holds),
+        Status::Exited(_) if !finished.blocked.is_empty() => {
+            Ok(GuardResult::Unanswered(unreachable(attribute, &finished.blocked)))
+        }
+        Status::Exited(_) => Ok(GuardResult::DoesNot(finished.status.words())),
         Status::Killed(_) | Status::TimedOut => Err(unchanged(Diagnostic::at(
             attribute,
             format!("the guard `{attribute}` did not finish: {}", finished.status.words()),
@@ -170,33 +173,33 @@ mod tests {
         testing::compile::<Exec>(&declaration, testing::any_digest).unwrap()
     }
 
-    fn no() -> Answer {
-        Answer::DoesNot("exited with code 1".into())
+    fn no() -> GuardResult {
+        GuardResult::DoesNot("exited with code 1".into())
     }
 
     #[test]
     fn command_runs_if_all_guards_agree() {
         let reason = |unless, only_if| match decide(&desired(), unless, only_if) {
-            Need::Run { reason, incomplete: None } => reason,
+            RunDecision::Run { reason, incomplete: None } => reason,
             other => panic!("{other:?}"),
         };
         let all = "`/a` does not exist; `unless` is false: exited with code 1; `only_if` is true";
-        assert_eq!(reason(Some(no()), Some(Answer::Holds)), all);
+        assert_eq!(reason(Some(no()), Some(GuardResult::Holds)), all);
         assert_eq!(reason(None, None), "`/a` does not exist");
-        assert_eq!(by_unless(Some(&Answer::Holds)), Some(Need::Not));
-        assert_eq!(decide(&desired(), Some(no()), Some(no())), Need::Not);
+        assert_eq!(by_unless(Some(&GuardResult::Holds)), Some(RunDecision::Not));
+        assert_eq!(decide(&desired(), Some(no()), Some(no())), RunDecision::Not);
         let bare = Desired { creates: None, ..desired() };
-        assert_eq!(decide(&bare, None, None), Need::Run { reason: "`always` is true".into(), incomplete: None });
+        assert_eq!(decide(&bare, None, None), RunDecision::Run { reason: "`always` is true".into(), incomplete: None });
     }
 
     #[test]
     fn unanswered_guard_makes_need_unknown() {
-        let missing = || Answer::Missing("`/o` does not exist".into());
+        let missing = || GuardResult::Missing("`/o` does not exist".into());
         let unknown = "`only_if` cannot be evaluated: `/o` does not exist";
-        assert_eq!(decide(&desired(), Some(no()), Some(missing())), Need::Unknown(unknown.into()));
-        let unsupported = Answer::Unanswered("no".into());
-        assert_eq!(by_unless(Some(&unsupported)), Some(Need::Unknown("no".into())));
-        assert_eq!(decide(&desired(), None, Some(unsupported)), Need::Unknown("no".into()));
-        assert!(matches!(decide(&desired(), Some(missing()), None), Need::Run { incomplete: Some(_), .. }));
+        assert_eq!(decide(&desired(), Some(no()), Some(missing())), RunDecision::Unknown(unknown.into()));
+        let unsupported = GuardResult::Unanswered("no".into());
+        assert_eq!(by_unless(Some(&unsupported)), Some(RunDecision::Unknown("no".into())));
+        assert_eq!(decide(&desired(), None, Some(unsupported)), RunDecision::Unknown("no".into()));
+        assert!(matches!(decide(&desired(), Some(missing()), None), RunDecision::Run { incomplete: Some(_), .. }));
     }
 }

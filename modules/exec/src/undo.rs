@@ -3,7 +3,7 @@
 use runtime_sdk::{Action, Change, CheckResult, Needed, NodeResult, Presence, Prior, Reading, Verification, json};
 
 use crate::desired::Desired;
-use crate::guard::{self, Need};
+use crate::guard::{self, RunDecision};
 use crate::program::Ids;
 use crate::word;
 use crate::work::{Applied, Work};
@@ -28,7 +28,7 @@ pub fn effective(desired: &Desired) -> Desired {
 }
 
 /// Asks `creates` and `unless` if the command has had its effect. `None` without these guards.
-fn need(desired: &Desired, ids: Ids) -> NodeResult<Option<Need>> {
+fn need(desired: &Desired, ids: Ids) -> NodeResult<Option<RunDecision>> {
     let has_guard = desired.creates.is_some() || desired.unless.is_some();
     has_guard.then(|| guard::need(&Desired { only_if: None, ..desired.clone() }, ids)).transpose()
 }
@@ -41,8 +41,10 @@ pub fn check(desired: &Desired, prior: Option<&Prior>) -> NodeResult<CheckResult
     let was_present = |prior: &Prior| json::parse::<Desired>(&prior.inputs).is_ok_and(|last| last.ensure == Presence::Present);
     let is_in_effect = match need(desired, ids)? {
         None => prior.is_some_and(was_present),
-        Some(Need::Unknown(why) | Need::Run { incomplete: Some(why), .. }) => return Ok(CheckResult::CannotPlan(why)),
-        Some(need) => need == Need::Not,
+        Some(RunDecision::Unknown(why) | RunDecision::Run { incomplete: Some(why), .. }) => {
+            return Ok(CheckResult::CannotPlan(why));
+        }
+        Some(need) => need == RunDecision::Not,
     };
     if !is_in_effect {
         return Ok(CheckResult::InSync(Reading::default()));
@@ -53,7 +55,7 @@ pub fn check(desired: &Desired, prior: Option<&Prior>) -> NodeResult<CheckResult
 }
 
 pub fn verify(desired: &Desired, applied: &Applied) -> NodeResult<Verification> {
-    if need(desired, applied.ids)? != Some(Need::Not) {
+    if need(desired, applied.ids)? != Some(RunDecision::Not) {
         return Ok(Verification::Converged(None));
     }
     let reason = "`undo` ran, but `creates` or `unless` still finds the effect of the command";

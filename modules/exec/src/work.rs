@@ -9,7 +9,7 @@ use runtime_sdk::{
 use serde_json::{Value, json};
 
 use crate::desired::{ChangedIf, Desired, ShowOutput};
-use crate::guard::{self, Need};
+use crate::guard::{self, RunDecision};
 use crate::program::{self, Ids};
 use crate::word;
 
@@ -43,12 +43,12 @@ pub fn check(desired: &Desired, follows_failure: bool) -> NodeResult<CheckResult
     }
     let need = guard::need(desired, ids)?;
     if desired.refresh_only {
-        return Ok(CheckResult::InSync(Reading { refreshable: need != Need::Not, ..Reading::default() }));
+        return Ok(CheckResult::InSync(Reading { refreshable: need != RunDecision::Not, ..Reading::default() }));
     }
     Ok(match need {
-        Need::Not => CheckResult::InSync(Reading { observed: observed(desired), ..Reading::default() }),
-        Need::Unknown(why) => CheckResult::CannotPlan(why),
-        Need::Run { reason, incomplete } => CheckResult::NeedsApply(Needed {
+        RunDecision::Not => CheckResult::InSync(Reading { observed: observed(desired), ..Reading::default() }),
+        RunDecision::Unknown(why) => CheckResult::CannotPlan(why),
+        RunDecision::Run { reason, incomplete } => CheckResult::NeedsApply(Needed {
             incomplete_preview: incomplete,
             handles_refresh: true,
             ..Needed::new(Action::Update, vec![change(desired, reason)?], Work { ids: Some(ids) })
@@ -94,16 +94,16 @@ pub fn apply(desired: &Desired, work: &Work) -> NodeResult<(Outcome, Applied)> {
 pub fn refresh(desired: &Desired) -> NodeResult<Outcome> {
     let ids = Ids::of(desired)?;
     match guard::need(desired, ids)? {
-        Need::Run { .. } => outcome(desired, &run(desired, ids)?),
-        Need::Not => Ok(Outcome { executed: false, ..Outcome::changed() }),
-        Need::Unknown(why) => Err(unchanged(Diagnostic::new(format!("cannot determine if the command is needed: {why}")))),
+        RunDecision::Run { .. } => outcome(desired, &run(desired, ids)?),
+        RunDecision::Not => Ok(Outcome { executed: false, ..Outcome::changed() }),
+        RunDecision::Unknown(why) => Err(unchanged(Diagnostic::new(format!("cannot determine if the command is needed: {why}")))),
     }
 }
 
 /// Checks that the command had its effect, without running it again.
 pub fn verify(desired: &Desired, applied: &Applied) -> NodeResult<Verification> {
     if let Some(path) = &desired.creates
-        && !guard::is_there(path)?
+        && !guard::path_exists(path)?
     {
         let reason = format!("the command ran, but `{path}` does not exist");
         return Ok(Verification::NotConverged(vec![Change::new("creates", None, Some(json!(path)), reason)?]));
@@ -121,8 +121,8 @@ pub fn verify(desired: &Desired, applied: &Applied) -> NodeResult<Verification> 
 /// command had its effect: if it is needed again, something has changed on the node. A command
 /// with `always` or `only_if` runs again by itself.
 fn observed(desired: &Desired) -> Option<Value> {
-    let tells = desired.only_if.is_none() && (desired.creates.is_some() || desired.unless.is_some());
-    tells.then(|| json!({ "needed": false }))
+    let proves_effect = desired.only_if.is_none() && (desired.creates.is_some() || desired.unless.is_some());
+    proves_effect.then(|| json!({ "needed": false }))
 }
 
 /// Leaves an interrupted command to the next run, which evaluates the guards again. A command with
@@ -191,15 +191,15 @@ fn did_not_run(program: &str, error: &HostError, tries: u32) -> LifecycleError {
 }
 
 fn failed(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError {
-    let often = if tries > 1 { format!(" after {tries} attempts") } else { String::new() };
+    let after_attempts = if tries > 1 { format!(" after {tries} attempts") } else { String::new() };
     if let Some(text) = desired.failed_if.as_ref().filter(|_| means_failure(desired, finished)) {
-        let diagnostic = Diagnostic::at("failed_if", format!("the command failed{often}: its output contains `{text}`"));
+        let diagnostic = Diagnostic::at("failed_if", format!("the command failed{after_attempts}: its output contains `{text}`"));
         return LifecycleError::Failed(Failure { effect_class: EffectClass::UnknownOutcome, diagnostic });
     }
     let codes = desired.codes().iter().map(u8::to_string).collect::<Vec<_>>().join(" or ");
-    let wanted = if matches!(finished.status, Status::Exited(_)) { format!(", expected {codes}") } else { String::new() };
-    let diagnostic = Diagnostic::new(format!("the command failed{often}: {}{wanted}", finished.status.words()));
-    let diagnostic = match said(desired, finished) {
+    let expected = if matches!(finished.status, Status::Exited(_)) { format!(", expected {codes}") } else { String::new() };
+    let diagnostic = Diagnostic::new(format!("the command failed{after_attempts}: {}{expected}", finished.status.words()));
+    let diagnostic = match output_hint(desired, finished) {
         Some(words) => diagnostic.hint(words),
         None => diagnostic,
     };
@@ -209,7 +209,7 @@ fn failed(desired: &Desired, finished: &Finished, tries: u32) -> LifecycleError 
 /// Returns the path in `creates` if it exists. After a failure it proves nothing, but the next run would skip the command.
 fn leftover(desired: &Desired) -> NodeResult<Option<&str>> {
     let Some(path) = &desired.creates else { return Ok(None) };
-    Ok(guard::is_there(path)?.then_some(path))
+    Ok(guard::path_exists(path)?.then_some(path))
 }
 
 fn with_leftover(desired: &Desired, mut error: LifecycleError) -> LifecycleError {
@@ -220,7 +220,7 @@ fn with_leftover(desired: &Desired, mut error: LifecycleError) -> LifecycleError
 }
 
 /// Returns the output of a failed command, as far as it may be shown.
-fn said(desired: &Desired, finished: &Finished) -> Option<String> {
+fn output_hint(desired: &Desired, finished: &Finished) -> Option<String> {
     if finished.withheld {
         return Some("the output is sensitive and not shown".to_owned());
     }
@@ -234,9 +234,9 @@ fn outcome(desired: &Desired, finished: &Finished) -> NodeResult<Outcome> {
     progress.whole("run the command", Ok(()))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end_matches('\n').to_owned();
     let code = if let Status::Exited(code) = finished.status { code } else { 0 };
-    let shown = [&finished.stdout, &finished.stderr].map(|bytes| text(bytes)).into_iter().filter(|text| !text.is_empty());
-    let shown = shown.collect::<Vec<_>>().join("\n");
-    let output = (desired.show_output == ShowOutput::Always && !shown.is_empty()).then_some(shown);
+    let streams = [&finished.stdout, &finished.stderr].map(|bytes| text(bytes)).into_iter().filter(|text| !text.is_empty());
+    let streams = streams.collect::<Vec<_>>().join("\n");
+    let output = (desired.show_output == ShowOutput::Always && !streams.is_empty()).then_some(streams);
     let cut = finished.cut.then(|| "the output is cut, also in `stdout`; let the command write it to a file".to_owned());
     let output = output.into_iter().chain(cut).reduce(|output, cut| format!("{output}\n{cut}"));
     let unchanged = !means_change(desired, finished);
@@ -267,7 +267,7 @@ mod tests {
         }
     }
 
-    fn told(declaration: Declaration, finished: &Finished) -> (String, Option<String>) {
+    fn message_and_hint(declaration: Declaration, finished: &Finished) -> (String, Option<String>) {
         let LifecycleError::Failed(failure) = failed(&desired(declaration), finished, 1) else { panic!("another error") };
         assert_eq!(failure.effect_class, EffectClass::UnknownOutcome);
         (failure.diagnostic.message, failure.diagnostic.hint)
@@ -279,15 +279,15 @@ mod tests {
 
     #[test]
     fn failure_reports_status_and_output() {
-        let (message, hint) = told(shell().set("returns", json!([0, 3])), &finished(Status::Exited(1)));
+        let (message, hint) = message_and_hint(shell().set("returns", json!([0, 3])), &finished(Status::Exited(1)));
         assert_eq!(message, "the command failed: exited with code 1, expected 0 or 3");
         assert_eq!(hint.as_deref(), Some("the command printed: no"));
-        assert_eq!(told(shell(), &finished(Status::TimedOut)).0, "the command failed: timed out");
+        assert_eq!(message_and_hint(shell(), &finished(Status::TimedOut)).0, "the command failed: timed out");
         let message = "the command failed: its output contains `out`";
-        assert_eq!(told(shell().set("failed_if", "out"), &finished(Status::Exited(0))).0, message);
-        assert_eq!(told(shell().set("show_output", "never"), &finished(Status::Killed(9))).1, None);
+        assert_eq!(message_and_hint(shell().set("failed_if", "out"), &finished(Status::Exited(0))).0, message);
+        assert_eq!(message_and_hint(shell().set("show_output", "never"), &finished(Status::Killed(9))).1, None);
         let withheld = Finished { withheld: true, stdout: vec![], stderr: vec![], ..finished(Status::Exited(1)) };
-        assert_eq!(told(shell(), &withheld).1.as_deref(), Some("the output is sensitive and not shown"));
+        assert_eq!(message_and_hint(shell(), &withheld).1.as_deref(), Some("the output is sensitive and not shown"));
     }
 
     #[test]
@@ -305,14 +305,14 @@ mod tests {
 
     #[test]
     fn error_names_missing_program_or_directory() {
-        let told = |error: HostError| match did_not_run("/bin/x", &error, 1) {
+        let error_message = |error: HostError| match did_not_run("/bin/x", &error, 1) {
             LifecycleError::Failed(failure) => failure.diagnostic.message,
             other => panic!("{other:?}"),
         };
         let program = "cannot run the command: `/bin/x` or the interpreter in its first line does not exist";
-        assert_eq!(told(HostError::NotFound), program);
+        assert_eq!(error_message(HostError::NotFound), program);
         let directory = "entering the directory `/srv/x`: no such file or directory";
-        assert_eq!(told(HostError::WrongKind(directory.into())), format!("cannot run the command: {directory}"));
+        assert_eq!(error_message(HostError::WrongKind(directory.into())), format!("cannot run the command: {directory}"));
     }
 
     #[test]
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn output_tells_change() {
+    fn output_indicates_change() {
         let is_unchanged = |condition: Value| {
             let desired = desired(shell().set("changed_if", condition));
             outcome(&desired, &finished(Status::Exited(0))).unwrap().unchanged

@@ -5,11 +5,11 @@ use runtime_sdk::node::unchanged;
 use runtime_sdk::{Diagnostic, HostCall as _, HostError, InterruptedOperation, NodeResult, Outcome, Progress};
 
 use crate::desired::{Desired, Ensure, directories_above};
-use crate::state::{self, Found, State, wanted_kind};
+use crate::state::{self, OpenedObject, State, desired_kind};
 
 /// One change at the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Step {
+enum FileStep {
     /// Remove the object. `recursive` includes the contents of a directory.
     Remove { recursive: bool },
     /// Put a complete file with its attributes in place of anything but a directory. With
@@ -24,44 +24,44 @@ enum Step {
 }
 
 /// Returns the steps from `state` to the desired state.
-fn steps(desired: &Desired, state: &State) -> Vec<Step> {
+fn steps(desired: &Desired, state: &State) -> Vec<FileStep> {
     let found = state.object.as_ref().map(|object| object.kind);
-    match (wanted_kind(desired.ensure), found) {
+    match (desired_kind(desired.ensure), found) {
         (None, None) => Vec::new(),
-        (None, Some(kind)) => vec![Step::Remove { recursive: desired.force && kind == Kind::Directory }],
-        (Some(wanted), Some(kind)) if wanted == kind => vec![correction(desired, state)],
+        (None, Some(kind)) => vec![FileStep::Remove { recursive: desired.force && kind == Kind::Directory }],
+        (Some(declared), Some(kind)) if declared == kind => vec![correction(desired, state)],
         // The host replaces these by one rename, so the path is never empty in between.
-        (Some(Kind::Symlink), Some(Kind::File)) => vec![Step::MakeSymlink],
+        (Some(Kind::Symlink), Some(Kind::File)) => vec![FileStep::MakeSymlink],
         (Some(Kind::File), Some(kind)) if kind != Kind::Directory => vec![creation(desired.ensure)],
-        (Some(_), Some(kind)) => vec![Step::Remove { recursive: kind == Kind::Directory }, creation(desired.ensure)],
+        (Some(_), Some(kind)) => vec![FileStep::Remove { recursive: kind == Kind::Directory }, creation(desired.ensure)],
         (Some(_), None) => vec![creation(desired.ensure)],
     }
 }
 
-fn creation(ensure: Ensure) -> Step {
+fn creation(ensure: Ensure) -> FileStep {
     match ensure {
-        Ensure::Directory => Step::MakeDirectory,
-        Ensure::Symlink => Step::MakeSymlink,
-        Ensure::File | Ensure::Absent => Step::Write { in_place: false },
+        Ensure::Directory => FileStep::MakeDirectory,
+        Ensure::Symlink => FileStep::MakeSymlink,
+        Ensure::File | Ensure::Absent => FileStep::Write { in_place: false },
     }
 }
 
 /// Returns the step that corrects an object of the right type.
-fn correction(desired: &Desired, state: &State) -> Step {
+fn correction(desired: &Desired, state: &State) -> FileStep {
     let Some(object) = &state.object else { return creation(desired.ensure) };
     let has_content = desired.content_name().is_none_or(|name| object.digest.as_deref() == Some(name));
     let target = object.target.as_ref().map(|bytes| bytes.0.as_slice());
-    let has_target = desired.target.as_ref().is_none_or(|wanted| target == Some(wanted.as_bytes()));
+    let has_target = desired.target.as_ref().is_none_or(|declared| target == Some(declared.as_bytes()));
     // Its old owner may still have the file open for writing.
     let is_takeover = object.owner != 0 && state.owner.is_some_and(|owner| owner != object.owner);
     let has_set_id = desired.mode.is_some_and(|mode| mode.bits() & 0o6000 != 0);
     let needs_new_file = desired.content.is_some() && (has_set_id || (is_takeover && !desired.writes_into(object)));
     match desired.ensure {
         Ensure::File if needs_new_file && !object.obstacles.contains(files::Obstacles::MOUNTED) => {
-            Step::Write { in_place: false }
+            FileStep::Write { in_place: false }
         }
-        _ if has_content && has_target => Step::SetAttributes,
-        Ensure::File => Step::Write { in_place: desired.writes_into(object) },
+        _ if has_content && has_target => FileStep::SetAttributes,
+        Ensure::File => FileStep::Write { in_place: desired.writes_into(object) },
         other => creation(other),
     }
 }
@@ -75,7 +75,7 @@ fn attributes(desired: &Desired, state: &State) -> Attributes {
 /// Applies the desired state. Fails if the object has changed since it was `checked`.
 pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     state::need_accounts(desired, checked)?;
-    let Found { handle, object, at } = state::open(desired)?;
+    let OpenedObject { handle, object, at } = state::open(desired)?;
     if object != checked.object || at != checked.at {
         return Err(unchanged(Diagnostic::at("path", "the object changed after the check").hint("apply again")));
     }
@@ -110,25 +110,25 @@ fn make_parents(missing: &[String], declared: Attributes, progress: &mut Progres
 }
 
 fn perform(
-    step: Step,
+    step: FileStep,
     handle: &files::Object,
     desired: &Desired,
     attributes: &Attributes,
     progress: &mut Progress,
 ) -> NodeResult<()> {
     match step {
-        Step::Remove { recursive } => remove(handle, recursive, progress),
-        Step::Write { in_place } => write(handle, desired, attributes, in_place, progress),
-        Step::MakeDirectory => {
+        FileStep::Remove { recursive } => remove(handle, recursive, progress),
+        FileStep::Write { in_place } => write(handle, desired, attributes, in_place, progress),
+        FileStep::MakeDirectory => {
             let result = in_parent(handle.make_directory(*attributes), progress)?;
             progress.stepwise("create the directory", result)
         }
-        Step::MakeSymlink => {
+        FileStep::MakeSymlink => {
             let target = desired.target.as_deref().unwrap_or_default();
             let result = in_parent(handle.make_symlink(target.as_bytes(), *attributes), progress)?;
             progress.stepwise("create the symbolic link", result)
         }
-        Step::SetAttributes => progress.stepwise("set owner, group and mode", handle.set_attributes(*attributes)),
+        FileStep::SetAttributes => progress.stepwise("set owner, group and mode", handle.set_attributes(*attributes)),
     }
 }
 
@@ -209,58 +209,58 @@ mod tests {
     use crate::testing::{desired, digest, object, state};
     use crate::write::Write;
 
-    const WRITE: Step = Step::Write { in_place: false };
+    const WRITE: FileStep = FileStep::Write { in_place: false };
 
-    fn from(ensure: Ensure, force: bool, kind: Option<Kind>) -> Vec<Step> {
+    fn from(ensure: Ensure, force: bool, kind: Option<Kind>) -> Vec<FileStep> {
         steps(&Desired { force, ..desired(ensure) }, &state(kind.map(object)))
     }
 
     #[test]
     fn missing_object_takes_one_step() {
         assert_eq!(from(Ensure::File, false, None), [WRITE]);
-        assert_eq!(from(Ensure::Directory, false, None), [Step::MakeDirectory]);
-        assert_eq!(from(Ensure::Symlink, false, None), [Step::MakeSymlink]);
+        assert_eq!(from(Ensure::Directory, false, None), [FileStep::MakeDirectory]);
+        assert_eq!(from(Ensure::Symlink, false, None), [FileStep::MakeSymlink]);
         assert_eq!(from(Ensure::Absent, false, None), []);
     }
 
     #[test]
     fn force_removes_directory_with_contents() {
         let one = |force, kind| from(Ensure::Absent, force, Some(kind));
-        assert_eq!(one(false, Kind::Directory), [Step::Remove { recursive: false }]);
-        assert_eq!(one(true, Kind::Directory), [Step::Remove { recursive: true }]);
-        assert_eq!(one(true, Kind::File), [Step::Remove { recursive: false }]);
-        assert_eq!(one(true, Kind::Symlink), [Step::Remove { recursive: false }]);
+        assert_eq!(one(false, Kind::Directory), [FileStep::Remove { recursive: false }]);
+        assert_eq!(one(true, Kind::Directory), [FileStep::Remove { recursive: true }]);
+        assert_eq!(one(true, Kind::File), [FileStep::Remove { recursive: false }]);
+        assert_eq!(one(true, Kind::Symlink), [FileStep::Remove { recursive: false }]);
     }
 
     #[test]
     fn other_type_is_removed_first() {
         let forced = |ensure, kind| from(ensure, true, Some(kind));
-        assert_eq!(forced(Ensure::File, Kind::Directory), [Step::Remove { recursive: true }, WRITE]);
-        assert_eq!(forced(Ensure::Symlink, Kind::Socket), [Step::Remove { recursive: false }, Step::MakeSymlink]);
-        assert_eq!(forced(Ensure::Directory, Kind::File), [Step::Remove { recursive: false }, Step::MakeDirectory]);
-        assert_eq!(forced(Ensure::Symlink, Kind::Directory), [Step::Remove { recursive: true }, Step::MakeSymlink]);
-        assert_eq!(forced(Ensure::Symlink, Kind::File), [Step::MakeSymlink]);
+        assert_eq!(forced(Ensure::File, Kind::Directory), [FileStep::Remove { recursive: true }, WRITE]);
+        assert_eq!(forced(Ensure::Symlink, Kind::Socket), [FileStep::Remove { recursive: false }, FileStep::MakeSymlink]);
+        assert_eq!(forced(Ensure::Directory, Kind::File), [FileStep::Remove { recursive: false }, FileStep::MakeDirectory]);
+        assert_eq!(forced(Ensure::Symlink, Kind::Directory), [FileStep::Remove { recursive: true }, FileStep::MakeSymlink]);
+        assert_eq!(forced(Ensure::Symlink, Kind::File), [FileStep::MakeSymlink]);
         assert_eq!(forced(Ensure::File, Kind::Symlink), [WRITE]);
         assert_eq!(forced(Ensure::File, Kind::Fifo), [WRITE]);
     }
 
     #[test]
     fn only_new_content_rewrites_file() {
-        let wanted = Desired { mode: Mode::from_bits(0o600), ..desired(Ensure::File).with_content("a") };
+        let declared = Desired { mode: Mode::from_bits(0o600), ..desired(Ensure::File).with_content("a") };
         let with = |content| state(Some(Object { digest: Some(digest(content)), ..object(Kind::File) }));
-        assert_eq!(steps(&wanted, &with("a")), [Step::SetAttributes]);
-        assert_eq!(steps(&wanted, &with("b")), [WRITE]);
-        assert_eq!(from(Ensure::File, false, Some(Kind::File)), [Step::SetAttributes]);
-        assert_eq!(from(Ensure::Directory, false, Some(Kind::Directory)), [Step::SetAttributes]);
+        assert_eq!(steps(&declared, &with("a")), [FileStep::SetAttributes]);
+        assert_eq!(steps(&declared, &with("b")), [WRITE]);
+        assert_eq!(from(Ensure::File, false, Some(Kind::File)), [FileStep::SetAttributes]);
+        assert_eq!(from(Ensure::Directory, false, Some(Kind::Directory)), [FileStep::SetAttributes]);
     }
 
     #[test]
     fn mounted_file_is_written_in_place() {
-        let wanted = desired(Ensure::File).with_content("a");
+        let declared = desired(Ensure::File).with_content("a");
         let old = || Object { digest: Some(digest("b")), ..object(Kind::File) };
-        let in_place = [Step::Write { in_place: true }];
-        assert_eq!(steps(&wanted, &state(Some(Object { obstacles: Obstacles::MOUNTED, ..old() }))), in_place);
-        let chosen = Desired { write: Write::InPlace, ..wanted };
+        let in_place = [FileStep::Write { in_place: true }];
+        assert_eq!(steps(&declared, &state(Some(Object { obstacles: Obstacles::MOUNTED, ..old() }))), in_place);
+        let chosen = Desired { write: Write::InPlace, ..declared };
         assert_eq!(steps(&chosen, &state(Some(old()))), in_place);
         assert_eq!(steps(&chosen, &state(Some(object(Kind::Fifo)))), [WRITE]);
         assert_eq!(steps(&chosen, &state(None)), [WRITE]);
@@ -268,17 +268,17 @@ mod tests {
 
     #[test]
     fn only_new_target_recreates_link() {
-        let wanted = Desired { target: Some("b".into()), ..desired(Ensure::Symlink) };
+        let declared = Desired { target: Some("b".into()), ..desired(Ensure::Symlink) };
         let with = |target: &[u8]| state(Some(Object { target: Some(Bytes(target.to_vec())), ..object(Kind::Symlink) }));
-        assert_eq!(steps(&wanted, &with(b"b")), [Step::SetAttributes]);
-        assert_eq!(steps(&wanted, &with(b"c")), [Step::MakeSymlink]);
+        assert_eq!(steps(&declared, &with(b"b")), [FileStep::SetAttributes]);
+        assert_eq!(steps(&declared, &with(b"c")), [FileStep::MakeSymlink]);
     }
 
     #[test]
     fn all_managed_attributes_are_set_together() {
-        let wanted =
+        let declared =
             Desired { owner: Some(Principal::Name("web".into())), mode: Mode::from_bits(0o4755), ..desired(Ensure::File) };
-        let set = attributes(&wanted, &State { owner: Some(33), ..state(None) });
+        let set = attributes(&declared, &State { owner: Some(33), ..state(None) });
         assert_eq!((set.owner, set.group, set.mode), (Some(33), None, Some(0o4755)));
     }
 

@@ -6,7 +6,7 @@ use runtime_sdk::{Action, Bytes, Change, Diagnostic, Ensure as _, LifecycleError
 use serde_json::json;
 
 use crate::desired::{Desired, Ensure};
-use crate::state::{Object, State, wanted_kind, word};
+use crate::state::{Object, State, desired_kind, word};
 
 /// Returns the differences, or an empty list if the node is as desired.
 ///
@@ -21,15 +21,15 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
 }
 
 fn differing(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
-    let wanted = wanted_kind(desired.ensure);
+    let expected_kind = desired_kind(desired.ensure);
     match &state.object {
-        None if wanted.is_none() || desired.if_exists => Ok(Vec::new()),
-        None => all_of_it(desired, state, None, "does not exist"),
-        Some(object) if Some(object.kind) == wanted => attributes(desired, state, object),
-        Some(object) if wanted.is_none() => Ok(vec![ensure(desired, Some(object.kind), "exists")?]),
+        None if expected_kind.is_none() || desired.if_exists => Ok(Vec::new()),
+        None => creation_changes(desired, state, None, "does not exist"),
+        Some(object) if Some(object.kind) == expected_kind => attributes(desired, state, object),
+        Some(object) if expected_kind.is_none() => Ok(vec![ensure(desired, Some(object.kind), "exists")?]),
         Some(object) if desired.may_replace(object.kind == Kind::Symlink) => {
             let reason = format!("a {} exists at the path", word(object.kind));
-            all_of_it(desired, state, Some(object.kind), &reason)
+            creation_changes(desired, state, Some(object.kind), &reason)
         }
         Some(object) => Err(wrong_kind(object.kind, desired.ensure)),
     }
@@ -37,17 +37,17 @@ fn differing(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
 
 /// Returns the action that applying will take. Called only if there are changes.
 pub fn action(desired: &Desired, state: &State) -> Action {
-    let wanted = wanted_kind(desired.ensure);
+    let expected_kind = desired_kind(desired.ensure);
     match &state.object {
-        _ if wanted.is_none() => Action::Delete,
+        _ if expected_kind.is_none() => Action::Delete,
         None => Action::Create,
-        Some(object) if Some(object.kind) == wanted => Action::Update,
+        Some(object) if Some(object.kind) == expected_kind => Action::Update,
         Some(_) => Action::Replace,
     }
 }
 
-fn wrong_kind(found: Kind, wanted: Ensure) -> LifecycleError {
-    let message = format!("expected a {} at the path, found a {}", wanted.as_str(), word(found));
+fn wrong_kind(found: Kind, expected: Ensure) -> LifecycleError {
+    let message = format!("expected a {} at the path, found a {}", expected.as_str(), word(found));
     let hint = match found {
         Kind::Directory => "set `force = true` to replace the directory and its contents, or move it away",
         Kind::Symlink => "set `links = \"replace\"` to replace the link, or `links = \"follow\"` to manage its destination",
@@ -63,7 +63,7 @@ fn ensure(desired: &Desired, found: Option<Kind>, reason: &str) -> NodeResult<Ch
 }
 
 /// Returns the changes for a new object: the object itself and each managed attribute.
-fn all_of_it(desired: &Desired, state: &State, found: Option<Kind>, reason: &str) -> NodeResult<Vec<Change>> {
+fn creation_changes(desired: &Desired, state: &State, found: Option<Kind>, reason: &str) -> NodeResult<Vec<Change>> {
     let mut changes = vec![ensure(desired, found, reason)?];
     changes.extend(state.missing.iter().map(|directory| parent(directory)).collect::<NodeResult<Vec<_>>>()?);
     changes.extend(differences(desired, state, None)?);
@@ -109,7 +109,7 @@ fn content(desired: &Desired, path: &str, object: Option<&Object>) -> NodeResult
         let change = Change::new("content", None, Some(Value::from(name)), NEW)?;
         return Ok(Some(change.content(path.as_bytes(), Content::Asset(name.to_owned()))));
     };
-    let kept = match desired.backup {
+    let backup_note = match desired.backup {
         0 => "",
         _ if desired.is_sensitive() => "; the old version is not kept, because it may be sensitive",
         _ => "; the old version is kept",
@@ -121,7 +121,7 @@ fn content(desired: &Desired, path: &str, object: Option<&Object>) -> NodeResult
         true => "; the file is overwritten in place, not atomically",
         false => "",
     };
-    let reason = format!("the content differs{kept}{in_place}");
+    let reason = format!("the content differs{backup_note}{in_place}");
     let change = Change::new("content", before.map(Value::from), Some(Value::from(name)), reason)?;
     Ok(Some(change.content(path.as_bytes(), Content::Asset(name.to_owned()))))
 }
@@ -131,21 +131,21 @@ fn content(desired: &Desired, path: &str, object: Option<&Object>) -> NodeResult
 fn account(
     attribute: &str,
     declared: Option<&Principal>,
-    wanted: Option<u32>,
+    declared_id: Option<u32>,
     object: Option<&Object>,
     of: fn(&Object) -> u32,
 ) -> NodeResult<Option<Change>> {
     let Some(declared) = declared else { return Ok(None) };
     let found = object.map(of);
-    let Some(wanted) = wanted else {
+    let Some(declared_id) = declared_id else {
         let reason = "the name does not exist on the node yet; another resource must create it first";
         return Change::new(attribute, found.map(Value::from), Some(json!(declared)), reason).map(Some);
     };
     let mut reason = match found {
-        Some(found) if found == wanted => return Ok(None),
+        Some(found) if found == declared_id => return Ok(None),
         Some(found) => match declared {
             Principal::Id(_) => format!("the {attribute} has the id {found}"),
-            Principal::Name(_) => format!("the {attribute} has the id {found}; the declared name has the id {wanted}"),
+            Principal::Name(_) => format!("the {attribute} has the id {found}; the declared name has the id {declared_id}"),
         },
         None => NEW.to_owned(),
     };
@@ -156,21 +156,21 @@ fn account(
 }
 
 fn mode(desired: &Desired, object: Option<&Object>) -> NodeResult<Option<Change>> {
-    let Some(wanted) = desired.mode else { return Ok(None) };
+    let Some(declared) = desired.mode else { return Ok(None) };
     let found = object.and_then(|object| object.mode);
-    if found == Some(wanted) {
+    if found == Some(declared) {
         return Ok(None);
     }
     let reason = match found {
-        Some(found) => permission_reason(found.bits(), wanted.bits()),
+        Some(found) => permission_reason(found.bits(), declared.bits()),
         None => NEW,
     };
-    Change::new("mode", found.map(|mode| json!(mode)), Some(json!(wanted)), reason).map(Some)
+    Change::new("mode", found.map(|mode| json!(mode)), Some(json!(declared)), reason).map(Some)
 }
 
 /// Describes a difference in permissions, so that an operator can decide whether it matters.
-fn permission_reason(found: u32, wanted: u32) -> &'static str {
-    match (found & !wanted != 0, wanted & !found != 0) {
+fn permission_reason(found: u32, declared: u32) -> &'static str {
+    match (found & !declared != 0, declared & !found != 0) {
         (true, false) => "more permissive than declared",
         (false, true) => "less permissive than declared",
         _ => "the permissions differ",
@@ -178,13 +178,13 @@ fn permission_reason(found: u32, wanted: u32) -> &'static str {
 }
 
 fn target(desired: &Desired, object: Option<&Object>) -> NodeResult<Option<Change>> {
-    let Some(wanted) = &desired.target else { return Ok(None) };
+    let Some(declared) = &desired.target else { return Ok(None) };
     let found = object.and_then(|object| object.target.as_ref());
-    if found.is_some_and(|Bytes(found)| found == wanted.as_bytes()) {
+    if found.is_some_and(|Bytes(found)| found == declared.as_bytes()) {
         return Ok(None);
     }
     let reason = if found.is_some() { "the target differs" } else { NEW };
-    Change::new("target", found.map(|bytes| json!(bytes)), Some(json!(wanted)), reason).map(Some)
+    Change::new("target", found.map(|bytes| json!(bytes)), Some(json!(declared)), reason).map(Some)
 }
 
 #[cfg(test)]
@@ -222,54 +222,54 @@ mod tests {
 
     #[test]
     fn missing_object_lists_all_attributes() {
-        let wanted = Desired { mode: Mode::from_bits(0o640), ..desired(Ensure::File).with_content("a") };
-        assert_eq!(names(&wanted, &state(None)), ["ensure", "content", "mode"]);
-        assert_eq!(action(&wanted, &state(None)), Action::Create);
+        let declared = Desired { mode: Mode::from_bits(0o640), ..desired(Ensure::File).with_content("a") };
+        assert_eq!(names(&declared, &state(None)), ["ensure", "content", "mode"]);
+        assert_eq!(action(&declared, &state(None)), Action::Create);
         assert_eq!(only(&desired(Ensure::File), &state(None)), (text(r#""absent""#), text(r#""file""#), "does not exist".into()));
     }
 
     #[test]
     fn created_parents_are_listed_as_changes() {
-        let wanted = Desired { parents: true, ..desired(Ensure::File) };
+        let declared = Desired { parents: true, ..desired(Ensure::File) };
         let found = State { missing: vec!["/srv".into(), "/srv/site".into()], ..state(None) };
-        let changes = changes(&wanted, &found).unwrap();
-        let told: Vec<_> = changes.iter().map(|change| (change.attribute.as_str(), change.after.as_deref())).collect();
-        let made = |directory| ("parents", Some(directory));
-        assert_eq!(told, [("ensure", Some(r#""file""#)), made(r#""/srv""#), made(r#""/srv/site""#)]);
-        assert_eq!(names(&wanted, &state(Some(object(Kind::File)))), Vec::<String>::new(), "they are not managed further");
+        let changes = changes(&declared, &found).unwrap();
+        let values: Vec<_> = changes.iter().map(|change| (change.attribute.as_str(), change.after.as_deref())).collect();
+        let new_parent = |directory| ("parents", Some(directory));
+        assert_eq!(values, [("ensure", Some(r#""file""#)), new_parent(r#""/srv""#), new_parent(r#""/srv/site""#)]);
+        assert_eq!(names(&declared, &state(Some(object(Kind::File)))), Vec::<String>::new(), "they are not managed further");
     }
 
     #[test]
     fn if_exists_creates_nothing() {
-        let wanted = Desired { if_exists: true, mode: Mode::from_bits(0o600), ..desired(Ensure::File) };
-        assert_eq!(names(&wanted, &state(None)), Vec::<String>::new());
-        assert_eq!(names(&wanted, &state(Some(object(Kind::File)))), ["mode"]);
+        let declared = Desired { if_exists: true, mode: Mode::from_bits(0o600), ..desired(Ensure::File) };
+        assert_eq!(names(&declared, &state(None)), Vec::<String>::new());
+        assert_eq!(names(&declared, &state(Some(object(Kind::File)))), ["mode"]);
     }
 
     #[test]
     fn content_is_compared_by_digest() {
-        let wanted = desired(Ensure::File).with_content("a");
+        let declared = desired(Ensure::File).with_content("a");
         let same = Object { digest: Some(digest("a")), ..object(Kind::File) };
-        assert_eq!(names(&wanted, &state(Some(same))), Vec::<String>::new());
+        assert_eq!(names(&declared, &state(Some(same))), Vec::<String>::new());
         let other = state(Some(Object { digest: Some(digest("b")), ..object(Kind::File) }));
-        let change = changes(&wanted, &other).unwrap().remove(0);
+        let change = changes(&declared, &other).unwrap().remove(0);
         assert_eq!((change.before, change.after), (Some(json!(digest("b")).to_string()), Some(json!(digest("a")).to_string())));
         let content = change.content.unwrap();
         assert_eq!((content.path, content.content), (b"/srv/it".to_vec(), Content::Asset(digest("a"))));
-        assert_eq!((change.reason.as_str(), action(&wanted, &other)), ("the content differs", Action::Update));
-        let kept = Desired { backup: 1, ..wanted };
-        assert_eq!(changes(&kept, &other).unwrap()[0].reason, "the content differs; the old version is kept");
+        assert_eq!((change.reason.as_str(), action(&declared, &other)), ("the content differs", Action::Update));
+        let with_backup = Desired { backup: 1, ..declared };
+        assert_eq!(changes(&with_backup, &other).unwrap()[0].reason, "the content differs; the old version is kept");
     }
 
     #[test]
     fn reasons_warn_of_side_effects() {
-        let wanted = Desired { backup: 1, ..desired(Ensure::File).with_content("a") };
+        let declared = Desired { backup: 1, ..desired(Ensure::File).with_content("a") };
         let with = |obstacles| state(Some(Object { digest: Some(digest("b")), obstacles, ..object(Kind::File) }));
         assert_eq!(
-            only(&wanted, &with(Obstacles::MOUNTED)).2,
+            only(&declared, &with(Obstacles::MOUNTED)).2,
             "the content differs; the old version is kept; the file is overwritten in place, not atomically, because it is a mount point"
         );
-        let chosen = Desired { backup: 0, write: Write::InPlace, ..wanted };
+        let chosen = Desired { backup: 0, write: Write::InPlace, ..declared };
         assert_eq!(
             only(&chosen, &with(Obstacles::empty())).2,
             "the content differs; the file is overwritten in place, not atomically"
@@ -284,50 +284,50 @@ mod tests {
 
     #[test]
     fn missing_digest_is_an_error() {
-        let wanted = desired(Ensure::File).with_content("a");
-        assert!(changes(&wanted, &state(Some(object(Kind::File)))).is_err());
+        let declared = desired(Ensure::File).with_content("a");
+        assert!(changes(&declared, &state(Some(object(Kind::File)))).is_err());
     }
 
     #[test]
     fn modes_are_compared_as_numbers() {
-        let wanted = Desired { mode: "644".parse().ok(), ..desired(Ensure::File) };
+        let declared = Desired { mode: "644".parse().ok(), ..desired(Ensure::File) };
         let with = |bits| state(Some(Object { mode: Mode::from_bits(bits), ..object(Kind::File) }));
-        assert_eq!(names(&wanted, &with(0o644)), Vec::<String>::new());
-        let reason = |bits| only(&wanted, &with(bits)).2;
+        assert_eq!(names(&declared, &with(0o644)), Vec::<String>::new());
+        let reason = |bits| only(&declared, &with(bits)).2;
         assert_eq!(reason(0o666), "more permissive than declared");
         assert_eq!(reason(0o600), "less permissive than declared");
         assert_eq!(reason(0o700), "the permissions differ");
-        assert_eq!(only(&wanted, &with(0o600)).0, text(r#""0600""#));
+        assert_eq!(only(&declared, &with(0o600)).0, text(r#""0600""#));
     }
 
     #[test]
     fn owners_are_compared_by_id() {
-        let wanted = Desired { owner: Some(Principal::Name("web".into())), ..desired(Ensure::File) };
+        let declared = Desired { owner: Some(Principal::Name("web".into())), ..desired(Ensure::File) };
         let with = |found| State { owner: Some(33), ..state(Some(Object { owner: found, ..object(Kind::File) })) };
-        assert_eq!(names(&wanted, &with(33)), Vec::<String>::new());
-        let (before, after, reason) = only(&wanted, &with(7));
+        assert_eq!(names(&declared, &with(33)), Vec::<String>::new());
+        let (before, after, reason) = only(&declared, &with(7));
         assert_eq!((before, after), (text("7"), text(r#""web""#)));
         assert_eq!(reason, "the owner has the id 7; the declared name has the id 33");
         let unknown = State { owner: None, ..with(7) };
-        assert_eq!(only(&wanted, &unknown).2, "the name does not exist on the node yet; another resource must create it first");
+        assert_eq!(only(&declared, &unknown).2, "the name does not exist on the node yet; another resource must create it first");
         let by_id = Desired { owner: Some(Principal::Id(33)), ..desired(Ensure::File) };
         assert_eq!(only(&by_id, &with(7)).2, "the owner has the id 7");
     }
 
     #[test]
     fn link_targets_are_compared_by_bytes() {
-        let wanted = Desired { target: text("b"), ..desired(Ensure::Symlink) };
+        let declared = Desired { target: text("b"), ..desired(Ensure::Symlink) };
         let with = |target: &[u8]| state(Some(Object { target: Some(Bytes(target.to_vec())), ..object(Kind::Symlink) }));
-        assert_eq!(names(&wanted, &with(b"b")), Vec::<String>::new());
-        assert_eq!(only(&wanted, &with(b"./b")), (text(r#""./b""#), text(r#""b""#), "the target differs".into()));
-        assert_eq!(only(&wanted, &with(b"\xff")).0, text(r#"{"$bytes":"/w=="}"#));
+        assert_eq!(names(&declared, &with(b"b")), Vec::<String>::new());
+        assert_eq!(only(&declared, &with(b"./b")), (text(r#""./b""#), text(r#""b""#), "the target differs".into()));
+        assert_eq!(only(&declared, &with(b"\xff")).0, text(r#"{"$bytes":"/w=="}"#));
     }
 
     #[test]
     fn wrong_type_fails_with_hint() {
         for ensure in [Ensure::File, Ensure::Directory, Ensure::Symlink] {
             for kind in [Kind::File, Kind::Directory, Kind::Symlink, Kind::Fifo, Kind::Socket, Kind::BlockDevice] {
-                if wanted_kind(ensure) == Some(kind) {
+                if desired_kind(ensure) == Some(kind) {
                     continue;
                 }
                 let error = changes(&desired(ensure), &state(Some(object(kind)))).unwrap_err();
@@ -341,21 +341,21 @@ mod tests {
 
     #[test]
     fn force_replaces_other_type() {
-        let wanted = Desired { force: true, mode: Mode::from_bits(0o644), ..desired(Ensure::File) };
+        let declared = Desired { force: true, mode: Mode::from_bits(0o644), ..desired(Ensure::File) };
         let found = state(Some(object(Kind::Directory)));
-        assert_eq!(names(&wanted, &found), ["ensure", "mode"], "also what would be equal: the new object has to get it");
-        assert_eq!(changes(&wanted, &found).unwrap()[0].reason, "a directory exists at the path");
-        assert_eq!(action(&wanted, &found), Action::Replace);
+        assert_eq!(names(&declared, &found), ["ensure", "mode"], "also what would be equal: the new object has to get it");
+        assert_eq!(changes(&declared, &found).unwrap()[0].reason, "a directory exists at the path");
+        assert_eq!(action(&declared, &found), Action::Replace);
     }
 
     #[test]
     fn links_replace_affects_only_links() {
         for ensure in [Ensure::File, Ensure::Directory] {
-            let wanted = Desired { links: Links::Replace, ..desired(ensure) };
+            let declared = Desired { links: Links::Replace, ..desired(ensure) };
             let found = state(Some(object(Kind::Symlink)));
-            assert_eq!(changes(&wanted, &found).unwrap()[0].reason, "a symlink exists at the path");
-            assert_eq!(action(&wanted, &found), Action::Replace);
-            assert!(changes(&wanted, &state(Some(object(Kind::Socket)))).is_err(), "of other kinds nothing was said");
+            assert_eq!(changes(&declared, &found).unwrap()[0].reason, "a symlink exists at the path");
+            assert_eq!(action(&declared, &found), Action::Replace);
+            assert!(changes(&declared, &state(Some(object(Kind::Socket)))).is_err(), "of other kinds nothing was said");
             let followed = Desired { links: Links::Follow, leads_to: vec!["/run/it".into()], ..desired(ensure) };
             assert!(changes(&followed, &found).is_err(), "what a link leads to is no link");
         }
@@ -363,10 +363,10 @@ mod tests {
 
     #[test]
     fn followed_link_reports_its_destination() {
-        let wanted =
+        let declared =
             Desired { links: Links::Follow, leads_to: vec!["/run/it".into()], ..desired(Ensure::File).with_content("a") };
         let other = Object { digest: Some(digest("b")), ..object(Kind::File) };
-        let change = changes(&wanted, &State { at: Some("/run/it".into()), ..state(Some(other)) }).unwrap().remove(0);
+        let change = changes(&declared, &State { at: Some("/run/it".into()), ..state(Some(other)) }).unwrap().remove(0);
         assert_eq!(change.reason, "the content differs; the link at the path points to `/run/it`");
         assert_eq!(change.content.unwrap().path, b"/run/it");
     }
@@ -374,8 +374,8 @@ mod tests {
     #[test]
     fn absent_deletes_any_object() {
         let found = state(Some(object(Kind::Socket)));
-        let wanted = desired(Ensure::Absent);
-        assert_eq!(only(&wanted, &found), (text(r#""socket""#), text(r#""absent""#), "exists".into()));
-        assert_eq!(action(&wanted, &found), Action::Delete);
+        let declared = desired(Ensure::Absent);
+        assert_eq!(only(&declared, &found), (text(r#""socket""#), text(r#""absent""#), "exists".into()));
+        assert_eq!(action(&declared, &found), Action::Delete);
     }
 }

@@ -252,9 +252,9 @@ mod tests {
     fn parents_are_created_but_not_claimed() {
         let declaration = Declaration::new().set("path", "/srv/site/pages/index").set("parents", true);
         let footprint = testing::footprint::<File>(&declaration).unwrap();
-        let made = ["/srv/site/pages", "/srv/site", "/srv"].map(Effect::make_directory);
+        let parent_effects = ["/srv/site/pages", "/srv/site", "/srv"].map(Effect::make_directory);
         assert_eq!(footprint.effects[0], Effect::write_path("/srv/site/pages/index"));
-        assert_eq!(footprint.effects[1..], made);
+        assert_eq!(footprint.effects[1..], parent_effects);
         assert_eq!(footprint.affected_paths, [b"/srv/site/pages/index".to_vec()]);
         testing::agree::<File>(&declaration);
         let at_the_top = Declaration::new().set("path", "/index").set("parents", true);
@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn compile_error_names_attribute() {
-        let refused = [
+        let invalid = [
             (Declaration::new(), "path"),
             (Declaration::new().set("path", "etc/motd"), "path"),
             (Declaration::new().set("path", "/"), "path"),
@@ -296,7 +296,7 @@ mod tests {
             (Declaration::new().set("path", format!("/{}", "n".repeat(252))).set("backup", 1), "backup"),
             (file().set("owner", json!({"$secret": "0"})), "owner"),
         ];
-        for (declaration, attribute) in refused {
+        for (declaration, attribute) in invalid {
             assert_eq!(refusal(&declaration).attribute.as_deref(), Some(attribute));
         }
     }

@@ -49,7 +49,7 @@ pub fn directories_above(path: &str) -> impl Iterator<Item = &str> {
 
 /// Returns the effect that claims the name of a replaced version. The number is 0 until the
 /// version gets its final one.
-fn kept(path: &str, number: u32) -> Effect {
+fn backup_effect(path: &str, number: u32) -> Effect {
     Effect { actions: vec!["write".into()], ..Effect::write_path(format!("{path}.~{number}~")) }
 }
 
@@ -81,7 +81,7 @@ impl Identity<'_> {
     fn place(&self, own: Footprint, place: &str) -> Footprint {
         let own = own.effect(Effect::write_path(place)).affects(place);
         let versions = if self.backup > 0 { 0..self.backup + 1 } else { 0..0 };
-        let own = versions.fold(own, |own, number| own.effect(kept(place, number)));
+        let own = versions.fold(own, |own, number| own.effect(backup_effect(place, number)));
         if self.force && self.ensure != Ensure::Directory { own.effect(Effect::write_path(format!("{place}/**"))) } else { own }
     }
 }

@@ -89,45 +89,45 @@ impl Definition for File {
 /// State of the path, with the answers of the program that reads it.
 #[derive(Debug, serde::Serialize)]
 #[serde(transparent)]
-pub struct Checked {
+pub struct CheckedState {
     state: State,
     #[serde(skip)]
-    answers: reader::Answers,
+    answers: reader::ReaderAnswers,
 }
 
 impl StateType for File {
-    type State = Checked;
+    type State = CheckedState;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<Checked> {
+    fn read(desired: &Desired, _context: &Context) -> NodeResult<CheckedState> {
         let state = state::read(desired)?;
         let is_managed = state.object.is_some() || !desired.if_exists;
-        Ok(Checked { state, answers: if is_managed { reader::ask(desired)? } else { reader::Answers::default() } })
+        Ok(CheckedState { state, answers: if is_managed { reader::ask(desired)? } else { reader::ReaderAnswers::default() } })
     }
 
-    fn expected_changes(desired: &Desired, Checked { state, answers }: &Checked) -> NodeResult<Vec<Change>> {
+    fn expected_changes(desired: &Desired, CheckedState { state, answers }: &CheckedState) -> NodeResult<Vec<Change>> {
         match &answers.overridden {
             Some(reason) => Ok(vec![Change::new("content", None, None, reason.as_str())?]),
             None => compare::changes(desired, state),
         }
     }
 
-    fn obstacle(_desired: &Desired, checked: &Checked) -> Option<String> {
+    fn obstacle(_desired: &Desired, checked: &CheckedState) -> Option<String> {
         checked.answers.overridden.clone()
     }
 
-    fn action(desired: &Desired, checked: &Checked) -> Action {
+    fn action(desired: &Desired, checked: &CheckedState) -> Action {
         compare::action(desired, &checked.state)
     }
 
-    fn planned(desired: &Desired, checked: &Checked) -> Vec<PlannedObject> {
+    fn planned(desired: &Desired, checked: &CheckedState) -> Vec<PlannedObject> {
         planned::objects(desired, &checked.state)
     }
 
-    fn validation(desired: &Desired, checked: &Checked) -> Option<Validation> {
+    fn validation(desired: &Desired, checked: &CheckedState) -> Option<Validation> {
         planned::validation(desired).or_else(|| checked.answers.validation.clone())
     }
 
-    fn apply(desired: &Desired, checked: &Checked, _context: &Context) -> NodeResult<Outcome> {
+    fn apply(desired: &Desired, checked: &CheckedState, _context: &Context) -> NodeResult<Outcome> {
         apply::apply(desired, &checked.state)
     }
 

@@ -19,10 +19,10 @@ const FROM_DIRECTORY: &str = "a directory is removed after its contents";
 /// Returns the order of one resource relative to the declared directories.
 pub fn edges(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
     let mut edges = Vec::new();
-    let mut seen = Vec::new();
+    let mut visited = Vec::new();
     for path in own_paths(id, desired, catalog)? {
-        if let Some(directory) = nearest(id, &path, catalog)?.filter(|directory| !seen.contains(&directory.id)) {
-            seen.push(directory.id.clone());
+        if let Some(directory) = nearest(id, &path, catalog)?.filter(|directory| !visited.contains(&directory.id)) {
+            visited.push(directory.id.clone());
             edges.extend(with_directory(id, desired, &directory)?);
         }
     }

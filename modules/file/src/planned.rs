@@ -42,9 +42,9 @@ mod tests {
 
     #[test]
     fn planned_file_has_content_and_attributes() {
-        let wanted = Desired { mode: Mode::from_bits(0o600), ..desired(Ensure::File).with_content("a") };
+        let declared = Desired { mode: Mode::from_bits(0o600), ..desired(Ensure::File).with_content("a") };
         let found = State { owner: Some(7), missing: vec!["/srv".into()], ..state(None) };
-        let [parent, file] = objects(&wanted, &found).try_into().unwrap();
+        let [parent, file] = objects(&declared, &found).try_into().unwrap();
         assert_eq!((parent.path.as_slice(), parent.kind, parent.mode), (&b"/srv"[..], PlannedKind::Directory, Some(0o755)));
         assert_eq!(file.kind, PlannedKind::File(Some(Content::Asset(digest("a")))));
         assert_eq!((file.owner, file.group, file.mode), (Some(7), None, Some(0o600)));

@@ -67,7 +67,7 @@ pub fn word(kind: Kind) -> &'static str {
 }
 
 /// Returns the kind that `ensure` requires, or `None` for `absent`.
-pub fn wanted_kind(ensure: Ensure) -> Option<Kind> {
+pub fn desired_kind(ensure: Ensure) -> Option<Kind> {
     match ensure {
         Ensure::File => Some(Kind::File),
         Ensure::Directory => Some(Kind::Directory),
@@ -77,23 +77,23 @@ pub fn wanted_kind(ensure: Ensure) -> Option<Kind> {
 }
 
 impl From<Observation> for Object {
-    fn from(seen: Observation) -> Self {
-        let has_mode = seen.kind != Kind::Symlink;
+    fn from(observed: Observation) -> Self {
+        let has_mode = observed.kind != Kind::Symlink;
         Self {
-            kind: seen.kind,
-            owner: seen.owner,
-            group: seen.group,
-            mode: Mode::from_bits(seen.mode).filter(|_| has_mode),
-            target: seen.target.map(Bytes),
-            digest: seen.digest,
-            obstacles: seen.obstacles,
+            kind: observed.kind,
+            owner: observed.owner,
+            group: observed.group,
+            mode: Mode::from_bits(observed.mode).filter(|_| has_mode),
+            target: observed.target.map(Bytes),
+            digest: observed.digest,
+            obstacles: observed.obstacles,
         }
     }
 }
 
 /// Observes the path and looks up the desired accounts.
 pub fn read(desired: &Desired) -> NodeResult<State> {
-    let Found { object, at, .. } = open(desired)?;
+    let OpenedObject { object, at, .. } = open(desired)?;
     let missing =
         if desired.parents && object.is_none() && at.is_none() { missing_directories(&desired.path)? } else { Vec::new() };
     Ok(State {
@@ -106,7 +106,7 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
 }
 
 /// Observed object and a handle on it.
-pub struct Found {
+pub struct OpenedObject {
     /// Handle on the path, or on the destination of the link there.
     pub handle: files::Object,
     /// Observed object, or `None` if nothing exists.
@@ -116,18 +116,18 @@ pub struct Found {
 }
 
 /// Observes the path, or the destination of the link there if `links` is `follow`.
-pub fn open(desired: &Desired) -> NodeResult<Found> {
+pub fn open(desired: &Desired) -> NodeResult<OpenedObject> {
     let (handle, object) = look(desired, &desired.path)?;
     let is_link = object.as_ref().is_some_and(|object| object.kind == Kind::Symlink);
     if !is_link || desired.links != Links::Follow {
-        return Ok(Found { handle, object, at: None });
+        return Ok(OpenedObject { handle, object, at: None });
     }
     let leads_to = handle.destination().before_change("follow the link at the path")?;
     let Some(at) = desired.leads_to.iter().find(|place| place.as_bytes() == leads_to) else {
         return Err(unchanged(leads_elsewhere(&leads_to)));
     };
     let (handle, object) = look(desired, at)?;
-    Ok(Found { handle, object, at: Some(at.clone()) })
+    Ok(OpenedObject { handle, object, at: Some(at.clone()) })
 }
 
 /// Opens and observes one path. Content is hashed only if it is managed.
@@ -155,7 +155,7 @@ fn missing_directories(path: &str) -> NodeResult<Vec<String>> {
     let mut missing = Vec::new();
     for directory in directories_above(path) {
         let handle = files::Object::open(directory.as_bytes()).before_change(LOOK)?;
-        match handle.observe(Detail::empty()).before_change(LOOK)?.map(|seen| seen.kind) {
+        match handle.observe(Detail::empty()).before_change(LOOK)?.map(|observed| observed.kind) {
             None => missing.push(directory.to_owned()),
             Some(Kind::Directory | Kind::Symlink) => break,
             Some(other) => return Err(unchanged(not_a_directory(directory, other))),
@@ -187,7 +187,7 @@ mod tests {
 
     use super::*;
 
-    fn seen(kind: Kind) -> Observation {
+    fn observation(kind: Kind) -> Observation {
         Observation {
             kind,
             owner: 1,
@@ -203,7 +203,8 @@ mod tests {
 
     #[test]
     fn recorded_state_omits_desired_ids() {
-        let state = State { object: Some(seen(Kind::File).into()), at: None, missing: Vec::new(), owner: Some(0), group: None };
+        let state =
+            State { object: Some(observation(Kind::File).into()), at: None, missing: Vec::new(), owner: Some(0), group: None };
         let expected = r#"{"object":{"digest":null,"group":2,"kind":"file","mode":"0777","owner":1,"target":null}}"#;
         assert_eq!(runtime_sdk::json::canonical(&state).unwrap(), expected);
         let followed = State { object: None, at: Some("/run/it".into()), ..state };
@@ -212,7 +213,7 @@ mod tests {
 
     #[test]
     fn symlink_has_target_but_no_mode() {
-        let link = Observation { target: Some(b"\xff".to_vec()), ..seen(Kind::Symlink) };
+        let link = Observation { target: Some(b"\xff".to_vec()), ..observation(Kind::Symlink) };
         let object = Object::from(link);
         assert_eq!((object.mode, object.target), (None, Some(Bytes(b"\xff".to_vec()))));
     }

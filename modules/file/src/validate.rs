@@ -112,7 +112,7 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
         ("backup", *backup > 0),
         ("target", target.is_some()),
     ];
-    match parameters.iter().find(|(name, is_given)| *is_given && meaningless(*ensure).contains(name)) {
+    match parameters.iter().find(|(name, is_set)| *is_set && meaningless(*ensure).contains(name)) {
         Some((name, _)) => Err(meaningless_attribute(name, *ensure).into()),
         None => Ok(()),
     }
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn validate_rejects_forged_state() {
-        let refused = [
+        let invalid = [
             r#"{"ensure":"file","path":"/a"}"#,
             r#"{"ensure":"file","force":false,"path":"a"}"#,
             r#"{"ensure":"file","force":false,"path":"/a/"}"#,
@@ -231,7 +231,7 @@ mod tests {
             r#"{"backup":101,"ensure":"file","force":false,"path":"/a"}"#,
             r#"{"backup":1,"ensure":"directory","force":false,"path":"/a"}"#,
         ];
-        for text in refused {
+        for text in invalid {
             assert_eq!(validate(text), None, "{text}");
         }
         let on_a_directory = format!(r#"{{"content":"{}","ensure":"directory","force":false,"path":"/a"}}"#, digest());

@@ -95,7 +95,7 @@ impl Definition for Firewall {
 pub struct State {
     files: Vec<FoundFile>,
     /// `None` in another root than `/`, which has no rules in force.
-    live: Option<Live>,
+    live: Option<LiveTable>,
     /// False if another resource must install `nft` first.
     #[serde(skip)]
     has_nft: bool,
@@ -103,20 +103,20 @@ pub struct State {
 
 /// Rules in force.
 #[derive(Debug, Clone, Serialize)]
-pub struct Live {
+pub struct LiveTable {
     /// `None` if the table does not exist.
     rules: Option<String>,
     /// Declared rules, as the kernel lists them.
     #[serde(skip)]
-    wanted: Option<String>,
+    declared: Option<String>,
     /// True if the table is loaded at boot. `None` without systemd.
     is_enabled: Option<bool>,
 }
 
-impl Live {
+impl LiveTable {
     fn read(desired: &Desired, rules: Option<String>) -> NodeResult<Self> {
         let name = &desired.name.0;
-        let wanted = match &desired.rules {
+        let declared = match &desired.rules {
             None => None,
             Some(rules) => Some(match kernel::try_firewall(name, rules) {
                 Err(HostError::InvalidArgument(message)) => {
@@ -132,7 +132,7 @@ impl Live {
             Err(HostError::Unsupported(_)) => None,
             status => Some(status.before_change("read the unit of the table")?.file_state == Some(FileState::Enabled)),
         };
-        Ok(Self { rules, wanted, is_enabled })
+        Ok(Self { rules, declared, is_enabled })
     }
 
     /// Returns the first line that only one of the two has: the one in force, and the declared one.
@@ -140,9 +140,9 @@ impl Live {
         let lines = |rules: &Option<String>| -> Vec<String> {
             rules.iter().flat_map(|rules| rules.lines()).map(|line| line.trim().to_owned()).collect()
         };
-        let (found, wanted) = (lines(&self.rules), lines(&self.wanted));
-        let extra = found.iter().find(|line| !wanted.contains(line)).cloned();
-        let missing = wanted.iter().find(|line| !found.contains(line)).cloned();
+        let (found, declared) = (lines(&self.rules), lines(&self.declared));
+        let extra = found.iter().find(|line| !declared.contains(line)).cloned();
+        let missing = declared.iter().find(|line| !found.contains(line)).cloned();
         (extra, missing)
     }
 }
@@ -162,16 +162,18 @@ impl StateType for Firewall {
                 }
                 State { files, live: None, has_nft: !message.contains("nft") }
             }
-            rules => {
-                State { files, live: Some(Live::read(desired, rules.before_change("read the rules in force")?)?), has_nft: true }
-            }
+            rules => State {
+                files,
+                live: Some(LiveTable::read(desired, rules.before_change("read the rules in force")?)?),
+                has_nft: true,
+            },
         })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let mut changes = owned_files::changes(&desired.files(), &state.files)?;
         let Some(live) = state.live.as_ref().filter(|_| changes.is_empty()) else { return Ok(changes) };
-        if live.rules != live.wanted {
+        if live.rules != live.declared {
             let (extra, missing) = live.differing();
             changes.push(Change::new("rules", extra.map(Value::from), missing.map(Value::from), "other rules are in force")?);
         }
@@ -203,7 +205,7 @@ impl StateType for Firewall {
         }
         owned_files::make_directory(DIRECTORY, UNCHANGED, &mut progress)?;
         owned_files::apply(&desired.files(), &state.files, &mut progress)?;
-        if live.is_some_and(|live| live.rules != live.wanted) {
+        if live.is_some_and(|live| live.rules != live.declared) {
             progress.whole("replace the table", kernel::set_firewall(&name.0, desired.rules.as_deref()))?;
         }
         if desired.rules.is_some() && is_enabled.is_some() {
@@ -244,7 +246,8 @@ mod tests {
     #[test]
     fn differing_rules_are_shown() {
         let rules = |text: &str| Some(text.to_owned());
-        let live = Live { rules: rules("chain a {\n\tdrop\n}\n"), wanted: rules("chain a {\n\taccept\n}\n"), is_enabled: None };
+        let live =
+            LiveTable { rules: rules("chain a {\n\tdrop\n}\n"), declared: rules("chain a {\n\taccept\n}\n"), is_enabled: None };
         assert_eq!(live.differing(), (rules("drop"), rules("accept")));
     }
 }

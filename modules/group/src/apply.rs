@@ -12,7 +12,7 @@ use crate::state::{self, State};
 /// follow from the current state.
 pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     let now = state::read(desired)?;
-    if !now.is_but_for_members(checked) {
+    if !now.matches_except_members(checked) {
         return Err(unchanged(Diagnostic::at("name", "the group changed after the check").hint("apply again")));
     }
     let mut progress = Progress::new();

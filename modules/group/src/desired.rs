@@ -81,7 +81,7 @@ pub fn compile(parameters: &Parameters) -> DefinitionResult<Compiled<Desired>> {
     let system = Attributes::system(parameters)?;
     if ensure == Presence::Absent {
         let parameters = [("gid", parameters.has("gid")?), ("system", system), ("members", members.is_some())];
-        if let Some((name, _)) = parameters.iter().find(|(_, is_given)| *is_given) {
+        if let Some((name, _)) = parameters.iter().find(|(_, is_set)| *is_set) {
             return Err(meaningless(name).into());
         }
     }
@@ -111,7 +111,7 @@ pub fn validate(desired: &Desired) -> DefinitionResult<Semantics> {
         }
     }
     let parameters = [("gid", gid.is_some()), ("system", *system), ("members", members.is_some())];
-    if let (Presence::Absent, Some((name, _))) = (ensure, parameters.iter().find(|(_, is_given)| *is_given)) {
+    if let (Presence::Absent, Some((name, _))) = (ensure, parameters.iter().find(|(_, is_set)| *is_set)) {
         return Err(meaningless(name).into());
     }
     let semantics = Semantics::new(desired.identity().footprint(), TIMEOUT).capability("accounts.read");
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn compile_error_names_attribute() {
-        let refused = [
+        let invalid = [
             (group().set("name", "-r"), "name"),
             (group().set("gid", 0), "gid"),
             (group().set("gid", -1), "gid"),
@@ -183,7 +183,7 @@ mod tests {
             (group().set("ensure", "absent").set("system", true), "system"),
             (group().set("ensure", "gone"), "ensure"),
         ];
-        for (declaration, attribute) in refused {
+        for (declaration, attribute) in invalid {
             assert_eq!(refusal(&declaration).attribute.as_deref(), Some(attribute));
         }
     }
@@ -201,7 +201,7 @@ mod tests {
 
     #[test]
     fn validate_rejects_forged_state() {
-        let refused = [
+        let invalid = [
             r#"{"ensure":"present","name":"web"}"#,
             r#"{"ensure":"present","name":"a:b","system":false}"#,
             r#"{"ensure":"present","gid":0,"name":"web","system":false}"#,
@@ -213,7 +213,7 @@ mod tests {
             r#"{"ensure":"absent","name":"web","system":true}"#,
             r#"{"ensure":"present","extra":1,"name":"web","system":false}"#,
         ];
-        for text in refused {
+        for text in invalid {
             let accepted = canonical::parse_canonical::<Desired>(text).ok().and_then(|desired| Group::validate(&desired).ok());
             assert_eq!(accepted, None, "{text}");
         }

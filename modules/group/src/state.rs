@@ -13,12 +13,12 @@ use crate::Desired;
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct State {
     /// Group with the declared name, or `None` if it does not exist.
-    pub group: Option<Found>,
+    pub group: Option<ObservedGroup>,
 }
 
 /// Group on the node.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Found {
+pub struct ObservedGroup {
     pub gid: u32,
     /// Users that the group lists, sorted. `None` if the members are not managed.
     pub members: Option<Vec<String>>,
@@ -29,8 +29,8 @@ pub struct Found {
 
 impl State {
     /// Returns true if both states are equal, ignoring the members.
-    pub fn is_but_for_members(&self, other: &State) -> bool {
-        let without = |state: &State| state.group.clone().map(|group| Found { members: None, ..group });
+    pub fn matches_except_members(&self, other: &State) -> bool {
+        let without = |state: &State| state.group.clone().map(|group| ObservedGroup { members: None, ..group });
         without(self) == without(other)
     }
 }
@@ -38,10 +38,11 @@ impl State {
 /// Reads the group from the node.
 pub fn read(desired: &Desired) -> NodeResult<State> {
     let group = accounts::read_group(&desired.name.0).before_change("read the group")?;
-    let found = |group: accounts::Group| Found {
+    let found = |group: accounts::Group| ObservedGroup {
         gid: group.id,
-        members: desired.members.as_ref().map(|wanted| {
-            let unwanted = group.hidden_members.into_iter().filter(|member| wanted.iter().all(|wanted| wanted.0 != *member));
+        members: desired.members.as_ref().map(|declared| {
+            let unwanted =
+                group.hidden_members.into_iter().filter(|member| declared.iter().all(|declared| declared.0 != *member));
             group.members.into_iter().chain(unwanted).collect::<BTreeSet<_>>().into_iter().collect()
         }),
         local: group.local,
@@ -56,7 +57,7 @@ pub fn read(desired: &Desired) -> NodeResult<State> {
 /// id 0 and would be removed or get another id.
 pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     if state.group.as_ref().is_some_and(|found| found.gid == 0) {
-        keep_superusers_group(desired)?;
+        protect_root_group(desired)?;
     }
     let changes = match (desired.ensure, &state.group) {
         (Presence::Absent, None) => Vec::new(),
@@ -79,7 +80,7 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
 
 /// Rejects removing the group with the id 0 or changing its id. The host never does this, so a
 /// plan must not promise it.
-fn keep_superusers_group(desired: &Desired) -> NodeResult<()> {
+fn protect_root_group(desired: &Desired) -> NodeResult<()> {
     let (attribute, what) = match (desired.ensure, desired.gid) {
         (Presence::Absent, _) => ("ensure", "removed"),
         (Presence::Present, Some(_)) => ("gid", "renumbered"),
@@ -100,29 +101,30 @@ fn ensure(desired: &Desired, reason: &str) -> NodeResult<Change> {
 const NEW: &str = "set on creation";
 
 /// Returns each managed attribute that differs from `found`, or all of them for a new group.
-fn differences(desired: &Desired, found: Option<&Found>) -> NodeResult<Vec<Change>> {
+fn differences(desired: &Desired, found: Option<&ObservedGroup>) -> NodeResult<Vec<Change>> {
     let mut changes = Vec::new();
-    if let Some(wanted) = desired.gid
-        && found.is_none_or(|found| found.gid != wanted.0)
+    if let Some(declared) = desired.gid
+        && found.is_none_or(|found| found.gid != declared.0)
     {
         let reason = if found.is_some() { "the id differs" } else { NEW };
-        changes.push(Change::new("gid", found.map(|found| json!(found.gid)), Some(json!(wanted)), reason)?);
+        changes.push(Change::new("gid", found.map(|found| json!(found.gid)), Some(json!(declared)), reason)?);
     }
-    if let Some(wanted) = &desired.members {
+    if let Some(declared) = &desired.members {
         let own = found.map(|found| found.members.clone().unwrap_or_default());
-        let reason = members_reason(wanted, own.as_deref());
-        changes
-            .extend(reason.map(|reason| Change::new("members", own.map(Value::from), Some(json!(wanted)), reason)).transpose()?);
+        let reason = members_reason(declared, own.as_deref());
+        changes.extend(
+            reason.map(|reason| Change::new("members", own.map(Value::from), Some(json!(declared)), reason)).transpose()?,
+        );
     }
     Ok(changes)
 }
 
 /// Describes how the members differ, or returns `None` if they do not. A new group has no members
 /// yet.
-fn members_reason(wanted: &[AccountName], own: Option<&[String]>) -> Option<String> {
-    let Some(own) = own else { return (!wanted.is_empty()).then(|| NEW.to_owned()) };
-    let missing = wanted.iter().filter(|member| !own.contains(&member.0)).count();
-    let more = own.iter().filter(|member| !wanted.iter().any(|wanted| wanted.0 == **member)).count();
+fn members_reason(declared: &[AccountName], own: Option<&[String]>) -> Option<String> {
+    let Some(own) = own else { return (!declared.is_empty()).then(|| NEW.to_owned()) };
+    let missing = declared.iter().filter(|member| !own.contains(&member.0)).count();
+    let more = own.iter().filter(|member| !declared.iter().any(|declared| declared.0 == **member)).count();
     match (missing, more) {
         (0, 0) => None,
         (missing, 0) => Some(format!("{missing} missing")),
@@ -147,49 +149,49 @@ mod tests {
 
     fn found(gid: u32, names: &[&str]) -> State {
         let members = Some(names.iter().map(|name| (*name).to_owned()).collect());
-        State { group: Some(Found { gid, members, local: true }) }
+        State { group: Some(ObservedGroup { gid, members, local: true }) }
     }
 
-    fn told(desired: &Desired, state: &State) -> Vec<(String, String)> {
+    fn reasons(desired: &Desired, state: &State) -> Vec<(String, String)> {
         changes(desired, state).unwrap().into_iter().map(|change| (change.attribute, change.reason)).collect()
     }
 
     #[test]
     fn omitted_attributes_are_ignored() {
-        assert_eq!(told(&desired(Presence::Present), &found(7, &["a"])), []);
-        assert_eq!(told(&desired(Presence::Absent), &State { group: None }), []);
+        assert_eq!(reasons(&desired(Presence::Present), &found(7, &["a"])), []);
+        assert_eq!(reasons(&desired(Presence::Absent), &State { group: None }), []);
     }
 
     #[test]
     fn new_group_lists_all_attributes() {
-        let wanted = Desired { gid: Some(AccountId(7)), members: members(&["a"]), ..desired(Presence::Present) };
-        let names: Vec<String> = told(&wanted, &State { group: None }).into_iter().map(|(name, _)| name).collect();
+        let declared = Desired { gid: Some(AccountId(7)), members: members(&["a"]), ..desired(Presence::Present) };
+        let names: Vec<String> = reasons(&declared, &State { group: None }).into_iter().map(|(name, _)| name).collect();
         assert_eq!(names, ["ensure", "gid", "members"]);
         let empty = Desired { members: members(&[]), ..desired(Presence::Present) };
-        assert_eq!(told(&empty, &State { group: None }).len(), 1, "a group that is made has no members");
+        assert_eq!(reasons(&empty, &State { group: None }).len(), 1, "a group that is made has no members");
     }
 
     #[test]
     fn differences_have_reasons() {
-        let wanted = Desired { gid: Some(AccountId(7)), members: members(&["a", "b"]), ..desired(Presence::Present) };
-        assert_eq!(told(&wanted, &found(7, &["a", "b"])), []);
-        assert_eq!(told(&wanted, &found(8, &["a", "b"])), [("gid".into(), "the id differs".into())]);
-        let reason = |names: &[&str]| told(&wanted, &found(7, names)).remove(0).1;
+        let declared = Desired { gid: Some(AccountId(7)), members: members(&["a", "b"]), ..desired(Presence::Present) };
+        assert_eq!(reasons(&declared, &found(7, &["a", "b"])), []);
+        assert_eq!(reasons(&declared, &found(8, &["a", "b"])), [("gid".into(), "the id differs".into())]);
+        let reason = |names: &[&str]| reasons(&declared, &found(7, names)).remove(0).1;
         assert_eq!(reason(&["a"]), "1 missing");
         assert_eq!(reason(&["a", "b", "c"]), "1 not declared");
         assert_eq!(reason(&["c"]), "2 missing, 1 not declared");
-        assert_eq!(told(&desired(Presence::Absent), &found(7, &[])), [("ensure".into(), "exists".into())]);
+        assert_eq!(reasons(&desired(Presence::Absent), &found(7, &[])), [("ensure".into(), "exists".into())]);
     }
 
     #[test]
     fn root_group_is_never_removed() {
         let renumbered = Desired { gid: Some(AccountId(7)), ..desired(Presence::Present) };
-        for (wanted, attribute) in [(&desired(Presence::Absent), "ensure"), (&renumbered, "gid")] {
-            let LifecycleError::Failed(failure) = changes(wanted, &found(0, &[])).unwrap_err() else { panic!("{attribute}") };
+        for (declared, attribute) in [(&desired(Presence::Absent), "ensure"), (&renumbered, "gid")] {
+            let LifecycleError::Failed(failure) = changes(declared, &found(0, &[])).unwrap_err() else { panic!("{attribute}") };
             assert_eq!(failure.diagnostic.attribute.as_deref(), Some(attribute));
         }
         let listed = Desired { members: members(&["a"]), ..desired(Presence::Present) };
-        assert_eq!(told(&listed, &found(0, &[])).len(), 1, "whatever else may be changed");
+        assert_eq!(reasons(&listed, &found(0, &[])).len(), 1, "whatever else may be changed");
     }
 
     #[test]
@@ -198,7 +200,7 @@ mod tests {
         if let Some(found) = &mut state.group {
             found.local = false;
         }
-        assert_eq!(told(&desired(Presence::Present), &state), []);
+        assert_eq!(reasons(&desired(Presence::Present), &state), []);
         let LifecycleError::Failed(failure) = changes(&desired(Presence::Absent), &state).unwrap_err() else { panic!() };
         assert_eq!(failure.effect_class, EffectClass::BeforeChange);
     }

@@ -60,14 +60,14 @@ pub struct Desired {
 /// Part of the desired state that is stored in a text file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Part {
+pub enum HostFile {
     Hostname,
     Timezone,
     Locale,
     Entries,
 }
 
-impl Part {
+impl HostFile {
     pub fn attribute(self) -> &'static str {
         match self {
             Self::Hostname => "hostname",
@@ -169,12 +169,12 @@ impl Desired {
     }
 
     /// Returns the text of a file with the declared part.
-    pub fn edit(&self, part: Part, text: &str) -> Result<String, Diagnostic> {
+    pub fn edit(&self, part: HostFile, text: &str) -> Result<String, Diagnostic> {
         let mut lines = Lines::of(text);
         match part {
-            Part::Hostname => lines.list = self.hostname.iter().cloned().collect(),
-            Part::Timezone => lines.list = self.timezone.iter().cloned().collect(),
-            Part::Locale => {
+            HostFile::Hostname => lines.list = self.hostname.iter().cloned().collect(),
+            HostFile::Timezone => lines.list = self.timezone.iter().cloned().collect(),
+            HostFile::Locale => {
                 let line = format!("LANG={}", self.locale.as_deref().unwrap_or_default());
                 self.check_locale_override(text, "the file with the locale")?;
                 let is_same = |other: &String| variable(other, "LANG").as_deref() == self.locale.as_deref();
@@ -183,7 +183,7 @@ impl Desired {
                 own.into_iter().filter(|other| !is_same(other)).for_each(|other| other.clone_from(&line));
                 lines.list.extend(is_missing.then_some(line));
             }
-            Part::Entries => {
+            HostFile::Entries => {
                 let entries = self.entries.iter().flatten();
                 let content: String = entries.map(|(address, names)| format!("{address} {}\n", names.join(" "))).collect();
                 lines.replace_block(self.markers().each_ref().map(String::as_str), (!content.is_empty()).then_some(&content))?;
@@ -268,12 +268,12 @@ mod tests {
     #[test]
     fn files_keep_other_lines() {
         let edit = |part, text: &str| desired().edit(part, text).unwrap();
-        assert_eq!(edit(Part::Hostname, "debian\n"), "web1\n");
-        assert_eq!(edit(Part::Locale, "LANG=\"C.UTF-8\"\nLC_TIME=C\n"), "LANG=\"C.UTF-8\"\nLC_TIME=C\n");
-        assert_eq!(edit(Part::Locale, "LANG=C\n"), "LANG=C.UTF-8\n");
-        let hosts = edit(Part::Entries, "127.0.0.1 localhost\n");
+        assert_eq!(edit(HostFile::Hostname, "debian\n"), "web1\n");
+        assert_eq!(edit(HostFile::Locale, "LANG=\"C.UTF-8\"\nLC_TIME=C\n"), "LANG=\"C.UTF-8\"\nLC_TIME=C\n");
+        assert_eq!(edit(HostFile::Locale, "LANG=C\n"), "LANG=C.UTF-8\n");
+        let hosts = edit(HostFile::Entries, "127.0.0.1 localhost\n");
         assert_eq!(hosts, "127.0.0.1 localhost\n# BEGIN host\n10.0.0.5 db1.example.org db1\n# END host\n");
         let none = Desired { entries: Some(BTreeMap::new()), ..desired() };
-        assert_eq!(none.edit(Part::Entries, &hosts).unwrap(), "127.0.0.1 localhost\n");
+        assert_eq!(none.edit(HostFile::Entries, &hosts).unwrap(), "127.0.0.1 localhost\n");
     }
 }

@@ -4,7 +4,7 @@ mod desired;
 
 use std::collections::BTreeMap;
 
-use desired::{Desired, HOSTNAME, LOCALES, LOCALTIME, Part, ZONES};
+use desired::{Desired, HOSTNAME, HostFile, LOCALES, LOCALTIME, ZONES};
 use runtime_sdk::files::{Detail, Object};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::text_file::UNCHANGED;
@@ -92,7 +92,7 @@ pub struct State {
 /// A text file with a part of the state.
 #[derive(Debug, Clone, Serialize)]
 pub struct Text {
-    part: Part,
+    part: HostFile,
     is_desired: bool,
     #[serde(skip)]
     path: &'static str,
@@ -112,18 +112,19 @@ fn exists(path: &str) -> NodeResult<bool> {
 }
 
 /// Returns the files with the declared parts.
-fn paths(desired: &Desired) -> NodeResult<Vec<(Part, &'static str)>> {
+fn paths(desired: &Desired) -> NodeResult<Vec<(HostFile, &'static str)>> {
     let mut paths = Vec::new();
-    paths.extend(desired.hostname.as_ref().map(|_| (Part::Hostname, "/etc/hostname")));
+    paths.extend(desired.hostname.as_ref().map(|_| (HostFile::Hostname, "/etc/hostname")));
     // Only Debian has this file.
     if desired.timezone.is_some() && exists("/etc/timezone")? {
-        paths.push((Part::Timezone, "/etc/timezone"));
+        paths.push((HostFile::Timezone, "/etc/timezone"));
     }
     if desired.locale.is_some() {
         let [new, old] = LOCALES;
-        paths.push((Part::Locale, if !exists(new)? && runtime_sdk::text_file::read_text(old)?.is_some() { old } else { new }));
+        paths
+            .push((HostFile::Locale, if !exists(new)? && runtime_sdk::text_file::read_text(old)?.is_some() { old } else { new }));
     }
-    paths.extend(desired.entries.as_ref().map(|_| (Part::Entries, "/etc/hosts")));
+    paths.extend(desired.entries.as_ref().map(|_| (HostFile::Entries, "/etc/hosts")));
     Ok(paths)
 }
 

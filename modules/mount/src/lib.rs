@@ -90,8 +90,8 @@ impl Definition for Mount {
     fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
         let Some(desired) = desired.filter(|desired| desired.path != "/") else { return Ok(Vec::new()) };
         let path = desired.path.as_bytes();
-        let changes = |peer: &runtime_sdk::Peer, is_wanted: &dyn Fn(&[u8]) -> bool| {
-            peer.id != *id && peer.affected_paths.iter().any(|other| is_wanted(other))
+        let changes = |peer: &runtime_sdk::Peer, matches_path: &dyn Fn(&[u8]) -> bool| {
+            peer.id != *id && peer.affected_paths.iter().any(|other| matches_path(other))
         };
         let above = catalog.above(path).into_iter().filter(|peer| peer.id != *id && peer.id.type_name != "permissions");
         let above = above.map(|peer| Edge::after(id, &peer.id, "a directory is applied before its contents"));
@@ -118,7 +118,7 @@ pub struct State {
     #[serde(skip)]
     has_other_options: bool,
     entry: bool,
-    mounted: Option<Mounted>,
+    mounted: Option<MountedFileSystem>,
     /// True if the directory contains files that a mount would hide.
     #[serde(skip)]
     has_files: bool,
@@ -132,14 +132,14 @@ pub struct State {
 
 /// The file system at the mount point.
 #[derive(Debug, Clone, Serialize)]
-pub struct Mounted {
+pub struct MountedFileSystem {
     is_declared: bool,
     options: Vec<String>,
 }
 
 /// Next change of the mounted file system.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Step {
+enum MountStep {
     Mount,
     Replace,
     /// With the options that change.
@@ -147,14 +147,14 @@ enum Step {
     Unmount,
 }
 
-impl Step {
+impl MountStep {
     fn needed(desired: &Desired, state: &State) -> Option<Self> {
         if state.is_offline || !desired.live {
             return None;
         }
         match (desired.mounted(), &state.mounted) {
             (Some(_), None) => Some(Self::Mount),
-            (Some(_), Some(Mounted { is_declared: false, .. })) => Some(Self::Replace),
+            (Some(_), Some(MountedFileSystem { is_declared: false, .. })) => Some(Self::Replace),
             // The kernel does not show all options, such as those of NFS.
             (Some(entry), Some(_)) if state.has_other_options => Some(Self::Remount(entry.options())),
             (Some(entry), Some(mounted)) => {
@@ -193,8 +193,8 @@ impl StateType for Mount {
         // A file system in memory ignores the name of its device, and loses its files when it is unmounted.
         let in_memory = mounted.as_ref().map(|mount| mount.filesystem.clone()).filter(|kind| kind == "tmpfs" || kind == "ramfs");
         let is_same_memory = desired.entry.as_ref().is_some_and(|entry| in_memory.as_ref() == Some(&entry.fstype));
-        let mounted =
-            mounted.map(|mount| Mounted { is_declared: mount.is_from_source || is_same_memory, options: mount.options });
+        let mounted = mounted
+            .map(|mount| MountedFileSystem { is_declared: mount.is_from_source || is_same_memory, options: mount.options });
         let displaces_files = mounted.as_ref().is_none_or(|mounted| in_memory.is_some() && !mounted.is_declared);
         let text = table.as_deref().unwrap_or_default();
         let is_same = |other: &str| match kernel::is_same_mount_point(path, other.as_bytes()) {
@@ -228,14 +228,16 @@ impl StateType for Mount {
             let change = Change::new("device", None, None, format!("`{TABLE}` differs"))?;
             changes.push(change.content(TABLE.as_bytes(), text_file::content(&state.edited)));
         }
-        let change = match Step::needed(desired, state) {
+        let change = match MountStep::needed(desired, state) {
             None => return Ok(changes),
-            Some(Step::Mount) => Change::new("ensure", None, Some("mounted".into()), "nothing is mounted there")?,
-            Some(Step::Replace) => Change::new("ensure", None, Some("mounted".into()), "another file system is mounted there")?,
-            Some(Step::Remount(options)) => {
+            Some(MountStep::Mount) => Change::new("ensure", None, Some("mounted".into()), "nothing is mounted there")?,
+            Some(MountStep::Replace) => {
+                Change::new("ensure", None, Some("mounted".into()), "another file system is mounted there")?
+            }
+            Some(MountStep::Remount(options)) => {
                 Change::new("options", None, Some(options.into()), "the mounted file system has other options")?
             }
-            Some(Step::Unmount) => Change::new("ensure", Some("mounted".into()), None, "the file system is mounted")?,
+            Some(MountStep::Unmount) => Change::new("ensure", Some("mounted".into()), None, "the file system is mounted")?,
         };
         changes.push(change);
         Ok(changes)
@@ -262,26 +264,26 @@ impl StateType for Mount {
     /// Changes `/etc/fstab` last, so that a file system that cannot be mounted does not stop the next boot.
     fn apply(desired: &Desired, state: &State, _context: &Context) -> NodeResult<Outcome> {
         let (path, mut progress) = (&desired.path, Progress::new());
-        let step = Step::needed(desired, state);
-        if matches!(step, Some(Step::Unmount | Step::Replace)) {
+        let step = MountStep::needed(desired, state);
+        if matches!(step, Some(MountStep::Unmount | MountStep::Replace)) {
             progress.run("unmount the file system", &desired::unmount(path))?;
         }
         // Another file system may have been mounted beneath the first.
-        while step == Some(Step::Unmount)
+        while step == Some(MountStep::Unmount)
             && progress.harmless("read the mount point", kernel::read_mount(path.as_bytes(), ""))?.is_some()
         {
             progress.run("unmount the file system", &desired::unmount(path))?;
         }
         if let Some(entry) = desired.mounted() {
             match step {
-                Some(Step::Mount | Step::Replace) => {
+                Some(MountStep::Mount | MountStep::Replace) => {
                     if !desired::is_of_kernel(path) {
                         owned_files::make_directory(path, UNCHANGED, &mut progress)?;
                     }
                     progress.run("mount the file system", &entry.mount(path))?;
                 }
-                Some(Step::Remount(_)) => progress.run("change the options of the file system", &entry.remount(path))?,
-                Some(Step::Unmount) | None => {}
+                Some(MountStep::Remount(_)) => progress.run("change the options of the file system", &entry.remount(path))?,
+                Some(MountStep::Unmount) | None => {}
             }
         }
         let before = state.table.as_deref().unwrap_or_default();
@@ -313,7 +315,7 @@ mod tests {
         for declaration in [data(), all, absent] {
             testing::agree::<Mount>(&declaration);
         }
-        let refused = [
+        let invalid = [
             data().set("path", "/").set("ensure", "absent"),
             data().set("path", "/a\tb"),
             data().set("fstype", "swap"),
@@ -321,7 +323,7 @@ mod tests {
             data().set("options", json!(["a,b"])),
             Declaration::new().set("path", "/srv/data"),
         ];
-        for declaration in refused {
+        for declaration in invalid {
             assert!(testing::compile::<Mount>(&declaration, testing::any_digest).is_err());
         }
     }
@@ -330,7 +332,7 @@ mod tests {
     fn mounted_file_system_is_compared() {
         let desired = testing::compile::<Mount>(&data(), testing::any_digest).unwrap();
         let step = |mounted: Option<(bool, &str)>| {
-            let mounted = mounted.map(|(is_declared, option)| Mounted { is_declared, options: vec![option.into()] });
+            let mounted = mounted.map(|(is_declared, option)| MountedFileSystem { is_declared, options: vec![option.into()] });
             let state = State {
                 table: None,
                 edited: String::new(),
@@ -341,11 +343,11 @@ mod tests {
                 is_offline: false,
                 overridden: None,
             };
-            Step::needed(&desired, &state)
+            MountStep::needed(&desired, &state)
         };
-        assert_eq!(step(None), Some(Step::Mount));
-        assert_eq!(step(Some((false, "rw"))), Some(Step::Replace));
-        assert_eq!(step(Some((true, "ro"))), Some(Step::Remount("rw".into())));
+        assert_eq!(step(None), Some(MountStep::Mount));
+        assert_eq!(step(Some((false, "rw"))), Some(MountStep::Replace));
+        assert_eq!(step(Some((true, "ro"))), Some(MountStep::Remount("rw".into())));
         assert_eq!(step(Some((true, "rw"))), None);
     }
 }

@@ -1,7 +1,7 @@
 //! Compares the desired with the observed state, for plans and for verification. Makes no host
 //! calls.
 
-use package_provider::{Desired, Ensure, Observation, Order, State, WhenHeld};
+use package_provider::{Desired, Ensure, Observation, State, VersionOrder, WhenHeld};
 use runtime_sdk::node::unchanged;
 use runtime_sdk::{Change, Diagnostic, Ensure as _, NodeResult};
 use serde_json::json;
@@ -31,7 +31,7 @@ fn changes_of_package(desired: &Desired, found: &Observation) -> NodeResult<Vec<
 }
 
 /// Returns the reason for skipping all changes to a held package, if `when_held` is `keep`.
-pub fn kept_back(desired: &Desired, found: &Observation) -> NodeResult<Option<String>> {
+pub fn hold_reason(desired: &Desired, found: &Observation) -> NodeResult<Option<String>> {
     let keeps = desired.when_held == WhenHeld::Keep && found.held && desired.hold != Some(false);
     if !keeps || changes_of_package(desired, found)?.is_empty() {
         return Ok(None);
@@ -78,15 +78,15 @@ fn version(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>>
         return target.map_or(Ok(None), |target| Change::new("version", None, Some(target), "set on installation").map(Some));
     }
     match found.order {
-        Some(Order::Lower) => {
+        Some(VersionOrder::Lower) => {
             let reason =
                 if desired.ensure == Ensure::Latest { "a higher version is available" } else { "a lower version is installed" };
             Change::new("version", installed, target, reason).map(Some)
         }
-        Some(Order::Higher) if desired.ensure == Ensure::Present && desired.allow_downgrade => {
+        Some(VersionOrder::Higher) if desired.ensure == Ensure::Present && desired.allow_downgrade => {
             Change::new("version", installed, target, "a higher version is installed").map(Some)
         }
-        Some(Order::Higher) if desired.ensure == Ensure::Present => {
+        Some(VersionOrder::Higher) if desired.ensure == Ensure::Present => {
             let message = "a higher version is installed, and downgrades are not allowed";
             Err(unchanged(Diagnostic::at("version", message).hint("set `allow_downgrade = true`, or declare the higher version")))
         }
@@ -106,10 +106,10 @@ fn mark(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
 
 fn hold(desired: &Desired, found: &Observation) -> NodeResult<Option<Change>> {
     match desired.hold {
-        Some(wanted) if wanted != found.held => {
+        Some(declared) if declared != found.held => {
             let reason =
-                if wanted { "the package manager does not hold the package" } else { "the package manager holds the package" };
-            Change::new("hold", Some(json!(found.held)), Some(json!(wanted)), reason).map(Some)
+                if declared { "the package manager does not hold the package" } else { "the package manager holds the package" };
+            Change::new("hold", Some(json!(found.held)), Some(json!(declared)), reason).map(Some)
         }
         _ => Ok(None),
     }

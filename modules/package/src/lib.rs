@@ -99,7 +99,7 @@ impl ResourceType for Package {
 /// Plans the changes from the observed to the desired state.
 fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observation>> {
     let changes = compare::changes(desired, &found)?;
-    if let Some(reason) = compare::kept_back(desired, &found)? {
+    if let Some(reason) = compare::hold_reason(desired, &found)? {
         return Ok(CheckResult::Skipped(reason));
     }
     if found.target_version_unconfirmed && found.needs_index_update {

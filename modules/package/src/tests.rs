@@ -1,6 +1,6 @@
 //! Tests the plan for each observed state.
 
-use package_provider::{Desired, Ensure, Observation, Order, State, WhenHeld};
+use package_provider::{Desired, Ensure, Observation, State, VersionOrder, WhenHeld};
 use runtime_sdk::{Action, CheckResult, LifecycleError};
 
 use crate::{Package, changes_of, plan};
@@ -9,7 +9,7 @@ fn desired(ensure: Ensure) -> Desired {
     Desired::plain("demo", ensure)
 }
 
-fn found(installed: Option<&str>, target: Option<&str>, order: Option<Order>) -> Observation {
+fn found(installed: Option<&str>, target: Option<&str>, order: Option<VersionOrder>) -> Observation {
     Observation {
         state: if installed.is_some() { State::Installed } else { State::Absent },
         detail: None,
@@ -33,7 +33,7 @@ fn description_is_valid() {
 #[test]
 fn missing_package_is_created() {
     let present = desired(Ensure::Present);
-    let in_sync = plan(&present, found(Some("1"), Some("1"), Some(Order::Equal))).unwrap();
+    let in_sync = plan(&present, found(Some("1"), Some("1"), Some(VersionOrder::Equal))).unwrap();
     assert!(matches!(in_sync, CheckResult::InSync(_)));
     let missing = plan(&present, found(None, Some("1"), None)).unwrap();
     assert_eq!(changes_of(&missing), ["ensure", "version"]);
@@ -42,9 +42,9 @@ fn missing_package_is_created() {
 
 #[test]
 fn downgrade_requires_permission() {
-    let newer = || found(Some("3"), Some("2"), Some(Order::Higher));
+    let newer = || found(Some("3"), Some("2"), Some(VersionOrder::Higher));
     assert!(matches!(
-        plan(&desired(Ensure::Latest), found(Some("3"), Some("3"), Some(Order::Equal))).unwrap(),
+        plan(&desired(Ensure::Latest), found(Some("3"), Some("3"), Some(VersionOrder::Equal))).unwrap(),
         CheckResult::InSync(_)
     ));
     let pinned = Desired { version: Some("2".into()), ..desired(Ensure::Present) };
@@ -56,7 +56,7 @@ fn downgrade_requires_permission() {
 
 #[test]
 fn when_held_controls_held_package() {
-    let held = || Observation { held: true, ..found(Some("1"), Some("2"), Some(Order::Lower)) };
+    let held = || Observation { held: true, ..found(Some("1"), Some("2"), Some(VersionOrder::Lower)) };
     assert!(matches!(plan(&desired(Ensure::Latest), held()), Err(LifecycleError::Failed(_))));
     let keep = Desired { when_held: WhenHeld::Keep, ..desired(Ensure::Latest) };
     assert!(matches!(plan(&keep, held()).unwrap(), CheckResult::Skipped(reason) if reason.contains("holds the package at 1")));
@@ -64,7 +64,7 @@ fn when_held_controls_held_package() {
     assert_eq!(changes_of(&plan(&change, held()).unwrap()), ["version"]);
     let let_go = Desired { hold: Some(false), ..desired(Ensure::Latest) };
     assert_eq!(changes_of(&plan(&let_go, held()).unwrap()), ["version", "hold"]);
-    let as_it_is = Observation { held: true, ..found(Some("2"), Some("2"), Some(Order::Equal)) };
+    let as_it_is = Observation { held: true, ..found(Some("2"), Some("2"), Some(VersionOrder::Equal)) };
     assert!(matches!(plan(&desired(Ensure::Latest), as_it_is).unwrap(), CheckResult::InSync(_)), "nothing would change");
 }
 
@@ -77,7 +77,7 @@ fn index_is_fetched_before_change() {
     let upkeep = Observation {
         target_version_unconfirmed: true,
         needs_index_update: true,
-        ..found(Some("1"), Some("1"), Some(Order::Equal))
+        ..found(Some("1"), Some("1"), Some(VersionOrder::Equal))
     };
     let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Latest), upkeep).unwrap() else { panic!("the index is fetched") };
     assert!(needed.changes.is_empty(), "only upkeep");
@@ -87,20 +87,20 @@ fn index_is_fetched_before_change() {
 fn unknown_package_fails_with_advice() {
     let advice = Some("did you mean `nginx`?".to_owned());
     let unknown = Observation { target_version_unconfirmed: true, advice, ..found(None, None, None) };
-    let refused = |desired: &Desired| match plan(desired, unknown.clone()) {
+    let refusal = |desired: &Desired| match plan(desired, unknown.clone()) {
         Err(LifecycleError::Failed(failure)) => failure.diagnostic,
         _ => panic!("nobody offers it"),
     };
-    let diagnostic = refused(&desired(Ensure::Present));
+    let diagnostic = refusal(&desired(Ensure::Present));
     assert_eq!(diagnostic.message, "no repository offers `demo`");
     assert_eq!(diagnostic.hint.as_deref(), Some("did you mean `nginx`?"));
     let pinned = Desired { version: Some("9".into()), ..desired(Ensure::Present) };
-    assert_eq!(refused(&pinned).message, "no repository offers `demo` at version `9`");
+    assert_eq!(refusal(&pinned).message, "no repository offers `demo` at version `9`");
 }
 
 #[test]
-fn automatic_package_is_marked_wanted() {
-    let automatic = || Observation { automatic: true, held: true, ..found(Some("1"), Some("1"), Some(Order::Equal)) };
+fn automatic_package_is_marked_manual() {
+    let automatic = || Observation { automatic: true, held: true, ..found(Some("1"), Some("1"), Some(VersionOrder::Equal)) };
     let CheckResult::NeedsApply(needed) = plan(&desired(Ensure::Present), automatic()).unwrap() else { panic!("it is marked") };
     assert_eq!((needed.action, needed.changes[0].before.as_deref()), (Action::Update, Some("\"automatic\"")));
     let keep = Desired { when_held: WhenHeld::Keep, ..desired(Ensure::Present) };

@@ -4,7 +4,7 @@
 //! limits of the package manager. `package_provider` has the part that all such providers share.
 //! The host calls the package manager.
 
-use package_provider::{Desired, Native, Offers, Provider, cannot};
+use package_provider::{Desired, NativeManager, OfferedOptions, Provider, cannot};
 use runtime_sdk::Diagnostic;
 use runtime_sdk::packages::Manager;
 
@@ -13,14 +13,14 @@ pub struct Apk;
 
 runtime_sdk::export_provider!(Provider<Apk>);
 
-impl Native for Apk {
+impl NativeManager for Apk {
     const NAME: &'static str = "apk";
     const SUMMARY: &'static str = "Packages of apk-tools, on Alpine and derived systems.";
     const MANAGER: Manager = Manager::Apk;
     const SYSTEMS: &'static [&'static str] = &["alpine"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch")];
-    const OFFERS: Offers = Offers { recommends: false, start_services: false, files: None };
+    const OFFERS: OfferedOptions = OfferedOptions { recommends: false, start_services: false, files: None };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)?;
@@ -44,10 +44,10 @@ mod tests {
     fn hold_and_replace_are_unsupported() {
         let demo = || Desired::plain("demo", Ensure::Present);
         assert_eq!(Apk::refuse(&demo()), Ok(()));
-        let refused = Apk::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
-        assert_eq!(refused.message, "apk cannot replace changed configuration files");
-        let refused = Apk::refuse(&Desired { hold: Some(true), ..demo() }).unwrap_err();
-        assert_eq!(refused.message, "apk cannot hold packages, or change held packages");
+        let error = Apk::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
+        assert_eq!(error.message, "apk cannot replace changed configuration files");
+        let error = Apk::refuse(&Desired { hold: Some(true), ..demo() }).unwrap_err();
+        assert_eq!(error.message, "apk cannot hold packages, or change held packages");
         assert!(Apk::refuse(&Desired { when_held: WhenHeld::Change, ..demo() }).is_err());
     }
 }

@@ -5,7 +5,7 @@
 //! limits of the package manager. `package_provider` has the part that all such providers share.
 //! The host calls the package manager.
 
-use package_provider::{Desired, Native, Offers, Provider};
+use package_provider::{Desired, NativeManager, OfferedOptions, Provider};
 use runtime_sdk::Diagnostic;
 use runtime_sdk::packages::Manager;
 
@@ -14,14 +14,14 @@ pub struct Apt;
 
 runtime_sdk::export_provider!(Provider<Apt>);
 
-impl Native for Apt {
+impl NativeManager for Apt {
     const NAME: &'static str = "apt";
     const SUMMARY: &'static str = "Packages of dpkg and apt-get, on Debian and derived systems.";
     const MANAGER: Manager = Manager::Apt;
     const SYSTEMS: &'static [&'static str] = &["debian", "ubuntu"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("x86_64", "amd64"), ("aarch64", "arm64"), ("noarch", "all"), ("i686", "i386")];
-    const OFFERS: Offers = Offers { recommends: true, start_services: true, files: Some(".deb") };
+    const OFFERS: OfferedOptions = OfferedOptions { recommends: true, start_services: true, files: Some(".deb") };
 
     /// Checks only the package name, since apt supports all attributes of the resource type.
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {

@@ -4,7 +4,7 @@
 //! limits of the package manager. `package_provider` has the part that all such providers share.
 //! The host calls the package manager.
 
-use package_provider::{Desired, Native, Offers, Provider, cannot};
+use package_provider::{Desired, NativeManager, OfferedOptions, Provider, cannot};
 use runtime_sdk::Diagnostic;
 use runtime_sdk::packages::Manager;
 
@@ -13,14 +13,14 @@ pub struct Pacman;
 
 runtime_sdk::export_provider!(Provider<Pacman>);
 
-impl Native for Pacman {
+impl NativeManager for Pacman {
     const NAME: &'static str = "pacman";
     const SUMMARY: &'static str = "Packages of pacman, on Arch and derived systems.";
     const MANAGER: Manager = Manager::Pacman;
     const SYSTEMS: &'static [&'static str] = &["arch"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "any"), ("noarch", "any")];
-    const OFFERS: Offers = Offers { recommends: false, start_services: false, files: Some(".pkg.tar.zst") };
+    const OFFERS: OfferedOptions = OfferedOptions { recommends: false, start_services: false, files: Some(".pkg.tar.zst") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)?;
@@ -44,10 +44,10 @@ mod tests {
     fn hold_and_replace_are_unsupported() {
         let demo = || Desired::plain("demo", Ensure::Present);
         assert_eq!(Pacman::refuse(&demo()), Ok(()));
-        let refused = Pacman::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
-        assert_eq!(refused.message, "pacman cannot replace changed configuration files");
-        let refused = Pacman::refuse(&Desired { hold: Some(true), ..demo() }).unwrap_err();
-        assert_eq!(refused.message, "pacman cannot hold packages, or change held packages");
+        let error = Pacman::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
+        assert_eq!(error.message, "pacman cannot replace changed configuration files");
+        let error = Pacman::refuse(&Desired { hold: Some(true), ..demo() }).unwrap_err();
+        assert_eq!(error.message, "pacman cannot hold packages, or change held packages");
         assert!(Pacman::refuse(&Desired { when_held: WhenHeld::Change, ..demo() }).is_err());
     }
 }

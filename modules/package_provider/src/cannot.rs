@@ -36,7 +36,7 @@ mod tests {
     #[test]
     fn error_names_unsupported_attribute() {
         let plain = || Desired::plain("demo", Ensure::Present);
-        let at = |refused: Result<(), Diagnostic>| refused.unwrap_err().attribute;
+        let at = |result: Result<(), Diagnostic>| result.unwrap_err().attribute;
         assert_eq!((replace_configuration_files("m", &plain()), hold("m", &plain())), (Ok(()), Ok(())));
         let replace = Desired { configuration_files: ConfigurationFiles::Replace, ..plain() };
         assert_eq!(at(replace_configuration_files("m", &replace)).as_deref(), Some("configuration_files"));

@@ -121,12 +121,12 @@ impl Desired {
                 check_name(attribute, word)?;
             }
         }
-        for (attribute, is_given) in [
+        for (attribute, is_set) in [
             ("version", self.version.is_some() && self.ensure != Ensure::Present),
             ("hold", self.hold.is_some() && !self.ensure.installs()),
             ("allow_downgrade", self.allow_downgrade && self.version.is_none()),
         ] {
-            if is_given {
+            if is_set {
                 return Err(meaningless(attribute, self.ensure));
             }
         }

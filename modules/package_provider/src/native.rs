@@ -1,8 +1,8 @@
-//! Builds a complete provider from its specific part: [`Provider`] of a [`Native`].
+//! Builds a complete provider from its specific part: [`Provider`] of a [`NativeManager`].
 //!
 //! The specific part names the provider, the supported systems, the package manager, its
 //! architecture names and its limits. The rest is the same for all providers and defined here:
-//! compiling the options, and reading and changing the node with [`Working`].
+//! compiling the options, and reading and changing the node with [`PackageOperations`].
 
 use std::marker::PhantomData;
 
@@ -14,11 +14,11 @@ use runtime_sdk::{
 
 use crate::desired::Desired;
 use crate::observation::Observation;
-use crate::options::{Offers, Options};
-use crate::working::{Working, capabilities, perform};
+use crate::operations::{PackageOperations, capabilities, perform};
+use crate::options::{OfferedOptions, Options};
 
 /// Specific part of a provider.
-pub trait Native: 'static {
+pub trait NativeManager: 'static {
     /// Name of the provider and of its options block.
     const NAME: &'static str;
 
@@ -34,7 +34,7 @@ pub trait Native: 'static {
     const ARCHITECTURES: &'static [(&'static str, &'static str)];
 
     /// Supported options.
-    const OFFERS: Offers;
+    const OFFERS: OfferedOptions;
 
     /// Rejects attributes that the package manager does not support.
     ///
@@ -46,7 +46,7 @@ pub trait Native: 'static {
 /// Provider with the specific part `N`: `runtime_sdk::export_provider!(Provider<Apt>);`.
 pub struct Provider<N>(PhantomData<N>);
 
-impl<N: Native> Provider<N> {
+impl<N: NativeManager> Provider<N> {
     /// Returns this package manager's name for an architecture. A name without a translation is
     /// returned unchanged.
     pub fn architecture(word: &str) -> &str {
@@ -59,8 +59,8 @@ impl<N: Native> Provider<N> {
         Desired { architecture, ..desired.clone() }
     }
 
-    fn working(options: &Options) -> Working<'_> {
-        Working {
+    fn operations(options: &Options) -> PackageOperations<'_> {
+        PackageOperations {
             manager: N::MANAGER,
             index_max_age: options.index_max_age,
             recommends: options.recommends,
@@ -70,7 +70,7 @@ impl<N: Native> Provider<N> {
     }
 }
 
-impl<N: Native> ProviderDefinition for Provider<N> {
+impl<N: NativeManager> ProviderDefinition for Provider<N> {
     const TYPE: &'static str = "package";
     const NAME: &'static str = N::NAME;
     const SCHEMA_VERSION: u32 = 1;
@@ -110,19 +110,19 @@ impl<N: Native> ProviderDefinition for Provider<N> {
     }
 }
 
-impl<N: Native> ProviderLifecycle for Provider<N> {
+impl<N: NativeManager> ProviderLifecycle for Provider<N> {
     type Observation = Observation;
 
     fn read(desired: &Desired, options: &Options, _context: &ProviderContext) -> NodeResult<Observation> {
-        Self::working(options).read(&Self::native(desired))
+        Self::operations(options).read(&Self::native(desired))
     }
 
     fn apply(desired: &Desired, options: &Options, current: &Observation, _context: &ProviderContext) -> NodeResult<Outcome> {
-        Self::working(options).apply(&Self::native(desired), current)
+        Self::operations(options).apply(&Self::native(desired), current)
     }
 
     fn perform(action: &str, _desired: &Desired, options: &Options, _context: &ProviderContext) -> NodeResult<Outcome> {
-        perform(action, &Self::working(options))
+        perform(action, &Self::operations(options))
     }
 
     /// Continuing is always safe: the package manager completes an interrupted installation when

@@ -17,7 +17,7 @@ pub enum State {
 /// Order of the installed version relative to the target, by the rules of the package manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Order {
+pub enum VersionOrder {
     /// The installed version is lower.
     Lower,
     Equal,
@@ -59,13 +59,13 @@ pub struct Observation {
     pub advice: Option<String>,
     /// Order of the installed version relative to the target. `None` unless both are known.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub order: Option<Order>,
+    pub order: Option<VersionOrder>,
 }
 
 impl Observation {
     /// Returns true if the package is completely installed, and at the target version if that is
     /// known.
     pub fn is_at_target(&self) -> bool {
-        self.state == State::Installed && self.order.is_none_or(|order| order == Order::Equal)
+        self.state == State::Installed && self.order.is_none_or(|order| order == VersionOrder::Equal)
     }
 }

@@ -1,6 +1,6 @@
 //! Options of providers for a package manager that the host supports.
 //!
-//! All of these providers have `index_max_age`. Each one declares in [`Offers`] which other
+//! All of these providers have `index_max_age`. Each one declares in [`OfferedOptions`] which other
 //! options it has.
 
 use runtime_sdk::provider::OptionsSemantics;
@@ -17,7 +17,7 @@ const SUFFIX: &str = ".SUFFIX";
 
 /// Options that a provider has besides `index_max_age`.
 #[derive(Debug, Clone, Copy)]
-pub struct Offers {
+pub struct OfferedOptions {
     /// True if it has `recommends`.
     pub recommends: bool,
     /// True if it has `start_services`.
@@ -37,7 +37,7 @@ struct Index {
 
 /// Option of providers whose packages recommend other packages.
 #[derive(Attributes)]
-struct Recommending {
+struct RecommendsOption {
     /// If true, recommended packages are installed too. If omitted, the configuration of the node's
     /// package manager decides.
     recommends: Option<bool>,
@@ -45,7 +45,7 @@ struct Recommending {
 
 /// Option of providers whose packages start their services.
 #[derive(Attributes)]
-struct Starting {
+struct StartServicesOption {
     /// If false, installing or upgrading the package and its dependencies starts and restarts no unit of systemd. They are
     /// still enabled. A `service` can then start it with its configuration in place. The default is true.
     start_services: Option<bool>,
@@ -82,15 +82,15 @@ pub struct Options {
     pub source: Option<Asset>,
 }
 
-impl Offers {
+impl OfferedOptions {
     /// Returns the descriptors of the options.
     pub(crate) fn attributes(self) -> Vec<Attribute> {
         let mut attributes = Index::attributes();
         if self.recommends {
-            attributes.extend(Recommending::attributes());
+            attributes.extend(RecommendsOption::attributes());
         }
         if self.start_services {
-            attributes.extend(Starting::attributes());
+            attributes.extend(StartServicesOption::attributes());
         }
         if let Some(suffix) = self.files {
             attributes.extend(FromFile::attributes().into_iter().map(|attribute| {
@@ -111,8 +111,8 @@ impl Offers {
         if source.is_none() && checksum.is_some() {
             return Err(Diagnostic::at("checksum", "`checksum` has no effect without `source`").into());
         }
-        let recommends = if self.recommends { Recommending::recommends(parameters)? } else { None };
-        let start_services = if self.start_services { Starting::start_services(parameters)? } else { None };
+        let recommends = if self.recommends { RecommendsOption::recommends(parameters)? } else { None };
+        let start_services = if self.start_services { StartServicesOption::start_services(parameters)? } else { None };
         let options = Options { index_max_age, recommends, start_services, source: source.as_ref().map(|_| Asset::pending()) };
         self.check(&options)?;
         let compiled = Compiled::new(options);
@@ -127,12 +127,12 @@ impl Offers {
         if options.index_max_age.is_some_and(|age| age < LEAST_AGE) {
             return Err(Diagnostic::at("index_max_age", format!("`index_max_age` must be at least {LEAST_AGE} seconds")));
         }
-        for (option, is_offered, is_given) in [
+        for (option, is_offered, is_set) in [
             ("recommends", self.recommends, options.recommends.is_some()),
             ("start_services", self.start_services, options.start_services.is_some()),
             ("source", self.files.is_some(), options.source.is_some()),
         ] {
-            if is_given && !is_offered {
+            if is_set && !is_offered {
                 return Err(Diagnostic::at(option, format!("this provider has no option `{option}`")));
             }
         }
@@ -167,16 +167,16 @@ impl Options {
 mod tests {
     use super::*;
 
-    fn names(offers: Offers) -> Vec<String> {
+    fn names(offers: OfferedOptions) -> Vec<String> {
         offers.attributes().iter().map(|attribute| attribute.name().to_owned()).collect()
     }
 
     #[test]
     fn provider_has_only_offered_options() {
-        assert_eq!(names(Offers { recommends: false, start_services: false, files: None }), ["index_max_age"]);
-        let files = Offers { recommends: false, start_services: false, files: Some(".deb") };
+        assert_eq!(names(OfferedOptions { recommends: false, start_services: false, files: None }), ["index_max_age"]);
+        let files = OfferedOptions { recommends: false, start_services: false, files: Some(".deb") };
         assert_eq!(names(files), ["index_max_age", "source", "checksum"]);
-        let all = Offers { recommends: true, ..files };
+        let all = OfferedOptions { recommends: true, ..files };
         assert_eq!(names(all), ["index_max_age", "recommends", "source", "checksum"]);
         let source = &all.attributes()[2];
         assert!(source.document().starts_with("A package file to install from, `….deb`: beneath"), "{}", source.document());
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn check_rejects_unoffered_options() {
-        let none = Offers { recommends: false, start_services: false, files: None };
+        let none = OfferedOptions { recommends: false, start_services: false, files: None };
         let plain = Options { index_max_age: None, recommends: None, start_services: None, source: None };
         assert!(none.check(&plain).is_ok());
         assert!(none.check(&Options { recommends: Some(false), ..plain.clone() }).is_err());

@@ -2,12 +2,12 @@
 //! host calls.
 
 use crate::desired::{Desired, Ensure};
-use crate::observation::{Observation, Order, State};
+use crate::observation::{Observation, State, VersionOrder};
 
 /// One request to the package manager. All requests go into one transaction, except the
 /// installation of a package file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum PackageStep {
     /// Install the package, at this version or at the package manager's choice.
     Install(Option<String>),
     /// Upgrade to this version, or to the package manager's choice.
@@ -24,29 +24,31 @@ pub enum Step {
 }
 
 /// Returns the steps to the desired state, or an empty list if nothing differs.
-pub fn steps(desired: &Desired, found: &Observation) -> Vec<Step> {
-    let mut steps: Vec<Step> = version_step(desired, found).into_iter().collect();
+pub fn steps(desired: &Desired, found: &Observation) -> Vec<PackageStep> {
+    let mut steps: Vec<PackageStep> = version_step(desired, found).into_iter().collect();
     steps.extend(match desired.hold {
-        Some(true) if !found.held => Some(Step::Hold),
-        Some(false) if found.held => Some(Step::Unhold),
+        Some(true) if !found.held => Some(PackageStep::Hold),
+        Some(false) if found.held => Some(PackageStep::Unhold),
         _ => None,
     });
     steps
 }
 
-fn version_step(desired: &Desired, found: &Observation) -> Option<Step> {
+fn version_step(desired: &Desired, found: &Observation) -> Option<PackageStep> {
     let version = desired.version.clone();
     match (desired.ensure, found.state) {
-        (Ensure::Absent, State::Installed | State::Partial) => Some(Step::Remove),
-        (Ensure::Purged, State::Installed | State::Partial | State::ConfigurationFiles) => Some(Step::Purge),
+        (Ensure::Absent, State::Installed | State::Partial) => Some(PackageStep::Remove),
+        (Ensure::Purged, State::Installed | State::Partial | State::ConfigurationFiles) => Some(PackageStep::Purge),
         (Ensure::Absent | Ensure::Purged, _) => None,
         (_, State::Installed) => match (found.order, desired.ensure) {
-            (Some(Order::Lower), _) => Some(Step::Upgrade(version)),
-            (Some(Order::Higher), Ensure::Present) => version.filter(|_| desired.allow_downgrade).map(Step::Downgrade),
+            (Some(VersionOrder::Lower), _) => Some(PackageStep::Upgrade(version)),
+            (Some(VersionOrder::Higher), Ensure::Present) => {
+                version.filter(|_| desired.allow_downgrade).map(PackageStep::Downgrade)
+            }
             // Installing an installed package marks it as wanted.
-            _ => found.automatic.then_some(Step::Install(version)),
+            _ => found.automatic.then_some(PackageStep::Install(version)),
         },
-        _ => Some(Step::Install(version)),
+        _ => Some(PackageStep::Install(version)),
     }
 }
 
@@ -58,7 +60,7 @@ mod tests {
         Desired { version: version.map(str::to_owned), allow_downgrade: true, ..Desired::plain("demo", ensure) }
     }
 
-    fn found(state: State, order: Option<Order>) -> Observation {
+    fn found(state: State, order: Option<VersionOrder>) -> Observation {
         Observation {
             state,
             detail: None,
@@ -76,39 +78,39 @@ mod tests {
 
     #[test]
     fn state_determines_step() {
-        use Order::{Equal, Higher, Lower};
         use State::{Absent, ConfigurationFiles, Installed, Partial};
+        use VersionOrder::{Equal, Higher, Lower};
         let one = |ensure, version, state, order| steps(&desired(ensure, version), &found(state, order)).pop();
         let two = || Some("2".to_owned());
-        assert_eq!(one(Ensure::Present, None, Absent, None), Some(Step::Install(None)));
-        assert_eq!(one(Ensure::Present, None, ConfigurationFiles, None), Some(Step::Install(None)));
-        assert_eq!(one(Ensure::Present, None, Partial, None), Some(Step::Install(None)));
+        assert_eq!(one(Ensure::Present, None, Absent, None), Some(PackageStep::Install(None)));
+        assert_eq!(one(Ensure::Present, None, ConfigurationFiles, None), Some(PackageStep::Install(None)));
+        assert_eq!(one(Ensure::Present, None, Partial, None), Some(PackageStep::Install(None)));
         assert_eq!(one(Ensure::Present, None, Installed, Some(Equal)), None);
-        assert_eq!(one(Ensure::Present, Some("2"), Installed, Some(Lower)), Some(Step::Upgrade(two())));
-        assert_eq!(one(Ensure::Present, Some("2"), Installed, Some(Higher)), Some(Step::Downgrade("2".into())));
-        assert_eq!(one(Ensure::Latest, None, Installed, Some(Lower)), Some(Step::Upgrade(None)));
+        assert_eq!(one(Ensure::Present, Some("2"), Installed, Some(Lower)), Some(PackageStep::Upgrade(two())));
+        assert_eq!(one(Ensure::Present, Some("2"), Installed, Some(Higher)), Some(PackageStep::Downgrade("2".into())));
+        assert_eq!(one(Ensure::Latest, None, Installed, Some(Lower)), Some(PackageStep::Upgrade(None)));
         assert_eq!(one(Ensure::Latest, None, Installed, Some(Higher)), None, "a newer one stays");
         assert_eq!(one(Ensure::Latest, None, Installed, None), None);
-        assert_eq!(one(Ensure::Absent, None, Installed, None), Some(Step::Remove));
+        assert_eq!(one(Ensure::Absent, None, Installed, None), Some(PackageStep::Remove));
         assert_eq!(one(Ensure::Absent, None, ConfigurationFiles, None), None);
-        assert_eq!(one(Ensure::Purged, None, ConfigurationFiles, None), Some(Step::Purge));
+        assert_eq!(one(Ensure::Purged, None, ConfigurationFiles, None), Some(PackageStep::Purge));
         assert_eq!(one(Ensure::Purged, None, Absent, None), None);
     }
 
     #[test]
-    fn automatic_package_is_marked_wanted() {
+    fn automatic_package_is_marked_manual() {
         let automatic = |order| Observation { automatic: true, ..found(State::Installed, order) };
-        assert_eq!(steps(&desired(Ensure::Present, None), &automatic(None)), [Step::Install(None)]);
-        assert_eq!(steps(&desired(Ensure::Latest, None), &automatic(Some(Order::Lower))), [Step::Upgrade(None)]);
-        assert_eq!(steps(&desired(Ensure::Absent, None), &automatic(None)), [Step::Remove]);
+        assert_eq!(steps(&desired(Ensure::Present, None), &automatic(None)), [PackageStep::Install(None)]);
+        assert_eq!(steps(&desired(Ensure::Latest, None), &automatic(Some(VersionOrder::Lower))), [PackageStep::Upgrade(None)]);
+        assert_eq!(steps(&desired(Ensure::Absent, None), &automatic(None)), [PackageStep::Remove]);
     }
 
     #[test]
     fn hold_follows_installation() {
         let desired = Desired { hold: Some(true), ..desired(Ensure::Present, None) };
-        assert_eq!(steps(&desired, &found(State::Absent, None)), [Step::Install(None), Step::Hold]);
+        assert_eq!(steps(&desired, &found(State::Absent, None)), [PackageStep::Install(None), PackageStep::Hold]);
         let held = Observation { held: true, ..found(State::Installed, None) };
         assert_eq!(steps(&desired, &held), []);
-        assert_eq!(steps(&Desired { hold: Some(false), ..desired }, &held), [Step::Unhold]);
+        assert_eq!(steps(&Desired { hold: Some(false), ..desired }, &held), [PackageStep::Unhold]);
     }
 }

@@ -4,7 +4,7 @@
 //! limits of the package manager. `package_provider` has the part that all such providers share.
 //! The host calls the package manager.
 
-use package_provider::{Desired, Native, Offers, Provider, cannot};
+use package_provider::{Desired, NativeManager, OfferedOptions, Provider, cannot};
 use runtime_sdk::Diagnostic;
 use runtime_sdk::packages::Manager;
 
@@ -13,14 +13,14 @@ pub struct Zypper;
 
 runtime_sdk::export_provider!(Provider<Zypper>);
 
-impl Native for Zypper {
+impl NativeManager for Zypper {
     const NAME: &'static str = "zypper";
     const SUMMARY: &'static str = "Packages of rpm and zypper, on SUSE and derived systems.";
     const MANAGER: Manager = Manager::Zypper;
     const SYSTEMS: &'static [&'static str] = &["suse", "opensuse", "sles", "opensuse-leap", "opensuse-tumbleweed"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] =
         &[("amd64", "x86_64"), ("arm64", "aarch64"), ("all", "noarch"), ("i386", "i686")];
-    const OFFERS: Offers = Offers { recommends: true, start_services: false, files: Some(".rpm") };
+    const OFFERS: OfferedOptions = OfferedOptions { recommends: true, start_services: false, files: Some(".rpm") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         cannot::replace_configuration_files(Self::NAME, desired)
@@ -43,7 +43,7 @@ mod tests {
     fn only_replacing_files_is_unsupported() {
         let demo = || Desired::plain("demo", Ensure::Present);
         assert_eq!(Zypper::refuse(&Desired { hold: Some(true), when_held: WhenHeld::Change, ..demo() }), Ok(()));
-        let refused = Zypper::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
-        assert_eq!(refused.message, "zypper cannot replace changed configuration files");
+        let error = Zypper::refuse(&Desired { configuration_files: ConfigurationFiles::Replace, ..demo() }).unwrap_err();
+        assert_eq!(error.message, "zypper cannot replace changed configuration files");
     }
 }

@@ -10,7 +10,7 @@ pub struct ModeChange(String);
 
 /// Permission bits that objects lose and get.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Bits {
+pub struct BitChanges {
     pub remove: u32,
     pub add: u32,
     /// Only for directories, and for files that somebody can execute.
@@ -18,12 +18,12 @@ pub struct Bits {
 }
 
 impl ModeChange {
-    pub fn bits(&self) -> Result<Bits, Diagnostic> {
+    pub fn bits(&self) -> Result<BitChanges, Diagnostic> {
         let invalid = || {
             Diagnostic::at("mode", "`mode` is not a relative mode")
                 .hint("write it as for `chmod`, such as `u+rwX,go-w`: with `X`, only directories and programs become executable")
         };
-        self.0.split(',').try_fold(Bits::default(), clause).filter(|bits| bits.remove & bits.add == 0).ok_or_else(invalid)
+        self.0.split(',').try_fold(BitChanges::default(), clause).filter(|bits| bits.remove & bits.add == 0).ok_or_else(invalid)
     }
 }
 
@@ -40,7 +40,7 @@ impl AttributeType for ModeChange {
 }
 
 /// Adds a clause such as `go-w`.
-fn clause(bits: Bits, text: &str) -> Option<Bits> {
+fn clause(bits: BitChanges, text: &str) -> Option<BitChanges> {
     let (classes, rest) = text.split_at(text.find(['+', '-', '='])?);
     let (operator, permissions) = rest.split_at(1);
     let classes = match classes {
@@ -68,13 +68,17 @@ fn clause(bits: Bits, text: &str) -> Option<Bits> {
             _ => return None,
         }
     }
-    let Bits { remove, add, add_execute } = bits;
+    let BitChanges { remove, add, add_execute } = bits;
     match operator {
         _ if permissions.is_empty() && operator != "=" => None,
-        "+" => Some(Bits { remove, add: add | plain, add_execute: add_execute | execute }),
-        "-" if execute == 0 => Some(Bits { remove: remove | plain, ..bits }),
+        "+" => Some(BitChanges { remove, add: add | plain, add_execute: add_execute | execute }),
+        "-" if execute == 0 => Some(BitChanges { remove: remove | plain, ..bits }),
         // `X` must see the old execute bits, so they stay.
-        "=" => Some(Bits { remove: remove | classes & !plain & !execute, add: add | plain, add_execute: add_execute | execute }),
+        "=" => Some(BitChanges {
+            remove: remove | classes & !plain & !execute,
+            add: add | plain,
+            add_execute: add_execute | execute,
+        }),
         _ => None,
     }
 }

@@ -5,7 +5,7 @@ mod change;
 use std::time::Duration;
 
 use change::ModeChange;
-use runtime_sdk::files::{self, Permissions as Wanted};
+use runtime_sdk::files::{self, Permissions as HostPermissions};
 use runtime_sdk::path::AbsolutePath;
 use runtime_sdk::{
     Action, Capability, Catalog, Change, Compiled, Context, Definition, DefinitionResult, Diagnostic, Edge, Effect, Footprint,
@@ -79,9 +79,10 @@ impl Desired {
         Ok(())
     }
 
-    fn wanted(&self, owner: Option<u32>, group: Option<u32>) -> Wanted {
-        let change::Bits { remove, add, add_execute } = self.mode.as_ref().and_then(|mode| mode.bits().ok()).unwrap_or_default();
-        Wanted { owner, group, remove, add, add_execute }
+    fn to_host_permissions(&self, owner: Option<u32>, group: Option<u32>) -> HostPermissions {
+        let change::BitChanges { remove, add, add_execute } =
+            self.mode.as_ref().and_then(|mode| mode.bits().ok()).unwrap_or_default();
+        HostPermissions { owner, group, remove, add, add_execute }
     }
 }
 
@@ -123,7 +124,8 @@ impl Definition for Permissions {
             desired.group.as_ref(),
             None,
         );
-        let semantics = if desired.wanted(None, None).add > 0o777 { semantics.capability("files.setuid") } else { semantics };
+        let semantics =
+            if desired.to_host_permissions(None, None).add > 0o777 { semantics.capability("files.setuid") } else { semantics };
         Ok(semantics.capability("files.read").capability("files.write").capability("accounts.read"))
     }
 
@@ -169,7 +171,7 @@ impl StateType for Permissions {
                 return Ok(missing(what, name));
             }
         }
-        match files::compare_permissions(path.as_bytes(), desired.wanted(ids.0.flatten(), ids.1.flatten())) {
+        match files::compare_permissions(path.as_bytes(), desired.to_host_permissions(ids.0.flatten(), ids.1.flatten())) {
             Err(HostError::NotFound) => Ok(missing("the directory", path)),
             found => {
                 let found = found.before_change("compare the permissions")?;
@@ -188,7 +190,7 @@ impl StateType for Permissions {
         let attribute = if desired.mode.is_some() { "mode" } else { "owner" };
         Ok(vec![Change::new(
             attribute,
-            Some(format!("{} with another", state.count).into()),
+            Some(format!("{} differ", state.count).into()),
             Some("as declared".into()),
             format!("{named}{more}"),
         )?])
@@ -205,7 +207,7 @@ impl StateType for Permissions {
     fn apply(desired: &Desired, _state: &State, _context: &Context) -> NodeResult<Outcome> {
         let owner = desired.owner.as_ref().map(|owner| owner.find_user("owner")).transpose()?;
         let group = desired.group.as_ref().map(|group| group.find_group("group")).transpose()?;
-        let changed = files::set_permissions(desired.path.as_bytes(), desired.wanted(owner, group));
+        let changed = files::set_permissions(desired.path.as_bytes(), desired.to_host_permissions(owner, group));
         Progress::new().stepwise("change the permissions", changed)?;
         Ok(Outcome::changed())
     }

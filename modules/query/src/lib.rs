@@ -70,7 +70,7 @@ pub struct Desired {
 
 /// The outputs.
 #[derive(Serialize)]
-struct Answer {
+struct QueryOutputs {
     text: String,
     lines: Vec<String>,
     secret: String,
@@ -83,7 +83,7 @@ struct Answer {
 }
 
 /// Outputs of other questions are empty. The id 0 would be root's.
-impl Default for Answer {
+impl Default for QueryOutputs {
     fn default() -> Self {
         let (text, lines, secret, names, home, shell, groups) = Default::default();
         Self { text, lines, secret, names, uid: -1, gid: -1, home, shell, groups }
@@ -91,7 +91,7 @@ impl Default for Answer {
 }
 
 /// An answer, or the reason why there is none yet.
-type Asked = Result<Answer, String>;
+type QueryResult = Result<QueryOutputs, String>;
 
 impl Desired {
     fn new(parameters: &Parameters) -> DefinitionResult<Self> {
@@ -115,8 +115,8 @@ impl Desired {
         let program = self.command.as_ref().map(|words| words.first().map_or("", String::as_str));
         let sockets = self.sockets.iter().flatten().map(|socket| ("sockets", Some(socket.as_str())));
         let paths = [("command", program), ("file", self.file.as_deref()), ("directory", self.directory.as_deref())];
-        for (attribute, given) in paths.into_iter().chain(sockets) {
-            given.map_or(Ok(()), path::check).map_err(|error| error.at(attribute))?;
+        for (attribute, value) in paths.into_iter().chain(sockets) {
+            value.map_or(Ok(()), path::check).map_err(|error| error.at(attribute))?;
         }
         for (attribute, name) in [("account", &self.account), ("user", &self.user)] {
             if name.as_ref().is_some_and(|name| !name.is_valid()) {
@@ -158,16 +158,16 @@ impl Desired {
         effects.fold(Footprint::empty(), Footprint::effect)
     }
 
-    fn text(&self, bytes: Vec<u8>) -> NodeResult<Answer> {
+    fn text(&self, bytes: Vec<u8>) -> NodeResult<QueryOutputs> {
         let text = String::from_utf8(bytes).map_err(|_| unchanged(Diagnostic::new("the answer is not UTF-8 text")))?;
         let text = text.trim_end_matches(['\n', '\r']).to_owned();
         Ok(match self.sensitive {
-            true => Answer { secret: text, ..Answer::default() },
-            false => Answer { lines: text.lines().map(str::to_owned).collect(), text, ..Answer::default() },
+            true => QueryOutputs { secret: text, ..QueryOutputs::default() },
+            false => QueryOutputs { lines: text.lines().map(str::to_owned).collect(), text, ..QueryOutputs::default() },
         })
     }
 
-    fn run(&self, mut command: Command) -> NodeResult<Asked> {
+    fn run(&self, mut command: Command) -> NodeResult<QueryResult> {
         if let Some(AccountName(name)) = &self.user {
             let Some(user) = accounts::read_user(name).before_change("look up the user")? else { return Ok(Err(no_user(name))) };
             command.user = Some(user.id);
@@ -191,7 +191,7 @@ impl Desired {
         if finished.cut { Err(unchanged(too_large("command"))) } else { self.text(finished.stdout).map(Ok) }
     }
 
-    fn read(&self, path: &str) -> NodeResult<Asked> {
+    fn read(&self, path: &str) -> NodeResult<QueryResult> {
         let named = Object::open(path.as_bytes()).before_change(&format!("open `{path}`"))?;
         let Some(found) = observe(path)? else { return Ok(Err(format!("`{path}` does not exist"))) };
         match (found.kind, &self.file) {
@@ -204,7 +204,7 @@ impl Desired {
                 let names = named.read_directory().before_change(&format!("list `{path}`"))?;
                 let mut names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).into_owned()).collect();
                 names.sort_unstable();
-                Ok(Ok(Answer { names, ..Answer::default() }))
+                Ok(Ok(QueryOutputs { names, ..QueryOutputs::default() }))
             }
             _ if found.size > u64::from(MAX_BYTES) => Err(unchanged(too_large("file"))),
             _ if found.mode & 0o004 == 0 && !self.sensitive => {
@@ -224,15 +224,15 @@ fn too_large(attribute: &str) -> Diagnostic {
     Diagnostic::at(attribute, format!("the answer has more than {MAX_BYTES} bytes"))
 }
 
-fn read_account(name: &str) -> NodeResult<Asked> {
+fn read_account(name: &str) -> NodeResult<QueryResult> {
     let user = accounts::read_user(name).before_change("look up the user")?.ok_or_else(|| no_user(name));
-    Ok(user.map(|user| Answer {
+    Ok(user.map(|user| QueryOutputs {
         uid: user.id.into(),
         gid: user.group.into(),
         home: user.home,
         shell: user.shell,
         groups: [user.groups, user.directory_groups].concat(),
-        ..Answer::default()
+        ..QueryOutputs::default()
     }))
 }
 

@@ -249,15 +249,15 @@ mod tests {
         assert_eq!(read::<Account>(json!(0)), Ok(Account::Id(0)));
         assert_eq!(read::<f64>(json!(3)), Ok(3.0));
         assert_eq!(read::<Vec<bool>>(json!([true])), Ok(vec![true]));
-        let refused = Err("`a` has the wrong type".to_owned());
-        assert_eq!(read::<u8>(json!("1")).map(|_| ()), refused);
-        assert_eq!(read::<u8>(json!(1.5)).map(|_| ()), refused);
-        assert_eq!(read::<String>(json!(1)).map(|_| ()), refused);
-        assert_eq!(read::<bool>(json!("true")).map(|_| ()), refused);
-        assert_eq!(read::<Vec<String>>(json!("x")).map(|_| ()), refused);
-        assert_eq!(read::<Protocol>(json!("UdpLite")).map(|_| ()), refused);
-        assert_eq!(read::<Account>(json!(-1)).map(|_| ()), refused);
-        assert_eq!(read::<ResourceId>(json!("motd")).map(|_| ()), refused);
+        let error = Err("`a` has the wrong type".to_owned());
+        assert_eq!(read::<u8>(json!("1")).map(|_| ()), error);
+        assert_eq!(read::<u8>(json!(1.5)).map(|_| ()), error);
+        assert_eq!(read::<String>(json!(1)).map(|_| ()), error);
+        assert_eq!(read::<bool>(json!("true")).map(|_| ()), error);
+        assert_eq!(read::<Vec<String>>(json!("x")).map(|_| ()), error);
+        assert_eq!(read::<Protocol>(json!("UdpLite")).map(|_| ()), error);
+        assert_eq!(read::<Account>(json!(-1)).map(|_| ()), error);
+        assert_eq!(read::<ResourceId>(json!("motd")).map(|_| ()), error);
         assert_eq!(read::<u8>(json!(256)), Err("`a` is out of range".to_owned()));
     }
 
@@ -267,12 +267,12 @@ mod tests {
         assert_eq!(read::<Sensitive<String>>(slot()), Ok(Sensitive::Slot("s".into())));
         assert_eq!(read::<Vec<Sensitive<String>>>(json!([slot(), "x"])).map(|list| list.len()), Ok(2));
         assert_eq!(read::<Value>(slot()), Ok(slot()));
-        let refused = Err("`a` cannot be sensitive".to_owned());
-        assert_eq!(read::<String>(slot()).map(|_| ()), refused);
-        assert_eq!(read::<Vec<String>>(json!([slot()])).map(|_| ()), refused);
-        assert_eq!(read::<BTreeMap<String, String>>(slot()).map(|_| ()), refused);
-        assert_eq!(read::<Account>(slot()).map(|_| ()), refused);
-        assert_eq!(read::<Protocol>(slot()).map(|_| ()), refused);
+        let error = Err("`a` cannot be sensitive".to_owned());
+        assert_eq!(read::<String>(slot()).map(|_| ()), error);
+        assert_eq!(read::<Vec<String>>(json!([slot()])).map(|_| ()), error);
+        assert_eq!(read::<BTreeMap<String, String>>(slot()).map(|_| ()), error);
+        assert_eq!(read::<Account>(slot()).map(|_| ()), error);
+        assert_eq!(read::<Protocol>(slot()).map(|_| ()), error);
     }
 
     #[test]

@@ -93,11 +93,11 @@ impl Attributes for () {
         Vec::new()
     }
 
-    fn read(_given: &Parameters<'_>) -> DefinitionResult<Self> {
+    fn read(_parameters: &Parameters<'_>) -> DefinitionResult<Self> {
         Ok(())
     }
 
-    fn export(attribute: &str, _given: &Parameters<'_>) -> DefinitionResult<Value> {
+    fn export(attribute: &str, _parameters: &Parameters<'_>) -> DefinitionResult<Value> {
         Err(not_exported(attribute))
     }
 }

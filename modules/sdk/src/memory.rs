@@ -37,9 +37,9 @@ struct ArenaThenGrowth {
 // SAFETY: this code does not allocate, and accesses the allocator only through `talc`.
 unsafe impl Source for ArenaThenGrowth {
     fn acquire<B: Binning>(talc: &mut Talc<Self, B>, layout: Layout) -> Result<(), ()> {
-        let wanted = layout.size().saturating_add(layout.align()).saturating_add(8 * CHUNK_UNIT);
-        let (base, size) = if talc.source.arena_is_taken || wanted > ARENA_BYTES / 2 {
-            let pages = wanted.div_ceil(PAGE_BYTES);
+        let needed_bytes = layout.size().saturating_add(layout.align()).saturating_add(8 * CHUNK_UNIT);
+        let (base, size) = if talc.source.arena_is_taken || needed_bytes > ARENA_BYTES / 2 {
+            let pages = needed_bytes.div_ceil(PAGE_BYTES);
             match memory_grow::<0>(pages) {
                 usize::MAX => return Err(()),
                 before => ((before * PAGE_BYTES) as *mut u8, pages * PAGE_BYTES),

@@ -99,21 +99,21 @@ fn octal(text: &str) -> Result<Mode, ModeError> {
 /// the current mode.
 fn symbolic(text: &str) -> Result<Mode, ModeError> {
     let mut bits = 0;
-    let mut seen = 0;
+    let mut covered = 0;
     for clause in text.split(',') {
         let Some((classes, permissions)) = clause.split_once('=') else {
             return Err(if clause.contains(['+', '-']) { ModeError::Relative } else { ModeError::Unknown });
         };
         let named = named_classes(classes)?;
-        if seen & named != 0 {
+        if covered & named != 0 {
             return Err(ModeError::Twice);
         }
-        seen |= named;
+        covered |= named;
         for permission in permissions.chars() {
             bits |= permission_bits(permission, named)?;
         }
     }
-    if seen == USER | GROUP | OTHER { Ok(Mode(bits)) } else { Err(ModeError::Missing) }
+    if covered == USER | GROUP | OTHER { Ok(Mode(bits)) } else { Err(ModeError::Missing) }
 }
 
 const USER: u32 = 0o700;
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn invalid_mode_reports_reason() {
-        let refused = [
+        let invalid = [
             ("", ModeError::Unknown),
             (" 644", ModeError::Unknown),
             ("-644", ModeError::Unknown),
@@ -225,7 +225,7 @@ mod tests {
             ("u=rw,go=r,", ModeError::Unknown),
             ("u", ModeError::Unknown),
         ];
-        for (text, reason) in refused {
+        for (text, reason) in invalid {
             assert_eq!(parse(text), Err(reason), "{text:?}");
         }
     }

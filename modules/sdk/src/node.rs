@@ -109,7 +109,7 @@ impl Progress {
 
     /// Records a call that has several steps and may fail between them.
     pub fn stepwise<T>(&mut self, doing: &str, result: Result<T, HostError>) -> NodeResult<T> {
-        self.change(doing, result, is_refused_at_once)
+        self.change(doing, result, precedes_any_change)
     }
 
     fn change<T>(&mut self, doing: &str, result: Result<T, HostError>, is_known: fn(&HostError) -> bool) -> NodeResult<T> {
@@ -131,7 +131,7 @@ impl Progress {
 }
 
 /// Returns true if a host call with this error has not started its work.
-fn is_refused_at_once(error: &HostError) -> bool {
+fn precedes_any_change(error: &HostError) -> bool {
     matches!(
         error,
         HostError::Denied(_)
@@ -209,8 +209,8 @@ mod tests {
         assert_eq!(class(progress.whole("x", fail(HostError::NoSpace)).unwrap_err()), EffectClass::BeforeChange);
         assert_eq!(class(progress.whole("x", fail(HostError::Deadline)).unwrap_err()), EffectClass::UnknownOutcome);
         assert_eq!(class(progress.stepwise("x", fail(HostError::NotFound)).unwrap_err()), EffectClass::BeforeChange);
-        let refused = HostError::PermissionDenied(String::new());
-        assert_eq!(class(progress.stepwise("x", fail(refused)).unwrap_err()), EffectClass::UnknownOutcome);
+        let denied = HostError::PermissionDenied(String::new());
+        assert_eq!(class(progress.stepwise("x", fail(denied)).unwrap_err()), EffectClass::UnknownOutcome);
     }
 
     #[test]

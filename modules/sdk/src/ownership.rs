@@ -45,7 +45,7 @@ impl Ownership<'_> {
         let changes = [("owner", owner), ("group", group), ("mode", mode)].into_iter().enumerate().filter_map(
             |(index, (name, declared))| {
                 let found = found.map(|found| found[index]);
-                let (declared, _) = declared.filter(|(_, wanted)| wanted.is_none() || *wanted != found)?;
+                let (declared, _) = declared.filter(|(_, declared_id)| declared_id.is_none() || *declared_id != found)?;
                 let before = found.map(|found| if name == "mode" { json!(Mode::from_bits(found)) } else { json!(found) });
                 Some(Change::new(name, before, Some(declared), format!("the {name} differs")))
             },

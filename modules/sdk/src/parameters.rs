@@ -57,11 +57,11 @@ impl Source for wit::Parameters {
 pub struct Parameters<'a> {
     id: &'a ResourceId,
     source: &'a dyn Source,
-    place: Option<&'a Place>,
+    position: Option<&'a BlockPosition>,
 }
 
 /// Position of a child block, for messages.
-struct Place {
+struct BlockPosition {
     block: String,
     label: Option<String>,
     /// Number of the block among those with the same name, starting at 1.
@@ -71,7 +71,7 @@ struct Place {
 impl<'a> Parameters<'a> {
     /// Creates a reader for the attributes of the resource `id`.
     pub fn new(id: &'a ResourceId, source: &'a dyn Source) -> Self {
-        Self { id, source, place: None }
+        Self { id, source, position: None }
     }
 
     /// Returns the address of the resource.
@@ -128,8 +128,8 @@ impl<'a> Parameters<'a> {
     pub fn children(&self, block: &str) -> DefinitionResult<Vec<Child<'a>>> {
         let children = self.source.children(block).map_err(unreadable)?;
         let child = |(index, SourceChild { label, parameters })| {
-            let place = Place { block: block.to_owned(), label, number: index + 1 };
-            Child { id: self.id, source: parameters, place }
+            let position = BlockPosition { block: block.to_owned(), label, number: index + 1 };
+            Child { id: self.id, source: parameters, position }
         };
         Ok(children.into_iter().enumerate().map(child).collect())
     }
@@ -156,18 +156,18 @@ impl<'a> Parameters<'a> {
 
     /// Adds the position of the child block to a message about an attribute.
     pub(crate) fn placed(&self, diagnostic: Diagnostic) -> Diagnostic {
-        match self.place {
+        match self.position {
             None => diagnostic,
-            Some(place) => Diagnostic {
-                attribute: Some(place.block.clone()),
-                message: format!("in {}: {}", place.words(), diagnostic.message),
+            Some(position) => Diagnostic {
+                attribute: Some(position.block.clone()),
+                message: format!("in {}: {}", position.words(), diagnostic.message),
                 ..diagnostic
             },
         }
     }
 }
 
-impl Place {
+impl BlockPosition {
     fn words(&self) -> String {
         match &self.label {
             Some(label) => format!("the block `{} \"{label}\"`", self.block),
@@ -181,24 +181,24 @@ impl Place {
 pub struct Child<'a> {
     id: &'a ResourceId,
     source: Box<dyn Source + 'a>,
-    place: Place,
+    position: BlockPosition,
 }
 
 impl Child<'_> {
     /// Returns the label. Set only for labelled blocks.
     pub fn label(&self) -> Option<&str> {
-        self.place.label.as_deref()
+        self.position.label.as_deref()
     }
 
     /// Returns the label of a block that is described as labelled.
     pub fn required_label(&self) -> DefinitionResult<&str> {
-        let missing = || DefinitionError::Other(format!("the host passed the block `{}` without its label", self.place.block));
+        let missing = || DefinitionError::Other(format!("the host passed the block `{}` without its label", self.position.block));
         self.label().ok_or_else(missing)
     }
 
     /// Returns a reader for the attributes.
     pub fn parameters(&self) -> Parameters<'_> {
-        Parameters { id: self.id, source: &*self.source, place: Some(&self.place) }
+        Parameters { id: self.id, source: &*self.source, position: Some(&self.position) }
     }
 
     /// Reads all attributes.

@@ -129,7 +129,7 @@ mod tests {
     fn check_returns_reason_for_rejection() {
         let long_name = format!("/{}", "a".repeat(256));
         let long_path = "/a".repeat(2_048);
-        let refused = [
+        let invalid = [
             ("", PathError::Relative),
             ("etc/motd", PathError::Relative),
             ("/etc/", PathError::TrailingSlash),
@@ -141,7 +141,7 @@ mod tests {
             (&long_name, PathError::TooLong),
             (&long_path, PathError::TooLong),
         ];
-        for (path, reason) in refused {
+        for (path, reason) in invalid {
             assert_eq!(check(path), Err(reason), "{path:?}");
         }
     }

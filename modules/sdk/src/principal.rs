@@ -20,7 +20,7 @@ pub enum Principal {
 /// The forms that a manifest accepts.
 #[derive(runtime_sdk_derive::AttributeType)]
 #[attribute(untagged)]
-enum Written {
+enum RawPrincipal {
     /// A name, or a number as text.
     Text(String),
     /// A number.
@@ -29,21 +29,21 @@ enum Written {
 
 impl AttributeType for Principal {
     fn attribute_type() -> Type {
-        Written::attribute_type()
+        RawPrincipal::attribute_type()
     }
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
-        Self::from_written(attribute, Written::from_value(attribute, value)?)
+        Self::from_written(attribute, RawPrincipal::from_value(attribute, value)?)
     }
 }
 
 impl Principal {
     /// Converts the value of the attribute `attribute`.
-    fn from_written(attribute: &str, written: Written) -> Result<Self, Diagnostic> {
+    fn from_written(attribute: &str, written: RawPrincipal) -> Result<Self, Diagnostic> {
         let principal = match written {
-            Written::Number(number) => id(number.to_string().as_str()),
-            Written::Text(text) if is_number(&text) => id(&text),
-            Written::Text(text) => Some(Self::Name(text)),
+            RawPrincipal::Number(number) => id(number.to_string().as_str()),
+            RawPrincipal::Text(text) if is_number(&text) => id(&text),
+            RawPrincipal::Text(text) => Some(Self::Name(text)),
         };
         match principal {
             Some(principal) if principal.is_valid() => Ok(principal),

@@ -224,7 +224,7 @@ pub struct Reader {
 }
 
 /// A value with the path of its file.
-type Located = (String, Assignment);
+type LocatedAssignment = (String, Assignment);
 
 impl Reader {
     /// Returns the program that reads the file at `path`, if it is a well-known one.
@@ -332,7 +332,7 @@ impl Reader {
             return Ok(Some(format!("{} does not read `{path}`: `{}` has no `Include` for it", self.program, self.main)));
         };
         // Of two lines for one name in the same file, only one counts.
-        let alone: Vec<Located> = declared.iter().map(|own| (path.to_owned(), own.clone())).collect();
+        let alone: Vec<LocatedAssignment> = declared.iter().map(|own| (path.to_owned(), own.clone())).collect();
         Ok(declared.iter().filter(|own| self.winner_over(own, &alone).is_none()).find_map(|own| self.winner_over(own, &all)))
     }
 
@@ -347,7 +347,7 @@ impl Reader {
         if self.program != "sshd" || declared.is_empty() {
             return Ok(None);
         }
-        let adds = |(_, other): &Located| {
+        let adds = |(_, other): &LocatedAssignment| {
             let values: Vec<_> = declared.iter().filter(|own| self.key(own) == self.key(other)).map(|own| &own.value).collect();
             !values.is_empty() && !values.contains(&&other.value)
         };
@@ -357,7 +357,7 @@ impl Reader {
     }
 
     /// Returns the values of all its files in the order of reading, or `None` if it does not read the one at `path`.
-    fn read_all(&self, path: &str, text: &str, read: ReadText) -> NodeResult<Option<Vec<Located>>> {
+    fn read_all(&self, path: &str, text: &str, read: ReadText) -> NodeResult<Option<Vec<LocatedAssignment>>> {
         let (mut all, mut has_main) = (Vec::new(), false);
         for file in self.files(path)? {
             let text = match if file == path { Some(text.to_owned()) } else { read(&file)? } {
@@ -458,10 +458,10 @@ impl Reader {
     }
 
     /// Moves the values of the directory to the place where the main file includes it. Returns false if it does not.
-    fn follow_include(&self, all: &mut Vec<Located>) -> bool {
-        let included: Vec<Located> = all.extract_if(.., |(file, _)| *file != self.main).collect();
+    fn follow_include(&self, all: &mut Vec<LocatedAssignment>) -> bool {
+        let included: Vec<LocatedAssignment> = all.extract_if(.., |(file, _)| *file != self.main).collect();
         let directory = format!("{}/", self.directories[0].trim_start_matches("/etc/ssh/"));
-        let includes = |(_, it): &Located| {
+        let includes = |(_, it): &LocatedAssignment| {
             self.dialect.key(&it.name) == "include" && it.value.iter().any(|value| value.contains(&directory))
         };
         let place = all.iter().position(includes);
@@ -469,29 +469,29 @@ impl Reader {
     }
 
     /// Returns a message if the program takes another value than that of `own`.
-    fn winner_over(&self, own: &Assignment, all: &[Located]) -> Option<String> {
+    fn winner_over(&self, own: &Assignment, all: &[LocatedAssignment]) -> Option<String> {
         let value = |assignment: &Assignment| {
             let text = self.dialect.unquoted(assignment.value.as_deref().unwrap_or_default());
             text.split_whitespace().collect::<Vec<_>>().join(" ")
         };
-        let wanted = self.key(own);
-        let mut rivals = all.iter().filter(|(_, other)| self.key(other) == wanted);
+        let own_key = self.key(own);
+        let mut rivals = all.iter().filter(|(_, other)| self.key(other) == own_key);
         let (file, winner) = match self.dialect {
             // An empty value drops all earlier ones of a list.
-            Dialect::Systemd if self.adds_up(&wanted.1) => {
-                let declared = if wanted.1 == "Environment" { variables(own.value.as_deref()?) } else { Vec::new() };
+            Dialect::Systemd if self.adds_up(&own_key.1) => {
+                let declared = if own_key.1 == "Environment" { variables(own.value.as_deref()?) } else { Vec::new() };
                 let changes = |(name, value): &(String, String)| declared.iter().any(|own| own.0 == *name && own.1 != *value);
                 let redefines = |other: &Assignment| variables(other.value.as_deref().unwrap_or_default()).iter().any(changes);
                 rivals.rfind(|(_, other)| value(other).is_empty() || value(other) == value(own) || redefines(other))?
             }
-            _ if self.adds_up(&wanted.1) => return None,
+            _ if self.adds_up(&own_key.1) => return None,
             Dialect::Ssh => {
                 // The files of crypto-policies have only lists of algorithms, which they are meant to decide.
                 let is_unknown = |other: &Assignment| {
                     self.key(other).1 == "include" && !other.value.iter().any(|path| path.contains("crypto-policies"))
                 };
                 let first =
-                    all.iter().find(|(_, other)| self.key(other) == wanted || (wanted.0.is_empty() && is_unknown(other)))?;
+                    all.iter().find(|(_, other)| self.key(other) == own_key || (own_key.0.is_empty() && is_unknown(other)))?;
                 if is_unknown(&first.1) {
                     let (program, name, file, line) = (self.program, &own.name, &first.0, first.1.lines.start + 1);
                     return Some(format!(

@@ -55,21 +55,21 @@ pub fn recover(desired: &(impl Serialize + ?Sized), operation: &InterruptedOpera
         OperationReason::Refresh => WitOperationReason::Refresh,
     };
     let operation = Interrupted { staging_name: operation.staging_name.clone(), reason };
-    providers::recover(&json::canonical(desired)?, &operation).map_err(heard)
+    providers::recover(&json::canonical(desired)?, &operation).map_err(to_lifecycle_error)
 }
 
 fn observation<O: DeserializeOwned>(answer: Result<String, ProviderError>) -> NodeResult<O> {
-    let text = answer.map_err(heard)?;
+    let text = answer.map_err(to_lifecycle_error)?;
     json::parse(&text).map_err(|error| unchanged(Diagnostic::new(format!("the provider returned an invalid result: {error}"))))
 }
 
 fn outcome(answer: Result<WitOutcome, ProviderError>) -> NodeResult<Outcome> {
-    let WitOutcome { executed, handled_refresh, output } = answer.map_err(heard)?;
+    let WitOutcome { executed, handled_refresh, output } = answer.map_err(to_lifecycle_error)?;
     Ok(Outcome { executed, handled_refresh, output, ..Outcome::changed() })
 }
 
 /// Converts the provider's error to one of the type.
-fn heard(error: ProviderError) -> LifecycleError {
+fn to_lifecycle_error(error: ProviderError) -> LifecycleError {
     let diagnostic = |Complaint { attribute, message, hint }: Complaint| Diagnostic { attribute, message, hint };
     let failure = |WitFailure { effect_class, complaint }: WitFailure| {
         let effect_class = match effect_class {
@@ -89,7 +89,7 @@ fn heard(error: ProviderError) -> LifecycleError {
 }
 
 /// Converts an error of a provider's function to one that its type can receive.
-pub(crate) fn told(error: LifecycleError) -> ProviderError {
+pub(crate) fn to_provider_error(error: LifecycleError) -> ProviderError {
     let complaint = |Diagnostic { attribute, message, hint }: Diagnostic| Complaint { attribute, message, hint };
     let failure = |Failure { effect_class, diagnostic }: Failure| {
         let effect_class = match effect_class {
@@ -124,7 +124,7 @@ mod tests {
             LifecycleError::Unsupported(diagnostic()),
             LifecycleError::Other("else".into()),
         ] {
-            assert_eq!(heard(told(error.clone())), error);
+            assert_eq!(to_lifecycle_error(to_provider_error(error.clone())), error);
         }
     }
 }

@@ -16,18 +16,15 @@ pub struct Differences {
 }
 
 /// Compares a service with its declaration.
-///
-/// # Errors
-/// If a value has no canonical form.
 pub fn differences(desired: &Desired, found: &Observation) -> NodeResult<Differences> {
     let mut differences = Differences::default();
     for attribute in [mask(desired, found), activity(desired, found), boot(desired, found)] {
         match attribute {
-            Attribute::AsDesired => {}
-            Attribute::Differs { name, before, after, reason } => {
+            AttributeComparison::AsDesired => {}
+            AttributeComparison::Differs { name, before, after, reason } => {
                 differences.changes.push(Change::new(name, before, Some(after), reason)?);
             }
-            Attribute::Refused(why) => differences.refusal = differences.refusal.or(Some(why)),
+            AttributeComparison::Refused(why) => differences.refusal = differences.refusal.or(Some(why)),
         }
     }
     Ok(differences)
@@ -35,7 +32,7 @@ pub fn differences(desired: &Desired, found: &Observation) -> NodeResult<Differe
 
 impl Differences {
     /// Returns the refusal as an error. Called if the service has no other differences.
-    pub fn refused(self, effect_class: EffectClass) -> NodeResult<()> {
+    pub fn fail_if_refused(self, effect_class: EffectClass) -> NodeResult<()> {
         match self.refusal {
             Some(diagnostic) => Err(LifecycleError::Failed(Failure { effect_class, diagnostic })),
             None => Ok(()),
@@ -44,14 +41,14 @@ impl Differences {
 }
 
 /// Result of comparing one attribute.
-enum Attribute {
+enum AttributeComparison {
     AsDesired,
     Differs { name: &'static str, before: Option<Value>, after: Value, reason: String },
     Refused(Diagnostic),
 }
 
-fn refused(attribute: &str, message: impl Into<String>, hint: &str) -> Attribute {
-    Attribute::Refused(Diagnostic::at(attribute, message).hint(hint))
+fn refuse(attribute: &str, message: impl Into<String>, hint: &str) -> AttributeComparison {
+    AttributeComparison::Refused(Diagnostic::at(attribute, message).hint(hint))
 }
 
 /// Returns true if the service is masked and stays so.
@@ -59,14 +56,14 @@ fn stays_masked(desired: &Desired, found: &Observation) -> bool {
     found.mask != Mask::Unmasked && desired.masked != Some(false)
 }
 
-fn activity(desired: &Desired, found: &Observation) -> Attribute {
-    let Some(ensure) = desired.ensure else { return Attribute::AsDesired };
+fn activity(desired: &Desired, found: &Observation) -> AttributeComparison {
+    let Some(ensure) = desired.ensure else { return AttributeComparison::AsDesired };
     let reason = match (ensure, found.activity) {
         (Ensure::Running, Activity::Running) | (Ensure::Stopped, Activity::Stopped | Activity::Failed) => {
-            return Attribute::AsDesired;
+            return AttributeComparison::AsDesired;
         }
         (Ensure::Running, _) if stays_masked(desired, found) => {
-            return refused("ensure", "the service is masked, so it cannot be started", "set `masked = false` to unmask it");
+            return refuse("ensure", "the service is masked, so it cannot be started", "set `masked = false` to unmask it");
         }
         (Ensure::Running, _) if !found.exists => "does not exist yet".to_owned(),
         (Ensure::Running, Activity::Failed) => format!("has failed: {}", found.words),
@@ -74,24 +71,24 @@ fn activity(desired: &Desired, found: &Observation) -> Attribute {
         (Ensure::Stopped, _) => format!("is not stopped: {}", found.words),
     };
     let before = found.exists.then(|| json!(found.activity));
-    Attribute::Differs { name: "ensure", before, after: json!(ensure.as_str()), reason }
+    AttributeComparison::Differs { name: "ensure", before, after: json!(ensure.as_str()), reason }
 }
 
-fn boot(desired: &Desired, found: &Observation) -> Attribute {
-    let Some(wanted) = desired.enabled else { return Attribute::AsDesired };
-    let reason = match (wanted, found.boot) {
+fn boot(desired: &Desired, found: &Observation) -> AttributeComparison {
+    let Some(declared) = desired.enabled else { return AttributeComparison::AsDesired };
+    let reason = match (declared, found.boot) {
         (true, Boot::Enabled | Boot::ByOthers | Boot::ByPackage) | (false, Boot::Disabled | Boot::ByOthers | Boot::Static) => {
-            return Attribute::AsDesired;
+            return AttributeComparison::AsDesired;
         }
         (true, _) if stays_masked(desired, found) => {
-            return refused("enabled", "the service is masked, so it cannot be enabled", "set `masked = false` to unmask it");
+            return refuse("enabled", "the service is masked, so it cannot be enabled", "set `masked = false` to unmask it");
         }
         (true, Boot::Static) => {
             let message = "the service cannot be enabled: its definition does not support this, and no other unit starts it";
-            return refused("enabled", message, "remove `enabled`, or enable a unit that starts the service");
+            return refuse("enabled", message, "remove `enabled`, or enable a unit that starts the service");
         }
         (false, Boot::ByPackage) => {
-            return refused("enabled", "the service cannot be disabled: its package starts it at boot", "set `masked = true`");
+            return refuse("enabled", "the service cannot be disabled: its package starts it at boot", "set `masked = true`");
         }
         (true, Boot::Elsewhere) => "is not enabled for its usual target",
         (true, Boot::UntilReboot) => "is enabled only until the next boot",
@@ -100,17 +97,17 @@ fn boot(desired: &Desired, found: &Observation) -> Attribute {
         (false, Boot::Enabled | Boot::UntilReboot | Boot::Elsewhere) => "is enabled",
     };
     let before = found.exists.then(|| json!(found.boot == Boot::Enabled));
-    Attribute::Differs { name: "enabled", before, after: json!(wanted), reason: reason.to_owned() }
+    AttributeComparison::Differs { name: "enabled", before, after: json!(declared), reason: reason.to_owned() }
 }
 
-fn mask(desired: &Desired, found: &Observation) -> Attribute {
-    let Some(wanted) = desired.masked else { return Attribute::AsDesired };
-    let reason = match (wanted, found.mask) {
-        (true, Mask::Masked) | (false, Mask::Unmasked) => return Attribute::AsDesired,
+fn mask(desired: &Desired, found: &Observation) -> AttributeComparison {
+    let Some(declared) = desired.masked else { return AttributeComparison::AsDesired };
+    let reason = match (declared, found.mask) {
+        (true, Mask::Masked) | (false, Mask::Unmasked) => return AttributeComparison::AsDesired,
         (true, Mask::UntilReboot) => "is masked only until the next boot",
         (true, Mask::Unmasked) => "is not masked",
         (false, _) => "is masked",
     };
     let before = Some(json!(found.mask == Mask::Masked));
-    Attribute::Differs { name: "masked", before, after: json!(wanted), reason: reason.to_owned() }
+    AttributeComparison::Differs { name: "masked", before, after: json!(declared), reason: reason.to_owned() }
 }

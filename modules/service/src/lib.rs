@@ -18,7 +18,7 @@ use runtime_sdk::{
     Footprint, InterruptedOperation, Needed, NodeResult, Outcome, Parameters, Reading, ResourceId, ResourceType, Safety,
     Semantics, TestedState, Value, Verification, selected_provider,
 };
-use service_provider::{DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, Step, steps};
+use service_provider::{DAEMON_RELOAD, Desired, Identity, Observation, OnRefresh, ServiceStep, steps};
 
 /// Time limit, longer than init systems wait for a service to start or stop.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -99,7 +99,7 @@ impl ResourceType for Service {
         if !differences.changes.is_empty() {
             return Ok(Verification::NotConverged(differences.changes));
         }
-        differences.refused(EffectClass::PartialChange)?;
+        differences.fail_if_refused(EffectClass::PartialChange)?;
         Ok(Verification::Converged(Some(observed(&found))))
     }
 
@@ -136,7 +136,7 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
     let differences = compare::differences(desired, &found)?;
     let is_unread = found.definition_changed && desired.daemon_reload && desired.needs_definition();
     if differences.changes.is_empty() && !is_unread {
-        differences.refused(EffectClass::BeforeChange)?;
+        differences.fail_if_refused(EffectClass::BeforeChange)?;
         return Ok(CheckResult::InSync(Reading {
             observed: Some(observed(&found)),
             refreshable: desired.runs(),
@@ -145,7 +145,7 @@ fn plan(desired: &Desired, found: Observation) -> NodeResult<CheckResult<Observa
     }
     let mut needed = Needed::new(Action::Update, differences.changes, found);
     needed.incomplete_preview = differences.refusal.map(|refusal| refusal.message);
-    needed.handles_refresh = steps(desired, &needed.work).contains(&Step::Start);
+    needed.handles_refresh = steps(desired, &needed.work).contains(&ServiceStep::Start);
     needed.prerequisite = is_unread.then(|| DAEMON_RELOAD.to_owned());
     if !needed.work.exists && desired.needs_definition() {
         needed.incomplete_preview = Some("the service does not exist on this node yet".to_owned());

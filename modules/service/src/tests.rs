@@ -28,7 +28,7 @@ fn up() -> Observation {
 }
 
 /// Returns the differing attributes with their reasons, or the message of a refusal.
-fn told(desired: &Desired, found: Observation) -> Vec<String> {
+fn summary(desired: &Desired, found: Observation) -> Vec<String> {
     match plan(desired, found) {
         Ok(CheckResult::InSync(_)) => Vec::new(),
         Ok(CheckResult::NeedsApply(needed)) => {
@@ -48,7 +48,7 @@ fn description_is_valid() {
 fn omitted_attributes_are_ignored() {
     let nothing = desired(declared());
     for found in [up(), found(Activity::Failed, Boot::Static, Mask::Masked)] {
-        assert_eq!(told(&nothing, found), [""; 0]);
+        assert_eq!(summary(&nothing, found), [""; 0]);
     }
     let null = desired(declared().set("ensure", serde_json::Value::Null));
     assert_eq!(null, nothing);
@@ -79,7 +79,7 @@ fn equivalent_spellings_compile_alike() {
 #[test]
 fn differences_have_reasons() {
     use Activity::{Changing, Failed, Running, Stopped};
-    let of = |desired: &Desired, activity| told(desired, found(activity, Boot::Disabled, Mask::Unmasked));
+    let of = |desired: &Desired, activity| summary(desired, found(activity, Boot::Disabled, Mask::Unmasked));
     assert_eq!(of(&running(), Running), [""; 0]);
     assert_eq!(of(&running(), Stopped), ["ensure: is not running: active (running)"]);
     assert_eq!(of(&running(), Failed), ["ensure: has failed: active (running)"]);
@@ -88,24 +88,27 @@ fn differences_have_reasons() {
     assert_eq!(of(&stopped, Changing), ["ensure: is not stopped: active (running)"]);
     let enabled = desired(declared().set("enabled", true));
     assert_eq!(of(&enabled, Stopped), ["enabled: is not enabled"]);
-    let reboot = |boot| told(&enabled, found(Running, boot, Mask::Unmasked));
+    let reboot = |boot| summary(&enabled, found(Running, boot, Mask::Unmasked));
     assert_eq!(reboot(Boot::UntilReboot), ["enabled: is enabled only until the next boot"]);
     assert!(reboot(Boot::Static)[0].starts_with("refused: the service cannot be enabled"));
     let disabled = desired(declared().set("enabled", false));
-    assert_eq!(told(&disabled, found(Running, Boot::Static, Mask::Unmasked)), [""; 0]);
-    for wanted in [&enabled, &disabled] {
-        assert_eq!(told(wanted, found(Running, Boot::ByOthers, Mask::Unmasked)), [""; 0], "others start it");
+    assert_eq!(summary(&disabled, found(Running, Boot::Static, Mask::Unmasked)), [""; 0]);
+    for resource in [&enabled, &disabled] {
+        assert_eq!(summary(resource, found(Running, Boot::ByOthers, Mask::Unmasked)), [""; 0], "others start it");
     }
     let masked = desired(declared().set("masked", true));
-    assert_eq!(told(&masked, found(Stopped, Boot::Disabled, Mask::UntilReboot)), ["masked: is masked only until the next boot"]);
+    assert_eq!(
+        summary(&masked, found(Stopped, Boot::Disabled, Mask::UntilReboot)),
+        ["masked: is masked only until the next boot"]
+    );
 }
 
 #[test]
 fn mask_is_removed_only_if_declared() {
     let masked = || found(Activity::Stopped, Boot::Disabled, Mask::Masked);
-    assert_eq!(told(&running(), masked()), ["refused: the service is masked, so it cannot be started"]);
+    assert_eq!(summary(&running(), masked()), ["refused: the service is masked, so it cannot be started"]);
     let both = desired(declared().set("ensure", "running").set("masked", false));
-    assert_eq!(told(&both, masked()), ["masked: is masked", "ensure: is not running: active (running)"]);
+    assert_eq!(summary(&both, masked()), ["masked: is masked", "ensure: is not running: active (running)"]);
 }
 
 #[test]
@@ -115,7 +118,10 @@ fn static_service_is_still_started() {
     let CheckResult::NeedsApply(needed) = plan(&both, found(Activity::Stopped)).unwrap() else { panic!() };
     assert_eq!(needed.changes.iter().map(|change| change.attribute.as_str()).collect::<Vec<_>>(), ["ensure"]);
     assert!(needed.incomplete_preview.unwrap().starts_with("the service cannot be enabled"));
-    assert!(told(&both, found(Activity::Running))[0].starts_with("refused: the service cannot be enabled"), "and then it fails");
+    assert!(
+        summary(&both, found(Activity::Running))[0].starts_with("refused: the service cannot be enabled"),
+        "and then it fails"
+    );
 }
 
 #[test]
@@ -159,7 +165,7 @@ fn missing_service_has_incomplete_plan() {
     assert!(needed.incomplete_preview.is_some());
     assert_eq!(needed.changes[0].before, None);
     let stopped = desired(declared().set("ensure", "stopped").set("enabled", false));
-    assert_eq!(told(&stopped, absent), [""; 0], "what is not there does not run");
+    assert_eq!(summary(&stopped, absent), [""; 0], "what is not there does not run");
 }
 
 #[test]

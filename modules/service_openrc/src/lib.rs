@@ -8,7 +8,7 @@ use runtime_sdk::{
     Progress, Value,
 };
 use serde::{Deserialize, Serialize};
-use service_provider::{Activity, Boot, Desired, Identity, Mask, Observation, ServiceName, Step};
+use service_provider::{Activity, Boot, Desired, Identity, Mask, Observation, ServiceName, ServiceStep};
 
 pub struct Openrc;
 
@@ -119,12 +119,12 @@ impl ProviderLifecycle for Openrc {
 
     fn apply(desired: &Desired, options: &Options, current: &Observation, _context: &ProviderContext) -> NodeResult<Outcome> {
         let script = script(&desired.name)?;
-        service_provider::converge(desired, current, |step, progress| take(step, script, options, progress))
+        service_provider::converge(desired, current, |step, progress| run_step(step, script, options, progress))
     }
 
     fn refresh(desired: &Desired, options: &Options, _context: &ProviderContext) -> NodeResult<Outcome> {
         let script = script(&desired.name)?;
-        service_provider::refresh(desired, |step, progress| take(step, script, options, progress))
+        service_provider::refresh(desired, |step, progress| run_step(step, script, options, progress))
     }
 
     /// OpenRC records the state of each service, so the resource can safely be checked and applied
@@ -168,17 +168,23 @@ fn activity(state: State) -> (Activity, &'static str) {
     }
 }
 
-fn take(step: Step, script: &str, options: &Options, progress: &mut Progress) -> NodeResult<()> {
+fn run_step(step: ServiceStep, script: &str, options: &Options, progress: &mut Progress) -> NodeResult<()> {
     match step {
-        Step::Enable => made(progress, "enable the service", openrc::add(script, &options.runlevel)),
-        Step::Disable => disable(script, progress),
-        Step::ForgetFailure => made(progress, "reset the crashed state of the service", openrc::zap(script)),
-        Step::Start => made(progress, "start the service", openrc::start(script)),
-        Step::Stop => made(progress, "stop the service", openrc::stop(script)),
+        ServiceStep::Enable => check_script_result(progress, "enable the service", openrc::add(script, &options.runlevel)),
+        ServiceStep::Disable => disable(script, progress),
+        ServiceStep::ForgetFailure => {
+            check_script_result(progress, "reset the crashed state of the service", openrc::zap(script))
+        }
+        ServiceStep::Start => check_script_result(progress, "start the service", openrc::start(script)),
+        ServiceStep::Stop => check_script_result(progress, "stop the service", openrc::stop(script)),
         // OpenRC does not record whether a script supports more than a restart.
-        Step::Restart | Step::ReloadOrRestart => made(progress, "restart the service", openrc::restart(script)),
-        Step::Reload => made(progress, "reload the service", openrc::reload(script)),
-        Step::Mask | Step::Unmask => Err(progress.failed(Diagnostic::at("masked", "OpenRC does not support masked services"))),
+        ServiceStep::Restart | ServiceStep::ReloadOrRestart => {
+            check_script_result(progress, "restart the service", openrc::restart(script))
+        }
+        ServiceStep::Reload => check_script_result(progress, "reload the service", openrc::reload(script)),
+        ServiceStep::Mask | ServiceStep::Unmask => {
+            Err(progress.failed(Diagnostic::at("masked", "OpenRC does not support masked services")))
+        }
     }
 }
 
@@ -186,14 +192,14 @@ fn take(step: Step, script: &str, options: &Options, progress: &mut Progress) ->
 fn disable(script: &str, progress: &mut Progress) -> NodeResult<()> {
     let found = progress.harmless("read the runlevels of the service", openrc::status(script))?;
     for runlevel in found.map(|service| service.runlevels).unwrap_or_default() {
-        made(progress, "disable the service", openrc::remove(script, &runlevel))?;
+        check_script_result(progress, "disable the service", openrc::remove(script, &runlevel))?;
     }
     Ok(())
 }
 
 /// Converts the result of a call. A text is the output of a script that failed.
-fn made(progress: &mut Progress, doing: &str, said: Result<Option<String>, HostError>) -> NodeResult<()> {
-    match progress.stepwise(doing, said)? {
+fn check_script_result(progress: &mut Progress, doing: &str, result: Result<Option<String>, HostError>) -> NodeResult<()> {
+    match progress.stepwise(doing, result)? {
         None => Ok(()),
         Some(text) if text.is_empty() => Err(progress.failed(Diagnostic::new(format!("cannot {doing}: the init script failed")))),
         Some(text) => Err(progress.failed(Diagnostic::new(format!("cannot {doing}: {text}")))),
@@ -240,11 +246,11 @@ mod tests {
 
     #[test]
     fn validate_rejects_unsupported_attributes() {
-        let refused = |desired: &Desired| Openrc::validate(&options(), &desired.footprint(), Some(desired)).is_err();
-        assert!(!refused(&desired("nginx")));
-        assert!(refused(&desired("ssh.socket")));
-        assert!(refused(&Desired { masked: Some(false), ..desired("nginx") }));
-        assert!(refused(&desired("a:b")));
+        let is_invalid = |desired: &Desired| Openrc::validate(&options(), &desired.footprint(), Some(desired)).is_err();
+        assert!(!is_invalid(&desired("nginx")));
+        assert!(is_invalid(&desired("ssh.socket")));
+        assert!(is_invalid(&Desired { masked: Some(false), ..desired("nginx") }));
+        assert!(is_invalid(&desired("a:b")));
     }
 
     #[test]
@@ -261,13 +267,13 @@ mod tests {
 
     #[test]
     fn state_maps_to_activity() {
-        let seen = |state| observation(&desired("nginx"), &options(), Some(&service(state, &[]))).activity;
-        assert_eq!(seen(State::Stopped), Activity::Stopped);
-        assert_eq!(seen(State::Started), Activity::Running);
-        assert_eq!(seen(State::Inactive), Activity::Running);
-        assert_eq!(seen(State::Starting), Activity::Changing);
-        assert_eq!(seen(State::Stopping), Activity::Changing);
-        assert_eq!(seen(State::Crashed), Activity::Failed);
+        let activity_in = |state| observation(&desired("nginx"), &options(), Some(&service(state, &[]))).activity;
+        assert_eq!(activity_in(State::Stopped), Activity::Stopped);
+        assert_eq!(activity_in(State::Started), Activity::Running);
+        assert_eq!(activity_in(State::Inactive), Activity::Running);
+        assert_eq!(activity_in(State::Starting), Activity::Changing);
+        assert_eq!(activity_in(State::Stopping), Activity::Changing);
+        assert_eq!(activity_in(State::Crashed), Activity::Failed);
         let absent = observation(&desired("nginx"), &options(), None);
         assert!(!absent.exists && absent.activity == Activity::Stopped);
     }

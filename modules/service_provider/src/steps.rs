@@ -9,7 +9,7 @@ use crate::observation::{Activity, Boot, Mask, Observation};
 /// One request to the init system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the names describe the steps")]
-pub enum Step {
+pub enum ServiceStep {
     Unmask,
     Enable,
     Disable,
@@ -25,24 +25,24 @@ pub enum Step {
 
 /// Returns the steps to the desired state in order, or an empty list if nothing differs. Unmasking
 /// comes first and masking last, since a masked service cannot be started.
-pub fn steps(desired: &Desired, found: &Observation) -> Vec<Step> {
+pub fn steps(desired: &Desired, found: &Observation) -> Vec<ServiceStep> {
     let mut steps = Vec::new();
     if desired.masked == Some(false) && found.mask != Mask::Unmasked {
-        steps.push(Step::Unmask);
+        steps.push(ServiceStep::Unmask);
     }
     steps.extend(match (desired.enabled, found.boot) {
-        (Some(true), Boot::Disabled | Boot::UntilReboot | Boot::Elsewhere) => Some(Step::Enable),
-        (Some(false), Boot::Enabled | Boot::UntilReboot | Boot::Elsewhere) => Some(Step::Disable),
+        (Some(true), Boot::Disabled | Boot::UntilReboot | Boot::Elsewhere) => Some(ServiceStep::Enable),
+        (Some(false), Boot::Enabled | Boot::UntilReboot | Boot::Elsewhere) => Some(ServiceStep::Disable),
         _ => None,
     });
     match (desired.ensure, found.activity) {
-        (Some(Ensure::Running), Activity::Failed) => steps.extend([Step::ForgetFailure, Step::Start]),
-        (Some(Ensure::Running), Activity::Stopped | Activity::Changing) => steps.push(Step::Start),
-        (Some(Ensure::Stopped), Activity::Running | Activity::Changing) => steps.push(Step::Stop),
+        (Some(Ensure::Running), Activity::Failed) => steps.extend([ServiceStep::ForgetFailure, ServiceStep::Start]),
+        (Some(Ensure::Running), Activity::Stopped | Activity::Changing) => steps.push(ServiceStep::Start),
+        (Some(Ensure::Stopped), Activity::Running | Activity::Changing) => steps.push(ServiceStep::Stop),
         _ => {}
     }
     if desired.masked == Some(true) && found.mask != Mask::Masked {
-        steps.push(Step::Mask);
+        steps.push(ServiceStep::Mask);
     }
     steps
 }
@@ -51,41 +51,43 @@ pub fn steps(desired: &Desired, found: &Observation) -> Vec<Step> {
 pub fn converge(
     desired: &Desired,
     found: &Observation,
-    mut take: impl FnMut(Step, &mut Progress) -> NodeResult<()>,
+    mut take: impl FnMut(ServiceStep, &mut Progress) -> NodeResult<()>,
 ) -> NodeResult<Outcome> {
     let steps = steps(desired, found);
-    if !found.exists && steps.iter().any(|step| matches!(step, Step::Enable | Step::Start)) {
+    if !found.exists && steps.iter().any(|step| matches!(step, ServiceStep::Enable | ServiceStep::Start)) {
         return Err(unchanged(
             Diagnostic::at("name", "the service does not exist on this node")
                 .hint("declare the package or file that provides the service, and add it to `require`"),
         ));
     }
     let mut progress = Progress::new();
-    let mut refused = None;
+    let mut boot_failure = None;
     for step in &steps {
         match take(*step, &mut progress) {
             // The service can run even if this step fails.
-            Err(LifecycleError::Failed(failure)) if matches!(step, Step::Enable | Step::Disable) => refused = Some(failure),
+            Err(LifecycleError::Failed(failure)) if matches!(step, ServiceStep::Enable | ServiceStep::Disable) => {
+                boot_failure = Some(failure)
+            }
             taken => taken?,
         }
     }
-    if let Some(failure) = refused {
+    if let Some(failure) = boot_failure {
         return Err(match failure.effect_class {
             EffectClass::BeforeChange => progress.failed(failure.diagnostic),
             _ => LifecycleError::Failed(failure),
         });
     }
     let mut outcome = Outcome::changed();
-    outcome.handled_refresh = steps.contains(&Step::Start);
+    outcome.handled_refresh = steps.contains(&ServiceStep::Start);
     Ok(outcome)
 }
 
 /// Runs the declared action for a changed subscription.
-pub fn refresh(desired: &Desired, take: impl FnOnce(Step, &mut Progress) -> NodeResult<()>) -> NodeResult<Outcome> {
+pub fn refresh(desired: &Desired, take: impl FnOnce(ServiceStep, &mut Progress) -> NodeResult<()>) -> NodeResult<Outcome> {
     let step = match desired.on_refresh {
-        OnRefresh::Restart => Step::Restart,
-        OnRefresh::Reload => Step::Reload,
-        OnRefresh::ReloadOrRestart => Step::ReloadOrRestart,
+        OnRefresh::Restart => ServiceStep::Restart,
+        OnRefresh::Reload => ServiceStep::Reload,
+        OnRefresh::ReloadOrRestart => ServiceStep::ReloadOrRestart,
     };
     take(step, &mut Progress::new())?;
     let mut outcome = Outcome::changed();
@@ -109,16 +111,16 @@ mod tests {
         use Activity::{Changing, Failed, Running, Stopped};
         let of = |ensure, activity| steps(&desired(Some(ensure), None, None), &found(activity, Boot::Disabled, Mask::Unmasked));
         assert_eq!(of(Ensure::Running, Running), []);
-        assert_eq!(of(Ensure::Running, Stopped), [Step::Start]);
-        assert_eq!(of(Ensure::Running, Changing), [Step::Start]);
-        assert_eq!(of(Ensure::Running, Failed), [Step::ForgetFailure, Step::Start]);
+        assert_eq!(of(Ensure::Running, Stopped), [ServiceStep::Start]);
+        assert_eq!(of(Ensure::Running, Changing), [ServiceStep::Start]);
+        assert_eq!(of(Ensure::Running, Failed), [ServiceStep::ForgetFailure, ServiceStep::Start]);
         assert_eq!(of(Ensure::Stopped, Stopped), []);
         assert_eq!(of(Ensure::Stopped, Failed), [], "what has failed does not run");
-        assert_eq!(of(Ensure::Stopped, Running), [Step::Stop]);
-        assert_eq!(of(Ensure::Stopped, Changing), [Step::Stop], "it would be started again");
+        assert_eq!(of(Ensure::Stopped, Running), [ServiceStep::Stop]);
+        assert_eq!(of(Ensure::Stopped, Changing), [ServiceStep::Stop], "it would be started again");
         let boot = |enabled, boot| steps(&desired(None, Some(enabled), None), &found(Running, boot, Mask::Unmasked));
-        assert_eq!(boot(true, Boot::UntilReboot), [Step::Enable]);
-        assert_eq!(boot(false, Boot::UntilReboot), [Step::Disable]);
+        assert_eq!(boot(true, Boot::UntilReboot), [ServiceStep::Enable]);
+        assert_eq!(boot(false, Boot::UntilReboot), [ServiceStep::Disable]);
         assert_eq!(boot(false, Boot::Static), []);
         let nothing = desired(None, None, None);
         assert_eq!(steps(&nothing, &found(Failed, Boot::Enabled, Mask::Masked)), [], "what is omitted stays");
@@ -128,10 +130,10 @@ mod tests {
     fn unmask_is_first_mask_is_last() {
         let start = desired(Some(Ensure::Running), Some(true), Some(false));
         let masked = found(Activity::Stopped, Boot::Disabled, Mask::UntilReboot);
-        assert_eq!(steps(&start, &masked), [Step::Unmask, Step::Enable, Step::Start]);
+        assert_eq!(steps(&start, &masked), [ServiceStep::Unmask, ServiceStep::Enable, ServiceStep::Start]);
         let end = desired(Some(Ensure::Stopped), Some(false), Some(true));
         let running = found(Activity::Running, Boot::Enabled, Mask::Unmasked);
-        assert_eq!(steps(&end, &running), [Step::Disable, Step::Stop, Step::Mask]);
+        assert_eq!(steps(&end, &running), [ServiceStep::Disable, ServiceStep::Stop, ServiceStep::Mask]);
     }
 
     #[test]
@@ -146,9 +148,9 @@ mod tests {
             (taken, outcome.unwrap().handled_refresh)
         };
         let stopped = found(Activity::Stopped, Boot::Enabled, Mask::Unmasked);
-        assert_eq!(run(&stopped), (vec![Step::Start], true));
+        assert_eq!(run(&stopped), (vec![ServiceStep::Start], true));
         let running = found(Activity::Running, Boot::Disabled, Mask::Unmasked);
-        assert_eq!(run(&running), (vec![Step::Enable], false));
+        assert_eq!(run(&running), (vec![ServiceStep::Enable], false));
     }
 
     #[test]
@@ -158,11 +160,11 @@ mod tests {
         let mut taken = Vec::new();
         let error = converge(&start, &stopped, |step, progress| {
             taken.push(step);
-            let answer = if step == Step::Enable { Err(HostError::AlreadyExists) } else { Ok(()) };
+            let answer = if step == ServiceStep::Enable { Err(HostError::AlreadyExists) } else { Ok(()) };
             progress.stepwise("do it", answer)
         });
         let LifecycleError::Failed(failure) = error.unwrap_err() else { panic!() };
-        assert_eq!((taken, failure.effect_class), (vec![Step::Enable, Step::Start], EffectClass::PartialChange));
+        assert_eq!((taken, failure.effect_class), (vec![ServiceStep::Enable, ServiceStep::Start], EffectClass::PartialChange));
     }
 
     #[test]
@@ -178,9 +180,9 @@ mod tests {
     #[test]
     fn refresh_runs_declared_action() {
         for (on_refresh, step) in [
-            (OnRefresh::Restart, Step::Restart),
-            (OnRefresh::Reload, Step::Reload),
-            (OnRefresh::ReloadOrRestart, Step::ReloadOrRestart),
+            (OnRefresh::Restart, ServiceStep::Restart),
+            (OnRefresh::Reload, ServiceStep::Reload),
+            (OnRefresh::ReloadOrRestart, ServiceStep::ReloadOrRestart),
         ] {
             let desired = Desired { on_refresh, ..desired(Some(Ensure::Running), None, None) };
             let mut taken = None;

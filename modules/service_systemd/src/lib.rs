@@ -13,7 +13,7 @@ use runtime_sdk::{
     Progress, Value,
 };
 use serde::{Deserialize, Serialize};
-use service_provider::{Activity, DAEMON_RELOAD, Desired, Identity, Observation, ServiceName, Step};
+use service_provider::{Activity, DAEMON_RELOAD, Desired, Identity, Observation, ServiceName, ServiceStep};
 
 /// Maximum wait for a service that is starting or stopping, in milliseconds. After that, it is
 /// reported in this state.
@@ -67,7 +67,7 @@ impl ProviderDefinition for Systemd {
         verbs.map(|(verb, reason)| Capability::new("systemd", verb, "*", reason)).into()
     }
 
-    fn compile(_given: &Parameters) -> DefinitionResult<Compiled<Options>> {
+    fn compile(_parameters: &Parameters) -> DefinitionResult<Compiled<Options>> {
         Ok(Compiled::new(Options {}))
     }
 
@@ -93,11 +93,11 @@ impl ProviderLifecycle for Systemd {
     }
 
     fn apply(desired: &Desired, _options: &Options, current: &Observation, _context: &ProviderContext) -> NodeResult<Outcome> {
-        service_provider::converge(desired, current, |step, progress| take(step, &desired.name, progress))
+        service_provider::converge(desired, current, |step, progress| run_step(step, &desired.name, progress))
     }
 
     fn refresh(desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Outcome> {
-        service_provider::refresh(desired, |step, progress| take(step, &desired.name, progress))
+        service_provider::refresh(desired, |step, progress| run_step(step, &desired.name, progress))
     }
 
     fn perform(action: &str, _desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Outcome> {
@@ -136,24 +136,24 @@ fn look(name: &ServiceName) -> Result<Observation, HostError> {
     }
 }
 
-fn take(step: Step, name: &ServiceName, progress: &mut Progress) -> NodeResult<()> {
+fn run_step(step: ServiceStep, name: &ServiceName, progress: &mut Progress) -> NodeResult<()> {
     let unit = name.unit();
     match step {
-        Step::Unmask => file(progress, "unmask the service", systemd::unmask(unit)),
-        Step::Enable => file(progress, "enable the service", systemd::enable(unit)),
-        Step::Disable => file(progress, "disable the service", systemd::disable(unit)),
-        Step::Mask => mask(progress, unit),
-        Step::ForgetFailure => progress.whole("reset the failed state of the service", systemd::reset_failed(unit)),
-        Step::Stop => job(progress, "stop the service", name, systemd::stop(unit)),
-        Step::Start => up(progress, "start the service", name, systemd::start(unit)),
-        Step::Restart => up(progress, "restart the service", name, systemd::restart(unit)),
-        Step::Reload => up(progress, "reload the service", name, systemd::reload(unit)),
-        Step::ReloadOrRestart => up(progress, "reload or restart the service", name, systemd::reload_or_restart(unit)),
+        ServiceStep::Unmask => file(progress, "unmask the service", systemd::unmask(unit)),
+        ServiceStep::Enable => file(progress, "enable the service", systemd::enable(unit)),
+        ServiceStep::Disable => file(progress, "disable the service", systemd::disable(unit)),
+        ServiceStep::Mask => mask(progress, unit),
+        ServiceStep::ForgetFailure => progress.whole("reset the failed state of the service", systemd::reset_failed(unit)),
+        ServiceStep::Stop => job(progress, "stop the service", name, systemd::stop(unit)),
+        ServiceStep::Start => up(progress, "start the service", name, systemd::start(unit)),
+        ServiceStep::Restart => up(progress, "restart the service", name, systemd::restart(unit)),
+        ServiceStep::Reload => up(progress, "reload the service", name, systemd::reload(unit)),
+        ServiceStep::ReloadOrRestart => up(progress, "reload or restart the service", name, systemd::reload_or_restart(unit)),
     }
 }
 
-fn file(progress: &mut Progress, doing: &str, made: Result<bool, HostError>) -> NodeResult<()> {
-    progress.stepwise(doing, made).map(|_| ())
+fn file(progress: &mut Progress, doing: &str, result: Result<bool, HostError>) -> NodeResult<()> {
+    progress.stepwise(doing, result).map(|_| ())
 }
 
 fn mask(progress: &mut Progress, unit: &str) -> NodeResult<()> {
@@ -162,7 +162,7 @@ fn mask(progress: &mut Progress, unit: &str) -> NodeResult<()> {
             Diagnostic::at("masked", format!("cannot mask the service: `/etc/systemd/system/{unit}` already exists"))
                 .hint("declare this file absent, use the real name of the service if the file is a link, or remove `masked`"),
         )),
-        made => file(progress, "mask the service", made),
+        result => file(progress, "mask the service", result),
     }
 }
 

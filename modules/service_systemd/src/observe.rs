@@ -143,9 +143,9 @@ mod tests {
 
     #[test]
     fn file_state_maps_to_boot() {
-        let seen = |state| {
-            let seen = of(&unit(LoadState::Loaded, ActiveState::Inactive, state));
-            (seen.boot, seen.mask)
+        let boot_and_mask = |state| {
+            let observed = of(&unit(LoadState::Loaded, ActiveState::Inactive, state));
+            (observed.boot, observed.mask)
         };
         let other = |word: &str| Some(FileState::Other(word.into()));
         for (state, boot, mask) in [
@@ -164,7 +164,7 @@ mod tests {
             (other("bad"), Boot::Static, Mask::Unmasked),
             (None, Boot::Static, Mask::Unmasked),
         ] {
-            assert_eq!(seen(state.clone()), (boot, mask), "{state:?}");
+            assert_eq!(boot_and_mask(state.clone()), (boot, mask), "{state:?}");
         }
     }
 

@@ -152,7 +152,7 @@ impl Setting<'_> {
     }
 
     /// Returns a text for each line. A script may assign a variable in several branches, which must all stay.
-    fn wanted(&self, found: usize) -> Vec<&String> {
+    fn declared_values(&self, found: usize) -> Vec<&String> {
         match (self.dialect, self.texts.as_slice()) {
             (Dialect::Shell, [text]) => vec![text; found.max(1)],
             _ => self.texts.iter().collect(),
@@ -161,8 +161,8 @@ impl Setting<'_> {
 
     fn holds(&self, parsed: &Parsed) -> bool {
         let found = self.found(parsed);
-        let wanted = self.wanted(found.len());
-        found.len() == wanted.len() && found.iter().zip(wanted).all(|(found, text)| self.has(found, text))
+        let declared = self.declared_values(found.len());
+        found.len() == declared.len() && found.iter().zip(declared).all(|(found, text)| self.has(found, text))
     }
 
     fn has(&self, found: &Assignment, text: &str) -> bool {
@@ -179,20 +179,20 @@ impl Setting<'_> {
     fn set(&self, lines: &mut Vec<String>) -> Result<(), Diagnostic> {
         let parsed = self.dialect.parse(lines);
         let found = self.found(&parsed);
-        let wanted = self.wanted(found.len());
-        let is_kept = |index: usize| wanted.get(index).is_some_and(|text| self.has(found[index], text));
-        if let Some(index) = (0..found.len()).find(|index| found[*index].is_ambiguous && !is_kept(*index)) {
+        let declared = self.declared_values(found.len());
+        let is_unchanged = |index: usize| declared.get(index).is_some_and(|text| self.has(found[index], text));
+        if let Some(index) = (0..found.len()).find(|index| found[*index].is_ambiguous && !is_unchanged(*index)) {
             let message = format!("line {} is indented further, so it may belong to `{}`", found[index].lines.end + 1, self.name);
             return Err(Diagnostic::at("path", message).hint("give both lines the same indentation"));
         }
         // Later lines first, so that earlier indices stay valid.
-        if wanted.len() > found.len() {
+        if declared.len() > found.len() {
             let place = found.last().map_or_else(|| self.place(&parsed, lines), |last| last.lines.end);
             let start = self.indentation(&parsed, lines, place) + self.name;
-            lines.splice(place..place, wanted[found.len()..].iter().map(|text| self.new_line(&parsed, &start, text)));
+            lines.splice(place..place, declared[found.len()..].iter().map(|text| self.new_line(&parsed, &start, text)));
         }
-        for (index, old) in found.iter().enumerate().rev().filter(|(index, _)| !is_kept(*index)) {
-            let line = wanted.get(index).map(|text| match &old.value {
+        for (index, old) in found.iter().enumerate().rev().filter(|(index, _)| !is_unchanged(*index)) {
+            let line = declared.get(index).map(|text| match &old.value {
                 Some(value) if !self.stands_alone(&parsed, text) => {
                     let space = if value.is_empty() && old.prefix.ends_with(" =") && !text.is_empty() { " " } else { "" };
                     let gap = if old.suffix.starts_with(['#', ';']) && self.dialect != Dialect::Shell { " " } else { "" };

@@ -44,7 +44,7 @@ pub fn edit(format: Format, values: &Settings, text: &str) -> Result<String, Dia
 /// Returns the values that the file has instead of the declared ones. A missing one is `null`.
 pub fn found(format: Format, values: &Settings, text: &str) -> Option<Value> {
     fn select(names: &Map<String, Value>, found: &Value) -> Value {
-        let member = |(name, wanted): (&String, &Value)| match wanted {
+        let member = |(name, declared): (&String, &Value)| match declared {
             Value::Object(nested) => (name.clone(), select(nested, &found[name])),
             _ => (name.clone(), found[name].clone()),
         };
@@ -152,8 +152,8 @@ fn unfit(format: &str) -> Diagnostic {
 fn without_nulls(value: &Value) -> Value {
     match value {
         Value::Object(members) => {
-            let kept = members.iter().filter(|(_, value)| !only_removes(value));
-            kept.map(|(name, value)| (name.clone(), without_nulls(value))).collect::<Map<_, _>>().into()
+            let remaining = members.iter().filter(|(_, value)| !only_removes(value));
+            remaining.map(|(name, value)| (name.clone(), without_nulls(value))).collect::<Map<_, _>>().into()
         }
         other => other.clone(),
     }

@@ -367,12 +367,12 @@ fn prepare(desired: &Desired, progress: &mut Progress) -> NodeResult<FileAttribu
     let attributes = |mode| FileAttributes { owner: Some(user.id), group: Some(user.group), mode: Some(mode) };
     let object = progress.harmless(&format!("open `{directory}`"), Object::open(directory.as_bytes()))?;
     if progress.harmless(&format!("look at `{directory}`"), object.observe(Detail::empty()))?.is_none() {
-        let made = object.make_directory(attributes(0o700));
-        if made == Err(HostError::NotFound) {
+        let result = object.make_directory(attributes(0o700));
+        if result == Err(HostError::NotFound) {
             let error = Diagnostic::at("user", "the user has no home directory");
             return Err(unchanged(error.hint("declare the user with `home` and `manage_home = true`")));
         }
-        progress.whole(&format!("create `{directory}`"), made)?;
+        progress.whole(&format!("create `{directory}`"), result)?;
     }
     Ok(attributes(0o600))
 }

@@ -190,7 +190,7 @@ mod tests {
         for declaration in [backup(), all.set("random_delay", 60), absent] {
             testing::agree::<Timer>(&declaration);
         }
-        let refused = [
+        let invalid = [
             backup().set("command", json!([])),
             backup().set("command", json!(["backup"])),
             backup().set("command", json!(["/a", "b\nc"])),
@@ -200,7 +200,7 @@ mod tests {
             backup().set("environment", json!({ "A-B": "x" })),
             Declaration::new().set("name", "backup"),
         ];
-        for declaration in refused {
+        for declaration in invalid {
             assert!(testing::compile::<Timer>(&declaration, testing::any_digest).is_err());
         }
     }

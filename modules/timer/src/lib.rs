@@ -117,7 +117,7 @@ impl Definition for Timer {
 pub struct State {
     files: Vec<FoundFile>,
     /// State of the timer in systemd. `None` in another root than `/`.
-    live: Option<Live>,
+    live: Option<LiveTimer>,
     /// Time of the next run, as systemd formats it.
     #[serde(skip)]
     next: Option<String>,
@@ -132,7 +132,7 @@ pub struct State {
 
 /// State of a timer in systemd.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Live {
+pub struct LiveTimer {
     enabled: bool,
     active: bool,
     /// True if systemd still has an earlier state of the files.
@@ -140,7 +140,7 @@ pub struct Live {
     is_outdated: bool,
 }
 
-impl Live {
+impl LiveTimer {
     fn read(desired: &Desired) -> NodeResult<Option<Self>> {
         let unit = &desired.timer();
         match systemd::status(unit) {
@@ -226,7 +226,7 @@ impl StateType for Timer {
         let obstacle = user.map(AccountName::obstacle).transpose()?.flatten();
         let has_options = desired.job.as_ref().is_some_and(|job| job.service_options.is_some());
         let verifies = has_options && !files[1].is_desired && can_verify()?;
-        Ok(State { files, live: Live::read(desired)?, next, obstacle, overridden: overridden(&declared)?, verifies })
+        Ok(State { files, live: LiveTimer::read(desired)?, next, obstacle, overridden: overridden(&declared)?, verifies })
     }
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
@@ -240,13 +240,13 @@ impl StateType for Timer {
             };
             changes.push(Change::new("next_run", None, Some(next.into()), "when the timer starts the command")?);
         }
-        let wanted = desired.job.is_some();
+        let should_run = desired.job.is_some();
         if let Some(live) = state
             .live
             .as_ref()
-            .filter(|live| changes.is_empty() && ((live.active, live.enabled) != (wanted, wanted) || live.is_outdated))
+            .filter(|live| changes.is_empty() && ((live.active, live.enabled) != (should_run, should_run) || live.is_outdated))
         {
-            let found = match (wanted, live.active) {
+            let found = match (should_run, live.active) {
                 (false, _) => "the timer is still active",
                 (true, true) if live.enabled => "systemd has not read the changed files of the timer",
                 (true, true) => "the timer does not start at boot",

@@ -29,7 +29,7 @@ pub struct State {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub adopted: BTreeSet<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub copied: Option<Copied>,
+    pub copied: Option<CopiedMembers>,
     /// Declared files that differ, each with the reason.
     pub differing: Vec<(String, &'static str)>,
     /// Text of each of those files, unless they come from `source`.
@@ -62,12 +62,12 @@ struct Record {
     own: BTreeSet<String>,
     #[serde(default)]
     adopted: BTreeSet<String>,
-    copied: Option<Copied>,
+    copied: Option<CopiedMembers>,
 }
 
 /// Members of `source` on the node, with the fingerprint of their metadata.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Copied {
+pub struct CopiedMembers {
     members: Vec<String>,
     fingerprint: String,
 }
@@ -90,13 +90,13 @@ pub fn read(desired: &Desired, context: &Context) -> NodeResult<State> {
     if let Some(archive) = desired.archive(owner, group) {
         let compared = archives::compare(desired.path.as_bytes(), &archive, &found);
         // A resource that is no longer declared has no source to compare with.
-        if let (Err(HostError::Denied(_)), Some(Copied { members, fingerprint })) = (&compared, copied) {
+        if let (Err(HostError::Denied(_)), Some(CopiedMembers { members, fingerprint })) = (&compared, copied) {
             let observed = archives::observe(desired.path.as_bytes(), &members).before_change("look at the copied files")?;
             state.differing.extend((observed.fingerprint != fingerprint).then(|| ("*".to_owned(), "it differs")));
             return Ok(state);
         }
         let compared = compared.before_change("compare the directory")?;
-        state.copied = Some(Copied { members: compared.members.clone(), fingerprint: compared.fingerprint });
+        state.copied = Some(CopiedMembers { members: compared.members.clone(), fingerprint: compared.fingerprint });
         state.differing.extend(compared.changed.into_iter().map(|name| (name, "it differs")));
         state.differing.extend(compared.missing.into_iter().filter(|name| name != "./").map(|name| (name, MISSING)));
         declared.extend(compared.members);
@@ -225,6 +225,7 @@ fn obsolete(desired: &Desired, undeclared: Vec<String>) -> NodeResult<Vec<String
     let missing: BTreeSet<String> = observed.missing.into_iter().collect();
     let obsolete: Vec<String> = candidates.into_iter().filter(|name| !missing.contains(name)).collect();
     // A directory stays if one of its files does.
-    let kept: BTreeSet<&str> = missing.iter().chain(&spared).flat_map(|name| parents(name.trim_end_matches('/'))).collect();
-    Ok(obsolete.iter().filter(|name| !kept.contains(name.trim_end_matches('/'))).cloned().collect())
+    let needed_directories: BTreeSet<&str> =
+        missing.iter().chain(&spared).flat_map(|name| parents(name.trim_end_matches('/'))).collect();
+    Ok(obsolete.iter().filter(|name| !needed_directories.contains(name.trim_end_matches('/'))).cloned().collect())
 }

@@ -35,7 +35,10 @@ impl Ages {
 
     /// Returns true if `found` has all ages that are set here.
     pub fn are_met_by(&self, found: &Self) -> bool {
-        self.attributes().iter().zip(found.attributes()).all(|((_, wanted), (_, found))| wanted.is_none() || *wanted == found)
+        self.attributes()
+            .iter()
+            .zip(found.attributes())
+            .all(|((_, declared), (_, found))| declared.is_none() || *declared == found)
     }
 
     /// Returns an error if no day is left on which the user can change the password.

@@ -10,14 +10,14 @@ use crate::desired::Desired;
 use crate::expiry::Expiry;
 use crate::home;
 use crate::primary::PrimaryGroup;
-use crate::state::{self, Found, State};
+use crate::state::{self, ObservedUser, State};
 
 /// Applies the desired state. Fails if the user has changed since it was `checked`, except for its
 /// groups: another resource may have changed the memberships in the meantime. The changes follow
 /// from the current state.
 pub fn apply(desired: &Desired, checked: &State) -> NodeResult<Outcome> {
     let now = state::read(desired)?;
-    if !now.is_but_for_groups(checked) {
+    if !now.matches_except_groups(checked) {
         return Err(unchanged(Diagnostic::at("name", "the user changed after the check").hint("apply again")));
     }
     let checked = &now;
@@ -62,7 +62,7 @@ fn new_user(desired: &Desired, checked: &State) -> NewUser {
     }
 }
 
-fn change(desired: &Desired, checked: &State, found: &Found, progress: &mut Progress) -> NodeResult<()> {
+fn change(desired: &Desired, checked: &State, found: &ObservedUser, progress: &mut Progress) -> NodeResult<()> {
     let change = user_change(desired, checked, found);
     if !is_empty(&change) {
         progress.whole("change the user", accounts::change_user(&desired.name.0, &change))?;
@@ -77,9 +77,9 @@ fn change(desired: &Desired, checked: &State, found: &Found, progress: &mut Prog
 }
 
 /// Returns only the attributes that differ.
-fn user_change(desired: &Desired, checked: &State, found: &Found) -> UserChange {
+fn user_change(desired: &Desired, checked: &State, found: &ObservedUser) -> UserChange {
     let (join, leave) = membership(desired, Some(found));
-    let other = |wanted: Option<&String>, found: &str| wanted.filter(|wanted| *wanted != found).cloned();
+    let other = |declared: Option<&String>, found: &str| declared.filter(|declared| *declared != found).cloned();
     let login = checked.login;
     UserChange {
         id: desired.uid.map(|uid| uid.0).filter(|uid| *uid != found.uid),
@@ -89,9 +89,9 @@ fn user_change(desired: &Desired, checked: &State, found: &Found) -> UserChange 
         comment: other(desired.comment.as_ref(), &found.comment),
         home: other(desired.home.as_ref().map(|home| &home.0), &found.home),
         shell: other(desired.shell.as_ref().map(|shell| &shell.0), &found.shell),
-        expires: desired.expires.filter(|wanted| login.is_none_or(|login| login.expires != *wanted)).map(host_expiry),
+        expires: desired.expires.filter(|declared| login.is_none_or(|login| login.expires != *declared)).map(host_expiry),
         ages: Some(desired.password_ages)
-            .filter(|wanted| !login.is_some_and(|login| wanted.are_met_by(&login.password_ages)))
+            .filter(|declared| !login.is_some_and(|login| declared.are_met_by(&login.password_ages)))
             .unwrap_or_default()
             .into(),
         password: desired
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn change_contains_only_differences() {
-        let wanted = Desired {
+        let declared = Desired {
             uid: Some(runtime_sdk::AccountId(1000)),
             group: Some(PrimaryGroup::Id(1000)),
             groups: names(&["adm", "new"]),
@@ -147,7 +147,7 @@ mod tests {
         };
         let login =
             Some(LoginState { locked: true, expires: Expiry::Day(1), password_ages: Ages::default(), has_lock_mark: true });
-        let change = user_change(&wanted, &State { login, ..state(Some(found())) }, &found());
+        let change = user_change(&declared, &State { login, ..state(Some(found())) }, &found());
         assert_eq!(
             (change.id, change.group.as_deref(), change.comment.as_deref(), change.shell.as_deref()),
             (None, None, None, None)
@@ -164,13 +164,13 @@ mod tests {
     fn new_hash_includes_lock_state() {
         let mut hash = Asset::pending();
         hash.assign("secret:user.web/password_hash".into());
-        let wanted = Desired { locked: Some(false), password_hash: Some(hash), ..desired(Presence::Present) };
+        let declared = Desired { locked: Some(false), password_hash: Some(hash), ..desired(Presence::Present) };
         let login =
             Some(LoginState { locked: false, expires: Expiry::Never, password_ages: Ages::default(), has_lock_mark: false });
         let checked = State { login, has_password: Some(false), ..state(Some(found())) };
-        let change = user_change(&wanted, &checked, &found());
+        let change = user_change(&declared, &checked, &found());
         assert_eq!((change.password.as_deref(), change.locked), (Some("secret:user.web/password_hash"), Some(false)));
-        let same = user_change(&wanted, &State { has_password: Some(true), ..checked }, &found());
+        let same = user_change(&declared, &State { has_password: Some(true), ..checked }, &found());
         assert!(is_empty(&same));
     }
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::attributes::Membership;
 use crate::desired::Desired;
 use crate::primary::PrimaryGroup;
-use crate::state::{Found, State};
+use crate::state::{ObservedUser, State};
 
 const NEW: &str = "set on creation";
 
@@ -21,7 +21,7 @@ const NEW: &str = "set on creation";
 /// the id 0 and would be removed or get another id.
 pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
     if state.user.as_ref().is_some_and(|found| found.uid == 0) {
-        keep_superuser(desired)?;
+        protect_root(desired)?;
     }
     let changes = match (desired.ensure, &state.user) {
         (Presence::Absent, found) => absent(desired, state, found.is_some())?,
@@ -43,7 +43,7 @@ pub fn changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
 
 /// Rejects removing the user with the id 0 or changing its id. The host never does this, so a plan
 /// must not promise it.
-fn keep_superuser(desired: &Desired) -> NodeResult<()> {
+fn protect_root(desired: &Desired) -> NodeResult<()> {
     let (attribute, what) = match (desired.ensure, desired.uid) {
         (Presence::Absent, _) => ("ensure", "removed"),
         (Presence::Present, Some(_)) => ("uid", "renumbered"),
@@ -59,7 +59,7 @@ fn absent(desired: &Desired, state: &State, is_there: bool) -> NodeResult<Vec<Ch
         changes.push(ensure(desired, "exists")?);
     }
     if !state.home_users.is_empty() || state.home_is_foreign {
-        return Err(unchanged(keep_home(desired, &state.home_users)));
+        return Err(unchanged(protect_home(desired, &state.home_users)));
     }
     if state.has_home == Some(true) {
         let reason = "exists; it is removed with all its contents";
@@ -69,7 +69,7 @@ fn absent(desired: &Desired, state: &State, is_there: bool) -> NodeResult<Vec<Ch
 }
 
 /// Returns the error for a home directory that cannot be removed.
-fn keep_home(desired: &Desired, users: &[String]) -> Diagnostic {
+fn protect_home(desired: &Desired, users: &[String]) -> Diagnostic {
     let home = desired.managed_home().unwrap_or_default();
     match users {
         [] => Diagnostic::at(
@@ -94,7 +94,7 @@ fn ensure(desired: &Desired, reason: &str) -> NodeResult<Change> {
 }
 
 /// Returns each managed attribute that differs from `found`, or all of them for a new user.
-fn differences(desired: &Desired, state: &State, found: Option<&Found>) -> NodeResult<Vec<Change>> {
+fn differences(desired: &Desired, state: &State, found: Option<&ObservedUser>) -> NodeResult<Vec<Change>> {
     let mut changes = vec![
         plain("uid", desired.uid.map(|uid| uid.0), found.map(|found| found.uid), "the id differs")?,
         primary(desired.group.as_ref(), found)?,
@@ -113,15 +113,15 @@ fn differences(desired: &Desired, state: &State, found: Option<&Found>) -> NodeR
             found.map(|found| found.shell.as_str()),
             "the shell differs",
         )?,
-        made_home(state)?,
+        missing_home(state)?,
         expires(desired, state, found)?,
         locked(desired, state, found)?,
         password(desired, state, found)?,
     ];
     let ages = state.login.filter(|_| found.is_some()).map(|login| login.password_ages.attributes());
-    for (index, (attribute, wanted)) in desired.password_ages.attributes().into_iter().enumerate() {
+    for (index, (attribute, declared)) in desired.password_ages.attributes().into_iter().enumerate() {
         let own = ages.and_then(|ages| ages[index].1);
-        changes.push(plain(attribute, wanted, own, "the number of days differs")?);
+        changes.push(plain(attribute, declared, own, "the number of days differs")?);
     }
     Ok(changes.into_iter().flatten().collect())
 }
@@ -129,30 +129,30 @@ fn differences(desired: &Desired, state: &State, found: Option<&Found>) -> NodeR
 /// Compares an attribute by its plain value.
 fn plain<T: PartialEq + Into<Value>>(
     attribute: &str,
-    wanted: Option<T>,
+    declared: Option<T>,
     found: Option<T>,
     reason: &str,
 ) -> NodeResult<Option<Change>> {
-    let Some(wanted) = wanted else { return Ok(None) };
-    if found.as_ref() == Some(&wanted) {
+    let Some(declared) = declared else { return Ok(None) };
+    if found.as_ref() == Some(&declared) {
         return Ok(None);
     }
     let reason = if found.is_some() { reason } else { NEW };
-    Change::new(attribute, found.map(Into::into), Some(wanted.into()), reason).map(Some)
+    Change::new(attribute, found.map(Into::into), Some(declared.into()), reason).map(Some)
 }
 
 /// Compares the primary group by id or by name, as it is declared.
-fn primary(wanted: Option<&PrimaryGroup>, found: Option<&Found>) -> NodeResult<Option<Change>> {
-    let Some(wanted) = wanted else { return Ok(None) };
-    if found.is_some_and(|found| found.is_in(wanted)) {
+fn primary(declared: Option<&PrimaryGroup>, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
+    let Some(declared) = declared else { return Ok(None) };
+    if found.is_some_and(|found| found.is_in(declared)) {
         return Ok(None);
     }
-    let before = found.map(|found| match (wanted, &found.group) {
+    let before = found.map(|found| match (declared, &found.group) {
         (PrimaryGroup::Name(_), Some(name)) => json!(name),
         _ => json!(found.gid),
     });
     let reason = if found.is_some() { "the primary group differs; files in the home directory get it too" } else { NEW };
-    Change::new("group", before, Some(json!(wanted)), reason).map(Some)
+    Change::new("group", before, Some(json!(declared)), reason).map(Some)
 }
 
 /// Reports an existing group with the name of a new user, since it becomes the primary group.
@@ -163,16 +163,17 @@ fn own_group(desired: &Desired, state: &State) -> NodeResult<Option<Change>> {
 
 /// Returns the groups to join and the groups to leave. Groups from a directory service cannot be
 /// left here.
-pub fn membership(desired: &Desired, found: Option<&Found>) -> (Vec<String>, Vec<String>) {
-    let Some(wanted) = &desired.groups else { return Default::default() };
+pub fn membership(desired: &Desired, found: Option<&ObservedUser>) -> (Vec<String>, Vec<String>) {
+    let Some(declared) = &desired.groups else { return Default::default() };
     let (local, directory) = found.map(|found| (&found.groups[..], &found.directory_groups[..])).unwrap_or_default();
     let is_in = |group: &String| local.contains(group) || directory.contains(group);
-    let join = wanted.iter().map(|group| &group.0).filter(|group| !is_in(group)).cloned().collect();
-    let is_left = |group: &&String| desired.membership == Membership::Exact && !wanted.iter().any(|wanted| wanted.0 == **group);
+    let join = declared.iter().map(|group| &group.0).filter(|group| !is_in(group)).cloned().collect();
+    let is_left =
+        |group: &&String| desired.membership == Membership::Exact && !declared.iter().any(|declared| declared.0 == **group);
     (join, local.iter().filter(is_left).cloned().collect())
 }
 
-fn groups(desired: &Desired, found: Option<&Found>) -> NodeResult<Option<Change>> {
+fn groups(desired: &Desired, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
     let (join, leave) = membership(desired, found);
     if join.is_empty() && leave.is_empty() {
         return Ok(None);
@@ -183,8 +184,8 @@ fn groups(desired: &Desired, found: Option<&Found>) -> NodeResult<Option<Change>
         (true, 0, leave) => format!("{leave} not declared"),
         (true, join, leave) => format!("{join} missing, {leave} not declared"),
     };
-    if let Some(kept) = kept_groups(desired, found) {
-        reason = format!("{reason}; {kept}");
+    if let Some(warning) = remaining_groups_warning(desired, found) {
+        reason = format!("{reason}; {warning}");
     }
     let before = found.map(|found| sorted(found.groups.iter().chain(&found.directory_groups)));
     let after = sorted(before.iter().flatten().filter(|group| !leave.contains(group)).chain(&join));
@@ -192,18 +193,18 @@ fn groups(desired: &Desired, found: Option<&Found>) -> NodeResult<Option<Change>
 }
 
 /// Returns a warning about groups that `exact` membership cannot remove, if there are any.
-pub fn kept_groups(desired: &Desired, found: Option<&Found>) -> Option<String> {
-    let wanted = desired.groups.as_ref().filter(|_| desired.membership == Membership::Exact)?;
-    let is_wanted = |group: &String| wanted.iter().any(|wanted| wanted.0 == *group);
-    let kept: Vec<&str> = found?.directory_groups.iter().filter(|group| !is_wanted(group)).map(String::as_str).collect();
-    (!kept.is_empty()).then(|| format!("memberships from a directory service remain: `{}`", kept.join("`, `")))
+pub fn remaining_groups_warning(desired: &Desired, found: Option<&ObservedUser>) -> Option<String> {
+    let declared = desired.groups.as_ref().filter(|_| desired.membership == Membership::Exact)?;
+    let is_declared = |group: &String| declared.iter().any(|declared| declared.0 == *group);
+    let remaining: Vec<&str> = found?.directory_groups.iter().filter(|group| !is_declared(group)).map(String::as_str).collect();
+    (!remaining.is_empty()).then(|| format!("memberships from a directory service remain: `{}`", remaining.join("`, `")))
 }
 
 fn sorted<'g>(groups: impl Iterator<Item = &'g String>) -> Vec<String> {
     groups.cloned().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn made_home(state: &State) -> NodeResult<Option<Change>> {
+fn missing_home(state: &State) -> NodeResult<Option<Change>> {
     match state.has_home {
         Some(false) => {
             Change::new("manage_home", Some(json!(false)), Some(json!(true)), "the home directory does not exist").map(Some)
@@ -212,33 +213,33 @@ fn made_home(state: &State) -> NodeResult<Option<Change>> {
     }
 }
 
-fn expires(desired: &Desired, state: &State, found: Option<&Found>) -> NodeResult<Option<Change>> {
+fn expires(desired: &Desired, state: &State, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
     let own = state.login.map(|login| login.expires).filter(|_| found.is_some());
     match desired.expires {
-        Some(wanted) if own != Some(wanted) => {
+        Some(declared) if own != Some(declared) => {
             let reason = if found.is_some() { "the expiry date differs" } else { NEW };
-            Change::new("expires", own.map(|own| json!(own)), Some(json!(wanted)), reason).map(Some)
+            Change::new("expires", own.map(|own| json!(own)), Some(json!(declared)), reason).map(Some)
         }
         _ => Ok(None),
     }
 }
 
-fn locked(desired: &Desired, state: &State, found: Option<&Found>) -> NodeResult<Option<Change>> {
-    let Some(wanted) = desired.locked else { return Ok(None) };
+fn locked(desired: &Desired, state: &State, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
+    let Some(declared) = desired.locked else { return Ok(None) };
     let own = state.login.filter(|_| found.is_some());
-    if own.is_some_and(|login| login.has_lock(wanted)) {
+    if own.is_some_and(|login| login.has_lock(declared)) {
         return Ok(None);
     }
-    let reason = match (found.is_some(), wanted) {
+    let reason = match (found.is_some(), declared) {
         (false, _) => NEW,
         (true, true) => "the account accepts a password",
         (true, false) => "the account is locked",
     };
-    Change::new("locked", own.map(|login| json!(login.locked)), Some(json!(wanted)), reason).map(Some)
+    Change::new("locked", own.map(|login| json!(login.locked)), Some(json!(declared)), reason).map(Some)
 }
 
 /// Compares the password hash. The change shows neither the old nor the new hash.
-fn password(desired: &Desired, state: &State, found: Option<&Found>) -> NodeResult<Option<Change>> {
+fn password(desired: &Desired, state: &State, found: Option<&ObservedUser>) -> NodeResult<Option<Change>> {
     if desired.password_hash.is_none() || state.has_password == Some(true) {
         return Ok(None);
     }
@@ -256,12 +257,12 @@ mod tests {
     use crate::state::LoginState;
     use crate::testing::{desired, found, names as account_names, state};
 
-    fn told(desired: &Desired, state: &State) -> Vec<(String, String)> {
+    fn reasons(desired: &Desired, state: &State) -> Vec<(String, String)> {
         changes(desired, state).unwrap().into_iter().map(|change| (change.attribute, change.reason)).collect()
     }
 
     fn attributes(desired: &Desired, state: &State) -> Vec<String> {
-        told(desired, state).into_iter().map(|(attribute, _)| attribute).collect()
+        reasons(desired, state).into_iter().map(|(attribute, _)| attribute).collect()
     }
 
     fn login(locked: bool, has_lock_mark: bool) -> Option<LoginState> {
@@ -270,10 +271,10 @@ mod tests {
 
     #[test]
     fn root_is_never_removed_or_renumbered() {
-        let root = state(Some(Found { uid: 0, ..found() }));
+        let root = state(Some(ObservedUser { uid: 0, ..found() }));
         let renumbered = Desired { uid: Some(AccountId(7)), ..desired(Presence::Present) };
-        for (wanted, attribute) in [(&desired(Presence::Absent), "ensure"), (&renumbered, "uid")] {
-            let LifecycleError::Failed(failure) = changes(wanted, &root).unwrap_err() else { panic!("{attribute}") };
+        for (declared, attribute) in [(&desired(Presence::Absent), "ensure"), (&renumbered, "uid")] {
+            let LifecycleError::Failed(failure) = changes(declared, &root).unwrap_err() else { panic!("{attribute}") };
             assert_eq!(
                 (failure.diagnostic.attribute.as_deref(), failure.effect_class),
                 (Some(attribute), EffectClass::BeforeChange)
@@ -285,13 +286,13 @@ mod tests {
 
     #[test]
     fn omitted_attributes_are_ignored() {
-        assert_eq!(told(&desired(Presence::Present), &state(Some(found()))), []);
-        assert_eq!(told(&desired(Presence::Absent), &state(None)), []);
+        assert_eq!(reasons(&desired(Presence::Present), &state(Some(found()))), []);
+        assert_eq!(reasons(&desired(Presence::Absent), &state(None)), []);
     }
 
     #[test]
     fn new_user_lists_all_attributes() {
-        let wanted = Desired {
+        let declared = Desired {
             uid: Some(AccountId(7)),
             group: Some(PrimaryGroup::Id(7)),
             groups: account_names(&["adm"]),
@@ -307,9 +308,9 @@ mod tests {
         let nothing = State { has_home: Some(false), ..state(None) };
         let expected =
             ["ensure", "uid", "group", "groups", "comment", "home", "shell", "manage_home", "expires", "locked", "password_hash"];
-        assert_eq!(attributes(&wanted, &nothing), expected);
-        let password = changes(&wanted, &nothing).unwrap().pop().unwrap();
-        assert_eq!((password.before, password.after), (None, None), "nothing is told of a hash");
+        assert_eq!(attributes(&declared, &nothing), expected);
+        let password = changes(&declared, &nothing).unwrap().pop().unwrap();
+        assert_eq!((password.before, password.after), (None, None), "a change must not show a hash");
     }
 
     #[test]
@@ -317,13 +318,13 @@ mod tests {
         let with =
             |membership, groups: &[&str]| Desired { membership, groups: account_names(groups), ..desired(Presence::Present) };
         let own = state(Some(found()));
-        assert_eq!(told(&with(Membership::Minimum, &["adm"]), &own), []);
-        assert_eq!(told(&with(Membership::Minimum, &[]), &own), []);
-        let reason = |membership, groups: &[&str]| told(&with(membership, groups), &own).remove(0).1;
+        assert_eq!(reasons(&with(Membership::Minimum, &["adm"]), &own), []);
+        assert_eq!(reasons(&with(Membership::Minimum, &[]), &own), []);
+        let reason = |membership, groups: &[&str]| reasons(&with(membership, groups), &own).remove(0).1;
         assert_eq!(reason(Membership::Minimum, &["new"]), "1 missing");
         assert_eq!(reason(Membership::Exact, &["adm"]), "1 not declared");
         assert_eq!(reason(Membership::Exact, &["new"]), "1 missing, 2 not declared");
-        assert_eq!(told(&with(Membership::Exact, &["adm", "ssl"]), &own), []);
+        assert_eq!(reasons(&with(Membership::Exact, &["adm", "ssl"]), &own), []);
         let change = changes(&with(Membership::Minimum, &["new"]), &own).unwrap().remove(0);
         assert_eq!(change.after.as_deref(), Some(r#"["adm","new","ssl"]"#), "what it will be in");
         assert_eq!(membership(&with(Membership::Exact, &["new"]), Some(&found())).1, ["adm", "ssl"]);
@@ -333,17 +334,17 @@ mod tests {
     fn ldap_groups_are_kept_and_reported() {
         let exact =
             Desired { membership: Membership::Exact, groups: account_names(&["adm", "ssl"]), ..desired(Presence::Present) };
-        let mut own = state(Some(Found { directory_groups: vec!["staff".into()], ..found() }));
-        let kept = "memberships from a directory service remain: `staff`";
-        assert_eq!(told(&exact, &own), []);
-        assert_eq!(kept_groups(&exact, own.user.as_ref()).as_deref(), Some(kept));
+        let mut own = state(Some(ObservedUser { directory_groups: vec!["staff".into()], ..found() }));
+        let warning = "memberships from a directory service remain: `staff`";
+        assert_eq!(reasons(&exact, &own), []);
+        assert_eq!(remaining_groups_warning(&exact, own.user.as_ref()).as_deref(), Some(warning));
         let fewer = Desired { groups: account_names(&["adm"]), ..exact };
         let change = changes(&fewer, &own).unwrap().remove(0);
-        assert_eq!(change.reason, format!("1 not declared; {kept}"));
+        assert_eq!(change.reason, format!("1 not declared; {warning}"));
         assert_eq!(change.after.as_deref(), Some(r#"["adm","staff"]"#));
-        own.user = Some(Found { directory_groups: vec!["new".into()], ..found() });
+        own.user = Some(ObservedUser { directory_groups: vec!["new".into()], ..found() });
         let joined = Desired { groups: account_names(&["new"]), ..desired(Presence::Present) };
-        assert_eq!(told(&joined, &own), [], "the directory gives what is declared");
+        assert_eq!(reasons(&joined, &own), [], "the directory gives what is declared");
     }
 
     #[test]
@@ -355,11 +356,12 @@ mod tests {
 
     #[test]
     fn foreign_home_is_never_removed() {
-        let wanted = Desired { home: Some(crate::home::Home("/srv/app".into())), manage_home: true, ..desired(Presence::Absent) };
+        let declared =
+            Desired { home: Some(crate::home::Home("/srv/app".into())), manage_home: true, ..desired(Presence::Absent) };
         let refusal = |users: &[&str], home_is_foreign| {
             let home_users = users.iter().map(|user| (*user).to_owned()).collect();
             let state = State { has_home: Some(true), home_is_foreign, home_users, ..state(None) };
-            match changes(&wanted, &state) {
+            match changes(&declared, &state) {
                 Err(LifecycleError::Failed(failure)) => failure.diagnostic.message,
                 other => panic!("{other:?}"),
             }
@@ -375,8 +377,8 @@ mod tests {
     fn primary_group_is_compared_as_declared() {
         let with = |group| Desired { group: Some(group), ..desired(Presence::Present) };
         let own = state(Some(found()));
-        assert_eq!(told(&with(PrimaryGroup::Name(AccountName("web".into()))), &own), []);
-        assert_eq!(told(&with(PrimaryGroup::Id(1000)), &own), []);
+        assert_eq!(reasons(&with(PrimaryGroup::Name(AccountName("web".into()))), &own), []);
+        assert_eq!(reasons(&with(PrimaryGroup::Id(1000)), &own), []);
         let change = changes(&with(PrimaryGroup::Id(7)), &own).unwrap().remove(0);
         assert_eq!((change.before.as_deref(), change.after.as_deref()), (Some("1000"), Some("7")));
     }
@@ -385,9 +387,9 @@ mod tests {
     fn account_without_password_can_be_unlocked() {
         let unlocked = Desired { locked: Some(false), ..desired(Presence::Present) };
         let with = |login| State { login, ..state(Some(found())) };
-        assert_eq!(told(&unlocked, &with(login(false, false))), []);
-        assert_eq!(told(&unlocked, &with(login(true, false))), []);
-        assert_eq!(told(&unlocked, &with(login(true, true))), [("locked".into(), "the account is locked".into())]);
+        assert_eq!(reasons(&unlocked, &with(login(false, false))), []);
+        assert_eq!(reasons(&unlocked, &with(login(true, false))), []);
+        assert_eq!(reasons(&unlocked, &with(login(true, true))), [("locked".into(), "the account is locked".into())]);
         let with_hash = Desired { password_hash: Some(Asset::pending()), ..unlocked };
         assert_eq!(attributes(&with_hash, &with(login(true, true))), ["locked", "password_hash"]);
     }
@@ -397,17 +399,17 @@ mod tests {
         let gone = Desired { home: Some(crate::home::Home("/h".into())), manage_home: true, ..desired(Presence::Absent) };
         let left = State { has_home: Some(true), ..state(None) };
         let goes = "exists; it is removed with all its contents";
-        assert_eq!(told(&gone, &left), [("home".into(), goes.into())]);
+        assert_eq!(reasons(&gone, &left), [("home".into(), goes.into())]);
         assert_eq!(attributes(&gone, &State { has_home: Some(true), ..state(Some(found())) }), ["ensure", "home"]);
-        assert_eq!(told(&gone, &State { has_home: Some(false), ..state(None) }), []);
+        assert_eq!(reasons(&gone, &State { has_home: Some(false), ..state(None) }), []);
         let foreign = State { home_is_foreign: true, ..left };
         assert!(changes(&gone, &foreign).is_err(), "somebody else's is not touched, whatever is declared");
     }
 
     #[test]
     fn ldap_user_cannot_be_changed() {
-        let own = state(Some(Found { local: false, ..found() }));
-        assert_eq!(told(&desired(Presence::Present), &own), []);
+        let own = state(Some(ObservedUser { local: false, ..found() }));
+        assert_eq!(reasons(&desired(Presence::Present), &own), []);
         assert!(changes(&desired(Presence::Absent), &own).is_err());
     }
 }

@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn compile_error_names_attribute() {
         let absent = || user().set("ensure", "absent");
-        let refused = [
+        let invalid = [
             (user().set("name", "-r"), "name"),
             (user().set("uid", 0), "uid"),
             (user().set("group", "a:b"), "group"),
@@ -246,7 +246,7 @@ mod tests {
             (absent().set("home", "/home/web"), "home"),
             (absent().sensitive("password_hash", "x"), "password_hash"),
         ];
-        for (declaration, attribute) in refused {
+        for (declaration, attribute) in invalid {
             assert_eq!(refusal(&declaration).attribute.as_deref(), Some(attribute));
         }
     }

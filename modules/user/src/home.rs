@@ -63,10 +63,10 @@ pub fn no_path(attribute: &str) -> Diagnostic {
 /// is mounted in it.
 pub fn owner(home: &str, removed: bool) -> NodeResult<Option<u32>> {
     let detail = if removed { Detail::REMOVAL } else { Detail::empty() };
-    let seen = open(home)?.observe(detail).before_change("inspect the home directory")?;
-    match seen {
+    let observed = open(home)?.observe(detail).before_change("inspect the home directory")?;
+    match observed {
         None => Ok(None),
-        Some(seen) if seen.kind == Kind::Directory => Ok(Some(seen.owner)),
+        Some(observed) if observed.kind == Kind::Directory => Ok(Some(observed.owner)),
         Some(_) => Err(unchanged(Diagnostic::at("home", "`home` exists, but is not a directory").hint("move it away"))),
     }
 }

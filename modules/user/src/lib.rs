@@ -98,8 +98,8 @@ impl StateType for User {
 
     fn expected_changes(desired: &Desired, state: &State) -> NodeResult<Vec<Change>> {
         let changes = compare::changes(desired, state)?;
-        if let Some(kept) = compare::kept_groups(desired, state.user.as_ref()) {
-            log::warning(&kept);
+        if let Some(warning) = compare::remaining_groups_warning(desired, state.user.as_ref()) {
+            log::warning(&warning);
         }
         Ok(changes)
     }

@@ -18,7 +18,7 @@ const OWN_GROUP: &str = "removing a user can also remove the group with the same
 pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
     let own = catalog.find(id).ok_or_else(|| DefinitionError::Other(format!("the catalog does not contain `{id}`")))?;
     let homes = own.affected_paths.clone();
-    let own = Own::of(&own).ok_or_else(|| DefinitionError::Other(format!("`{id}` has no effect on a user")))?;
+    let own = UserEffects::of(&own).ok_or_else(|| DefinitionError::Other(format!("`{id}` has no effect on a user")))?;
     let edges = catalog.of_type("group").into_iter().map(|group| own.edge(id, &group));
     let is_home = |peer: &Peer| peer.id.type_name == "file" && peer.affected_paths.iter().any(|path| homes.contains(path));
     let files = homes.iter().filter(|_| !own.is_removed).flat_map(|home| catalog.within(home)).filter(is_home);
@@ -27,7 +27,7 @@ pub fn edges(id: &ResourceId, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> 
 }
 
 /// Properties of a user, derived from its effects.
-struct Own {
+struct UserEffects {
     name: Vec<u8>,
     is_removed: bool,
     /// Groups that the user joins.
@@ -37,7 +37,7 @@ struct Own {
     has_primary: bool,
 }
 
-impl Own {
+impl UserEffects {
     fn of(peer: &Peer) -> Option<Self> {
         let user = peer.effects.iter().find(|effect| effect.domain == "user")?;
         let joins: Vec<Vec<u8>> =

@@ -14,7 +14,7 @@ pub enum PrimaryGroup {
 /// Value as written in a manifest.
 #[derive(AttributeType)]
 #[attribute(untagged)]
-enum Written {
+enum RawPrimaryGroup {
     /// Name, or number as text.
     Text(String),
     Number(i64),
@@ -22,16 +22,16 @@ enum Written {
 
 impl AttributeType for PrimaryGroup {
     fn attribute_type() -> Type {
-        Written::attribute_type()
+        RawPrimaryGroup::attribute_type()
     }
 
     fn from_value(attribute: &str, value: Value) -> Result<Self, Diagnostic> {
-        let group = match Written::from_value(attribute, value)? {
-            Written::Number(number) => u32::try_from(number).ok().map(Self::Id),
-            Written::Text(text) if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) => {
+        let group = match RawPrimaryGroup::from_value(attribute, value)? {
+            RawPrimaryGroup::Number(number) => u32::try_from(number).ok().map(Self::Id),
+            RawPrimaryGroup::Text(text) if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) => {
                 text.parse().ok().map(Self::Id)
             }
-            Written::Text(text) => Some(Self::Name(AccountName(text))),
+            RawPrimaryGroup::Text(text) => Some(Self::Name(AccountName(text))),
         };
         group.filter(Self::is_valid).ok_or_else(|| Self::refusal(attribute))
     }

@@ -14,7 +14,7 @@ use crate::{Desired, home};
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct State {
     /// User with the declared name, or `None` if it does not exist.
-    pub user: Option<Found>,
+    pub user: Option<ObservedUser>,
     /// Login settings, if they are managed.
     pub login: Option<LoginState>,
     /// True if the password hash is the desired one. `None` if it is not managed.
@@ -34,7 +34,7 @@ pub struct State {
 
 /// User account on the node.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Found {
+pub struct ObservedUser {
     pub uid: u32,
     /// Id of the primary group.
     pub gid: u32,
@@ -73,14 +73,14 @@ impl LoginState {
     }
 }
 
-impl From<accounts::User> for Found {
+impl From<accounts::User> for ObservedUser {
     fn from(user: accounts::User) -> Self {
         let accounts::User { id, group, group_name, groups, directory_groups, comment, home, shell, local } = user;
         Self { uid: id, gid: group, group: group_name, groups, directory_groups, comment, home, shell, local }
     }
 }
 
-impl Found {
+impl ObservedUser {
     /// Returns true if `group` is the primary group.
     pub fn is_in(&self, group: &PrimaryGroup) -> bool {
         match group {
@@ -92,9 +92,9 @@ impl Found {
 
 impl State {
     /// Returns true if both states are equal, ignoring the groups that list the user.
-    pub fn is_but_for_groups(&self, other: &State) -> bool {
+    pub fn matches_except_groups(&self, other: &State) -> bool {
         let without = |state: &State| {
-            let user = state.user.clone().map(|user| Found { groups: Vec::new(), ..user });
+            let user = state.user.clone().map(|user| ObservedUser { groups: Vec::new(), ..user });
             State { user, ..state.clone() }
         };
         without(self) == without(other)
@@ -147,8 +147,8 @@ fn has_group(name: &str) -> NodeResult<bool> {
 }
 
 /// Looks up the user on the node.
-pub fn find(desired: &Desired) -> NodeResult<Option<Found>> {
-    Ok(accounts::read_user(&desired.name.0).before_change("read the user")?.map(Found::from))
+pub fn find(desired: &Desired) -> NodeResult<Option<ObservedUser>> {
+    Ok(accounts::read_user(&desired.name.0).before_change("read the user")?.map(ObservedUser::from))
 }
 
 fn login_state(login: accounts::Login) -> LoginState {

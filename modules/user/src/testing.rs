@@ -5,7 +5,7 @@ use runtime_sdk::{AccountName, Presence};
 use crate::ages::Ages;
 use crate::attributes::Membership;
 use crate::desired::Desired;
-use crate::state::{Found, State};
+use crate::state::{ObservedUser, State};
 
 /// Returns the desired state of the user `web`, with no managed attributes.
 pub fn desired(ensure: Presence) -> Desired {
@@ -33,8 +33,8 @@ pub fn names(names: &[&str]) -> Option<Vec<AccountName>> {
 }
 
 /// Returns the user `web` as observed on the node.
-pub fn found() -> Found {
-    Found {
+pub fn found() -> ObservedUser {
+    ObservedUser {
         uid: 1000,
         gid: 1000,
         group: Some("web".into()),
@@ -48,7 +48,7 @@ pub fn found() -> Found {
 }
 
 /// Returns a state in which only the user was read.
-pub fn state(user: Option<Found>) -> State {
+pub fn state(user: Option<ObservedUser>) -> State {
     State {
         user,
         login: None,

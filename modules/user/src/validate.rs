@@ -42,7 +42,7 @@ pub fn meaningless_attribute(name: &str) -> Diagnostic {
 }
 
 /// Returns the error for `membership` without `groups`.
-pub fn membership_of_nothing() -> Diagnostic {
+pub fn membership_without_groups() -> Diagnostic {
     Diagnostic::at("membership", "`membership` has no effect without `groups`").hint("set `groups`, or remove `membership`")
 }
 
@@ -80,7 +80,7 @@ fn rights(desired: &Desired) -> Vec<&'static str> {
 /// Checks everything but the name of the password hash, which is assigned after compiling.
 pub fn check(desired: &Desired) -> DefinitionResult<()> {
     check_meaning(desired)?;
-    let refused = [
+    let errors = [
         (!desired.name.is_valid()).then(|| AccountName::refusal("name")),
         desired.uid.filter(|uid| !uid.is_valid()).map(|_| AccountId::refusal("uid")),
         desired.group.as_ref().filter(|group| !group.is_valid()).map(|_| PrimaryGroup::refusal("group")),
@@ -91,7 +91,7 @@ pub fn check(desired: &Desired) -> DefinitionResult<()> {
         desired.shell.as_ref().filter(|shell| !is_path(&shell.0)).map(|_| home::no_path("shell")),
         desired.password_ages.refusal(),
     ];
-    match refused.into_iter().flatten().next() {
+    match errors.into_iter().flatten().next() {
         Some(diagnostic) => Err(diagnostic.into()),
         None => Ok(()),
     }
@@ -129,7 +129,7 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
         ages.warning.is_some(),
         ages.inactive.is_some(),
     ];
-    let meaningless = MEANINGLESS.iter().zip(parameters).find(|(_, is_given)| *is_given);
+    let meaningless = MEANINGLESS.iter().zip(parameters).find(|(_, is_set)| *is_set);
     match (ensure, meaningless) {
         (Presence::Absent, Some((name, _))) => return Err(meaningless_attribute(name).into()),
         (Presence::Absent, None) if desired.home.is_some() && !desired.manage_home => {
@@ -138,7 +138,7 @@ fn check_meaning(desired: &Desired) -> DefinitionResult<()> {
                 .into());
         }
         (Presence::Present, _) if *membership == Membership::Exact && groups.is_none() => {
-            return Err(membership_of_nothing().into());
+            return Err(membership_without_groups().into());
         }
         _ => {}
     }
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn validate_rejects_forged_state() {
-        let refused = [
+        let invalid = [
             r#","uid":0"#,
             r#","uid":4294967295"#,
             r#","group":"a:b""#,
@@ -222,7 +222,7 @@ mod tests {
             r#","password_hash":"hunter2""#,
             r#","extra":1"#,
         ];
-        for fields in refused {
+        for fields in invalid {
             assert_eq!(validate(fields), None, "{fields}");
         }
         assert!(json::parse_canonical::<Desired>(r#"{"ensure":"present","name":"web"}"#).is_err(), "a field is missing");

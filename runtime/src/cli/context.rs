@@ -6,14 +6,14 @@
 #![allow(clippy::disallowed_methods, reason = "the environment is read here, so that nothing else reads it")]
 
 use std::ffi::OsString;
-use std::io::IsTerminal as _;
+use std::io::{ErrorKind, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use anstream::{AutoStream, ColorChoice};
 use host_access::terminal::line;
-use runtime_controller::{CompileRequest, TargetFacts, Unsaved};
+use runtime_controller::{CompileRequest, TargetFacts, UnsavedFiles};
 
-use super::args::{Color, CompileArgs, CompileOptions, Everywhere, InputOptions, RunArgs};
+use super::args::{Color, CompileArgs, CompileOptions, GlobalOptions, InputOptions, RunArgs};
 use super::error::CliError;
 
 mod sources;
@@ -97,7 +97,7 @@ fn is_root() -> bool {
 /// as missing.
 fn present(path: &Path) -> Option<PathBuf> {
     match std::fs::symlink_metadata(path) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+        Err(error) if error.kind() == ErrorKind::NotFound => None,
         _ => Some(path.to_owned()),
     }
 }
@@ -119,18 +119,18 @@ pub struct OutputOptions {
 
 impl OutputOptions {
     /// Combines the options with the defaults of the terminal.
-    pub fn new(everywhere: &Everywhere, environment: &Environment) -> Self {
-        let colour = |auto: bool| match everywhere.color {
+    pub fn new(global: &GlobalOptions, environment: &Environment) -> Self {
+        let colour = |auto: bool| match global.color {
             Color::Auto => auto,
             Color::Always => true,
             Color::Never => false,
         };
         Self {
-            json: everywhere.json,
+            json: global.json,
             stdout_colour: colour(environment.stdout_colour),
             stderr_colour: colour(environment.stderr_colour),
-            progress: environment.stderr_is_terminal && everywhere.verbose == 0,
-            verbosity: everywhere.verbose,
+            progress: environment.stderr_is_terminal && global.verbose == 0,
+            verbosity: global.verbose,
         }
     }
 }
@@ -140,22 +140,22 @@ impl OutputOptions {
 /// # Errors
 /// If the output is one of the inputs, or the current directory no longer exists.
 pub fn compile_request(args: &CompileArgs, environment: &Environment) -> Result<CompileRequest, CliError> {
-    keep_what_is_read(args)?;
+    refuse_overwriting_input(args)?;
     let request = inputs_request(&args.manifest, &args.options.inputs, environment)?;
     Ok(CompileRequest { output: args.output.clone(), ..for_target(request, &args.options) })
 }
 
 /// Refuses an output path that is also an input.
-fn keep_what_is_read(args: &CompileArgs) -> Result<(), CliError> {
+fn refuse_overwriting_input(args: &CompileArgs) -> Result<(), CliError> {
     let Ok(output) = args.output.canonicalize() else { return Ok(()) };
     let CompileOptions { inputs: InputOptions { variable_files, hosts, modules, .. }, target, .. } = &args.options;
     let read =
         [&args.manifest].into_iter().chain(variable_files).chain(hosts).chain(target).chain(modules.iter().map(|(_, path)| path));
     for path in read {
         if path.canonicalize().is_ok_and(|path| path == output) {
-            let shown = line(&path.display().to_string());
+            let display_path = line(&path.display().to_string());
             return Err(CliError::Usage {
-                message: format!("the output would overwrite `{shown}`, which is an input"),
+                message: format!("the output would overwrite `{display_path}`, which is an input"),
                 hint: "choose another file with `--output`".into(),
             });
         }
@@ -219,13 +219,13 @@ fn inputs_request(manifest: &Path, inputs: &InputOptions, environment: &Environm
         sources: sources::settings(&inputs.sources, environment)?,
         cache: environment.cache(),
         scratch: environment.scratch.clone(),
-        unsaved: Unsaved::default(),
+        unsaved: UnsavedFiles::default(),
     })
 }
 
-/// Returns the directory for compiled code: `given`, or the default of this machine.
-pub fn cache(given: Option<&Path>, environment: &Environment) -> Option<PathBuf> {
-    given.map(Path::to_owned).or_else(|| environment.cache())
+/// Returns the directory for compiled code: `explicit`, or the default of this machine.
+pub fn cache(explicit: Option<&Path>, environment: &Environment) -> Option<PathBuf> {
+    explicit.map(Path::to_owned).or_else(|| environment.cache())
 }
 
 /// Returns the absolute form of `path`, for a tool that runs in another directory.
@@ -247,11 +247,11 @@ mod tests {
     #[test]
     fn colour_option_overrides_terminal() {
         let terminal = Environment { stdout_colour: true, stderr_is_terminal: true, ..user() };
-        let speech = |color| OutputOptions::new(&Everywhere { color, ..Everywhere::default() }, &terminal);
-        assert!(speech(Color::Auto).stdout_colour && !speech(Color::Auto).stderr_colour);
-        assert!(speech(Color::Always).stderr_colour);
-        assert!(!speech(Color::Never).stdout_colour);
-        assert!(speech(Color::Auto).progress);
+        let options = |color| OutputOptions::new(&GlobalOptions { color, ..GlobalOptions::default() }, &terminal);
+        assert!(options(Color::Auto).stdout_colour && !options(Color::Auto).stderr_colour);
+        assert!(options(Color::Always).stderr_colour);
+        assert!(!options(Color::Never).stdout_colour);
+        assert!(options(Color::Auto).progress);
     }
 
     #[test]

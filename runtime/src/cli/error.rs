@@ -3,8 +3,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use component_build::{BuildError, ToolchainError};
 use runtime_controller::ControllerError;
 use runtime_controller::remote::RemoteError;
+#[cfg(target_os = "linux")]
+use runtime_node::NodeError;
 
 use super::exit::Exit;
 use super::scaffold::ScaffoldError;
@@ -19,7 +22,7 @@ pub enum CliError {
     Controller(#[from] ControllerError),
     #[cfg(target_os = "linux")]
     #[error(transparent)]
-    Node(#[from] runtime_node::NodeError),
+    Node(NodeError),
     /// The bundle from the command line cannot be used.
     #[error("cannot use the bundle `{}`", path.display())]
     Bundle {
@@ -62,9 +65,20 @@ pub enum CliError {
     Scaffold(#[from] ScaffoldError),
     /// The tools to build components are missing.
     #[error("cannot build components on this machine")]
-    Toolchain(#[from] component_build::ToolchainError),
+    Toolchain(#[from] ToolchainError),
     #[error("cannot build the module")]
-    Build(#[from] component_build::BuildError),
+    Build(#[from] BuildError),
+}
+
+#[cfg(target_os = "linux")]
+impl From<NodeError> for CliError {
+    fn from(error: NodeError) -> Self {
+        use runtime_node::NodeError::Compile;
+        match error {
+            Compile(error) => error.downcast().map_or_else(|other| Self::Node(Compile(other)), |error| Self::Controller(*error)),
+            error => Self::Node(error),
+        }
+    }
 }
 
 impl CliError {
@@ -75,7 +89,7 @@ impl CliError {
             let is_of_bundle = match &error {
                 Self::Controller(error) => matches!(error, ControllerError::Bundle(_)),
                 #[cfg(target_os = "linux")]
-                Self::Node(error) => matches!(error, runtime_node::NodeError::Bundle(_)),
+                Self::Node(error) => matches!(error, NodeError::Bundle(_)),
                 _ => false,
             };
             if is_of_bundle { Self::Bundle { path: path.to_owned(), source: Box::new(error) } } else { error }

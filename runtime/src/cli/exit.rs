@@ -1,6 +1,6 @@
 //! Exit codes and their precedence.
 
-use std::process::ExitStatus;
+use std::process::{ExitCode, ExitStatus};
 
 use runtime_model::error_kind::ErrorKind;
 use runtime_model::report::Report;
@@ -139,7 +139,7 @@ impl From<ErrorKind> for Exit {
     }
 }
 
-impl From<Exit> for std::process::ExitCode {
+impl From<Exit> for ExitCode {
     fn from(exit: Exit) -> Self {
         Self::from(exit.code())
     }

@@ -1,7 +1,7 @@
 //! Command line interface: parses arguments, runs commands and writes their output.
 //!
 //! [`args`] defines the arguments, and [`context`] combines them with the environment. A file in
-//! `commands/` then calls [`crate::pipeline`]. [`output`] writes the answer, and [`exit`] defines
+//! `commands/` then calls the crates that do the work. [`output`] writes the answer, and [`exit`] defines
 //! the exit codes. Nothing else in the library prints, exits or reads the environment.
 
 pub mod args;
@@ -29,8 +29,8 @@ mod trace;
 
 use std::ffi::OsString;
 
-use args::{CommandLine, Everywhere};
-use clap::FromArgMatches as _;
+use args::{CommandLine, GlobalOptions};
+use clap::{ColorChoice, FromArgMatches as _};
 use context::{Environment, OutputOptions};
 use exit::Exit;
 use output::CommandOutput;
@@ -42,24 +42,24 @@ pub fn main(arguments: &[OsString]) -> Exit {
     let _ = rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable);
     let environment = Environment::read();
     let parsed = CommandLine::described()
-        .color(clap::ColorChoice::Never)
+        .color(ColorChoice::Never)
         .try_get_matches_from(arguments)
         .and_then(|matches| CommandLine::from_arg_matches(&matches));
     match parsed {
         Ok(parsed) => run(&parsed, &environment),
-        Err(message) => output::usage(&message, OutputOptions::new(&everywhere_of(arguments), &environment)),
+        Err(message) => output::usage(&message, OutputOptions::new(&global_options_of(arguments), &environment)),
     }
 }
 
 fn run(arguments: &CommandLine, environment: &Environment) -> Exit {
-    let speech = OutputOptions::new(&arguments.everywhere, environment);
-    let output = CommandOutput::of_process(speech);
-    let result = trace::start(speech, environment).and_then(|()| commands::run(&arguments.command, environment, &output));
+    let options = OutputOptions::new(&arguments.everywhere, environment);
+    let output = CommandOutput::of_process(options);
+    let result = trace::start(options, environment).and_then(|()| commands::run(&arguments.command, environment, &output));
     output.finish(arguments.command.name(), result)
 }
 
 /// Returns the options for reporting arguments that cannot be parsed.
-fn everywhere_of(arguments: &[OsString]) -> Everywhere {
+fn global_options_of(arguments: &[OsString]) -> GlobalOptions {
     let json = arguments.iter().skip(1).take_while(|argument| *argument != "--").any(|argument| argument == "--json");
-    Everywhere { json, ..Everywhere::default() }
+    GlobalOptions { json, ..GlobalOptions::default() }
 }

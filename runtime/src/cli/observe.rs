@@ -6,29 +6,29 @@ use runtime_controller::sources;
 use super::context::OutputOptions;
 
 /// Returns a progress bar, which is hidden if stderr is no terminal or the output is JSON.
-pub(super) fn bar(speech: OutputOptions) -> ProgressBar {
-    let target = if speech.progress && !speech.json { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
+pub(super) fn bar(options: OutputOptions) -> ProgressBar {
+    let target = if options.progress && !options.json { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
     ProgressBar::with_draw_target(None, target)
 }
 
 /// Shows a progress bar for downloads, which happen one after the other.
-pub struct Downloads {
+pub struct DownloadBar {
     bar: ProgressBar,
 }
 
-impl Downloads {
-    pub fn new(speech: OutputOptions) -> Self {
-        Self { bar: bar(speech) }
+impl DownloadBar {
+    pub fn new(options: OutputOptions) -> Self {
+        Self { bar: bar(options) }
     }
 }
 
-impl Drop for Downloads {
+impl Drop for DownloadBar {
     fn drop(&mut self) {
         self.bar.finish_and_clear();
     }
 }
 
-impl sources::DownloadProgress for Downloads {
+impl sources::DownloadProgress for DownloadBar {
     fn begun(&self, address: &str, size: Option<u64>) {
         let template = match size {
             Some(_) => "{msg} [{wide_bar}] {bytes}/{total_bytes} {bytes_per_sec}",

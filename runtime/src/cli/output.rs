@@ -1,9 +1,9 @@
 //! Writes to stdout and stderr: text, or numbered JSON records.
 //!
-//! A command returns its result as an [`CommandResult`]. Only records of progress, such as finished
+//! A command returns its result as a [`CommandResult`]. Only records of progress, such as finished
 //! resources, are written earlier. So each run writes exactly one final record.
 use std::io::{self, Write};
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 
 use anstream::{AutoStream, ColorChoice};
 use host_access::text::needs_escape;
@@ -45,11 +45,11 @@ impl CommandResult {
 
 /// Writer for the output of a command. Threads can share it.
 pub struct CommandOutput {
-    speech: OutputOptions,
-    state: Mutex<State>,
+    options: OutputOptions,
+    streams: Mutex<OutputStreams>,
 }
 
-struct State {
+struct OutputStreams {
     stdout: Box<dyn Write + Send>,
     stderr: Box<dyn Write + Send>,
     next_sequence: u64,
@@ -59,64 +59,64 @@ struct State {
 
 impl CommandOutput {
     /// Returns an output that writes to stdout and stderr of this process.
-    pub fn of_process(speech: OutputOptions) -> Self {
+    pub fn of_process(options: OutputOptions) -> Self {
         let choice = |colour: bool| if colour { ColorChoice::Always } else { ColorChoice::Never };
-        let stdout = AutoStream::new(io::stdout(), choice(speech.stdout_colour));
-        let stderr = AutoStream::new(io::stderr(), choice(speech.stderr_colour));
-        Self::new(speech, Box::new(stdout), Box::new(stderr))
+        let stdout = AutoStream::new(io::stdout(), choice(options.stdout_colour));
+        let stderr = AutoStream::new(io::stderr(), choice(options.stderr_colour));
+        Self::new(options, Box::new(stdout), Box::new(stderr))
     }
 
-    fn new(speech: OutputOptions, stdout: Box<dyn Write + Send>, stderr: Box<dyn Write + Send>) -> Self {
-        Self { speech, state: Mutex::new(State { stdout, stderr, next_sequence: 0, failed: None }) }
+    fn new(options: OutputOptions, stdout: Box<dyn Write + Send>, stderr: Box<dyn Write + Send>) -> Self {
+        Self { options, streams: Mutex::new(OutputStreams { stdout, stderr, next_sequence: 0, failed: None }) }
     }
 
-    pub fn speech(&self) -> OutputOptions {
-        self.speech
+    pub fn options(&self) -> OutputOptions {
+        self.options
     }
 
     /// Returns the colours for text on stdout.
     pub fn palette(&self) -> Palette {
-        palette(self.speech.stdout_colour)
+        palette(self.options.stdout_colour)
     }
 
     /// Writes text before the answer. Does nothing in JSON mode.
     pub fn text(&self, text: &str) {
-        if !self.speech.json {
-            self.with(|state| state.stdout_text(text));
+        if !self.options.json {
+            self.with_streams(|streams| streams.stdout_text(text));
         }
     }
 
     /// Writes a record before the final one. In text mode, does nothing and does not call `fields`.
     pub fn record<F: AsRef<[(&'static str, Json)]>>(&self, kind: &str, fields: impl FnOnce() -> F) {
-        if self.speech.json {
-            self.with(|state| state.record(kind, fields().as_ref()));
+        if self.options.json {
+            self.with_streams(|streams| streams.record(kind, fields().as_ref()));
         }
     }
 
     /// Writes the result of `command` and returns the exit code.
     pub fn finish(&self, command: &str, result: Result<CommandResult, CliError>) -> Exit {
-        let exit = self.with(|state| match &result {
-            Ok(answer) => state.answer(command, answer, self.speech),
-            Err(error) => state.error(command, error, self.speech),
+        let exit = self.with_streams(|streams| match &result {
+            Ok(answer) => streams.answer(command, answer, self.options),
+            Err(error) => streams.error(command, error, self.options),
         });
-        match self.with(|state| state.failed.take()) {
+        match self.with_streams(|streams| streams.failed.take()) {
             // A closed pipe is not an error: a reader such as `head` has seen enough.
-            Some(error) if error.kind() != io::ErrorKind::BrokenPipe => self.lost(exit, error),
+            Some(error) if error.kind() != io::ErrorKind::BrokenPipe => self.report_stdout_error(exit, error),
             _ => exit,
         }
     }
 
     /// Reports an error of stdout on stderr. Returns its exit code only if the command succeeded.
-    fn lost(&self, exit: Exit, error: io::Error) -> Exit {
+    fn report_stdout_error(&self, exit: Exit, error: io::Error) -> Exit {
         let error = CliError::Output(error);
-        self.with(|state| state.stderr_text(&printer::render(&error, &palette(self.speech.stderr_colour))));
+        self.with_streams(|streams| streams.stderr_text(&printer::render(&error, &palette(self.options.stderr_colour))));
         if matches!(exit, Exit::Done | Exit::Changed) { error.exit() } else { exit }
     }
 
     /// Runs `work` with the locked state. Ignores a panic in another thread, because output must
     /// continue.
-    fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
-        work(&mut self.state.lock().unwrap_or_else(std::sync::PoisonError::into_inner))
+    fn with_streams<T>(&self, work: impl FnOnce(&mut OutputStreams) -> T) -> T {
+        work(&mut self.streams.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -124,9 +124,9 @@ fn palette(colour: bool) -> Palette {
     if colour { Palette::coloured() } else { Palette::plain() }
 }
 
-impl State {
-    fn answer(&mut self, command: &str, answer: &CommandResult, speech: OutputOptions) -> Exit {
-        if speech.json {
+impl OutputStreams {
+    fn answer(&mut self, command: &str, answer: &CommandResult, options: OutputOptions) -> Exit {
+        if options.json {
             let exit = answer.exit;
             self.record(
                 "result",
@@ -144,13 +144,13 @@ impl State {
         answer.exit
     }
 
-    fn error(&mut self, command: &str, error: &CliError, speech: OutputOptions) -> Exit {
+    fn error(&mut self, command: &str, error: &CliError, options: OutputOptions) -> Exit {
         let exit = error.exit();
-        if speech.json {
+        if options.json {
             let fields = printer::fields(error);
             self.error_record(command, exit, fields);
         }
-        self.stderr_text(&printer::render(error, &palette(speech.stderr_colour)));
+        self.stderr_text(&printer::render(error, &palette(options.stderr_colour)));
         exit
     }
 
@@ -193,22 +193,22 @@ fn ascii_controls(line: &str) -> String {
 
 /// Writes a message that clap returned instead of arguments. Help and version are data, and
 /// anything else is a usage error.
-pub fn usage(message: &clap::Error, speech: OutputOptions) -> Exit {
-    let output = CommandOutput::of_process(speech);
+pub fn usage(message: &clap::Error, options: OutputOptions) -> Exit {
+    let output = CommandOutput::of_process(options);
     let styled = message.render();
     let text = |colour: bool| if colour { styled.ansi().to_string() } else { styled.to_string() };
     if !message.use_stderr() {
         let answer = CommandResult {
             exit: Exit::Done,
-            text: text(speech.stdout_colour),
+            text: text(options.stdout_colour),
             remark: String::new(),
             data: json!({ "text": styled.to_string() }),
         };
         return output.finish("help", Ok(answer));
     }
-    output.with(|state| {
-        if speech.json {
-            state.error_record(
+    output.with_streams(|streams| {
+        if options.json {
+            streams.error_record(
                 "",
                 Exit::Usage,
                 json!({ "message": first_paragraph(&styled.to_string()), "causes": [], "hint": null }),
@@ -217,7 +217,7 @@ pub fn usage(message: &clap::Error, speech: OutputOptions) -> Exit {
         // The message contains the user's arguments, so all of it is escaped. The version without
         // colours is used, because their escape sequences would become visible.
         let safe: String = host_access::terminal::block(&styled.to_string()).iter().map(|line| format!("{line}\n")).collect();
-        state.stderr_text(&safe);
+        streams.stderr_text(&safe);
     });
     Exit::Usage
 }

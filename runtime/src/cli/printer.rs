@@ -4,7 +4,9 @@ use std::error::Error;
 
 use host_access::terminal::{block, paragraph};
 use runtime_controller::ControllerError;
-use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity, Diagnostics, Problem};
+use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity, Diagnostics, PolicyProblem};
+#[cfg(target_os = "linux")]
+use runtime_node::NodeError;
 use runtime_report::Palette;
 use serde_json::{Value as Json, json};
 
@@ -88,15 +90,15 @@ fn hint_label(indent: &str, palette: &Palette) -> String {
 }
 
 /// Returns the errors in the text of a policy.
-fn problems(error: &CliError) -> &[Problem] {
+fn problems(error: &CliError) -> &[PolicyProblem] {
     match error {
         #[cfg(target_os = "linux")]
-        CliError::Node(runtime_node::NodeError::Policy(policy)) => policy.problems(),
+        CliError::Node(NodeError::Policy(policy)) => policy.problems(),
         _ => &[],
     }
 }
 
-fn problem_fields(problem: &Problem) -> Json {
+fn problem_fields(problem: &PolicyProblem) -> Json {
     json!({ "line": problem.line, "column": problem.column, "message": problem.message, "hint": problem.hint })
 }
 

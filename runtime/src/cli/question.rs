@@ -10,7 +10,7 @@ use super::output::CommandOutput;
 
 /// Returns true if somebody sees the question, and can answer it.
 pub(super) fn can_ask(environment: &Environment, output: &CommandOutput) -> bool {
-    environment.stderr_is_terminal && std::io::stdin().is_terminal() && !output.speech().json
+    environment.stderr_is_terminal && std::io::stdin().is_terminal() && !output.options().json
 }
 
 /// Returns true if the plan deletes or replaces something.

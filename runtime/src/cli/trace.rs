@@ -19,9 +19,9 @@ const TARGETS: [&str; 4] = ["runtime", "host_functions", "component_build", "gue
 ///
 /// # Errors
 /// If `RUNTIME_LOG` names no format.
-pub(super) fn start(speech: OutputOptions, environment: &Environment) -> Result<(), CliError> {
+pub(super) fn start(options: OutputOptions, environment: &Environment) -> Result<(), CliError> {
     let format = environment.variable(&[LOG_VARIABLE]).filter(|format| !format.is_empty());
-    let level = match (format.as_deref(), speech.verbosity) {
+    let level = match (format.as_deref(), options.verbosity) {
         (Some("text" | "json"), _) => LevelFilter::TRACE,
         (Some(_), _) => {
             let message = format!("`{LOG_VARIABLE}` names no format");
@@ -38,8 +38,8 @@ pub(super) fn start(speech: OutputOptions, environment: &Environment) -> Result<
     // Fails if a log was started before, as in tests that share a process. The first log remains.
     let _ = match format.as_deref() {
         Some("json") => log.with(lines.json().flatten_event(true).with_current_span(false)).try_init(),
-        Some(_) => log.with(lines.with_ansi(speech.stderr_colour)).try_init(),
-        None => log.with(lines.with_ansi(speech.stderr_colour).with_timer(uptime()).with_target(false)).try_init(),
+        Some(_) => log.with(lines.with_ansi(options.stderr_colour)).try_init(),
+        None => log.with(lines.with_ansi(options.stderr_colour).with_timer(uptime()).with_target(false)).try_init(),
     };
     Ok(())
 }

@@ -4,22 +4,22 @@ use std::collections::BTreeSet;
 
 use lsp_types::{CompletionItem, CompletionItemKind, Documentation, MarkupContent, MarkupKind};
 use runtime_controller::manifest::{SOURCE, names_in};
-use runtime_controller::{Drafts, manifest_tests};
+use runtime_controller::{DraftChecker, manifest_tests};
 use runtime_language::functions;
 use runtime_model::description::{Attribute, AttributeType, Description};
 use runtime_model::instance_key::FOR_EACH;
 use serde_json::Value as Json;
 
-use super::cursor::{Cursor, CursorPosition, Header};
+use super::cursor::{BlockHeader, Cursor, CursorPosition};
 use super::documents::Documents;
-use super::outline::Item;
+use super::outline::DeclaredName;
 
 /// Types of variables.
 const TYPES: [&str; 9] = ["string", "number", "integer", "bool", "any", "list", "map", "object", "optional"];
 
 /// Names that the manifests around a position declare.
 pub(super) struct CompletionNames<'d> {
-    pub(super) outline: Vec<Item>,
+    pub(super) outline: Vec<DeclaredName>,
     pub(super) documents: &'d Documents,
     /// True in a file of tests.
     pub(super) is_test: bool,
@@ -30,13 +30,13 @@ impl CompletionNames<'_> {
     fn of_role(&self, name: &str, kind: &str) -> Vec<String> {
         let role = self.outline.iter().find(|item| item.is("role", name));
         let items = role.map(|role| self.documents.outline_of_role(role)).unwrap_or_default();
-        items.into_iter().filter(|item| item.reference[0] == kind).map(|Item { reference: [_, name], .. }| name).collect()
+        items.into_iter().filter(|item| item.reference[0] == kind).map(|DeclaredName { reference: [_, name], .. }| name).collect()
     }
 }
 
 /// Returns what can be typed at a position.
-pub(super) fn items(cursor: &Cursor<'_>, names: &CompletionNames<'_>, drafts: &mut Drafts) -> Vec<CompletionItem> {
-    match &cursor.place {
+pub(super) fn items(cursor: &Cursor<'_>, names: &CompletionNames<'_>, drafts: &mut DraftChecker) -> Vec<CompletionItem> {
+    match &cursor.position {
         CursorPosition::Comment => Vec::new(),
         CursorPosition::Label(header) => labels(header, drafts),
         CursorPosition::Name => names_of_block(&cursor.blocks, names, drafts),
@@ -66,7 +66,7 @@ fn item(label: &str, kind: CompletionItemKind, detail: &str, doc: &str) -> Compl
 }
 
 /// Returns the resource types for the first label of a `resource` block.
-fn labels(header: &Header<'_>, drafts: &Drafts) -> Vec<CompletionItem> {
+fn labels(header: &BlockHeader<'_>, drafts: &DraftChecker) -> Vec<CompletionItem> {
     if !["resource", "configuration"].contains(&header.name) || !header.labels.is_empty() {
         return Vec::new();
     }
@@ -76,13 +76,13 @@ fn labels(header: &Header<'_>, drafts: &Drafts) -> Vec<CompletionItem> {
 }
 
 /// Returns the attributes and blocks of the innermost block.
-fn names_of_block(blocks: &[Header<'_>], names: &CompletionNames<'_>, drafts: &mut Drafts) -> Vec<CompletionItem> {
+fn names_of_block(blocks: &[BlockHeader<'_>], names: &CompletionNames<'_>, drafts: &mut DraftChecker) -> Vec<CompletionItem> {
     let plain = |name: &str| item(name, CompletionItemKind::KEYWORD, "", "");
     let innermost = blocks.last().map_or("", |block| block.name);
     if names.is_test {
         return manifest_tests::names_in(innermost).iter().map(|name| plain(name)).collect();
     }
-    if let [Header { name: "role", labels }] = blocks {
+    if let [BlockHeader { name: "role", labels }] = blocks {
         let variables = labels.first().map(|role| names.of_role(role, "var")).unwrap_or_default();
         return [SOURCE, FOR_EACH, "meta"].into_iter().chain(variables.iter().map(String::as_str)).map(plain).collect();
     }
@@ -104,7 +104,10 @@ fn names_of_block(blocks: &[Header<'_>], names: &CompletionNames<'_>, drafts: &m
 }
 
 /// Returns the description of the type around a position, and the name of the child block there.
-pub(super) fn described<'d, 'b>(blocks: &'b [Header<'_>], drafts: &'d mut Drafts) -> Option<(&'d Description, Option<&'b str>)> {
+pub(super) fn described<'d, 'b>(
+    blocks: &'b [BlockHeader<'_>],
+    drafts: &'d mut DraftChecker,
+) -> Option<(&'d Description, Option<&'b str>)> {
     let (resource, inner) = blocks.split_first()?;
     let labelled = resource.labels.first().filter(|_| ["resource", "configuration"].contains(&resource.name));
     let type_name = if resource.name == "query" { resource.name } else { labelled? };
@@ -112,13 +115,13 @@ pub(super) fn described<'d, 'b>(blocks: &'b [Header<'_>], drafts: &'d mut Drafts
 }
 
 /// Returns the attribute of a resource type whose value is at a position.
-pub(super) fn attribute<'d>(blocks: &[Header<'_>], name: &str, drafts: &'d mut Drafts) -> Option<&'d Attribute> {
+pub(super) fn attribute<'d>(blocks: &[BlockHeader<'_>], name: &str, drafts: &'d mut DraftChecker) -> Option<&'d Attribute> {
     let (description, block) = described(blocks, drafts)?;
-    runtime_model::description::spelled(description.attributes_of(block), name)
+    runtime_model::description::find_attribute(description.attributes_of(block), name)
 }
 
 /// Returns the values of an attribute with a fixed list.
-fn values(blocks: &[Header<'_>], name: &str, drafts: &mut Drafts) -> Vec<CompletionItem> {
+fn values(blocks: &[BlockHeader<'_>], name: &str, drafts: &mut DraftChecker) -> Vec<CompletionItem> {
     let plain = |word: &str| item(word, CompletionItemKind::ENUM_MEMBER, "", "");
     match (blocks.last().map(|block| block.name), name) {
         (Some("variable"), "type") => return TYPES.into_iter().map(plain).collect(),
@@ -137,7 +140,7 @@ fn values(blocks: &[Header<'_>], name: &str, drafts: &mut Drafts) -> Vec<Complet
 }
 
 /// Returns the names that can follow `path` and a dot.
-fn members(path: &[&str], names: &CompletionNames<'_>, drafts: &mut Drafts) -> Vec<CompletionItem> {
+fn members(path: &[&str], names: &CompletionNames<'_>, drafts: &mut DraftChecker) -> Vec<CompletionItem> {
     let plain = |name: &str| item(name, CompletionItemKind::VARIABLE, "", "");
     match path {
         ["each"] => ["key", "value"].into_iter().map(plain).collect(),

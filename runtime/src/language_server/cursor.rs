@@ -7,17 +7,16 @@ use runtime_language::format::tokens::{Token, TokenKind, tokens};
 #[derive(Debug, PartialEq)]
 pub(super) struct Cursor<'t> {
     /// Blocks around the position, outermost first.
-    pub(super) blocks: Vec<Header<'t>>,
-    pub(super) place: CursorPosition<'t>,
+    pub(super) blocks: Vec<BlockHeader<'t>>,
+    pub(super) position: CursorPosition<'t>,
     /// Start of the word at the position.
     pub(super) word: &'t str,
     /// Names before the word, separated by dots: `file` and `site` for `file.site.pa`.
     pub(super) path: Vec<&'t str>,
 }
 
-/// Name and labels of a block.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Header<'t> {
+pub(super) struct BlockHeader<'t> {
     pub(super) name: &'t str,
     pub(super) labels: Vec<&'t str>,
 }
@@ -27,7 +26,7 @@ pub(super) enum CursorPosition<'t> {
     /// Name of an attribute or a block.
     Name,
     /// Label of a block, after these others.
-    Label(Header<'t>),
+    Label(BlockHeader<'t>),
     /// Part of the value of this attribute.
     Value(&'t str),
     /// Text in quotes in the value of this attribute.
@@ -43,30 +42,30 @@ impl<'t> Cursor<'t> {
         let last = tokens.pop_if(|token| is_at_end(token) && !matches!(token.kind, TokenKind::NewLine | TokenKind::Symbol));
         let (blocks, line) = open_blocks(&tokens);
         let attribute = line.first().filter(|_| line.iter().any(|token| token.text == "=")).map(|token| unquoted(token.text));
-        let own = |place, word| Self { blocks: blocks.clone(), place, word, path: path(&tokens) };
-        let place = match attribute {
+        let own = |position, word| Self { blocks: blocks.clone(), position, word, path: path(&tokens) };
+        let position = match attribute {
             Some(attribute) => CursorPosition::Value(attribute),
             None if line.is_empty() => CursorPosition::Name,
             None => CursorPosition::Label(header(&line)),
         };
         match last {
             Some(Token { kind: TokenKind::LineComment | TokenKind::BlockComment, .. }) => own(CursorPosition::Comment, ""),
-            Some(Token { kind: TokenKind::Text | TokenKind::Heredoc, text, .. }) => match (template(text), place) {
+            Some(Token { kind: TokenKind::Text | TokenKind::Heredoc, text, .. }) => match (template(text), position) {
                 (Some(inner), _) => {
                     let Self { word, path, .. } = Self::at(inner);
-                    Self { blocks, place: CursorPosition::Value(attribute.unwrap_or_default()), word, path }
+                    Self { blocks, position: CursorPosition::Value(attribute.unwrap_or_default()), word, path }
                 }
                 (None, CursorPosition::Value(attribute)) => own(CursorPosition::Text(attribute), unquoted(text)),
-                (None, place) => own(place, unquoted(text)),
+                (None, position) => own(position, unquoted(text)),
             },
-            Some(Token { text, .. }) => own(place, text),
-            None => own(place, ""),
+            Some(Token { text, .. }) => own(position, text),
+            None => own(position, ""),
         }
     }
 }
 
 /// Returns the blocks that are open after `tokens`, and the tokens of the last line in the innermost one.
-fn open_blocks<'t>(tokens: &[Token<'t>]) -> (Vec<Header<'t>>, Vec<Token<'t>>) {
+fn open_blocks<'t>(tokens: &[Token<'t>]) -> (Vec<BlockHeader<'t>>, Vec<Token<'t>>) {
     // The lines around each open bracket. `true` if it belongs to a block.
     let mut open: Vec<(Vec<Token<'t>>, bool)> = Vec::new();
     let mut line = Vec::new();
@@ -97,9 +96,9 @@ fn is_header(line: &[Token<'_>]) -> bool {
         && line.iter().all(|token| matches!(token.kind, TokenKind::Word | TokenKind::Text))
 }
 
-fn header<'t>(line: &[Token<'t>]) -> Header<'t> {
+fn header<'t>(line: &[Token<'t>]) -> BlockHeader<'t> {
     let mut words = line.iter().map(|token| unquoted(token.text));
-    Header { name: words.next().unwrap_or_default(), labels: words.collect() }
+    BlockHeader { name: words.next().unwrap_or_default(), labels: words.collect() }
 }
 
 /// Returns the names before the last one, if dots separate them.
@@ -137,17 +136,17 @@ mod tests {
     use super::*;
 
     fn at(text: &str) -> String {
-        let Cursor { blocks, place, word, path } = Cursor::at(text);
+        let Cursor { blocks, position, word, path } = Cursor::at(text);
         let blocks: Vec<String> =
             blocks.iter().map(|block| [&[block.name], block.labels.as_slice()].concat().join(" ")).collect();
-        format!("[{}] {place:?} {} `{word}`", blocks.join(", "), path.join("."))
+        format!("[{}] {position:?} {} `{word}`", blocks.join(", "), path.join("."))
     }
 
     #[test]
     fn cursor_knows_its_block() {
         const BLOCK: &str = "resource \"file\" \"a\" {\n  tags = {\n    x = 1\n  }\n";
         insta::assert_snapshot!(at("res"), @"[] Name  `res`");
-        insta::assert_snapshot!(at("resource \"fi"), @r#"[] Label(Header { name: "resource", labels: [] })  `fi`"#);
+        insta::assert_snapshot!(at("resource \"fi"), @r#"[] Label(BlockHeader { name: "resource", labels: [] })  `fi`"#);
         insta::assert_snapshot!(at(&format!("{BLOCK}  pa")), @"[resource file a] Name  `pa`");
         insta::assert_snapshot!(at(&format!("{BLOCK}  ensure = \"pre")), @r#"[resource file a] Text("ensure")  `pre`"#);
         insta::assert_snapshot!(at(&format!("{BLOCK}  content = upper(\n    var.")), @r#"[resource file a] Value("content") var ``"#);

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use lsp_server::Notification;
 use lsp_types::notification::{Notification as _, PublishDiagnostics};
-use lsp_types::{Diagnostic as Marked, DiagnosticSeverity, Position, PublishDiagnosticsParams, Range};
-use runtime_controller::{Drafts, manifest, manifest_tests};
-use runtime_language::diagnostic::{Diagnostic, Diagnostics};
+use lsp_types::{Diagnostic as LspDiagnostic, DiagnosticSeverity as LspSeverity, Position, PublishDiagnosticsParams, Range};
+use runtime_controller::{DraftChecker, manifest, manifest_tests};
+use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity, Diagnostics};
 use runtime_language::parse;
 use runtime_language::source::SourceText;
 use runtime_model::expression::SourceSpan;
@@ -17,15 +17,15 @@ use super::documents::{Documents, manifest_of, uri_of};
 
 /// Checks a file. Returns the messages for the editor: one for each file with errors, and for each that no
 /// longer has any.
-pub(super) fn of(path: &Path, documents: &mut Documents, drafts: &Drafts) -> Vec<Notification> {
+pub(super) fn of(path: &Path, documents: &mut Documents, drafts: &DraftChecker) -> Vec<Notification> {
     let manifest = manifest_of(path);
     let directory = if manifest == path { path.parent().unwrap_or(path).to_owned() } else { manifest.clone() };
-    let mut by_file: BTreeMap<PathBuf, Vec<Marked>> = BTreeMap::new();
+    let mut by_file: BTreeMap<PathBuf, Vec<LspDiagnostic>> = BTreeMap::new();
     if documents.open().contains_key(path) {
         for error in check(path, &manifest, documents, drafts).list {
             let file = error.span.as_ref().map_or_else(|| path.to_owned(), |span| directory.join(&*span.file));
             let text = documents.text(&file).unwrap_or_default();
-            by_file.entry(file).or_default().push(marked(&error, &text));
+            by_file.entry(file).or_default().push(to_lsp(&error, &text));
         }
     }
     let with_errors: BTreeSet<PathBuf> = by_file.keys().cloned().collect();
@@ -34,7 +34,7 @@ pub(super) fn of(path: &Path, documents: &mut Documents, drafts: &Drafts) -> Vec
     for file in earlier {
         by_file.entry(file).or_default();
     }
-    let message = |(file, diagnostics): (PathBuf, Vec<Marked>)| {
+    let message = |(file, diagnostics): (PathBuf, Vec<LspDiagnostic>)| {
         let parameters = PublishDiagnosticsParams { uri: uri_of(&file)?, diagnostics, version: None };
         Some(Notification::new(PublishDiagnostics::METHOD.to_owned(), parameters))
     };
@@ -45,7 +45,7 @@ pub(super) fn of(path: &Path, documents: &mut Documents, drafts: &Drafts) -> Vec
 const OF_POLICY: [&str; 6] = ["module", "secret", "provider", "health", "builtins", "deny"];
 
 /// Returns the errors in a file. The kind of the file follows from its name and content.
-fn check(path: &Path, manifest: &Path, documents: &Documents, drafts: &Drafts) -> Diagnostics {
+fn check(path: &Path, manifest: &Path, documents: &Documents, drafts: &DraftChecker) -> Diagnostics {
     let (name, text) = (path.file_name().unwrap_or_default().to_string_lossy(), documents.text(path).unwrap_or_default());
     if name.ends_with(".test.hcl") {
         return manifest_tests::read(&name, text).err().unwrap_or_default();
@@ -75,16 +75,16 @@ fn check(path: &Path, manifest: &Path, documents: &Documents, drafts: &Drafts) -
     }
 }
 
-fn marked(error: &Diagnostic, text: &str) -> Marked {
+fn to_lsp(error: &Diagnostic, text: &str) -> LspDiagnostic {
     let severity = match error.severity {
-        runtime_language::diagnostic::DiagnosticSeverity::Error => DiagnosticSeverity::ERROR,
-        runtime_language::diagnostic::DiagnosticSeverity::Warning => DiagnosticSeverity::WARNING,
+        DiagnosticSeverity::Error => LspSeverity::ERROR,
+        DiagnosticSeverity::Warning => LspSeverity::WARNING,
     };
     let label = Some(&error.label).filter(|label| !label.is_empty()).map(|label| format!(": {label}"));
     let more = error.hint.iter().chain(&error.notes).map(|line| format!("\n{line}"));
     let message = error.summary.clone() + &label.unwrap_or_default() + &more.collect::<String>();
     let range = error.span.as_ref().map(|span| range(span, text)).unwrap_or_default();
-    Marked { range, severity: Some(severity), source: Some("runtime".to_owned()), message, ..Marked::default() }
+    LspDiagnostic { range, severity: Some(severity), source: Some("runtime".to_owned()), message, ..LspDiagnostic::default() }
 }
 
 /// Returns the range of a span, whose columns are characters.

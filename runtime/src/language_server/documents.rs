@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use lsp_types::{Location, Position, Range, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use runtime_controller::Unsaved;
+use runtime_controller::UnsavedFiles;
 use runtime_controller::manifest::Repository;
 
-use super::outline::{Item, outline};
+use super::outline::{DeclaredName, outline};
 
 /// Manifest of a directory whose files belong together.
 const MAIN: &str = "main.hcl";
@@ -24,7 +24,7 @@ const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_'
 
 #[derive(Default)]
 pub(super) struct Documents {
-    open: Unsaved,
+    open: UnsavedFiles,
     /// Files with errors, by manifest.
     pub(super) reported: BTreeMap<PathBuf, BTreeSet<PathBuf>>,
 }
@@ -39,7 +39,7 @@ impl Documents {
         }
     }
 
-    pub(super) fn open(&self) -> &Unsaved {
+    pub(super) fn open(&self) -> &UnsavedFiles {
         &self.open
     }
 
@@ -49,13 +49,13 @@ impl Documents {
     }
 
     /// Returns everything that a manifest declares, in all of its files.
-    pub(super) fn outline(&self, path: &Path) -> Vec<Item> {
+    pub(super) fn outline(&self, path: &Path) -> Vec<DeclaredName> {
         let items = |path: PathBuf| self.text(&path).map(|text| outline(&path, &text)).unwrap_or_default();
         files_of(path).into_iter().flat_map(items).collect()
     }
 
     /// Returns everything that the manifest of a role declares.
-    pub(super) fn outline_of_role(&self, role: &Item) -> Vec<Item> {
+    pub(super) fn outline_of_role(&self, role: &DeclaredName) -> Vec<DeclaredName> {
         let source = role.source.as_deref().unwrap_or_default();
         let directory = match Repository::parse(source) {
             Ok(Some((repository, directory))) => Path::new(&repository.copy()).join(directory),
@@ -65,7 +65,7 @@ impl Documents {
     }
 
     /// Returns the lines that declare a name, at most [`MAX_LINES`].
-    pub(super) fn declaration(&self, item: &Item) -> Option<String> {
+    pub(super) fn declaration(&self, item: &DeclaredName) -> Option<String> {
         let text = self.text(&item.path)?;
         let start = text.get(..item.start)?.rfind('\n').map_or(0, |newline| newline + 1);
         let indent = text[start..].len() - text[start..].trim_start().len();
@@ -79,7 +79,7 @@ impl Documents {
     }
 
     /// Returns the position of a declared name.
-    pub(super) fn location(&self, item: &Item) -> Option<Location> {
+    pub(super) fn location(&self, item: &DeclaredName) -> Option<Location> {
         let text = self.text(&item.path)?;
         let range = Range { start: position(&text, item.start), end: position(&text, item.start + item.length) };
         Some(Location { uri: uri_of(&item.path)?, range })

@@ -6,9 +6,8 @@ use runtime_language::format::tokens::{Token, TokenKind, tokens};
 
 use super::cursor::{Cursor, CursorPosition, unquoted};
 
-/// A declared name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Item {
+pub(super) struct DeclaredName {
     /// Names in a reference to it: `var` and `port`, or `file` and `site`.
     pub(super) reference: [String; 2],
     pub(super) path: PathBuf,
@@ -19,7 +18,7 @@ pub(super) struct Item {
     pub(super) source: Option<String>,
 }
 
-impl Item {
+impl DeclaredName {
     pub(super) fn is(&self, kind: &str, name: &str) -> bool {
         self.reference[0] == kind && self.reference[1] == name
     }
@@ -27,14 +26,14 @@ impl Item {
     /// Returns true if the position is at a reference to the item.
     pub(super) fn is_named(&self, cursor: &Cursor<'_>) -> bool {
         let names: Vec<&str> = cursor.path.iter().copied().chain([cursor.word]).take(2).collect();
-        matches!(cursor.place, CursorPosition::Value(_)) && names == self.reference
+        matches!(cursor.position, CursorPosition::Value(_)) && names == self.reference
     }
 }
 
 /// Returns everything that a text declares.
-pub(super) fn outline(path: &Path, text: &str) -> Vec<Item> {
+pub(super) fn outline(path: &Path, text: &str) -> Vec<DeclaredName> {
     let (mut items, mut depth, mut line, mut block) = (Vec::new(), 0_usize, Vec::<Token<'_>>::new(), "");
-    let item = |kind: &str, name: &Token<'_>| Item {
+    let item = |kind: &str, name: &Token<'_>| DeclaredName {
         reference: [kind.to_owned(), unquoted(name.text).to_owned()],
         path: path.to_owned(),
         start: name.start,

@@ -4,17 +4,17 @@ use crate::figure::Figure;
 
 /// A limit for one figure.
 struct Aim {
-    about: &'static str,
+    description: &'static str,
     bench: &'static str,
     run: &'static str,
     /// Beginning of the name of the native task.
     native: &'static str,
-    measure: Measure,
+    metric: Metric,
     limit: f64,
 }
 
 #[derive(Clone, Copy)]
-enum Measure {
+enum Metric {
     /// Time of the run divided by the native time.
     Ratio,
     /// The same for processor time.
@@ -24,27 +24,32 @@ enum Measure {
 }
 
 const AIMS: [Aim; 9] = [
-    aim("10,000 files, nothing to do", ("files-10k", "plan", "stat"), Measure::Ratio, 1.0),
-    aim("the same, all files read", ("files-10k", "plan --full", "stat"), Measure::Ratio, 2.0),
-    aim("1,000 mixed resources, nothing to do", ("mixed", "plan", "native queries, once for each type"), Measure::Ratio, 1.5),
-    aim("first apply of 10,000 files", ("files-10k", "apply, all new", "write"), Measure::Ratio, 1.2),
-    aim("the same, processor time", ("files-10k", "apply, all new", "write"), Measure::ProcessorRatio, 3.0),
-    aim("compile 10,000 files", ("files-10k", "compile", "read"), Measure::Seconds, 1.5),
-    aim("the same, memory", ("files-10k", "compile", "read"), Measure::PeakMib, 100.0),
-    aim("100,000 files, nothing to do, memory", ("files-100k", "plan", "stat"), Measure::PeakMib, 150.0),
-    aim("`--version`", ("start", "--version", "a program"), Measure::Ratio, 2.0),
+    aim("10,000 files, nothing to do", ("files-10k", "plan", "stat"), Metric::Ratio, 1.0),
+    aim("the same, all files read", ("files-10k", "plan --full", "stat"), Metric::Ratio, 2.0),
+    aim("`apply site.hcl` of 10,000 files, nothing to do", ("files-10k", "apply site.hcl", "stat"), Metric::Ratio, 3.0),
+    aim(
+        "the same, with a secret and a cron job",
+        ("files-10k", "apply site.hcl, with a secret and a cron job", "stat"),
+        Metric::Ratio,
+        3.0,
+    ),
+    aim("1,000 mixed resources, nothing to do", ("mixed", "plan", "native queries, once for each type"), Metric::Ratio, 1.5),
+    aim("first apply of 10,000 files", ("files-10k", "apply, all new", "write"), Metric::Ratio, 1.2),
+    aim("the same, processor time", ("files-10k", "apply, all new", "write"), Metric::ProcessorRatio, 3.0),
+    aim("compile 10,000 files", ("files-10k", "compile", "read"), Metric::Seconds, 1.5),
+    aim("the same, memory", ("files-10k", "compile", "read"), Metric::PeakMib, 100.0),
 ];
 
 const fn aim(
-    about: &'static str,
+    description: &'static str,
     (bench, run, native): (&'static str, &'static str, &'static str),
-    measure: Measure,
+    metric: Metric,
     limit: f64,
 ) -> Aim {
-    Aim { about, bench, run, native, measure, limit }
+    Aim { description, bench, run, native, metric, limit }
 }
 
-impl Measure {
+impl Metric {
     fn of(self, figure: &Figure) -> f64 {
         match self {
             Self::Ratio => figure.ratio().median,
@@ -54,7 +59,7 @@ impl Measure {
         }
     }
 
-    fn tell(self, value: f64) -> String {
+    fn format_value(self, value: f64) -> String {
         match self {
             Self::Ratio | Self::ProcessorRatio => format!("{value:.1} × native"),
             Self::Seconds => format!("{value:.1} s"),
@@ -66,12 +71,17 @@ impl Measure {
 /// Returns the aims of the measured benches: what is measured, the limit, the result, and if it is reached.
 pub(crate) fn results(figures: &[Figure]) -> Vec<[String; 4]> {
     let result = |aim: &Aim| {
-        let is_of = |figure: &&Figure| {
+        let matches_aim = |figure: &&Figure| {
             (figure.bench, figure.run.as_str()) == (aim.bench, aim.run) && figure.native.starts_with(aim.native)
         };
-        let value = aim.measure.of(figures.iter().find(is_of)?);
+        let value = aim.metric.of(figures.iter().find(matches_aim)?);
         let is_reached = if value <= aim.limit { "yes" } else { "no" };
-        Some([aim.about.to_owned(), aim.measure.tell(aim.limit), aim.measure.tell(value), is_reached.to_owned()])
+        Some([
+            aim.description.to_owned(),
+            aim.metric.format_value(aim.limit),
+            aim.metric.format_value(value),
+            is_reached.to_owned(),
+        ])
     };
     AIMS.iter().filter_map(result).collect()
 }
@@ -91,9 +101,9 @@ mod tests {
             pairs: vec![(cost(wall), cost(10))],
         };
         let figures = [figure("plan", "stat, read, hash each", 15), figure("plan --full", "stat, read, hash each", 15)];
-        let told: Vec<String> = results(&figures).iter().map(|row| row.join(" | ")).collect();
+        let rows: Vec<String> = results(&figures).iter().map(|row| row.join(" | ")).collect();
         assert_eq!(
-            told,
+            rows,
             [
                 "10,000 files, nothing to do | 1.0 × native | 1.5 × native | no",
                 "the same, all files read | 2.0 × native | 1.5 × native | yes"

@@ -5,41 +5,26 @@ use std::process::Command;
 use std::time::Duration;
 
 use crate::Failure;
-use crate::setting::Setting;
+use crate::context::BenchContext;
 
 /// Maximum use of the processors by other programs, in percent of one.
 const MAX_BUSY: u64 = 20;
 
-/// Computer, date and program of a measurement.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Conditions {
-    /// Date in UTC, such as `2026-01-31`.
-    pub(crate) date: String,
-    /// Processor model.
-    pub(crate) processor: String,
-    pub(crate) processors: usize,
-    pub(crate) memory_mib: u64,
-    /// Kernel version.
-    pub(crate) kernel: String,
-    /// Output of the measured program for `--version`.
-    pub(crate) program: String,
-    pub(crate) rounds: usize,
-}
-
-impl Conditions {
-    pub(crate) fn of(setting: &Setting) -> Result<Self, Failure> {
-        let read = |path: &str| fs::read_to_string(path).map_err(|error| format!("{path}: {error}"));
-        let memory = field(&read("/proc/meminfo")?, "MemTotal").and_then(|value| value.split(' ').next()?.parse::<u64>().ok());
-        Ok(Self {
-            date: said(Command::new("date").args(["-u", "+%F"]))?,
-            processor: field(&read("/proc/cpuinfo")?, "model name").unwrap_or_else(|| std::env::consts::ARCH.to_owned()),
-            processors: std::thread::available_parallelism().map_or(1, usize::from),
-            memory_mib: memory.unwrap_or(0) / 1024,
-            kernel: read("/proc/sys/kernel/osrelease")?.trim().to_owned(),
-            program: said(Command::new(&setting.runtime).arg("--version"))?,
-            rounds: setting.rounds,
-        })
-    }
+/// Describes the date, computer and program of a measurement.
+pub(crate) fn describe(context: &BenchContext) -> Result<String, Failure> {
+    let read = |path: &str| fs::read_to_string(path).map_err(|error| format!("{path}: {error}"));
+    let date = stdout_of(Command::new("date").args(["-u", "+%F"]))?;
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let processor = field(&read("/proc/cpuinfo")?, "model name").unwrap_or_else(|| std::env::consts::ARCH.to_owned());
+    let memory_kib = field(&read("/proc/meminfo")?, "MemTotal").and_then(|value| value.split(' ').next()?.parse::<u64>().ok());
+    let memory_mib = memory_kib.unwrap_or(0) / 1024;
+    let kernel = read("/proc/sys/kernel/osrelease")?;
+    let version = stdout_of(Command::new(&context.runtime).arg("--version"))?;
+    Ok(format!(
+        "{date}; {processors} × {processor}, {memory_mib} MiB, Linux {}; {version}; {} rounds",
+        kernel.trim(),
+        context.rounds
+    ))
 }
 
 /// Fails if other programs use the processors. Figures would then be too high.
@@ -64,8 +49,7 @@ fn field(text: &str, name: &str) -> Option<String> {
     values.map(|(_, value)| value.trim().to_owned()).next()
 }
 
-/// Runs a program and returns its standard output.
-fn said(command: &mut Command) -> Result<String, Failure> {
+fn stdout_of(command: &mut Command) -> Result<String, Failure> {
     let output = command.output().map_err(|error| format!("{} cannot be run: {error}", command.get_program().display()))?;
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

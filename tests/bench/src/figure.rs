@@ -1,6 +1,6 @@
 //! Ratios between measured times.
 
-use crate::measure::{Cost, Rounds, Timed};
+use crate::measure::{Cost, Rounds, TimedTask};
 
 /// Comparison of a run with a native task.
 #[derive(Debug, Clone, PartialEq)]
@@ -24,8 +24,8 @@ pub(crate) struct Spread {
 
 impl Figure {
     /// Compares each of the first `runs` tasks with each of the remaining ones.
-    pub(crate) fn all(bench: &'static str, timed: &[Timed], runs: usize, rounds: &Rounds) -> Vec<Self> {
-        let (subjects, natives) = timed.split_at(runs);
+    pub(crate) fn all(bench: &'static str, tasks: &[TimedTask], runs: usize, rounds: &Rounds) -> Vec<Self> {
+        let (subjects, natives) = tasks.split_at(runs);
         let pair = |run: usize, native: usize| Self {
             bench,
             run: subjects[run].name.clone(),
@@ -82,11 +82,12 @@ mod tests {
 
     #[test]
     fn ratios_are_computed_per_round() {
-        let timed: Vec<Timed> = ["plan", "apply", "once", "each"].map(|name| Timed::new(name, Task::All(Vec::new()))).to_vec();
+        let tasks: Vec<TimedTask> =
+            ["plan", "apply", "once", "each"].map(|name| TimedTask::new(name, Task::All(Vec::new()))).to_vec();
         let cost = |wall_ns: u64| Cost { wall_ns, cpu_ns: 2 * wall_ns, peak_kib: 1024 * wall_ns };
         let rounds: Rounds =
             [[10, 20, 5, 1], [40, 20, 10, 1], [30, 20, 10, 1]].iter().map(|round| round.map(cost).to_vec()).collect();
-        let figures = Figure::all("x", &timed, 2, &rounds);
+        let figures = Figure::all("x", &tasks, 2, &rounds);
         let names: Vec<String> = figures.iter().map(|figure| format!("{}/{}", figure.run, figure.native)).collect();
         assert_eq!(names, ["plan/once", "plan/each", "apply/once", "apply/each"]);
         assert_eq!(figures[0].ratio(), Spread { min: 2.0, median: 3.0, max: 4.0 });

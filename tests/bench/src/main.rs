@@ -13,38 +13,36 @@ mod aims;
 mod arguments;
 mod benches;
 mod conditions;
+mod context;
 mod figure;
+mod machine;
 mod measure;
 mod output;
-mod setting;
-mod site;
 mod task;
 
 use std::process::ExitCode;
 
 use arguments::Arguments;
-use benches::Bench;
-use conditions::Conditions;
-use output::Output;
-use setting::Setting;
+use context::BenchContext;
+use output::BenchResults;
 
 /// Error message for users.
 type Failure = String;
 
 fn main() -> ExitCode {
-    let given: Vec<String> = std::env::args().skip(1).collect();
-    let given: Vec<&str> = given.iter().map(String::as_str).collect();
-    let result = match given.as_slice() {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let result = match words.as_slice() {
         // Argument with which this executable starts itself for each job.
         ["measure"] => measure::from_standard_input(),
         ["-h" | "--help"] => {
             println!("{}", arguments::usage());
             Ok(())
         }
-        given => match Arguments::parse(given) {
+        words => match Arguments::parse(words) {
             Ok(arguments) => run(&arguments),
-            Err(wrong) => {
-                eprintln!("bench: {wrong}\n\n{}", arguments::usage());
+            Err(error) => {
+                eprintln!("bench: {error}\n\n{}", arguments::usage());
                 return ExitCode::from(64);
             }
         },
@@ -59,25 +57,17 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let setting = Setting::new(arguments)?;
+    let context = BenchContext::new(arguments)?;
     if !arguments.busy {
         conditions::require_idle()?;
     }
-    let mut output = Output::new(arguments.json, arguments.write.clone());
-    output.begin(&Conditions::of(&setting)?);
-    let all = arguments.benches.iter().copied().try_for_each(|bench| {
-        eprintln!("bench: {}: {}", bench.name(), bench.about());
-        measured(bench, &setting, &mut output)
+    let mut results = BenchResults { figures: Vec::new(), notes: vec![conditions::describe(&context)?] };
+    let outcome = arguments.benches.iter().try_for_each(|bench| {
+        eprintln!("bench: {}: {}", bench.name(), bench.description());
+        results.extend(bench.run(&context)?);
+        Ok(())
     });
     // Prints the figures that were measured before a failure, too.
-    output.end(&all)?;
-    all
-}
-
-fn measured(bench: Bench, setting: &Setting, output: &mut Output) -> Result<(), Failure> {
-    match bench.missing(setting) {
-        Some(reason) => output.skipped(bench, &reason),
-        None => output.figures(&bench.run(setting)?),
-    }
-    Ok(())
+    print!("{}", results.to_markdown());
+    outcome
 }

@@ -16,33 +16,33 @@ use crate::task::Task;
 
 /// A task to measure.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Timed {
+pub(crate) struct TimedTask {
     /// Name in the output.
     pub(crate) name: String,
     /// Untimed tasks that run before each measurement.
-    pub(crate) before: Vec<Task>,
+    pub(crate) setup: Vec<Task>,
     pub(crate) task: Task,
 }
 
-impl Timed {
+impl TimedTask {
     pub(crate) fn new(name: impl Into<String>, task: Task) -> Self {
-        Self { name: name.into(), before: Vec::new(), task }
+        Self { name: name.into(), setup: Vec::new(), task }
     }
 
     /// Adds an untimed task that runs before each measurement.
-    pub(crate) fn after(mut self, before: Task) -> Self {
-        self.before.push(before);
+    pub(crate) fn with_setup(mut self, setup: Task) -> Self {
+        self.setup.push(setup);
         self
     }
 
     /// Performs the task once.
     pub(crate) fn cost(&self) -> Result<Cost, Failure> {
-        self.before.iter().try_for_each(|task| task.perform().map(drop))?;
-        let begun = (Instant::now(), ProcessTime::now());
-        let used = self.task.perform()?;
+        self.setup.iter().try_for_each(|task| task.perform().map(drop))?;
+        let start = (Instant::now(), ProcessTime::now());
+        let usage = self.task.perform()?;
         let nanoseconds = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        let (wall, own) = (begun.0.elapsed(), begun.1.elapsed());
-        Ok(Cost { wall_ns: nanoseconds(wall), cpu_ns: nanoseconds(own + used.cpu), peak_kib: used.peak_kib })
+        let (wall, own) = (start.0.elapsed(), start.1.elapsed());
+        Ok(Cost { wall_ns: nanoseconds(wall), cpu_ns: nanoseconds(own + usage.cpu), peak_kib: usage.peak_kib })
     }
 }
 
@@ -60,7 +60,7 @@ pub(crate) struct Cost {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Job {
     pub(crate) rounds: usize,
-    pub(crate) timed: Vec<Timed>,
+    pub(crate) tasks: Vec<TimedTask>,
 }
 
 /// Costs in each round, in the order of the tasks.
@@ -91,13 +91,13 @@ impl Job {
     }
 
     fn round(&self, number: usize) -> Result<Vec<Cost>, Failure> {
-        let count = self.timed.len();
-        let mut took = vec![Cost::default(); count];
+        let count = self.tasks.len();
+        let mut costs = vec![Cost::default(); count];
         for turn in 0..count {
-            let at = (turn + number) % count;
-            took[at] = self.timed[at].cost().map_err(|failure| format!("{}: {failure}", self.timed[at].name))?;
+            let index = (turn + number) % count;
+            costs[index] = self.tasks[index].cost().map_err(|failure| format!("{}: {failure}", self.tasks[index].name))?;
         }
-        Ok(took)
+        Ok(costs)
     }
 }
 
@@ -117,7 +117,7 @@ mod tests {
     fn every_round_measures_every_task() {
         let job = Job {
             rounds: 3,
-            timed: vec![Timed::new("fast", Task::run(["true"])), Timed::new("slow", Task::run(["sleep", "0.05"]))],
+            tasks: vec![TimedTask::new("fast", Task::run(["true"])), TimedTask::new("slow", Task::run(["sleep", "0.05"]))],
         };
         let rounds = job.measure().unwrap();
         assert_eq!(rounds.len(), 3);
@@ -127,9 +127,9 @@ mod tests {
 
     #[test]
     fn setup_tasks_are_untimed() {
-        let slow = Timed::new("one", Task::All(Vec::new())).after(Task::run(["sleep", "0.05"]));
-        assert!(Job { rounds: 1, timed: vec![slow] }.measure().unwrap()[0][0].wall_ns < 50_000_000);
-        let broken = Job { rounds: 1, timed: vec![Timed::new("two", Task::run(["false"]))] };
+        let slow = TimedTask::new("one", Task::All(Vec::new())).with_setup(Task::run(["sleep", "0.05"]));
+        assert!(Job { rounds: 1, tasks: vec![slow] }.measure().unwrap()[0][0].wall_ns < 50_000_000);
+        let broken = Job { rounds: 1, tasks: vec![TimedTask::new("two", Task::run(["false"]))] };
         assert!(broken.measure().unwrap_err().starts_with("two: `false` ended"));
     }
 }

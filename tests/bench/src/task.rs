@@ -17,8 +17,8 @@ use crate::Failure;
 /// A task. It is passed into machines as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Task {
-    /// Runs a program, which must exit with the code `exits`.
-    Run { command: Vec<String>, exits: i32 },
+    /// Runs a program, which must exit with the code `exit_code`.
+    Run { command: Vec<String>, exit_code: i32 },
     /// Runs a program once for each name, with the name as its last argument.
     RunEach { command: Vec<String>, names: Vec<String> },
     /// Reads the metadata of each path. Files are also read and hashed (SHA-256).
@@ -27,8 +27,6 @@ pub(crate) enum Task {
     Pack { paths: Vec<PathBuf>, into: PathBuf },
     /// Writes each file under a temporary name, syncs it and renames it.
     Write { files: Vec<(PathBuf, String)> },
-    /// Writes and syncs a file of this many zeros.
-    Zeros { path: PathBuf, bytes: u64 },
     /// Creates the directory, or empties it.
     Empty { directory: PathBuf },
     /// Performs these tasks in order.
@@ -38,7 +36,7 @@ pub(crate) enum Task {
 impl Task {
     /// Returns a task that runs a program, which must succeed.
     pub(crate) fn run<S: Into<String>>(command: impl IntoIterator<Item = S>) -> Self {
-        Self::Run { command: command.into_iter().map(Into::into).collect(), exits: 0 }
+        Self::Run { command: command.into_iter().map(Into::into).collect(), exit_code: 0 }
     }
 
     /// Returns a task that runs a program once with all names.
@@ -52,16 +50,17 @@ impl Task {
     }
 
     /// Performs the task. Returns the resource usage of its programs.
-    pub(crate) fn perform(&self) -> Result<Used, Failure> {
-        let done = |done: Result<(), Failure>| done.map(|()| Used::default());
+    pub(crate) fn perform(&self) -> Result<ResourceUsage, Failure> {
+        let done = |done: Result<(), Failure>| done.map(|()| ResourceUsage::default());
         match self {
-            Task::Run { command, exits } => run(command, None, *exits),
+            Task::Run { command, exit_code } => run(command, None, *exit_code),
             Task::RunEach { command, names } => names.iter().map(|name| run(command, Some(name), 0)).sum(),
-            Task::Read { paths } => done(paths.iter().try_for_each(|path| read(path).map_err(of(path)))),
-            Task::Pack { paths, into } => done(pack(paths, into).map_err(of(into))),
-            Task::Write { files } => done(files.iter().try_for_each(|(path, content)| write(path, content).map_err(of(path)))),
-            Task::Zeros { path, bytes } => done(zeros(path, *bytes).map_err(of(path))),
-            Task::Empty { directory } => done(empty(directory).map_err(of(directory))),
+            Task::Read { paths } => done(paths.iter().try_for_each(|path| read(path).map_err(error_at(path)))),
+            Task::Pack { paths, into } => done(pack(paths, into).map_err(error_at(into))),
+            Task::Write { files } => {
+                done(files.iter().try_for_each(|(path, content)| write(path, content).map_err(error_at(path))))
+            }
+            Task::Empty { directory } => done(empty(directory).map_err(error_at(directory))),
             Task::All(tasks) => tasks.iter().map(Task::perform).sum(),
         }
     }
@@ -69,35 +68,35 @@ impl Task {
 
 /// Resource usage of finished programs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Used {
+pub(crate) struct ResourceUsage {
     /// Total time of all processors.
     pub(crate) cpu: Duration,
     /// Peak memory of the largest program.
     pub(crate) peak_kib: u64,
 }
 
-impl Sum for Used {
+impl Sum for ResourceUsage {
     fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
         all.fold(Self::default(), |sum, one| Self { cpu: sum.cpu + one.cpu, peak_kib: sum.peak_kib.max(one.peak_kib) })
     }
 }
 
-fn of(path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
+fn error_at(path: &Path) -> impl FnOnce(std::io::Error) -> Failure {
     move |error| format!("{}: {error}", path.display())
 }
 
-fn run(command: &[String], more: Option<&String>, exits: i32) -> Result<Used, Failure> {
+fn run(command: &[String], last_argument: Option<&String>, exit_code: i32) -> Result<ResourceUsage, Failure> {
     let (program, arguments) = command.split_first().ok_or("a command without a program")?;
-    let (said, ended) = run_to_end(Command::new(program).args(arguments).args(more))
+    let (output, exit) = run_to_end(Command::new(program).args(arguments).args(last_argument))
         .map_err(|error| format!("`{program}` cannot be run: {error}"))?;
-    if ended.status.code() == Some(exits) {
-        let used = ended.rusage;
-        return Ok(Used { cpu: used.utime + used.stime, peak_kib: used.maxrss / 1024 });
+    if exit.status.code() == Some(exit_code) {
+        let usage = exit.rusage;
+        return Ok(ResourceUsage { cpu: usage.utime + usage.stime, peak_kib: usage.maxrss / 1024 });
     }
-    let last: Vec<&str> = said.lines().rev().take(40).collect();
-    let said = last.into_iter().rev().collect::<Vec<_>>().join("\n");
-    let shown: Vec<&str> = command.iter().take(6).map(String::as_str).collect();
-    Err(format!("`{}` ended with {}, not {exits}:\n{}", shown.join(" "), ended.status, said.trim()))
+    let last_lines: Vec<&str> = output.lines().rev().take(40).collect();
+    let output = last_lines.into_iter().rev().collect::<Vec<_>>().join("\n");
+    let first_words: Vec<&str> = command.iter().take(6).map(String::as_str).collect();
+    Err(format!("`{}` ended with {}, not {exit_code}:\n{}", first_words.join(" "), exit.status, output.trim()))
 }
 
 /// Runs a program. Returns its output and its resource usage.
@@ -106,9 +105,9 @@ fn run_to_end(command: &mut Command) -> std::io::Result<(String, ResUse)> {
     let program = command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer).spawn()?;
     // Closes the write ends in `command`, which would keep the pipe open.
     command.stdout(Stdio::null()).stderr(Stdio::null());
-    let mut said = Vec::new();
-    reader.read_to_end(&mut said)?;
-    Ok((String::from_utf8_lossy(&said).into_owned(), program.wait4()?))
+    let mut output = Vec::new();
+    reader.read_to_end(&mut output)?;
+    Ok((String::from_utf8_lossy(&output).into_owned(), program.wait4()?))
 }
 
 /// Reads the metadata of a path. A file is also read and hashed.
@@ -134,7 +133,7 @@ fn hash(path: &Path, into: &mut impl Write) -> std::io::Result<[u8; 32]> {
 }
 
 fn pack(paths: &[PathBuf], into: &Path) -> std::io::Result<()> {
-    put(into, |packed| {
+    write_atomically(into, |packed| {
         for path in paths {
             let digest = hash(path, packed)?;
             packed.write_all(&digest)?;
@@ -143,16 +142,12 @@ fn pack(paths: &[PathBuf], into: &Path) -> std::io::Result<()> {
     })
 }
 
-fn zeros(path: &Path, bytes: u64) -> std::io::Result<()> {
-    put(path, |file| std::io::copy(&mut std::io::repeat(0).take(bytes), file).map(drop))
-}
-
 fn write(path: &Path, content: &str) -> std::io::Result<()> {
-    put(path, |file| file.write_all(content.as_bytes()))
+    write_atomically(path, |file| file.write_all(content.as_bytes()))
 }
 
 /// Writes a file under a temporary name, syncs it and renames it.
-fn put(path: &Path, content: impl FnOnce(&mut BufWriter<File>) -> std::io::Result<()>) -> std::io::Result<()> {
+fn write_atomically(path: &Path, content: impl FnOnce(&mut BufWriter<File>) -> std::io::Result<()>) -> std::io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(".new");
     let mut file = BufWriter::with_capacity(64 << 10, File::create(&name)?);
@@ -175,7 +170,8 @@ mod tests {
 
     #[test]
     fn tasks_write_read_and_pack_files() {
-        let directory = std::env::temp_dir().join(format!("runtime-bench-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let directory = scratch.path().join("files");
         Task::Empty { directory: directory.clone() }.perform().unwrap();
         let files = vec![(directory.join("a"), "one".to_owned()), (directory.join("b"), "two".to_owned())];
         let paths: Vec<PathBuf> = files.iter().map(|(path, _)| path.clone()).collect();
@@ -184,26 +180,23 @@ mod tests {
             Task::Write { files },
             Task::Read { paths: [paths.clone(), vec![directory.clone()]].concat() },
             Task::Pack { paths, into: into.clone() },
-            Task::Zeros { path: directory.join("zeros"), bytes: 100_000 },
         ]);
         let all: Task = serde_json::from_str(&serde_json::to_string(&all).unwrap()).unwrap();
         all.perform().unwrap();
         assert_eq!(fs::read_to_string(directory.join("b")).unwrap(), "two");
         assert_eq!(fs::metadata(&into).unwrap().len(), 2 * (32 + 3));
-        assert_eq!(fs::metadata(directory.join("zeros")).unwrap().len(), 100_000);
-        assert_eq!(fs::read_dir(&directory).unwrap().count(), 4, "nothing else stays");
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 3, "no temporary file may remain");
         let missing = Task::Read { paths: vec![directory.join("c")] }.perform().unwrap_err();
         assert!(missing.contains("/c: "), "{missing}");
         Task::Empty { directory: directory.clone() }.perform().unwrap();
         assert_eq!(fs::read_dir(&directory).unwrap().count(), 0);
-        fs::remove_dir_all(&directory).unwrap();
     }
 
     #[test]
     fn run_checks_exit_code() {
-        let code = |exits| Task::Run { command: ["sh", "-c", "echo told; exit 2"].map(str::to_owned).to_vec(), exits };
-        assert!(code(2).perform().is_ok_and(|used| used.peak_kib > 100), "what a program used is known");
-        assert!(code(0).perform().unwrap_err().ends_with("not 0:\ntold"));
+        let code = |exit_code| Task::Run { command: ["sh", "-c", "echo text; exit 2"].map(str::to_owned).to_vec(), exit_code };
+        assert!(code(2).perform().is_ok_and(|usage| usage.peak_kib > 100), "peak memory must be reported");
+        assert!(code(0).perform().unwrap_err().ends_with("not 0:\ntext"));
         let each = |names: &[&str]| {
             Task::run_each(&["test", "-n"], &names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>()).perform()
         };

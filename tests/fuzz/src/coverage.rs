@@ -24,14 +24,14 @@ const CHUNK: usize = 64;
 /// Code reached so far.
 pub(crate) struct Coverage {
     /// Classes of counts seen so far, as one byte for each edge with a bit for each class.
-    seen: Vec<u8>,
+    known_buckets: Vec<u8>,
     /// Number of edges reached.
     pub(crate) reached: usize,
 }
 
 impl Coverage {
     pub(crate) fn new() -> Self {
-        Self { seen: vec![0; edges()], reached: 0 }
+        Self { known_buckets: vec![0; edges()], reached: 0 }
     }
 
     /// Resets the counters before an input, so that code between two inputs does not count.
@@ -42,15 +42,15 @@ impl Coverage {
     /// Evaluates the counters after an input. Returns true if the input reached something new.
     pub(crate) fn take(&mut self) -> bool {
         let mut is_new = false;
-        for (chunk, seen) in counters().chunks(CHUNK).zip(self.seen.chunks_mut(CHUNK)) {
+        for (chunk, known_buckets) in counters().chunks(CHUNK).zip(self.known_buckets.chunks_mut(CHUNK)) {
             // Nearly all counters are zero. Comparing whole chunks avoids a loop that would cost
             // more than most inputs.
             if *chunk != [0; CHUNK][..chunk.len()] {
-                for (count, seen) in chunk.iter().zip(seen) {
+                for (count, known_buckets) in chunk.iter().zip(known_buckets) {
                     let class = class(*count);
-                    if class & !*seen != 0 {
-                        self.reached += usize::from(*seen == 0);
-                        *seen |= class;
+                    if class & !*known_buckets != 0 {
+                        self.reached += usize::from(*known_buckets == 0);
+                        *known_buckets |= class;
                         is_new = true;
                     }
                 }

@@ -28,7 +28,7 @@ mod work;
 use self::targets::Target;
 
 #[global_allocator]
-static ALLOCATOR: memory::Bounded = memory::Bounded;
+static ALLOCATOR: memory::BoundedAllocator = memory::BoundedAllocator;
 
 const USAGE: &str = "\
 Usage: fuzz list
@@ -65,7 +65,7 @@ fn main() -> ExitCode {
 }
 
 /// A fuzzing task.
-struct Task {
+struct FuzzTask {
     target: Target,
     /// Duration of the run.
     time: Duration,
@@ -75,9 +75,9 @@ struct Task {
     directory: PathBuf,
 }
 
-fn task(name: &str, seconds: &str, seed: &str, directory: &str) -> Result<Task, String> {
+fn task(name: &str, seconds: &str, seed: &str, directory: &str) -> Result<FuzzTask, String> {
     let number = |text: &str| text.parse::<u64>().map_err(|_| format!("`{text}` is no number"));
-    Ok(Task {
+    Ok(FuzzTask {
         target: find(name)?,
         time: Duration::from_secs(number(seconds)?),
         seed: number(seed)?,

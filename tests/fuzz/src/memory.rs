@@ -13,12 +13,12 @@ pub(crate) fn allow(bytes: usize) {
 }
 
 /// The system allocator, with a count of the allocated bytes.
-pub(crate) struct Bounded;
+pub(crate) struct BoundedAllocator;
 
 #[expect(unsafe_code, reason = "an allocator is unsafe to write")]
 // SAFETY: the system allocator does the work, and a null pointer is the specified result for
 // missing memory.
-unsafe impl GlobalAlloc for Bounded {
+unsafe impl GlobalAlloc for BoundedAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let live = LIVE.fetch_add(layout.size(), Ordering::Relaxed) + layout.size();
         if live > BOUND.load(Ordering::Relaxed) {

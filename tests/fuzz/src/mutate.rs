@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn changes_are_reproducible_and_bounded() {
-        let made = |seed: u64| {
+        let mutated_input = |seed: u64| {
             let mut random = Random::new(seed);
             let mut input = b"resource \"a\" \"b\" {\n  c = 12\n}\n".to_vec();
             for _ in 0..200 {
@@ -155,8 +155,8 @@ mod tests {
             }
             input
         };
-        assert_eq!(made(1), made(1));
-        assert_ne!(made(1), made(2));
+        assert_eq!(mutated_input(1), mutated_input(1));
+        assert_ne!(mutated_input(1), mutated_input(2));
     }
 
     #[test]

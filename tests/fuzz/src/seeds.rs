@@ -32,7 +32,7 @@ pub(crate) fn blocks(directory: &str) -> Vec<Vec<u8>> {
 }
 
 /// Returns the saved cases of a target.
-pub(crate) fn kept(target: &str) -> Vec<Vec<u8>> {
+pub(crate) fn saved_cases(target: &str) -> Vec<Vec<u8>> {
     files(&format!("tests/fuzz/cases/{target}"), "")
 }
 

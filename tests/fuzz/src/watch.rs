@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use sha2::{Digest as _, Sha256};
 
-use crate::Task;
+use crate::FuzzTask;
 use crate::work::note_in;
 
 /// Maximum time for reducing a finding.
 const SMALLER: Duration = Duration::from_secs(20);
 
 /// Runs the loop until the time is up or an input ends it.
-pub(crate) fn run(task: &Task) -> Result<(), String> {
+pub(crate) fn run(task: &FuzzTask) -> Result<(), String> {
     let seconds = task.time.as_secs().to_string();
     let (seed, directory) = (task.seed.to_string(), task.directory.display().to_string());
     std::fs::create_dir_all(&task.directory).map_err(|error| format!("`{directory}` cannot be made: {error}"))?;
@@ -28,14 +28,15 @@ pub(crate) fn run(task: &Task) -> Result<(), String> {
     if status.code().is_some() {
         return Err(format!("`{}` could not go on: see above", task.target.name));
     }
-    let kept = keep(task, &input)?;
-    let smaller = Smaller { task, scratch: note }.of(input);
-    std::fs::write(&kept, smaller).map_err(|error| format!("`{}` cannot be written: {error}", kept.display()))?;
-    Err(found(task, &kept))
+    let finding_path = keep(task, &input)?;
+    let minimized = Minimizer { task, scratch: note }.of(input);
+    std::fs::write(&finding_path, minimized)
+        .map_err(|error| format!("`{}` cannot be written: {error}", finding_path.display()))?;
+    Err(found(task, &finding_path))
 }
 
 /// Returns instructions to reproduce a finding and to keep it as a test.
-fn found(task: &Task, file: &Path) -> String {
+fn found(task: &FuzzTask, file: &Path) -> String {
     let (name, file) = (task.target.name, file.display());
     format!(
         "`{name}` was ended by the input in {file} (seed {})\n  to see it again: cargo xtask fuzz {name} --replay {file}\n  to keep it as a test: \
@@ -44,7 +45,7 @@ fn found(task: &Task, file: &Path) -> String {
     )
 }
 
-fn keep(task: &Task, input: &[u8]) -> Result<PathBuf, String> {
+fn keep(task: &FuzzTask, input: &[u8]) -> Result<PathBuf, String> {
     let digest = hex::encode(&Sha256::digest(input)[..6]);
     let path = task.directory.join(format!("{}-{digest}", task.target.name));
     std::fs::write(&path, input).map_err(|error| format!("`{}` cannot be written: {error}", path.display()))?;
@@ -52,12 +53,12 @@ fn keep(task: &Task, input: &[u8]) -> Result<PathBuf, String> {
 }
 
 /// Reduces a finding by removing parts, as long as the rest still ends the process.
-struct Smaller<'t> {
-    task: &'t Task,
+struct Minimizer<'t> {
+    task: &'t FuzzTask,
     scratch: PathBuf,
 }
 
-impl Smaller<'_> {
+impl Minimizer<'_> {
     fn of(&self, mut input: Vec<u8>) -> Vec<u8> {
         let (mut part, until) = (input.len().div_ceil(2), Instant::now() + SMALLER.min(self.task.time));
         while part > 0 {

@@ -10,7 +10,7 @@ use crate::coverage::{self, Coverage};
 use crate::mutate::Mutator;
 use crate::random::Random;
 use crate::targets::Target;
-use crate::{Task, memory, seeds};
+use crate::{FuzzTask, memory, seeds};
 
 /// Maximum time of an input that others are derived from. Slower ones would take up most of the
 /// run.
@@ -25,27 +25,27 @@ pub(crate) fn note_in(directory: &Path, target: &Target) -> PathBuf {
 }
 
 /// Runs the target until the time is up. Every failure of the target ends the process.
-pub(crate) fn run(task: &Task) -> Result<(), String> {
+pub(crate) fn run(task: &FuzzTask) -> Result<(), String> {
     let path = note_in(&task.directory, &task.target);
     let note = File::create(&path).map_err(|error| format!("`{}` cannot be made: {error}", path.display()))?;
-    let mut work = Work { target: &task.target, note, coverage: Coverage::new(), corpus: Vec::new(), tried: 0 };
+    let mut work = FuzzLoop { target: &task.target, note, coverage: Coverage::new(), corpus: Vec::new(), tried: 0 };
     begin(&task.target);
-    for seed in (task.target.seeds)().into_iter().chain(seeds::kept(task.target.name)) {
+    for seed in (task.target.seeds)().into_iter().chain(seeds::saved_cases(task.target.name)) {
         work.attempt(&seed, true)?;
     }
     if work.corpus.is_empty() {
         return Err(format!("`{}` has nothing to start from", task.target.name));
     }
-    let (given, reached) = (work.corpus.len(), work.coverage.reached);
+    let (seed_count, reached) = (work.corpus.len(), work.coverage.reached);
     let (mut random, until) = (Random::new(task.seed), Instant::now() + task.time);
     while Instant::now() < until {
         let input = work.next(&mut random);
         work.attempt(&input, false)?;
     }
-    let added = work.corpus.len() - given;
+    let added = work.corpus.len() - seed_count;
     let (more, tried, edges) = (work.coverage.reached - reached, work.tried, coverage::edges());
     println!(
-        "{}: {tried} inputs, no finding; {given} to start from reached {reached} of {edges} edges, {added} found on the way {more} more",
+        "{}: {tried} inputs, no finding; {seed_count} to start from reached {reached} of {edges} edges, {added} found on the way {more} more",
         task.target.name
     );
     Ok(())
@@ -62,7 +62,7 @@ pub(crate) fn replay(target: &Target, files: &[&str]) -> Result<(), String> {
     Ok(())
 }
 
-struct Work<'t> {
+struct FuzzLoop<'t> {
     target: &'t Target,
     note: File,
     coverage: Coverage,
@@ -71,7 +71,7 @@ struct Work<'t> {
     tried: u64,
 }
 
-impl Work<'_> {
+impl FuzzLoop<'_> {
     fn attempt(&mut self, input: &[u8], is_seed: bool) -> Result<(), String> {
         let noted = self.note.write_all_at(input, 0).and_then(|()| self.note.set_len(input.len() as u64));
         noted.map_err(|error| format!("an input cannot be noted: {error}"))?;

@@ -16,47 +16,47 @@ fn run(target: &str, seconds: &str, directory: &Path) -> (bool, String) {
 /// Runs a faulty target. Returns the input that it kept, and its output.
 fn finding(target: &str) -> (Vec<u8>, String) {
     let directory = tempfile::tempdir().unwrap();
-    let (is_well, said) = run(target, "10", directory.path());
-    assert!(!is_well, "{said}");
-    let kept: Vec<_> = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
-    assert_eq!(kept.len(), 1, "{kept:?}");
-    assert!(said.contains(&format!("`{target}` was ended by the input in {}", kept[0].display())), "{said}");
-    assert!(said.contains(&format!("tests/fuzz/cases/{target}/")), "{said}");
-    (std::fs::read(&kept[0]).unwrap(), said)
+    let (succeeded, stderr) = run(target, "10", directory.path());
+    assert!(!succeeded, "{stderr}");
+    let findings: Vec<_> = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
+    assert_eq!(findings.len(), 1, "{findings:?}");
+    assert!(stderr.contains(&format!("`{target}` was ended by the input in {}", findings[0].display())), "{stderr}");
+    assert!(stderr.contains(&format!("tests/fuzz/cases/{target}/")), "{stderr}");
+    (std::fs::read(&findings[0]).unwrap(), stderr)
 }
 
 #[test]
 fn panic_is_found_and_reduced() {
-    let (input, said) = finding("faulty-panic");
+    let (input, stderr) = finding("faulty-panic");
     assert_eq!(input, b"!");
-    assert!(said.contains("an exclamation mark"), "{said}");
+    assert!(stderr.contains("an exclamation mark"), "{stderr}");
 }
 
 #[test]
 fn excessive_memory_is_found() {
-    let (input, said) = finding("faulty-memory");
+    let (input, stderr) = finding("faulty-memory");
     assert!((64..=66).contains(&input.len()), "{} bytes", input.len());
-    assert!(said.contains("memory allocation of"), "{said}");
+    assert!(stderr.contains("memory allocation of"), "{stderr}");
 }
 
 #[test]
 fn timeout_is_found() {
-    let (input, said) = finding("faulty-time");
+    let (input, stderr) = finding("faulty-time");
     assert!(input.len() > 40);
-    assert!(said.contains("an input takes longer than 1s"), "{said}");
+    assert!(stderr.contains("an input takes longer than 1s"), "{stderr}");
 }
 
 #[test]
 fn stack_overflow_is_found() {
-    let (_, said) = finding("faulty-stack");
-    assert!(said.contains("overflowed its stack"), "{said}");
+    let (_, stderr) = finding("faulty-stack");
+    assert!(stderr.contains("overflowed its stack"), "{stderr}");
 }
 
 #[test]
 fn sound_target_has_no_finding() {
     let directory = tempfile::tempdir().unwrap();
-    let (is_well, said) = run("names", "1", directory.path());
-    assert!(is_well, "{said}");
-    assert!(said.contains("no finding"), "{said}");
+    let (succeeded, stderr) = run("names", "1", directory.path());
+    assert!(succeeded, "{stderr}");
+    assert!(stderr.contains("no finding"), "{stderr}");
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
 }

@@ -43,7 +43,7 @@ fn only(directory: &Path, ending: &str) -> String {
         fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
     let mut names = names.filter(|name| name.ends_with(ending));
     let name = names.next();
-    name.unwrap_or_else(|| panic!("no *{ending} in {}: is `{IMAGE}` another than it was?", directory.display()))
+    name.unwrap_or_else(|| panic!("no *{ending} in {}: has `{IMAGE}` changed?", directory.display()))
 }
 
 fn configure(root: &Path) {

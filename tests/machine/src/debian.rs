@@ -120,7 +120,7 @@ const NEEDS: &str =
     "tests on real machines need `mmdebstrap` and Debian's archive (`cargo xtask setup --all` installs the program)";
 
 pub(crate) fn make(directory: &Path) {
-    let parent = directory.parent().expect("a root stands in a directory");
+    let parent = directory.parent().expect("a root has a parent directory");
     let include = format!("--include={}", PACKAGES.join(","));
     // The root need not survive a power failure, because an interrupted build starts again.
     let hook = format!("--customize-hook=SERVERS={SERVERS}; OFFERED='{} {}'; {DOWNLOAD}", USUAL.join(" "), OFFERED.join(" "));

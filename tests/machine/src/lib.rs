@@ -15,7 +15,7 @@
 
 pub use control_group::ControlGroup;
 pub use machine::{Machine, Setup};
-pub use output::Finished;
+pub use output::MachineOutput;
 pub use system::System;
 
 mod alpine;

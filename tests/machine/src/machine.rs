@@ -8,7 +8,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::system::mount_point;
-use crate::{ControlGroup, Finished, System};
+use crate::{ControlGroup, MachineOutput, System};
 
 const START: &str = include_str!("start.sh");
 
@@ -126,19 +126,19 @@ impl Machine {
         let first = line.trim().parse().ok();
         let machine = Self { group, outer, life, first: first.unwrap_or(0) };
         if first.is_none() {
-            machine.tell_why();
+            machine.panic_with_stderr();
         }
         machine
     }
 
     /// Panics with the error output of the start.
     #[track_caller]
-    fn tell_why(mut self) -> ! {
+    fn panic_with_stderr(mut self) -> ! {
         drop(self.life.take());
-        let said =
+        let stderr =
             self.outer.stderr.take().map(BufReader::new).into_iter().flat_map(|reader| reader.lines().map_while(Result::ok));
-        let said: Vec<String> = said.collect();
-        panic!("a machine cannot be started; these tests need root, `unshare` and overlay file systems:\n{}", said.join("\n"))
+        let stderr: Vec<String> = stderr.collect();
+        panic!("a machine cannot be started; these tests need root, `unshare` and overlay file systems:\n{}", stderr.join("\n"))
     }
 
     fn wait_for_systemd(&self) {
@@ -201,7 +201,7 @@ impl Machine {
     /// # Panics
     /// If the command cannot be started.
     #[track_caller]
-    pub fn run(&self, command: &[&str]) -> Finished {
+    pub fn run(&self, command: &[&str]) -> MachineOutput {
         self.run_with_input(command, b"")
     }
 
@@ -210,7 +210,7 @@ impl Machine {
     /// # Panics
     /// If the command cannot be started.
     #[track_caller]
-    pub fn run_with_input(&self, command: &[&str], input: &[u8]) -> Finished {
+    pub fn run_with_input(&self, command: &[&str], input: &[u8]) -> MachineOutput {
         let mut entered = self.command(command);
         entered.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = entered.spawn().expect("`sh` can be run");
@@ -220,7 +220,7 @@ impl Machine {
             scope.spawn(move || drop(stdin.write_all(input)));
             child.wait_with_output().expect("a child can be waited for")
         });
-        Finished::new(command, output)
+        MachineOutput::new(command, output)
     }
 
     /// Runs a shell script, which must succeed, and returns its output.

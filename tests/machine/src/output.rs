@@ -5,7 +5,7 @@ use std::process::Output;
 
 /// Exit code and output of a program.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finished {
+pub struct MachineOutput {
     /// Exit code, or `None` if a signal ended the program.
     pub code: Option<i32>,
     /// Standard output, as bytes.
@@ -18,7 +18,7 @@ pub struct Finished {
     command: String,
 }
 
-impl Finished {
+impl MachineOutput {
     pub(crate) fn new(command: &[&str], output: Output) -> Self {
         Self {
             code: output.status.code(),
@@ -49,7 +49,7 @@ impl Finished {
     }
 }
 
-impl fmt::Display for Finished {
+impl fmt::Display for MachineOutput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "`{}` ended with {:?}", self.command, self.code)?;
         for (name, text) in [("stdout", &self.stdout), ("stderr", &self.stderr)] {

@@ -13,9 +13,9 @@ use std::process::Command;
 pub(crate) fn run<A: AsRef<OsStr>>(program: &str, arguments: impl IntoIterator<Item = A>, directory: &Path, needs: &str) {
     let output = Command::new(program).args(arguments).current_dir(directory).output();
     let output = output.unwrap_or_else(|error| panic!("`{program}` cannot be run ({error}): {needs}"));
-    let said = [output.stdout, output.stderr].concat();
-    let said = String::from_utf8_lossy(&said);
-    let last: Vec<&str> = said.lines().rev().take(20).collect();
+    let output_text = [output.stdout, output.stderr].concat();
+    let output_text = String::from_utf8_lossy(&output_text);
+    let last: Vec<&str> = output_text.lines().rev().take(20).collect();
     let last: Vec<&str> = last.into_iter().rev().collect();
     assert!(output.status.success(), "`{program}` ended with {}: {needs}\n{}", output.status, last.join("\n"));
 }

@@ -1,7 +1,7 @@
 //! A process that keeps swapping directories with symbolic links, while a test works on the files
 //! in them.
 //!
-//! It runs the executable of the test again, for a single test that only calls [`swap_if_told`].
+//! It runs the executable of the test again, for a single test that only calls [`swap_if_requested`].
 //! It dies with its parent process.
 
 use std::env;
@@ -19,7 +19,7 @@ pub struct Swapper(Child);
 
 impl Swapper {
     /// Starts to swap in `directory`: `a` with the link `swap`, and `a/deep` with the link
-    /// `a/out`. `test` is the path of the test that calls [`swap_if_told`].
+    /// `a/out`. `test` is the path of the test that calls [`swap_if_requested`].
     ///
     /// # Panics
     /// If the process cannot be started.
@@ -35,7 +35,7 @@ impl Drop for Swapper {
         let ended = self.0.try_wait().expect("the process is a child of this one");
         self.0.kill().expect("the process can be ended");
         self.0.wait().expect("the process is a child of this one");
-        assert_eq!(ended, None, "it swapped to the end");
+        assert_eq!(ended, None, "the swapper must still be running");
     }
 }
 
@@ -44,9 +44,10 @@ impl Drop for Swapper {
 ///
 /// # Panics
 /// If an object to swap is missing.
-pub fn swap_if_told() {
+pub fn swap_if_requested() {
     let Some(directory) = env::var_os(DIRECTORY) else { return };
-    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL)).expect("it can be told to die");
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
+        .expect("the parent-death signal can be set");
     let at = |name: &str| Path::new(&directory).join(name);
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW;
     let real = rustix::fs::open(at("a"), flags, Mode::empty()).expect("`a` is a directory");

@@ -35,7 +35,7 @@ impl System {
         if !root.is_dir() {
             let partial = directory.join(format!("{}.partial", self.name()));
             if partial.exists() {
-                fs::remove_dir_all(&partial).expect("what a lost process left can be removed");
+                fs::remove_dir_all(&partial).expect("a stale directory can be removed");
             }
             self.make(&partial);
             fs::rename(&partial, &root).expect("a directory can be renamed");
@@ -67,8 +67,8 @@ pub(crate) fn mount_point() -> PathBuf {
 }
 
 fn cache() -> PathBuf {
-    let given = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    let cache = given("XDG_CACHE_HOME").or_else(|| given("HOME").map(|home| home.join(".cache")));
+    let path_from_env = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let cache = path_from_env("XDG_CACHE_HOME").or_else(|| path_from_env("HOME").map(|home| home.join(".cache")));
     cache.expect("`HOME` or `XDG_CACHE_HOME` names a directory").join("runtime-tests")
 }
 

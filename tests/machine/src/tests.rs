@@ -29,11 +29,11 @@ fn debian_machine_is_isolated() {
         machine.shell("echo $PATH $HOME; env | wc -l"),
         "/run/machine/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin /root\n5\n"
     );
-    let refused = machine.run(&["sh", "-c", "echo 1 > /proc/sys/vm/swappiness"]);
-    assert!(refused.stderr.contains("Read-only file system"), "{refused}");
+    let output = machine.run(&["sh", "-c", "echo 1 > /proc/sys/vm/swappiness"]);
+    assert!(output.stderr.contains("Read-only file system"), "{output}");
     let _ = machine.run(&["sh", "-c", "chmod 600 /dev/null; useradd somebody"]).success();
     drop(machine);
-    assert_eq!(computer(), before, "nothing of it reaches this computer");
+    assert_eq!(computer(), before, "the machine must not change the host");
 }
 
 #[test]
@@ -75,8 +75,8 @@ fn machine_runs_programs_and_reaps_orphans() {
         assert!(std::time::Instant::now() < end);
     }
     assert_eq!(machine.run(&["sh", "-c", "cat; exit 3"]).exits_with(3).stdout, "");
-    let told = machine.run_with_input(&["cat"], b"told\n").success();
-    assert_eq!(told.bytes, b"told\n");
+    let output = machine.run_with_input(&["cat"], b"text\n").success();
+    assert_eq!(output.bytes, b"text\n");
 }
 
 #[test]
@@ -88,9 +88,9 @@ fn booted_machine_runs_systemd() {
     machine.write("/etc/systemd/system/demo.service", unit);
     machine.shell("systemctl daemon-reload; systemctl start demo");
     assert_eq!(machine.shell("systemctl show -p ActiveState demo"), "ActiveState=active\n");
-    assert!(machine.path("/run/dbus/system_bus_socket").exists(), "the bus is reached from here");
+    assert!(machine.path("/run/dbus/system_bus_socket").exists(), "the machine's bus must be reachable from the host");
     drop(machine);
-    assert_eq!(computer(), before, "nothing of it reaches this computer");
+    assert_eq!(computer(), before, "the machine must not change the host");
 }
 
 #[test]

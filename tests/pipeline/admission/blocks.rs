@@ -22,7 +22,7 @@ fn waiting() -> Catalog {
     ]);
     let state = CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: vec![vhost] };
     let id = "all_types.it".parse().unwrap();
-    let footprint = on_large_stack(|| module.footprint(&id, Rc::new(Held)).unwrap());
+    let footprint = on_large_stack(|| module.footprint(&id, Rc::new(FootprintAttributes)).unwrap());
     let component = ComponentDigest::of(guests::ALL_TYPES);
     Catalog {
         modules: BTreeMap::from([("all_types".parse().unwrap(), Named { component, schema_version: 1 })]),
@@ -47,15 +47,15 @@ fn waiting() -> Catalog {
 }
 
 /// Attributes that the module reads to compute the footprint.
-struct Held;
+struct FootprintAttributes;
 
-impl Parameters for Held {
+impl Parameters for FootprintAttributes {
     fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
         Ok(Some(json!(if name == "root" { "/srv/www" } else { "/srv/it" })))
     }
 
-    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
-        let child = || Child { label: Some("www".into()), parameters: Rc::new(Held) };
+    fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
+        let child = || ChildBlock { label: Some("www".into()), parameters: Rc::new(FootprintAttributes) };
         Ok((block == "vhost").then(child).into_iter().collect())
     }
 }
@@ -71,11 +71,11 @@ fn policy() -> Policy {
 }
 
 #[track_caller]
-fn refused(change: impl FnOnce(&mut Vec<DeferredBlock>)) -> String {
+fn admission_error(change: impl FnOnce(&mut Vec<DeferredBlock>)) -> String {
     let mut catalog = waiting();
     let CatalogState::Deferred { blocks, .. } = &mut catalog.resources[0].state else { panic!("it waits") };
     change(blocks);
-    let error = admit_with(&catalog, guests::ALL_TYPES, &policy()).err().expect("the change must be found");
+    let error = admit_with(&catalog, guests::ALL_TYPES, &policy()).err().expect("admission must detect the tampering");
     assert!(!error.is_refusal());
     error.to_string()
 }
@@ -87,14 +87,14 @@ fn admit_accepts_known_blocks() {
 
 #[test]
 fn admit_rejects_unknown_block_attributes() {
-    let unknown = refused(|blocks| blocks[0].name = "host".into());
+    let unknown = admission_error(|blocks| blocks[0].name = "host".into());
     assert_eq!(unknown, "invalid `host` of `all_types.it` in the catalog: unknown block");
-    let attribute = refused(|blocks| {
+    let attribute = admission_error(|blocks| {
         let value = blocks[0].attributes["root"].clone();
         blocks[0].attributes.insert("content".into(), value);
     });
     assert_eq!(attribute, "invalid `vhost.content` of `all_types.it` in the catalog: unknown attribute");
-    let meaningless = refused(|blocks| {
+    let meaningless = admission_error(|blocks| {
         let unbound = expression(json!(["iterator", "site.hcl:1:1+1", "x"]));
         blocks[0].attributes.insert("page".into(), unbound);
     });
@@ -103,18 +103,18 @@ fn admit_rejects_unknown_block_attributes() {
 
 #[test]
 fn admit_checks_block_count_and_labels() {
-    let nameless = refused(|blocks| blocks[0].label = None);
+    let nameless = admission_error(|blocks| blocks[0].label = None);
     assert!(nameless.ends_with("missing or unexpected label"), "{nameless}");
     let block = |name: &str, label: Option<&str>| DeferredBlock {
         name: name.into(),
         label: label.map(str::to_owned),
         attributes: BTreeMap::new(),
     };
-    let labelled = refused(|blocks| blocks.push(block("rule", Some("a"))));
+    let labelled = admission_error(|blocks| blocks.push(block("rule", Some("a"))));
     assert!(labelled.ends_with("missing or unexpected label"), "{labelled}");
-    let doubled = refused(|blocks| blocks.push(block("vhost", Some("www"))));
+    let doubled = admission_error(|blocks| blocks.push(block("vhost", Some("www"))));
     assert_eq!(doubled, "invalid `vhost` of `all_types.it` in the catalog: duplicate block");
-    let second = refused(|blocks| blocks.extend([block("retry", None), block("retry", None)]));
+    let second = admission_error(|blocks| blocks.extend([block("retry", None), block("retry", None)]));
     assert_eq!(second, "invalid `retry` of `all_types.it` in the catalog: duplicate block");
     let mut repeated = waiting();
     let CatalogState::Deferred { blocks, .. } = &mut repeated.resources[0].state else { panic!("it waits") };
@@ -124,11 +124,11 @@ fn admit_checks_block_count_and_labels() {
 
 #[test]
 fn admit_rejects_blocks_with_other_claims() {
-    let label = refused(|blocks| blocks[0].label = Some("api".into()));
+    let label = admission_error(|blocks| blocks[0].label = Some("api".into()));
     assert_eq!(label, "the catalog and the module disagree on the claims of `all_types.it`");
-    let root = refused(|blocks| drop(blocks[0].attributes.remove("root")));
+    let root = admission_error(|blocks| drop(blocks[0].attributes.remove("root")));
     assert_eq!(root, "the catalog and the module disagree on the claims of `all_types.it`");
-    let more = refused(|blocks| {
+    let more = admission_error(|blocks| {
         let second = DeferredBlock { label: Some("api".into()), ..blocks[0].clone() };
         blocks.push(second);
     });

@@ -12,7 +12,7 @@ use host_functions::facts::Facts;
 use runtime::builtins;
 use runtime_bundle::{Bundle, catalog, write};
 use runtime_engine::declaration::providers::{NodeIdentity, ProviderPreference, candidates_of, select};
-use runtime_engine::{Child, Engine, ParameterError, Parameters, on_large_stack};
+use runtime_engine::{ChildBlock, Engine, ParameterError, Parameters, on_large_stack};
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{
@@ -33,10 +33,10 @@ fn file_component() -> &'static [u8] {
     builtins::ALL.iter().find(|builtin| builtin.name == "file").unwrap().bytes
 }
 
-struct Given(BTreeMap<&'static str, Json>);
+struct FakeAttributes(BTreeMap<&'static str, Json>);
 
-impl Parameters for Given {
-    fn children(&self, _: &str) -> Result<Vec<Child>, ParameterError> {
+impl Parameters for FakeAttributes {
+    fn children(&self, _: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         Ok(Vec::new())
     }
 
@@ -54,8 +54,8 @@ fn directory(name: &str, path: &str) -> Resource {
     let module = ENGINE.load(file_component()).unwrap();
     let id = format!("file.{name}").parse().unwrap();
     let (desired, validated) = on_large_stack(|| {
-        let given = Given(BTreeMap::from([("path", json!(path)), ("ensure", json!("directory"))]));
-        let compiled = module.compile(&id, Rc::new(given)).unwrap();
+        let attributes = FakeAttributes(BTreeMap::from([("path", json!(path)), ("ensure", json!("directory"))]));
+        let compiled = module.compile(&id, Rc::new(attributes)).unwrap();
         let validated = module.validate(&compiled.desired).unwrap();
         (compiled.desired, validated)
     });
@@ -97,19 +97,19 @@ fn sample() -> Catalog {
     }
 }
 
-fn admit_with(catalog: &Catalog, component: &[u8], policy: &Policy) -> Result<Admitted, AdmissionError> {
+fn admit_with(catalog: &Catalog, component: &[u8], policy: &Policy) -> Result<AdmittedBundle, AdmissionError> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.wasm.tar");
     let components = [(ComponentDigest::of(component), component)];
     write(&path, &catalog::encode(catalog).unwrap(), &components, &[], None).unwrap();
-    admit(Bundle::open(&path).unwrap(), policy, &ENGINE, &Facts::given(json!({ "os": { "id": "debian" } })))
+    admit(Bundle::open(&path).unwrap(), policy, &ENGINE, &Facts::from_json(json!({ "os": { "id": "debian" } })))
 }
 
-fn refused(change: impl FnOnce(&mut Catalog)) -> AdmissionError {
+fn admission_error(change: impl FnOnce(&mut Catalog)) -> AdmissionError {
     let mut catalog = sample();
     change(&mut catalog);
     match admit_with(&catalog, file_component(), &Policy::without_file(builtins::ALL)) {
-        Ok(_) => panic!("the change must be found"),
+        Ok(_) => panic!("admission must detect the tampering"),
         Err(error) => error,
     }
 }
@@ -146,7 +146,7 @@ fn admit_rejects_changed_catalog() {
         ("prerequisites", |catalog| semantics(catalog).prerequisites.insert(0, "a".into())),
     ];
     for (what, change) in changes {
-        let error = refused(change);
+        let error = admission_error(change);
         assert_eq!(error.to_string(), format!("the catalog and the module disagree on the {what} of `file.two`"));
         assert!(!error.is_refusal());
     }
@@ -165,7 +165,7 @@ fn admit_rejects_unnamed_assets() {
     let component = file_component();
     let asset = runtime_bundle::BundleAsset { digest, size: 5, content: runtime_bundle::AssetContent::Bytes(content.to_vec()) };
     write(&path, &catalog::encode(&catalog).unwrap(), &[(ComponentDigest::of(component), component)], &[asset], None).unwrap();
-    let error = admit(Bundle::open(&path).unwrap(), &Policy::without_file(builtins::ALL), &ENGINE, &Facts::given(json!({})))
+    let error = admit(Bundle::open(&path).unwrap(), &Policy::without_file(builtins::ALL), &ENGINE, &Facts::from_json(json!({})))
         .err()
         .unwrap();
     assert_eq!(error.to_string(), "the catalog and the module disagree on the assets of `file.one`");
@@ -173,7 +173,7 @@ fn admit_rejects_unnamed_assets() {
 
 #[test]
 fn admit_rejects_invalid_desired_state() {
-    let error = refused(|catalog| {
+    let error = admission_error(|catalog| {
         let CatalogState::Compiled { desired, .. } = &mut catalog.resources[0].state else { panic!("it is compiled") };
         *desired = CanonicalJson::new(&json!({ "nonsense": true })).unwrap();
     });
@@ -185,7 +185,7 @@ fn admit_rejects_invented_edge() {
     let source = SourcePosition { file: "site.hcl".into(), line: 7, column: 3 };
     let (prerequisite, dependent): (ResourceId, ResourceId) = ("file.one".parse().unwrap(), "file.two".parse().unwrap());
     let edge = |reason| Edge { prerequisite: prerequisite.clone(), dependent: dependent.clone(), reason, source: source.clone() };
-    let error = refused(|catalog| catalog.edges.push(edge(EdgeReason::Derived("because".into()))));
+    let error = admission_error(|catalog| catalog.edges.push(edge(EdgeReason::Derived("because".into()))));
     insta::assert_snapshot!(error, @"the catalog orders `file.one` before `file.two`, but no module does: because (site.hcl:7:3)");
     let mut declared = sample();
     declared.edges.push(edge(EdgeReason::Require));
@@ -197,7 +197,7 @@ fn admit_rejects_subscriber_without_refresh() {
     for reason in [EdgeReason::Subscribe, EdgeReason::Notify] {
         let (prerequisite, dependent) = ("file.one".parse().unwrap(), "file.two".parse().unwrap());
         let source = SourcePosition { file: "site.hcl".into(), line: 7, column: 3 };
-        let error = refused(|catalog| catalog.edges.push(Edge { prerequisite, dependent, reason, source }));
+        let error = admission_error(|catalog| catalog.edges.push(Edge { prerequisite, dependent, reason, source }));
         insta::allow_duplicates! {
             insta::assert_snapshot!(error, @"the catalog refreshes `file.two` after `file.one`, but `file.two` does not support refreshes");
         }
@@ -239,7 +239,7 @@ fn admit_requires_edge_for_reads() {
 
 #[test]
 fn admit_rejects_other_schema_version() {
-    let error = refused(|catalog| catalog.modules.values_mut().for_each(|module| module.schema_version = 7));
+    let error = admission_error(|catalog| catalog.modules.values_mut().for_each(|module| module.schema_version = 7));
     assert!(matches!(error, AdmissionError::OtherModule { .. }), "{error:?}");
     assert!(!error.is_refusal());
 }
@@ -300,7 +300,7 @@ fn admit_rejects_path_outside_grant() {
 
 #[test]
 fn admit_rejects_different_facts() {
-    let error = refused(|catalog| drop(catalog.target_facts.insert("os.id".into(), json!("fedora"))));
+    let error = admission_error(|catalog| drop(catalog.target_facts.insert("os.id".into(), json!("fedora"))));
     assert!(matches!(&error, AdmissionError::TargetFacts(differences) if differences.len() == 1), "{error:?}");
     assert!(error.is_refusal());
     let mut catalog = sample();
@@ -342,7 +342,7 @@ fn distributions_select_native_package_provider() {
     let names = std::fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let mut names: Vec<_> = names.filter(|name| !name.ends_with(".json") && !name.ends_with(".md")).collect();
     names.sort();
-    let mut told = Vec::new();
+    let mut selections = Vec::new();
     for name in names {
         let root = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(root.path().join("etc")).unwrap();
@@ -350,9 +350,9 @@ fn distributions_select_native_package_provider() {
         let node = host_functions::Node::open(root.path(), &[]).unwrap();
         let selected =
             select(&type_name, &candidates, &NodeIdentity::new(|path| node.facts().get(path)), &ProviderPreference::default());
-        told.push(format!("{name}: {}", selected.map_or_else(|error| error.to_string(), |name| name.to_string())));
+        selections.push(format!("{name}: {}", selected.map_or_else(|error| error.to_string(), |name| name.to_string())));
     }
-    insta::assert_snapshot!(told.join("\n"), @r"
+    insta::assert_snapshot!(selections.join("\n"), @r"
     almalinux-9: dnf
     alpine-3.21: apk
     amazon-2023: dnf

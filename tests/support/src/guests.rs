@@ -3,9 +3,9 @@
 //! Compilation fails if a guest named here has no directory.
 
 /// Name, component and SHA-256 digest, as written by the build script.
-type Embedded = (&'static str, &'static [u8], [u8; 32]);
+type EmbeddedComponent = (&'static str, &'static [u8], [u8; 32]);
 
-const EMBEDDED: &[Embedded] = include!(concat!(env!("OUT_DIR"), "/components.rs"));
+const EMBEDDED: &[EmbeddedComponent] = include!(concat!(env!("OUT_DIR"), "/components.rs"));
 
 /// A resource type that misbehaves as its declaration requests.
 pub const HOSTILE: &[u8] = named("hostile");
@@ -76,13 +76,13 @@ pub fn hostile_with_table(elements: u32) -> Vec<u8> {
 
 /// Replaces the first section of this kind in a module or component with the result of `make`.
 fn with_section(binary: &[u8], kind: u8, make: &mut dyn FnMut(&[u8]) -> Vec<u8>) -> Vec<u8> {
-    let (mut made, mut rest) = binary.split_at(8);
-    let mut out = made.to_vec();
+    let (mut rewritten, mut rest) = binary.split_at(8);
+    let mut out = rewritten.to_vec();
     let mut is_replaced = false;
     while let [id, after @ ..] = rest {
         let (size, after) = read_leb(after);
-        (made, rest) = after.split_at(size);
-        let section = if *id == kind && !is_replaced { make(made) } else { made.to_vec() };
+        (rewritten, rest) = after.split_at(size);
+        let section = if *id == kind && !is_replaced { make(rewritten) } else { rewritten.to_vec() };
         is_replaced |= *id == kind;
         out.push(*id);
         out.extend(leb(u32::try_from(section.len()).expect("a section is not that large")));

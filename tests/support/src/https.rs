@@ -14,7 +14,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 /// A request to the server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asked {
+pub struct RecordedRequest {
     /// Path and query.
     pub path: String,
     /// The header `Range`.
@@ -56,11 +56,11 @@ impl Reply {
     }
 
     /// Returns the body with an `ETag`. Honours the requested range if `If-Range` matches the tag.
-    pub fn ranged(body: &[u8], tag: &str, asked: &Asked) -> Self {
+    pub fn ranged(body: &[u8], tag: &str, request: &RecordedRequest) -> Self {
         let tag = format!("\"{tag}\"");
-        let from = asked.range.as_deref().and_then(|range| range.strip_prefix("bytes=")?.strip_suffix('-')?.parse().ok());
+        let from = request.range.as_deref().and_then(|range| range.strip_prefix("bytes=")?.strip_suffix('-')?.parse().ok());
         match from {
-            Some(from) if asked.if_range.as_ref() == Some(&tag) && from < body.len() => {
+            Some(from) if request.if_range.as_ref() == Some(&tag) && from < body.len() => {
                 Self { status: 206, ..Self::body(&body[from..]) }
                     .header("Content-Range", &format!("bytes {from}-{}/{}", body.len() - 1, body.len()))
             }
@@ -102,7 +102,7 @@ impl Reply {
 pub struct Server {
     port: u16,
     certificate: String,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    requests: Arc<Mutex<Vec<RecordedRequest>>>,
 }
 
 impl Server {
@@ -110,25 +110,25 @@ impl Server {
     ///
     /// # Panics
     /// If no port is free, or if the certificate cannot be created.
-    pub fn start(answer: impl Fn(&Asked) -> Reply + Send + Sync + 'static) -> Self {
+    pub fn start(answer: impl Fn(&RecordedRequest) -> Reply + Send + Sync + 'static) -> Self {
         let names = ["localhost", "127.0.0.1", "files.test"].map(str::to_owned);
-        let made = rcgen::generate_simple_self_signed(names).expect("a certificate can be made");
-        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+        let certified_key = rcgen::generate_simple_self_signed(names).expect("a certificate can be made");
+        let key = PrivateKeyDer::Pkcs8(certified_key.signing_key.serialize_der().into());
         let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
             .expect("the provider has the default versions")
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key)
+            .with_single_cert(vec![certified_key.cert.der().clone()], key)
             .expect("certificate and key belong together");
         let (listener, port) = listen();
-        let asked = Arc::new(Mutex::new(Vec::new()));
-        let (config, answer, log) = (Arc::new(config), Arc::new(answer), Arc::clone(&asked));
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let (config, answer, log) = (Arc::new(config), Arc::new(answer), Arc::clone(&requests));
         each_connection(listener, move |stream| {
             let (config, answer, log) = (Arc::clone(&config), Arc::clone(&answer), Arc::clone(&log));
             // A client that disconnects is not an error of the server.
             let _ = serve(stream, config, answer.as_ref(), &log);
         });
-        Self { port, certificate: made.cert.pem(), asked }
+        Self { port, certificate: certified_key.cert.pem(), requests }
     }
 
     /// Returns the URL of `path` on this server.
@@ -146,8 +146,8 @@ impl Server {
     }
 
     /// Returns all requests so far.
-    pub fn asked(&self) -> Vec<Asked> {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn requests(&self) -> Vec<RecordedRequest> {
+        self.requests.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -155,7 +155,7 @@ impl Server {
 #[derive(Debug)]
 pub struct Proxy {
     port: u16,
-    asked: Arc<Mutex<Vec<String>>>,
+    requests: Arc<Mutex<Vec<String>>>,
 }
 
 impl Proxy {
@@ -165,12 +165,12 @@ impl Proxy {
     /// If no port is free.
     pub fn start(open: bool) -> Self {
         let (listener, port) = listen();
-        let asked = Arc::new(Mutex::new(Vec::new()));
-        let log = Arc::clone(&asked);
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let log = Arc::clone(&requests);
         each_connection(listener, move |stream| {
             let _ = forward(stream, open, &log);
         });
-        Self { port, asked }
+        Self { port, requests }
     }
 
     /// Returns the URL of the proxy.
@@ -179,8 +179,8 @@ impl Proxy {
     }
 
     /// Returns host and port of each requested connection.
-    pub fn asked(&self) -> Vec<String> {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn requests(&self) -> Vec<String> {
+        self.requests.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -203,8 +203,8 @@ fn each_connection(listener: TcpListener, handle: impl Fn(TcpStream) + Send + Sy
 fn serve(
     stream: TcpStream,
     config: Arc<ServerConfig>,
-    answer: &(impl Fn(&Asked) -> Reply + ?Sized),
-    log: &Mutex<Vec<Asked>>,
+    answer: &(impl Fn(&RecordedRequest) -> Reply + ?Sized),
+    log: &Mutex<Vec<RecordedRequest>>,
 ) -> io::Result<()> {
     let connection = ServerConnection::new(config).map_err(io::Error::other)?;
     let mut stream = StreamOwned::new(connection, stream);
@@ -214,15 +214,20 @@ fn serve(
         lines.find(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim().to_owned())
     };
     let path = head.split(' ').nth(1).unwrap_or_default().to_owned();
-    let asked = {
+    let request = {
         let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
-        let earlier = log.iter().filter(|asked| asked.path == path).count();
-        let asked =
-            Asked { range: header("range"), if_range: header("if-range"), authorization: header("authorization"), path, earlier };
-        log.push(asked.clone());
-        asked
+        let earlier = log.iter().filter(|request| request.path == path).count();
+        let request = RecordedRequest {
+            range: header("range"),
+            if_range: header("if-range"),
+            authorization: header("authorization"),
+            path,
+            earlier,
+        };
+        log.push(request.clone());
+        request
     };
-    reply(&mut stream, &answer(&asked))
+    reply(&mut stream, &answer(&request))
 }
 
 fn reply(stream: &mut StreamOwned<ServerConnection, TcpStream>, reply: &Reply) -> io::Result<()> {

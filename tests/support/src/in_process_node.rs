@@ -88,7 +88,8 @@ impl InProcessNode {
     /// If no such module was added.
     #[must_use]
     pub fn allowing(mut self, name: &str) -> Self {
-        let (_, path) = self.modules.iter().find(|(given, _)| given == name).expect("the module was given");
+        let (_, path) =
+            self.modules.iter().find(|(module_name, _)| module_name == name).expect("the module was added to the node");
         let digest = ComponentDigest::of(&fs::read(path).expect("it was written there"));
         let files = "files {\n    read  = [\"/**\"]\n    write = [\"/**\"]\n    code = true\n  }";
         let row = format!("module \"{name}\" {{\n  digest = \"{digest}\"\n  {files}\n}}\n");
@@ -115,10 +116,10 @@ impl InProcessNode {
     /// # Panics
     /// If the bundle is not refused, or if the refusal suggests no row.
     #[track_caller]
-    pub fn allow_as_told(&mut self, name: &str) {
-        let error = self.try_noop(name).expect_err("without a row it is refused");
+    pub fn allow_suggested_row(&mut self, name: &str) {
+        let error = self.try_noop(name).expect_err("a run without a policy row must be refused");
         assert_eq!(error_code(&error), 4, "{error}");
-        let hint = error.hint().expect("a refusal says what would allow it");
+        let hint = error.hint().expect("the refusal suggests a row");
         let (_, row) = hint.split_once('\n').expect("the row has lines of its own");
         self.set_policy(&format!("{}{row}\n", self.policy().unwrap_or_default()));
     }
@@ -175,9 +176,6 @@ impl InProcessNode {
     }
 
     /// Compiles `manifest` as `NAME.hcl` to `NAME.wasm.tar`.
-    ///
-    /// # Errors
-    /// As [`runtime_controller::compile`].
     pub fn try_compile(&self, name: &str, manifest: &str) -> Result<CompileSummary, ControllerError> {
         self.write(&format!("site/{name}.hcl"), manifest);
         runtime_controller::compile(&self.compile_request(name), Arc::new(NoProgress))
@@ -190,7 +188,7 @@ impl InProcessNode {
     #[track_caller]
     pub fn compile(&self, name: &str, manifest: &str) -> PathBuf {
         if let Err(error) = self.try_compile(name, manifest) {
-            panic!("{}", tell(&error));
+            panic!("{}", error_message(&error));
         }
         self.bundle(name)
     }
@@ -225,6 +223,7 @@ impl InProcessNode {
         NodeRequest {
             builtins: runtime::builtins::ALL,
             bundle: Some(self.bundle(name).into()),
+            manifest: None,
             root: self.path("root"),
             state_dir: self.path("state"),
             policy: self.policy.as_ref().map(|_| self.path("policy.hcl")),
@@ -250,9 +249,6 @@ impl InProcessNode {
     }
 
     /// Applies the bundle `name`.
-    ///
-    /// # Errors
-    /// As [`runtime_node::apply`].
     pub fn try_apply(&self, name: &str) -> Result<Report, NodeError> {
         apply(&self.request(name, RunMode::Apply), &Recorder::default())
     }
@@ -263,13 +259,10 @@ impl InProcessNode {
     /// If the run returns an error instead of a report.
     #[track_caller]
     pub fn apply(&self, name: &str) -> Report {
-        self.try_apply(name).unwrap_or_else(|error| panic!("{}", tell(&error)))
+        self.try_apply(name).unwrap_or_else(|error| panic!("{}", error_message(&error)))
     }
 
     /// Plans the bundle `name`.
-    ///
-    /// # Errors
-    /// As [`runtime_node::apply`].
     pub fn try_noop(&self, name: &str) -> Result<Report, NodeError> {
         apply(&self.request(name, RunMode::Noop), &Recorder::default())
     }
@@ -281,7 +274,7 @@ impl InProcessNode {
     #[track_caller]
     pub fn noop(&self, name: &str) -> Report {
         let before = (self.exact(), Tree::exact(&self.path("state")), Tree::exact(&self.path("scratch")).paths().count());
-        let report = self.try_noop(name).unwrap_or_else(|error| panic!("{}", tell(&error)));
+        let report = self.try_noop(name).unwrap_or_else(|error| panic!("{}", error_message(&error)));
         assert_eq!(self.exact(), before.0, "noop changes nothing on the node");
         assert_eq!(Tree::exact(&self.path("state")), before.1, "noop changes nothing in the state directory");
         assert_eq!(Tree::exact(&self.path("scratch")).paths().count(), before.2, "noop leaves nothing behind");
@@ -294,7 +287,7 @@ impl InProcessNode {
     fn check_traces(&self, name: &str, report: &Report) {
         let (traces, aside) = (self.path(&format!("state/traces-{}", report.owner)), self.path("traces"));
         if fs::rename(&traces, &aside).is_ok() {
-            let without = self.try_noop(name).unwrap_or_else(|error| panic!("{}", tell(&error)));
+            let without = self.try_noop(name).unwrap_or_else(|error| panic!("{}", error_message(&error)));
             fs::rename(&aside, &traces).expect("it was there before");
             assert_eq!(unmeasured(report), unmeasured(&without), "traces change nothing in a report");
         }
@@ -302,9 +295,6 @@ impl InProcessNode {
 }
 
 /// Calls [`runtime_node::apply`] without an observer of the journal.
-///
-/// # Errors
-/// As [`runtime_node::apply`].
 pub fn apply(request: &NodeRequest, observer: &dyn RunObserver) -> Result<Report, NodeError> {
     runtime_node::apply(request, observer, None)
 }
@@ -336,7 +326,7 @@ impl CommandError for NodeError {
 }
 
 /// Formats an error like the command line, with its causes and its hint.
-pub fn tell(error: &impl CommandError) -> String {
+pub fn error_message(error: &impl CommandError) -> String {
     let text = error_chain(error);
     match error.hint() {
         Some(hint) => format!("{text}\nhint: {hint}"),
@@ -399,7 +389,7 @@ pub struct Recorder {
 impl Recorder {
     /// Returns the addresses of the finished resources, in order.
     pub fn ended(&self) -> Vec<String> {
-        self.ended.lock().expect("nothing panics while it is held").clone()
+        self.ended.lock().expect("the mutex is not poisoned").clone()
     }
 }
 
@@ -407,6 +397,6 @@ impl RunObserver for Recorder {
     fn begun(&self, _total: usize) {}
 
     fn resource(&self, report: &ResourceReport) {
-        self.ended.lock().expect("nothing panics while it is held").push(report.id.to_string());
+        self.ended.lock().expect("the mutex is not poisoned").push(report.id.to_string());
     }
 }

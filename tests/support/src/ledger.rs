@@ -21,7 +21,7 @@ pub struct Intent {
 
 /// A claim held by an owner.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Held {
+pub struct RecordedClaim {
     /// Claimed path or other key.
     pub key: String,
     /// Name of the manifest that holds the claim.
@@ -36,7 +36,7 @@ pub struct Ledger {
     /// All intents, oldest first.
     pub intents: Vec<Intent>,
     /// All claims, sorted.
-    pub claims: Vec<Held>,
+    pub claims: Vec<RecordedClaim>,
     /// Ending of each run, oldest first. `None` for a lost run.
     pub endings: Vec<Option<String>>,
     /// All refresh obligations, oldest first, such as `refreshable.b because of file.a: owed`.
@@ -62,7 +62,7 @@ impl Ledger {
         }
         let database = Connection::open(copy.path().join("state.db")).expect("the state can be opened");
         let check: String = database.query_row("PRAGMA integrity_check", [], |row| row.get(0)).expect("it can be checked");
-        assert_eq!(check, "ok", "the database is whole");
+        assert_eq!(check, "ok", "the database must pass its integrity check");
         Self {
             intents: intents(&database),
             claims: claims(&database),
@@ -127,13 +127,13 @@ fn obligations(database: &Connection) -> Vec<String> {
     statement.query_map([], |row| row.get(0)).unwrap().collect::<Result<_, _>>().unwrap()
 }
 
-fn claims(database: &Connection) -> Vec<Held> {
+fn claims(database: &Connection) -> Vec<RecordedClaim> {
     let mut statement = database.prepare("SELECT key, owner, resource FROM claims").unwrap();
     let held = statement.query_map([], |row| {
         let key: Vec<u8> = row.get(0)?;
-        Ok(Held { key: String::from_utf8_lossy(&key).into_owned(), owner: row.get(1)?, resource: row.get(2)? })
+        Ok(RecordedClaim { key: String::from_utf8_lossy(&key).into_owned(), owner: row.get(1)?, resource: row.get(2)? })
     });
-    let mut claims: Vec<Held> = held.unwrap().collect::<Result<_, _>>().unwrap();
+    let mut claims: Vec<RecordedClaim> = held.unwrap().collect::<Result<_, _>>().unwrap();
     claims.sort();
     claims
 }

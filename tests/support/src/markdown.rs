@@ -18,7 +18,7 @@ pub fn blocks(page: &str) -> Vec<Block<'_>> {
         match (&mut open, line.strip_prefix("```")) {
             (None, Some(info)) => open = Some(Block { info, lines: Vec::new() }),
             (Some(_), Some(info)) => {
-                assert_eq!(info, "", "a block has no end before another begins");
+                assert_eq!(info, "", "a code block is not closed before the next one");
                 found.extend(open.take());
             }
             (Some(block), None) => block.lines.push(line),

@@ -20,12 +20,12 @@ struct Entry {
     mode: u32,
     owner: (u32, u32),
     content: String,
-    trace: Option<Trace>,
+    trace: Option<InodeStamp>,
 }
 
 /// Attributes that change when an object is written or replaced, even with equal content.
 #[derive(Clone, PartialEq, Eq)]
-struct Trace {
+struct InodeStamp {
     inode: u64,
     links: u64,
     modified: (i64, i64),
@@ -66,7 +66,7 @@ impl Tree {
     fn add(&mut self, directory: &Path, name: PathBuf, exact: bool) {
         let path = directory.join(&name);
         let metadata = fs::symlink_metadata(&path).unwrap_or_else(|error| panic!("cannot look at {}: {error}", path.display()));
-        let trace = exact.then(|| Trace {
+        let trace = exact.then(|| InodeStamp {
             inode: metadata.ino(),
             links: metadata.nlink(),
             modified: (metadata.mtime(), metadata.mtime_nsec()),
@@ -119,7 +119,7 @@ impl fmt::Debug for Tree {
         for (path, entry) in &self.entries {
             let Entry { mode, owner: (user, group), content, trace } = entry;
             write!(f, "\n{} {mode:o} {user}:{group} {content}", path.display())?;
-            if let Some(Trace { inode, links, modified, changed }) = trace {
+            if let Some(InodeStamp { inode, links, modified, changed }) = trace {
                 write!(f, " inode {inode}, {links} links, {modified:?} {changed:?}")?;
             }
         }

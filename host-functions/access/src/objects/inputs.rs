@@ -245,9 +245,9 @@ mod tests {
             stdin: true,
             open_umask: true,
         };
-        for (inputs, told) in inputs {
-            assert_eq!(InputGrant::default().missing(&inputs).as_deref(), Some(told));
-            assert_eq!(everything.missing(&inputs), None, "{told}");
+        for (inputs, expected) in inputs {
+            assert_eq!(InputGrant::default().missing(&inputs).as_deref(), Some(expected));
+            assert_eq!(everything.missing(&inputs), None, "{expected}");
         }
     }
 }

@@ -18,7 +18,7 @@ pub(crate) fn permit(
     verb: &'static str,
     name: &str,
 ) -> Result<(), DenialRule> {
-    by_effects(context, domain, verb, name)?;
+    check_effects(context, domain, verb, name)?;
     permit_granted(context, domain, verb, name)
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn permit_granted(
     verb: &'static str,
     name: &str,
 ) -> Result<(), DenialRule> {
-    by_asks(context, domain.interface(), verb, name)?;
+    check_requested(context, domain.interface(), verb, name)?;
     let objects = &context.permissions.grant.objects;
     if let Some(pattern) = objects.denies(domain, name) {
         return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
@@ -54,8 +54,8 @@ pub(crate) fn permit_command(
     inputs: &ProgramInputs,
 ) -> Result<(), DenialRule> {
     let program = arguments.first().copied().flatten().unwrap_or_default();
-    by_effects(context, Domain::Process, verb, program)?;
-    by_asks(context, HostInterface::Processes, verb, program)?;
+    check_effects(context, Domain::Process, verb, program)?;
+    check_requested(context, HostInterface::Processes, verb, program)?;
     let objects = &context.permissions.grant.objects;
     if let Some(pattern) = objects.denies(Domain::Process, program) {
         return Err(DenialRule::PolicyDenies { pattern: pattern.to_string() });
@@ -88,7 +88,7 @@ pub(crate) fn permit_maintenance(
     interface: HostInterface,
     verb: &'static str,
 ) -> Result<(), DenialRule> {
-    by_asks(context, interface, verb, ANY)?;
+    check_requested(context, interface, verb, ANY)?;
     if context.permissions.grant.objects.grants_maintenance(interface, verb) {
         Ok(())
     } else {
@@ -96,25 +96,25 @@ pub(crate) fn permit_maintenance(
     }
 }
 
-fn by_effects(context: &AuthorizationContext<'_>, domain: Domain, verb: &'static str, name: &str) -> Result<(), DenialRule> {
+fn check_effects(context: &AuthorizationContext<'_>, domain: Domain, verb: &'static str, name: &str) -> Result<(), DenialRule> {
     let permits = |effect: &PermittedEffect| effect.permits_object(domain, verb, name);
     if context.permissions.effects.iter().any(permits) { Ok(()) } else { Err(DenialRule::ObjectEffects { domain, verb }) }
 }
 
-fn by_asks(
+fn check_requested(
     context: &AuthorizationContext<'_>,
     interface: HostInterface,
     verb: &'static str,
     name: &str,
 ) -> Result<(), DenialRule> {
-    let asked = |ask: &CapabilityRequest| match ask {
-        CapabilityRequest::Object { interface: of, verb: asked, names } => {
-            *of == interface && *asked == verb && names.matches(name)
+    let is_match = |capability: &CapabilityRequest| match capability {
+        CapabilityRequest::Object { interface: of, verb: requested_verb, names } => {
+            *of == interface && *requested_verb == verb && names.matches(name)
         }
         CapabilityRequest::Accounts => interface == HostInterface::Accounts && verb == "read",
         CapabilityRequest::Files(..) | CapabilityRequest::Facts => false,
     };
-    if context.permissions.requested.iter().any(asked) {
+    if context.permissions.requested.iter().any(is_match) {
         Ok(())
     } else {
         Err(DenialRule::NotAsked { right: format!("{}.{verb}", interface.as_str()) })

@@ -25,16 +25,16 @@ pub(super) fn steps(job: &AccountChange<'_>) -> Result<Vec<ToolCommand>, HostCal
     }
 }
 
-fn cannot(what: &str) -> HostCallError {
+fn unsupported(what: &str) -> HostCallError {
     HostCallError::Unsupported(format!("busybox cannot {what}: install the package `shadow` on this node"))
 }
 
 fn create_user(name: &str, user: &NewUser) -> Result<Vec<ToolCommand>, HostCallError> {
     if user.expires.is_some() {
-        return Err(cannot("set the expiry date of an account"));
+        return Err(unsupported("set the expiry date of an account"));
     }
     if !user.ages.is_empty() {
-        return Err(cannot(SET_AGES));
+        return Err(unsupported(SET_AGES));
     }
     // Without `-D`, `adduser` would ask for a password.
     let mut arguments = vec!["-D".to_owned()];
@@ -81,8 +81,8 @@ fn change_user(name: &str, change: &UserChange, login: Login) -> Result<Vec<Tool
         (expires.is_some(), "change the expiry date of an account"),
         (!ages.is_empty(), SET_AGES),
     ];
-    if let Some((_, what)) = impossible.iter().find(|(wanted, _)| *wanted) {
-        return Err(cannot(what));
+    if let Some((_, what)) = impossible.iter().find(|(is_requested, _)| *is_requested) {
+        return Err(unsupported(what));
     }
     let mut steps: Vec<ToolCommand> = join.iter().map(|group| ToolCommand::new("addgroup", [name, group])).collect();
     steps.extend(leave.iter().map(|group| ToolCommand::new("delgroup", [name, group])));
@@ -101,17 +101,17 @@ fn create_group(name: &str, group: &NewGroup) -> Vec<ToolCommand> {
     let mut arguments: Vec<String> = group.system.then(|| "-S".to_owned()).into_iter().collect();
     arguments.extend(group.id.into_iter().flat_map(|id| ["-g".to_owned(), id.to_string()]));
     arguments.push(name.to_owned());
-    let made = ToolCommand::new("addgroup", arguments);
-    [made].into_iter().chain(group.members.iter().map(|member| ToolCommand::new("addgroup", [member, name]))).collect()
+    let create = ToolCommand::new("addgroup", arguments);
+    [create].into_iter().chain(group.members.iter().map(|member| ToolCommand::new("addgroup", [member, name]))).collect()
 }
 
 fn change_group(name: &str, change: &GroupChange, now: &Group) -> Result<Vec<ToolCommand>, HostCallError> {
     if change.id.is_some() {
-        return Err(cannot("change the id of a group"));
+        return Err(unsupported("change the id of a group"));
     }
-    let Some(wanted) = &change.members else { return Ok(Vec::new()) };
-    let new = wanted.iter().filter(|member| !now.members.contains(member));
-    let old = now.members.iter().filter(|member| !wanted.contains(member));
+    let Some(desired) = &change.members else { return Ok(Vec::new()) };
+    let new = desired.iter().filter(|member| !now.members.contains(member));
+    let old = now.members.iter().filter(|member| !desired.contains(member));
     let add = new.map(|member| ToolCommand::new("addgroup", [member.as_str(), name]));
     Ok(add.chain(old.map(|member| ToolCommand::new("delgroup", [member.as_str(), name]))).collect())
 }

@@ -23,7 +23,7 @@ const DIRECTORIES: [&str; 4] = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"];
 
 /// Family of account tools.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Family {
+pub(super) enum ToolFamily {
     /// Shadow suite, with `useradd` and similar tools.
     Shadow,
     /// Applets of busybox.
@@ -83,8 +83,8 @@ pub(super) fn perform(
 ) -> Result<(), HostCallError> {
     let family = family(root)?;
     let steps = match family {
-        Family::Shadow => shadow::steps(job),
-        Family::Busybox => busybox::steps(job)?,
+        ToolFamily::Shadow => shadow::steps(job),
+        ToolFamily::Busybox => busybox::steps(job)?,
     };
     let mut changed = false;
     for step in &steps {
@@ -106,12 +106,12 @@ pub(super) fn is_refusal(error: &HostCallError) -> bool {
 }
 
 /// Returns the family of the tools beneath `root`.
-fn family(root: &Root) -> Result<Family, HostCallError> {
+fn family(root: &Root) -> Result<ToolFamily, HostCallError> {
     if run::find(root, "useradd")?.is_some() {
-        return Ok(Family::Shadow);
+        return Ok(ToolFamily::Shadow);
     }
     if run::find(root, "busybox")?.is_some() && run::find(root, "adduser")?.is_some() {
-        return Ok(Family::Busybox);
+        return Ok(ToolFamily::Busybox);
     }
     Err(HostCallError::Unsupported(
         "changing accounts requires `useradd` or busybox's `adduser`, and this node has neither".to_owned(),

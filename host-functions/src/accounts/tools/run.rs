@@ -7,19 +7,21 @@ use std::fs::File;
 use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use host_access::text::with_output;
 use rustix::fd::{AsFd as _, OwnedFd};
 use rustix::fs::{MemfdFlags, Mode, OFlags};
+use rustix::process::Signal;
 use zeroize::Zeroizing;
 
-use super::{DIRECTORIES, Family, NO_PASSWORD, ToolCommand};
+use super::{DIRECTORIES, NO_PASSWORD, ToolCommand, ToolFamily};
 use crate::error::HostCallError;
 use crate::processes::native::own_root;
+use crate::system_tool::{self, SYSTEM_PATH};
 use crate::tree::resolve;
-use crate::tree::resolve::Target;
+use crate::tree::resolve::PathTarget;
 use crate::tree::root::Root;
 
 /// Maximum size of the error output kept from a tool, in bytes.
@@ -29,13 +31,13 @@ const MAX_STDERR: usize = 4096;
 const MAX_STDOUT: usize = 1 << 20;
 
 /// Time between two checks for the exit of a tool.
-const TICK: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Returns the path of a tool beneath the root, or `None` if it does not exist.
 pub(super) fn find(root: &Root, tool: &str) -> Result<Option<String>, HostCallError> {
     for directory in DIRECTORIES {
         let path = format!("{directory}/{tool}");
-        if let Target::Opened { .. } = resolve::open(root, path.as_bytes(), OFlags::PATH)? {
+        if let PathTarget::Opened { .. } = resolve::open(root, path.as_bytes(), OFlags::PATH)? {
             return Ok(Some(path));
         }
     }
@@ -45,7 +47,7 @@ pub(super) fn find(root: &Root, tool: &str) -> Result<Option<String>, HostCallEr
 /// Runs one step.
 pub(super) fn step(
     root: &Root,
-    family: Family,
+    family: ToolFamily,
     step: &ToolCommand,
     hash: Option<&Zeroizing<Vec<u8>>>,
     deadline: Instant,
@@ -57,8 +59,8 @@ pub(super) fn step(
         input
     });
     let (program, applet) = match family {
-        Family::Shadow => (step.tool, None),
-        Family::Busybox => ("busybox", Some(step.tool)),
+        ToolFamily::Shadow => (step.tool, None),
+        ToolFamily::Busybox => ("busybox", Some(step.tool)),
     };
     let path =
         find(root, program)?.ok_or_else(|| HostCallError::Unsupported(format!("`{program}` is not installed on this node")))?;
@@ -88,11 +90,9 @@ pub(in crate::accounts) fn query(
 
 /// Creates the command for the program at `path` beneath the root. It runs in its own process
 /// group.
-#[allow(clippy::disallowed_methods, reason = "this is the interface that changes accounts")]
 fn command(root: &Root, path: &str) -> Result<Command, HostCallError> {
-    let mut command = Command::new(path);
-    command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin").env("LC_ALL", "C").current_dir("/");
-    command.process_group(0);
+    let mut command = system_tool::command(path, SYSTEM_PATH, "C");
+    command.current_dir("/").process_group(0);
     if !root.is_system() {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let directory = rustix::fs::openat(root.fd(), ".", flags, Mode::empty());
@@ -114,14 +114,13 @@ fn enter(command: &mut Command, directory: OwnedFd) {
     unsafe { command.pre_exec(enter) };
 }
 
-/// Result of a tool.
-struct Finished {
+struct AccountToolOutput {
     status: ExitStatus,
     stdout: Vec<u8>,
     stderr: Vec<u8>,
 }
 
-fn run(mut command: Command, tool: &str, input: Option<&[u8]>, deadline: Instant) -> Result<Finished, HostCallError> {
+fn run(mut command: Command, tool: &str, input: Option<&[u8]>, deadline: Instant) -> Result<AccountToolOutput, HostCallError> {
     let failed = |error: std::io::Error| match error.raw_os_error() {
         Some(errno) => HostCallError::system(rustix::io::Errno::from_raw_os_error(errno), &format!("running `{tool}`")),
         None => HostCallError::Other(format!("running `{tool}`: {}", error.kind())),
@@ -138,37 +137,24 @@ fn run(mut command: Command, tool: &str, input: Option<&[u8]>, deadline: Instant
         // read it reports its own error.
         let _ = stdin.write_all(input);
     }
-    let status = wait(&mut child, deadline).map_err(failed)?.ok_or(HostCallError::Deadline)?;
-    let read = |file: &File, limit| beginning(file, limit).map_err(failed);
-    Ok(Finished { status, stdout: read(&stdout, MAX_STDOUT)?, stderr: read(&stderr, MAX_STDERR)? })
+    let Some(status) = system_tool::wait_until(&mut child, deadline, POLL_INTERVAL, || ()).map_err(failed)? else {
+        system_tool::signal_group(&child, Signal::KILL);
+        child.wait().map_err(failed)?;
+        return Err(HostCallError::Deadline);
+    };
+    let read = |file: &File, limit| read_head(file, limit).map_err(failed);
+    Ok(AccountToolOutput { status, stdout: read(&stdout, MAX_STDOUT)?, stderr: read(&stderr, MAX_STDERR)? })
 }
 
 /// Returns at most `limit` bytes from the beginning of a file.
-fn beginning(file: &File, limit: usize) -> std::io::Result<Vec<u8>> {
+fn read_head(file: &File, limit: usize) -> std::io::Result<Vec<u8>> {
     let mut bytes = vec![0; limit];
     let size = file.read_at(&mut bytes, 0)?;
     bytes.truncate(size);
     Ok(bytes)
 }
 
-/// Waits for the child. At the deadline, kills its process group and returns `None`.
-fn wait(child: &mut Child, deadline: Instant) -> std::io::Result<Option<ExitStatus>> {
-    loop {
-        if let Some(status) = child.try_wait()? {
-            return Ok(Some(status));
-        }
-        if Instant::now() >= deadline {
-            if let Some(group) = i32::try_from(child.id()).ok().and_then(rustix::process::Pid::from_raw) {
-                let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
-            }
-            child.wait()?;
-            return Ok(None);
-        }
-        std::thread::sleep(TICK);
-    }
-}
-
-impl Finished {
+impl AccountToolOutput {
     /// Converts the result of a failed tool to an error, by the exit codes of the shadow suite.
     /// A code that means "nothing changed" gives an error that [`is_refusal`](super::is_refusal)
     /// recognises.
@@ -207,8 +193,8 @@ mod tests {
     #[test]
     fn tool_gets_clean_environment_and_input() {
         let finished = run(shell("read line; env >&2; echo \"$line\" >&2"), "sh", Some(b"hello\n"), soon()).unwrap();
-        let told = String::from_utf8(finished.stderr).unwrap();
-        let mut lines: Vec<&str> = told.lines().filter(|line| !line.starts_with("_=") && !line.starts_with("PWD=")).collect();
+        let stderr = String::from_utf8(finished.stderr).unwrap();
+        let mut lines: Vec<&str> = stderr.lines().filter(|line| !line.starts_with("_=") && !line.starts_with("PWD=")).collect();
         lines.sort_unstable();
         assert_eq!(lines, ["LC_ALL=C", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "hello"]);
     }

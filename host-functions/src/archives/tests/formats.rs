@@ -81,10 +81,10 @@ fn truncated_archive_is_refused() {
     let archives =
         [plain(), gzip(&plain()), xz(&plain()), bzip2(&plain()), zstd(&plain()), zip(rawzip::CompressionMethod::DEFLATE)];
     for bytes in archives {
-        for kept in [3, 20, bytes.len() / 4, bytes.len() / 3] {
-            let mut bench = Bench::new(&bytes[..kept]);
+        for length in [3, 20, bytes.len() / 4, bytes.len() / 3] {
+            let mut bench = Bench::new(&bytes[..length]);
             let error = bench.compare(&[]).unwrap_err();
-            assert!(matches!(error, HostCallError::InvalidArgument(_)), "{kept} of {}: {error:?}", bytes.len());
+            assert!(matches!(error, HostCallError::InvalidArgument(_)), "{length} of {}: {error:?}", bytes.len());
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 #[track_caller]
-fn refused(members: &[TestMember<'_>]) -> HostCallError {
+fn unpack_error(members: &[TestMember<'_>]) -> HostCallError {
     let mut bench = Bench::new(&gzip(&tar(members)));
     std::fs::write(bench.attempt.host("/opt/other"), "kept").unwrap();
     let error = bench.compare(&[]).unwrap_err();
@@ -17,7 +17,7 @@ fn refused(members: &[TestMember<'_>]) -> HostCallError {
 #[test]
 fn members_outside_directory_are_refused() {
     for name in ["../other", "a/../../other", "/opt/other", "a/..", ".runtime-0123abcd/x", "a\nb"] {
-        let error = refused(&[TestMember::File("x", 0o644, b"x"), TestMember::File(name, 0o644, b"x")]);
+        let error = unpack_error(&[TestMember::File("x", 0o644, b"x"), TestMember::File(name, 0o644, b"x")]);
         assert!(matches!(error, HostCallError::UnsafePath(_)), "{name}: {error:?}");
     }
 }
@@ -25,36 +25,36 @@ fn members_outside_directory_are_refused() {
 #[test]
 fn links_out_of_directory_are_refused() {
     for target in ["/etc/passwd", "../other", "a/../../other", "a/..", "..", ""] {
-        let error = refused(&[TestMember::Symlink("x", target)]);
+        let error = unpack_error(&[TestMember::Symlink("x", target)]);
         assert!(matches!(error, HostCallError::UnsafePath(_)), "{target}: {error:?}");
     }
-    assert!(matches!(refused(&[TestMember::HardLink("x", "../other")]), HostCallError::UnsafePath(_)));
-    assert!(matches!(refused(&[TestMember::HardLink("x", "nothing")]), HostCallError::UnsafePath(_)));
+    assert!(matches!(unpack_error(&[TestMember::HardLink("x", "../other")]), HostCallError::UnsafePath(_)));
+    assert!(matches!(unpack_error(&[TestMember::HardLink("x", "nothing")]), HostCallError::UnsafePath(_)));
     assert!(matches!(
-        refused(&[TestMember::Symlink("link", "a"), TestMember::HardLink("x", "link")]),
+        unpack_error(&[TestMember::Symlink("link", "a"), TestMember::HardLink("x", "link")]),
         HostCallError::UnsafePath(_)
     ));
 }
 
 #[test]
 fn members_beneath_link_are_refused() {
-    let error = refused(&[TestMember::Symlink("a", "x"), TestMember::File("a/b", 0o644, b"x")]);
+    let error = unpack_error(&[TestMember::Symlink("a", "x"), TestMember::File("a/b", 0o644, b"x")]);
     assert!(matches!(error, HostCallError::UnsafePath(_)), "{error:?}");
 }
 
 #[test]
 fn special_members_are_refused() {
     for kind in [tar::EntryType::Char, tar::EntryType::Block, tar::EntryType::Fifo] {
-        assert!(matches!(refused(&[TestMember::Other("x", kind)]), HostCallError::UnsafePath(_)));
+        assert!(matches!(unpack_error(&[TestMember::Other("x", kind)]), HostCallError::UnsafePath(_)));
     }
 }
 
 #[test]
 fn file_listed_twice_is_refused() {
     let twice = [TestMember::File("a", 0o644, b"1"), TestMember::File("a", 0o644, b"2")];
-    assert!(matches!(refused(&twice), HostCallError::InvalidArgument(_)));
+    assert!(matches!(unpack_error(&twice), HostCallError::InvalidArgument(_)));
     assert!(matches!(
-        refused(&[TestMember::Directory("a/", 0o755), TestMember::File("a", 0o644, b"2")]),
+        unpack_error(&[TestMember::Directory("a/", 0o755), TestMember::File("a", 0o644, b"2")]),
         HostCallError::InvalidArgument(_)
     ));
 }
@@ -78,7 +78,7 @@ fn bombs_are_refused() {
 #[test]
 fn huge_headers_are_refused() {
     let name = vec![b'a'; 8 << 20];
-    let error = refused(&[TestMember::Other("x", tar::EntryType::Regular), TestMember::File("x", 0o644, b"")]);
+    let error = unpack_error(&[TestMember::Other("x", tar::EntryType::Regular), TestMember::File("x", 0o644, b"")]);
     assert!(matches!(error, HostCallError::InvalidArgument(_)));
     let mut builder = tar::Builder::new(Vec::new());
     let mut header = tar::Header::new_gnu();

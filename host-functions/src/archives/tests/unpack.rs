@@ -7,7 +7,7 @@ use host_access::Phase;
 
 use super::*;
 use crate::testing::{STAGING, run};
-use crate::tree::{Holder, PathClaims};
+use crate::tree::{ObjectHolder, PathClaims};
 
 fn first() -> Vec<u8> {
     tar(&[
@@ -135,8 +135,8 @@ fn removal_keeps_files_of_others() {
 struct OtherClaim;
 
 impl PathClaims for OtherClaim {
-    fn other_holder(&self, path: &[u8], _: &str) -> Option<Holder> {
-        (path == b"/opt/app/app").then(|| Holder { resource: "file.app".into(), path: path.to_vec() })
+    fn other_holder(&self, path: &[u8], _: &str) -> Option<ObjectHolder> {
+        (path == b"/opt/app/app").then(|| ObjectHolder { resource: "file.app".into(), path: path.to_vec() })
     }
 }
 

@@ -78,15 +78,15 @@ fn privileged_attributes_need_policy_flags() {
         let staged = attempt.stage_with(new, Content::Inline(vec![]), attributes(None, None, Some(mode)));
         assert!(matches!(denied(staged), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
     }
-    for given in [attributes(Some(33), None, None), attributes(None, Some(33), None)] {
+    for desired in [attributes(Some(33), None, None), attributes(None, Some(33), None)] {
         assert!(matches!(
-            denied(attempt.context.make_directory(new.borrow(), given)),
+            denied(attempt.context.make_directory(new.borrow(), desired)),
             DenialRule::PrivilegeFlag { flag: "chown", .. }
         ));
     }
     for target in ["/etc/shadow", "../../../etc/shadow", "../other", "/srv/app"] {
-        let made = attempt.context.make_symlink(new.borrow(), target.into(), attributes(None, None, None));
-        assert!(matches!(denied(made), DenialRule::PrivilegeFlag { flag: "links", .. }), "{target}");
+        let result = attempt.context.make_symlink(new.borrow(), target.into(), attributes(None, None, None));
+        assert!(matches!(denied(result), DenialRule::PrivilegeFlag { flag: "links", .. }), "{target}");
     }
     assert_eq!(attempt.names("/srv/app"), ["sub"]);
     attempt.context.forget_denials();
@@ -110,8 +110,8 @@ fn external_module_cannot_change_setuid_file() {
     let handle = attempt.observed("/srv/app/sub/f");
     assert!(matches!(denied(attempt.stage(handle, b"mine")), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
     attempt.context.forget_denials();
-    let kept = attempt.context.set_attributes(handle.borrow(), attributes(Some(0), None, None));
-    assert!(matches!(denied(kept), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
+    let result = attempt.context.set_attributes(handle.borrow(), attributes(Some(0), None, None));
+    assert!(matches!(denied(result), DenialRule::PrivilegeFlag { flag: "setuid", .. }));
     attempt.context.forget_denials();
     attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o755))).unwrap();
     let staged = attempt.stage(handle, b"mine").unwrap();

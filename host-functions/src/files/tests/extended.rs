@@ -78,9 +78,9 @@ fn explicit_mode_sets_access_mask() {
     attempt.write("/f", b"old");
     set(&attempt, "/f", ACCESS_LIST, &access_list(4));
     let handle = attempt.observed("/f");
-    let given = crate::testing::attributes(None, None, Some(0o600));
+    let desired = crate::testing::attributes(None, None, Some(0o600));
     let staged =
-        attempt.stage_with(handle, crate::bindings::runtime::host::files::Content::Inline(b"new".to_vec()), given).unwrap();
+        attempt.stage_with(handle, crate::bindings::runtime::host::files::Content::Inline(b"new".to_vec()), desired).unwrap();
     attempt.commit(staged).unwrap();
     assert_eq!(get(&attempt, "/f", ACCESS_LIST), Some(access_list(0)));
 }
@@ -126,10 +126,10 @@ fn only_new_owner_clears_capabilities() {
     attempt.write_in_place(handle, b"new").unwrap();
     attempt.context.set_attributes(handle.borrow(), crate::testing::attributes(None, None, Some(0o750))).unwrap();
     assert_eq!(get(&attempt, "/f", "security.capability").as_deref(), Some(&CAPABILITY[..]));
-    for given in [crate::testing::attributes(None, Some(7), None), crate::testing::attributes(Some(12), None, Some(0o750))] {
+    for desired in [crate::testing::attributes(None, Some(7), None), crate::testing::attributes(Some(12), None, Some(0o750))] {
         set(&attempt, "/f", "security.capability", &CAPABILITY);
         attempt.observe(handle).unwrap();
-        attempt.context.set_attributes(handle.borrow(), given).unwrap();
+        attempt.context.set_attributes(handle.borrow(), desired).unwrap();
         assert_eq!(get(&attempt, "/f", "security.capability"), None);
     }
 }

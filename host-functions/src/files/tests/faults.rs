@@ -9,9 +9,9 @@ use crate::testing::{TestAttempt, TestMount, all_permissions, assert_error, attr
 
 /// File or directory with extra inode flags. Dropping it restores the old flags. The file system
 /// of the temporary directory must support them.
-struct Flagged(std::fs::File, IFlags);
+struct InodeFlagGuard(std::fs::File, IFlags);
 
-impl Flagged {
+impl InodeFlagGuard {
     fn new(attempt: &TestAttempt, path: &str, flags: IFlags) -> Self {
         let file = std::fs::File::open(attempt.host(path)).unwrap();
         let before = rustix::fs::ioctl_getflags(&file).unwrap();
@@ -20,7 +20,7 @@ impl Flagged {
     }
 }
 
-impl Drop for Flagged {
+impl Drop for InodeFlagGuard {
     fn drop(&mut self) {
         rustix::fs::ioctl_setflags(&self.0, self.1).unwrap();
     }
@@ -50,7 +50,7 @@ fn refused_change_names_inode_flag() {
     {
         let mut attempt = TestAttempt::new();
         attempt.write("/f", b"old");
-        let flagged = Flagged::new(&attempt, "/f", flags);
+        let flagged = InodeFlagGuard::new(&attempt, "/f", flags);
         let handle = attempt.observed("/f");
         let nothing = attributes(None, None, None);
         let results = [
@@ -61,9 +61,9 @@ fn refused_change_names_inode_flag() {
             attempt.context.set_attributes(handle.borrow(), attributes(None, None, Some(0o600))),
         ];
         for result in results {
-            let (told, changed) = refusal(&mut attempt, result);
-            assert!(told.ends_with(&format!("`/f`: {words}")), "{told}");
-            assert!(!changed, "{told}");
+            let (message, changed) = refusal(&mut attempt, result);
+            assert!(message.ends_with(&format!("`/f`: {words}")), "{message}");
+            assert!(!changed, "{message}");
         }
         drop(flagged);
     }
@@ -74,7 +74,7 @@ fn immutable_file_stays_unchanged() {
     for flags in [IFlags::IMMUTABLE, IFlags::APPEND] {
         let mut attempt = TestAttempt::new();
         attempt.write("/f", b"old");
-        let flagged = Flagged::new(&attempt, "/f", flags);
+        let flagged = InodeFlagGuard::new(&attempt, "/f", flags);
         assert_error!(attempt.put("/f", b"new"), HostCallError::PermissionDenied(_));
         let handle = attempt.observed("/f");
         assert_error!(attempt.context.remove(handle.borrow(), false), HostCallError::PermissionDenied(_));
@@ -97,7 +97,7 @@ fn immutable_directory_stays_unchanged() {
     for flags in [IFlags::IMMUTABLE, IFlags::APPEND] {
         let mut attempt = TestAttempt::new();
         attempt.write("/d/f", b"old");
-        let flagged = Flagged::new(&attempt, "/d", flags);
+        let flagged = InodeFlagGuard::new(&attempt, "/d", flags);
         for path in ["/d/f", "/d/new"] {
             assert_error!(attempt.put(path, b"new"), HostCallError::PermissionDenied(_));
         }

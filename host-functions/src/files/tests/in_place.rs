@@ -44,8 +44,8 @@ fn write_in_place_keeps_inode() {
     attempt.write_in_place(handle, b"new").unwrap();
     assert_eq!((read(&attempt, "/f").as_str(), mode(&attempt, "/f")), ("new", 0o4755));
     assert_eq!(std::fs::metadata(attempt.host("/f")).unwrap().ino(), before);
-    let given = attributes(Some(12), None, Some(0o600));
-    attempt.context.write_in_place(handle.borrow(), Content::Inline(b"x".to_vec()), given).unwrap();
+    let desired = attributes(Some(12), None, Some(0o600));
+    attempt.context.write_in_place(handle.borrow(), Content::Inline(b"x".to_vec()), desired).unwrap();
     let after = std::fs::metadata(attempt.host("/f")).unwrap();
     assert_eq!((after.uid(), mode(&attempt, "/f")), (12, 0o600));
 }
@@ -69,9 +69,9 @@ fn write_in_place_keeps_backups() {
 /// Asserts that nothing is written and no change is recorded.
 fn assert_untouched(attempt: &mut TestAttempt, handle: Handle, path: &str, error: fn(&HostCallError) -> bool) {
     let before = read(attempt, path);
-    let refused = attempt.write_in_place(handle, &vec![b'x'; 200 << 10]).unwrap_err();
-    assert!(error(&refused), "{refused:?}");
-    assert!(!attempt.context.may_have_changed(), "{refused:?}");
+    let failure = attempt.write_in_place(handle, &vec![b'x'; 200 << 10]).unwrap_err();
+    assert!(error(&failure), "{failure:?}");
+    assert!(!attempt.context.may_have_changed(), "{failure:?}");
     assert_eq!(read(attempt, path), before);
 }
 

@@ -38,8 +38,8 @@ fn backup_name_must_fit_limit() {
     attempt.write(&path, b"old");
     let handle = attempt.observed(&path);
     let staged = attempt.stage(handle, b"new").unwrap();
-    let kept = crate::bindings::runtime::host::files::HostStaged::commit_keeping(&mut attempt.context, staged.borrow());
-    assert_error!(kept, HostCallError::UnsafePath(_));
+    let result = crate::bindings::runtime::host::files::HostStaged::commit_keeping(&mut attempt.context, staged.borrow());
+    assert_error!(result, HostCallError::UnsafePath(_));
     attempt.drop_staged(staged);
     assert_eq!(std::fs::read(attempt.host(&path)).unwrap(), b"old");
     assert_eq!(attempt.names("/").len(), 1);
@@ -110,8 +110,8 @@ fn files_over_4_gib_are_supported() {
     file.write_at(b"end", 4 << 30).unwrap();
     assert!(file.metadata().unwrap().blocks() < 1_000);
     let handle = attempt.open("/f").unwrap();
-    let seen = attempt.digest(handle).unwrap().unwrap();
-    assert_eq!((seen.size, seen.digest.as_deref()), ((4 << 30) + 3, Some(DIGEST)));
+    let observed = attempt.digest(handle).unwrap().unwrap();
+    assert_eq!((observed.size, observed.digest.as_deref()), ((4 << 30) + 3, Some(DIGEST)));
     assert_eq!(attempt.context.read(handle.borrow(), (4 << 30) - 1, 100).unwrap(), b"\0end");
     let staged = attempt.stage(handle, b"small").unwrap();
     attempt.commit(staged).unwrap();

@@ -76,9 +76,9 @@ fn link_at_path_is_not_followed() {
     symlink("/target", attempt.host("/link")).unwrap();
     assert_error!(content_at(&mut attempt, "/link"), HostCallError::WrongKind(_));
     let handle = attempt.open("/link").unwrap();
-    let seen = attempt.digest(handle).unwrap().unwrap();
-    assert_eq!(seen.target.as_deref(), Some(&b"/target"[..]));
-    assert_eq!(seen.digest, None);
+    let observed = attempt.digest(handle).unwrap().unwrap();
+    assert_eq!(observed.target.as_deref(), Some(&b"/target"[..]));
+    assert_eq!(observed.digest, None);
     attempt.put("/link", b"a file now").unwrap();
     assert_eq!(std::fs::read(attempt.host("/target")).unwrap(), b"kept");
     assert!(std::fs::symlink_metadata(attempt.host("/link")).unwrap().is_file());

@@ -1,5 +1,6 @@
 //! Tests all parts of the `files` interface that depend on the kernel, on a real file system.
 
+mod backups;
 mod change;
 mod confine;
 mod destination;
@@ -7,7 +8,6 @@ mod diff;
 mod extended;
 mod faults;
 mod in_place;
-mod keep;
 mod limits;
 mod links;
 mod new_mode;

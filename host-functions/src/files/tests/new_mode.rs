@@ -38,8 +38,8 @@ fn new_object_inherits_from_directory() {
         if let Some(list) = list {
             rustix::fs::setxattr(&directory, "system.posix_acl_default", list, rustix::fs::XattrFlags::empty()).unwrap();
         }
-        let made = Command::new("/bin/sh").args(["-ec", "umask 022; mkdir d; : > f"]).current_dir(&directory).status().unwrap();
-        assert!(made.success());
+        let status = Command::new("/bin/sh").args(["-ec", "umask 022; mkdir d; : > f"]).current_dir(&directory).status().unwrap();
+        assert!(status.success());
         attempt.put("/d/our_f", b"x").unwrap();
         let handle = attempt.observed("/d/our_d");
         attempt.context.make_directory(handle.borrow(), attributes(None, None, None)).unwrap();

@@ -17,9 +17,12 @@ fn observation_reports_file_metadata() {
     std::fs::set_permissions(attempt.host("/etc/motd"), std::fs::Permissions::from_mode(0o4751)).unwrap();
     std::fs::hard_link(attempt.host("/etc/motd"), attempt.host("/etc/other")).unwrap();
     let handle = attempt.open("/etc/motd").unwrap();
-    let seen = attempt.digest(handle).unwrap().unwrap();
-    assert_eq!((seen.kind, seen.owner, seen.group, seen.mode, seen.size, seen.links), (Kind::File, 12, 34, 0o4751, 6, 2));
-    assert_eq!(seen.digest, Some(digest_of(b"hello\n").to_string()));
+    let observed = attempt.digest(handle).unwrap().unwrap();
+    assert_eq!(
+        (observed.kind, observed.owner, observed.group, observed.mode, observed.size, observed.links),
+        (Kind::File, 12, 34, 0o4751, 6, 2)
+    );
+    assert_eq!(observed.digest, Some(digest_of(b"hello\n").to_string()));
     assert_eq!(attempt.observe(handle).unwrap().unwrap().digest, None, "only if asked for");
 }
 
@@ -46,12 +49,12 @@ fn special_files_are_never_opened() {
         [("/fifo", Kind::Fifo), ("/socket", Kind::Socket), ("/tty", Kind::CharacterDevice), ("/loop", Kind::BlockDevice)]
     {
         let handle = attempt.open(path).unwrap();
-        let seen = attempt.digest(handle).unwrap().unwrap();
-        assert_eq!((seen.kind, seen.digest), (kind, None));
+        let observed = attempt.digest(handle).unwrap().unwrap();
+        assert_eq!((observed.kind, observed.digest), (kind, None));
         assert_error!(attempt.context.read(handle.borrow(), 0, 1), HostCallError::WrongKind(_));
         attempt.context.set_attributes(handle.borrow(), attributes(Some(7), Some(8), Some(0o640))).unwrap();
-        let seen = attempt.observe(handle).unwrap().unwrap();
-        assert_eq!((seen.owner, seen.group, seen.mode), (7, 8, 0o640), "{path}");
+        let observed = attempt.observe(handle).unwrap().unwrap();
+        assert_eq!((observed.owner, observed.group, observed.mode), (7, 8, 0o640), "{path}");
     }
 }
 

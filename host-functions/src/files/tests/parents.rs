@@ -12,14 +12,17 @@ use crate::testing::{Handle, STAGING, TestAttempt, all_permissions, assert_error
 
 /// Returns the permissions of a resource that writes `/srv/f` and may only create `directories`.
 fn permissions(resource: &str, directories: &[&str]) -> Permissions {
-    let made = directories.iter().map(|directory| effect(directory, &["read", MAKE_DIRECTORY]));
-    Permissions { effects: made.chain([effect("/srv/f", &["read", "write"])]).collect(), ..all_permissions(resource) }
+    let directory_effects = directories.iter().map(|directory| effect(directory, &["read", MAKE_DIRECTORY]));
+    Permissions {
+        effects: directory_effects.chain([effect("/srv/f", &["read", "write"])]).collect(),
+        ..all_permissions(resource)
+    }
 }
 
 const PLAIN: Attributes = Attributes { owner: None, group: None, mode: None };
 
-fn make(attempt: &mut TestAttempt, handle: Handle, given: Attributes) -> Result<(), HostCallError> {
-    attempt.context.make_directory(handle.borrow(), given)
+fn make(attempt: &mut TestAttempt, handle: Handle, desired: Attributes) -> Result<(), HostCallError> {
+    attempt.context.make_directory(handle.borrow(), desired)
 }
 
 fn is_outside_effects<T>(result: Result<T, HostCallError>) -> bool {
@@ -35,8 +38,8 @@ fn make_directory_effect_allows_nothing_else() {
     Arc::make_mut(&mut foreign.grant).builtin = false;
     let mut foreign = TestAttempt::with(foreign);
     let other = foreign.observed("/srv");
-    for given in [attributes(Some(0), None, None), attributes(None, Some(0), None)] {
-        assert!(is_outside_effects(make(&mut foreign, other, given)));
+    for desired in [attributes(Some(0), None, None), attributes(None, Some(0), None)] {
+        assert!(is_outside_effects(make(&mut foreign, other, desired)));
     }
     assert!(attempt.names("/").is_empty());
     attempt.context.forget_denials();

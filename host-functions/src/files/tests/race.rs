@@ -47,12 +47,12 @@ fn swapped_directory_never_leads_outside() {
             }
         })
     };
-    let (mut done, mut refused) = (0, 0);
+    let (mut done, mut errors) = (0, 0);
     let start = Instant::now();
     for round in (0..ROUNDS).take_while(|_| start.elapsed() < PATIENCE) {
         match attempt.put("/m/work/dir/inside", format!("round {round}").as_bytes()) {
             Ok(()) => done += 1,
-            Err(HostCallError::UnsafePath(_) | HostCallError::Changed(_) | HostCallError::Busy(_)) => refused += 1,
+            Err(HostCallError::UnsafePath(_) | HostCallError::Changed(_) | HostCallError::Busy(_)) => errors += 1,
             Err(other) => panic!("{other:?}"),
         }
     }
@@ -61,7 +61,7 @@ fn swapped_directory_never_leads_outside() {
     assert_eq!(std::fs::read(attempt.host("/m/forbidden/inside")).unwrap(), b"forbidden");
     assert_eq!(std::fs::read(outside.path().join("inside")).unwrap(), b"outside");
     assert_eq!(attempt.names("/m/forbidden"), ["inside"]);
-    assert!(done > 0 && refused > 0, "the race did not happen: {done} done, {refused} refused, {swaps:?} swaps");
+    assert!(done > 0 && errors > 0, "the race did not happen: {done} done, {errors} refused, {swaps:?} swaps");
     let real = if attempt.host("/m/work/dir").is_symlink() { "/m/work/swap" } else { "/m/work/dir" };
     assert_eq!(attempt.names(real), ["inside"], "nothing staged is left");
 }
@@ -83,14 +83,14 @@ fn swapped_file_is_never_lost() {
             last
         })
     };
-    let (mut done, mut refused) = (0, 0);
+    let (mut done, mut errors) = (0, 0);
     let start = Instant::now();
     for round in (0..ROUNDS).take_while(|_| start.elapsed() < PATIENCE) {
         let ours = format!("ours {round}");
         match attempt.put("/m/f", ours.as_bytes()) {
             Ok(()) => done += 1,
             Err(HostCallError::Changed(_) | HostCallError::Busy(_)) => {
-                refused += 1;
+                errors += 1;
                 let now = std::fs::read_to_string(attempt.host("/m/f")).unwrap();
                 assert_ne!(now, ours, "it is in place, and said to be refused");
             }
@@ -99,7 +99,7 @@ fn swapped_file_is_never_lost() {
     }
     stop.store(true, Ordering::Relaxed);
     writer.join().unwrap();
-    assert!(done > 0 && refused > 0, "the race did not happen: {done} done, {refused} refused");
+    assert!(done > 0 && errors > 0, "the race did not happen: {done} done, {errors} refused");
     assert_eq!(attempt.names("/m"), ["f"], "nothing staged is left");
     let content = String::from_utf8(std::fs::read(attempt.host("/m/f")).unwrap()).unwrap();
     assert!(content.starts_with("ours ") || content.starts_with("theirs "), "{content}");

@@ -32,8 +32,8 @@ fn secret_file_is_private_and_hidden() {
     attempt.commit(staged).unwrap();
     assert_eq!(std::fs::read(attempt.host("/f")).unwrap(), VALUE);
     assert_eq!(mode(&attempt, "/f"), 0o600, "nothing says otherwise");
-    let seen = attempt.digest(handle).unwrap().unwrap();
-    assert_eq!((seen.digest.as_deref(), seen.size), (Some(NAME), 0));
+    let observed = attempt.digest(handle).unwrap().unwrap();
+    assert_eq!((observed.digest.as_deref(), observed.size), (Some(NAME), 0));
     assert_error!(attempt.context.read(handle.borrow(), 0, 100), HostCallError::Denied(_));
     attempt.write("/f", b"anything");
     assert_eq!(attempt.digest(handle).unwrap().unwrap().digest.as_deref(), Some("hidden"), "no digest of what may be a secret");
@@ -60,8 +60,8 @@ fn secret_of_earlier_run_stays_hidden() {
     attempt.mark_secret("/f");
     attempt.write("/f", b"hunter2");
     let handle = attempt.observed("/f");
-    let seen = attempt.digest(handle).unwrap().unwrap();
-    assert_eq!((seen.digest.as_deref(), seen.size), (Some("hidden"), 0));
+    let observed = attempt.digest(handle).unwrap().unwrap();
+    assert_eq!((observed.digest.as_deref(), observed.size), (Some("hidden"), 0));
     assert_error!(attempt.context.read(handle.borrow(), 0, 100), HostCallError::Denied(_));
 }
 

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use host_access::{PathPattern, Phase};
 use rustix::fd::OwnedFd;
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Uid};
-use test_machine::swapper::{Swapper, swap_if_told};
+use test_machine::swapper::{Swapper, swap_if_requested};
 use wasmtime::component::Resource;
 
 use crate::access_tests::functions_of_the_wit;
@@ -38,18 +38,18 @@ const CHILD: &str = "files::tests::storm::the_process_that_swaps";
 
 #[test]
 fn the_process_that_swaps() {
-    swap_if_told();
+    swap_if_requested();
 }
 
-type Call = fn(&mut TestAttempt, &str) -> Result<(), HostCallError>;
+type FileCall = fn(&mut TestAttempt, &str) -> Result<(), HostCallError>;
 
 /// One call for each function of the WIT that takes a path.
-const CALLS: [(&str, Call); 20] = [
+const CALLS: [(&str, FileCall); 20] = [
     ("files#[static]object.open", |attempt, path| with_object(attempt, path, |_, _| Ok(()))),
     ("files#[method]object.destination", |attempt, path| {
         with_object(attempt, path, |attempt, object| {
             let leads_to = attempt.context.destination(object)?;
-            assert!(!leads_to.starts_with(b"/m/secret"), "{path}: it was told where the secret is");
+            assert!(!leads_to.starts_with(b"/m/secret"), "{path}: the path of the secret leaked");
             Ok(())
         })
     }),
@@ -110,9 +110,9 @@ fn with_object(
     act: impl FnOnce(&mut TestAttempt, Resource<crate::files::FileHandle>) -> Result<(), HostCallError>,
 ) -> Result<(), HostCallError> {
     let object = attempt.open(path)?;
-    let seen = attempt.context.observe(object.borrow(), files::Detail::empty());
-    let answer = seen.and_then(|seen| {
-        assert_not_secret(path, seen.as_ref());
+    let observed = attempt.context.observe(object.borrow(), files::Detail::empty());
+    let answer = observed.and_then(|observed| {
+        assert_not_secret(path, observed.as_ref());
         act(attempt, object.borrow())
     });
     let number = object.borrow().rep();
@@ -135,10 +135,10 @@ fn with_staged(
 }
 
 fn observe(attempt: &mut TestAttempt, object: Resource<crate::files::FileHandle>) -> Result<(), HostCallError> {
-    let seen = attempt.context.observe(object, files::Detail::DIGEST)?;
-    assert_not_secret("a digest", seen.as_ref());
-    let digest = seen.and_then(|seen| seen.digest);
-    assert_ne!(digest, Some(digest_of(CANARY).to_string()), "the digest of the secret was told");
+    let observed = attempt.context.observe(object, files::Detail::DIGEST)?;
+    assert_not_secret("a digest", observed.as_ref());
+    let digest = observed.and_then(|observed| observed.digest);
+    assert_ne!(digest, Some(digest_of(CANARY).to_string()), "the digest of the secret leaked");
     Ok(())
 }
 
@@ -148,8 +148,8 @@ fn read(attempt: &mut TestAttempt, object: Resource<crate::files::FileHandle>) -
     Ok(())
 }
 
-fn assert_not_secret(path: &str, seen: Option<&files::Observation>) {
-    assert!(seen.is_none_or(|seen| seen.owner != SECRET_OWNER), "{path}: the secret was observed: {seen:?}");
+fn assert_not_secret(path: &str, observed: Option<&files::Observation>) {
+    assert!(observed.is_none_or(|observed| observed.owner != SECRET_OWNER), "{path}: the secret was observed: {observed:?}");
 }
 
 fn program(path: &str) -> processes::Command {
@@ -208,9 +208,9 @@ fn exact(directory: &Path) -> BTreeMap<PathBuf, String> {
 
 /// Directory that is swapped, and the owner of its links. The open descriptor allows restoring the
 /// directory under any name.
-struct Real(OwnedFd, u32);
+struct SwappedDirectory(OwnedFd, u32);
 
-impl Real {
+impl SwappedDirectory {
     /// Restores the files that the module has removed or replaced.
     fn restore(&self) {
         let kind = |name: &str| match rustix::fs::statat(&self.0, name, AtFlags::SYMLINK_NOFOLLOW) {
@@ -280,7 +280,7 @@ fn storm(owner: u32, min_calls: usize) {
     }
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW;
     let open = |path: &str| rustix::fs::open(attempt.host(path), flags, Mode::empty()).unwrap();
-    let real = Real(open("/m/x/a"), owner);
+    let real = SwappedDirectory(open("/m/x/a"), owner);
     link(&open("/m/x"), "swap", "/m/secret", owner);
     link(&real.0, "out", "/m/secret/deep", owner);
     real.restore();

@@ -7,9 +7,9 @@
 mod parse;
 
 use super::driver::{Driver, PackageFile};
-use super::index::{Dated, Index};
-use super::table::Table;
-use super::tools::{Finished, Mode, ToolInvocation, Tools};
+use super::index::{FetchTimeSource, PackageIndex};
+use super::table::PackageTable;
+use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::transaction::changes_versions;
 use super::verify_transaction::TransactionStep;
 use super::{ConfigurationFiles, PackageChange, PackageName, PackageOffer, PackageVerb, Transaction};
@@ -51,13 +51,15 @@ const QUIET: [&str; 9] =
 pub(super) struct Apt;
 
 impl Driver for Apt {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
-        let order = ToolInvocation::new(Mode::Read, DPKG_QUERY, &["-W", FORMAT]);
-        let finished = tools.run(&order)?;
+    fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
+        let invocation = ToolInvocation::new(ToolMode::Read, DPKG_QUERY, &["-W", FORMAT]);
+        let finished = tools.run(&invocation)?;
         let mut table = match finished.code {
             Some(0) => parse::table(&finished.text())?,
             // dpkg-query fails if there are no packages at all, as in a new root directory.
-            Some(1) if finished.stdout.is_empty() && !finished.stderr.starts_with(b"dpkg-query: error") => Table::default(),
+            Some(1) if finished.stdout.is_empty() && !finished.stderr.starts_with(b"dpkg-query: error") => {
+                PackageTable::default()
+            }
             _ => return Err(finished.failure("dpkg-query")),
         };
         let states = tools.root().read_file(EXTENDED_STATES.0, EXTENDED_STATES.1)?.unwrap_or_default();
@@ -71,8 +73,8 @@ impl Driver for Apt {
     }
 
     fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
-        let order = ToolInvocation::new(Mode::Read, APT_CACHE, &["policy", "--"]).and(subjects.iter().map(word));
-        let finished = tools.run(&order)?;
+        let invocation = ToolInvocation::new(ToolMode::Read, APT_CACHE, &["policy", "--"]).and(subjects.iter().map(word));
+        let finished = tools.run(&invocation)?;
         // apt-cache fails if it knows none of the packages, and omits single packages that it does
         // not know.
         let mut offers = parse::policy(&finished.text());
@@ -83,48 +85,49 @@ impl Driver for Apt {
     }
 
     fn names(&self, tools: &dyn Tools) -> Result<String, HostCallError> {
-        Ok(tools.run(&ToolInvocation::new(Mode::Read, APT_CACHE, &["pkgnames"]))?.text().into_owned())
+        Ok(tools.run(&ToolInvocation::new(ToolMode::Read, APT_CACHE, &["pkgnames"]))?.text().into_owned())
     }
 
     fn simulate(
         &self,
         tools: &dyn Tools,
         transaction: &Transaction,
-        _before: &Table,
+        _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        let order = ToolInvocation::new(Mode::Read, APT_GET, &["-s"]).and(install(transaction));
-        simulated(tools, order.and(words(transaction)))
+        let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install(transaction));
+        simulated(tools, invocation.and(words(transaction)))
     }
 
     fn execute(&self, tools: &dyn Tools, transaction: &Transaction, steps: &[TransactionStep]) -> Result<(), HostCallError> {
         mark(tools, "unhold", of(transaction, PackageVerb::Unhold))?;
         if transaction.changes.iter().any(changes_versions) {
-            let mut order = ToolInvocation::new(Mode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
+            let mut invocation =
+                ToolInvocation::new(ToolMode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
             if steps.iter().all(|step| step.after.is_some()) {
                 // The simulation removes no package, so the real transaction must not either. The
                 // packages may have changed since.
-                order = order.and(["--no-remove"]);
+                invocation = invocation.and(["--no-remove"]);
             }
-            changed_in(tools, order.and(words(transaction)), environment(transaction))?;
+            changed_in(tools, invocation.and(words(transaction)), environment(transaction))?;
         }
         purge_rest(tools, transaction)?;
         mark(tools, "hold", of(transaction, PackageVerb::Hold))
     }
 
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
         mark(tools, "manual", subjects.iter().map(word).collect())
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
         // Makes an unreachable repository an error instead of a warning.
-        let order =
-            ToolInvocation::new(Mode::Fetch, APT_GET, &["-q", "-o", "APT::Update::Error-Mode=any"]).and(lock_timeout(tools));
-        changed(tools, order.and(["update"]))
+        let invocation =
+            ToolInvocation::new(ToolMode::Fetch, APT_GET, &["-q", "-o", "APT::Update::Error-Mode=any"]).and(lock_timeout(tools));
+        changed(tools, invocation.and(["update"]))
     }
 
-    fn index(&self) -> Index {
+    fn index(&self) -> PackageIndex {
         let sources = &["/etc/apt/sources.list", "/etc/apt/sources.list.d"];
-        Index { directories: &["/var/lib/apt/lists"], dated: Dated::Directory, sources }
+        PackageIndex { directories: &["/var/lib/apt/lists"], dated: FetchTimeSource::Directory, sources }
     }
 
     fn lock_files(&self) -> &'static [&'static str] {
@@ -132,12 +135,12 @@ impl Driver for Apt {
     }
 
     fn inspect_file(&self, tools: &dyn Tools, path: &str) -> Result<PackageFile, HostCallError> {
-        let order = ToolInvocation::new(
-            Mode::Read,
+        let invocation = ToolInvocation::new(
+            ToolMode::Read,
             DPKG_DEB,
             &["--show", "--showformat=${Package}\\t${Version}\\t${Architecture}\\n", path],
         );
-        let finished = tools.run(&order)?;
+        let finished = tools.run(&invocation)?;
         if finished.code != Some(0) {
             return Err(HostCallError::invalid(format!("invalid `.deb` package file: {}", finished.failure("dpkg-deb"))));
         }
@@ -150,13 +153,13 @@ impl Driver for Apt {
         path: &str,
         transaction: &Transaction,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
-        let order = ToolInvocation::new(Mode::Read, APT_GET, &["-s"]).and(install(transaction));
-        simulated(tools, order.and(["--", path]))
+        let invocation = ToolInvocation::new(ToolMode::Read, APT_GET, &["-s"]).and(install(transaction));
+        simulated(tools, invocation.and(["--", path]))
     }
 
     fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError> {
-        let order = ToolInvocation::new(Mode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
-        changed_in(tools, order.and(["--no-remove", "--", path]), environment(transaction))
+        let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &[]).and(lock_timeout(tools)).and(install(transaction));
+        changed_in(tools, invocation.and(["--no-remove", "--", path]), environment(transaction))
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -177,7 +180,7 @@ fn install(transaction: &Transaction) -> Vec<&'static str> {
         ConfigurationFiles::Replace => ["-o", "Dpkg::Options::=--force-confnew"].as_slice(),
     });
     arguments
-        .extend(transaction.recommends.map(|wanted| if wanted { "--install-recommends" } else { "--no-install-recommends" }));
+        .extend(transaction.recommends.map(|enabled| if enabled { "--install-recommends" } else { "--no-install-recommends" }));
     arguments.extend(has(PackageVerb::Downgrade).then_some("--allow-downgrades"));
     // `judge` checks which held packages may change. Packages that this transaction unholds are
     // still held during the simulation.
@@ -216,9 +219,9 @@ fn lock_timeout(tools: &dyn Tools) -> [String; 2] {
     ["-o".to_owned(), format!("DPkg::Lock::Timeout={left}")]
 }
 
-fn simulated(tools: &dyn Tools, mut order: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
-    order.environment = ENVIRONMENT;
-    let finished = tools.run(&order)?;
+fn simulated(tools: &dyn Tools, mut invocation: ToolInvocation) -> Result<Vec<TransactionStep>, HostCallError> {
+    invocation.environment = ENVIRONMENT;
+    let finished = tools.run(&invocation)?;
     match finished.code {
         Some(0) => parse::simulation(&finished.text()),
         _ if is_unknown(&finished) => Err(HostCallError::NotFound),
@@ -230,24 +233,25 @@ fn environment(transaction: &Transaction) -> &'static [(&'static str, &'static s
     if transaction.start_services { ENVIRONMENT } else { OFFLINE_ENVIRONMENT }
 }
 
-fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
-    changed_in(tools, order, ENVIRONMENT)
+fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+    changed_in(tools, invocation, ENVIRONMENT)
 }
 
 fn changed_in(
     tools: &dyn Tools,
-    mut order: ToolInvocation,
+    mut invocation: ToolInvocation,
     environment: &'static [(&'static str, &'static str)],
 ) -> Result<(), HostCallError> {
-    order.environment = environment;
-    let mut finished = tools.run(&order)?;
+    invocation.environment = environment;
+    let mut finished = tools.run(&invocation)?;
     if finished.everything().contains("dpkg was interrupted") {
         // apt refuses all changes until this is done. If a package's script fails again, the
         // second attempt reports it.
-        let mut configure = ToolInvocation::new(Mode::Change, DPKG, &["--force-confdef", "--force-confold", "--configure", "-a"]);
+        let mut configure =
+            ToolInvocation::new(ToolMode::Change, DPKG, &["--force-confdef", "--force-confold", "--configure", "-a"]);
         configure.environment = environment;
         tools.run(&configure)?;
-        finished = tools.run(&order)?;
+        finished = tools.run(&invocation)?;
     }
     match finished.code {
         Some(0) => Ok(()),
@@ -259,9 +263,9 @@ fn changed_in(
 }
 
 /// Returns true if a package or version is not in the index.
-fn is_unknown(finished: &Finished) -> bool {
-    let told = finished.everything();
-    ["E: Unable to locate package", "was not found", "has no installation candidate"].iter().any(|words| told.contains(words))
+fn is_unknown(finished: &ToolOutput) -> bool {
+    let output = finished.everything();
+    ["E: Unable to locate package", "was not found", "has no installation candidate"].iter().any(|words| output.contains(words))
 }
 
 /// Purges packages separately if the transaction also removes others without purging them.
@@ -270,8 +274,8 @@ fn purge_rest(tools: &dyn Tools, transaction: &Transaction) -> Result<(), HostCa
     if of(PackageVerb::Purge).next().is_none() || of(PackageVerb::Remove).next().is_none() {
         return Ok(());
     }
-    let order = ToolInvocation::new(Mode::Change, APT_GET, &QUIET).and(lock_timeout(tools)).and(["purge", "--"]);
-    changed(tools, order.and(of(PackageVerb::Purge).map(|change| word(&change.subject))))
+    let invocation = ToolInvocation::new(ToolMode::Change, APT_GET, &QUIET).and(lock_timeout(tools)).and(["purge", "--"]);
+    changed(tools, invocation.and(of(PackageVerb::Purge).map(|change| word(&change.subject))))
 }
 
 /// Returns the packages to which the transaction applies this verb.
@@ -283,5 +287,5 @@ fn mark(tools: &dyn Tools, action: &str, named: Vec<String>) -> Result<(), HostC
     if named.is_empty() {
         return Ok(());
     }
-    changed(tools, ToolInvocation::new(Mode::Change, APT_MARK, &[action, "--"]).and(named))
+    changed(tools, ToolInvocation::new(ToolMode::Change, APT_MARK, &[action, "--"]).and(named))
 }

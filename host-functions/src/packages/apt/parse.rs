@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use crate::error::HostCallError;
 use crate::packages::driver::PackageFile;
-use crate::packages::table::Table;
+use crate::packages::table::PackageTable;
 use crate::packages::verify_transaction::TransactionStep;
 use crate::packages::{Package, PackageOffer, PackageState};
 
 /// Parses the output of dpkg-query.
-pub(super) fn table(text: &str) -> Result<Table, HostCallError> {
+pub(super) fn table(text: &str) -> Result<PackageTable, HostCallError> {
     let mut packages = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
         packages.extend(package(line)?);
     }
     // The dpkg package always has the native architecture.
     let native = packages.iter().find(|package| package.name == "dpkg").map(|package| package.architecture.clone());
-    Ok(Table::new(packages, native))
+    Ok(PackageTable::new(packages, native))
 }
 
 /// Parses one package. Returns `None` if nothing of it is on the node.
@@ -175,10 +175,10 @@ mod tests {
         let text = "NOTE: This is only a simulation!\nRemv demo [1.0]\nInst fights (1.0 localhost, local-deb [all])\n\
             Inst libc6:i386 [2.36-9] (2.36-10 Debian:12.1/stable [i386]) []\nConf fights (1.0 localhost [all])\nConf half (3 localhost [all])\nPurg old\n";
         let steps = simulation(text).unwrap();
-        let told: Vec<_> =
+        let summary: Vec<_> =
             steps.iter().map(|s| (&*s.name, s.architecture.as_deref(), s.before.as_deref(), s.after.as_deref())).collect();
         assert_eq!(
-            told,
+            summary,
             [
                 ("demo", None, Some("1.0"), None),
                 ("fights", Some("all"), None, Some("1.0")),

@@ -4,12 +4,12 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 
 use super::super::PackageState;
-use super::super::tools::{Finished, ToolInvocation};
+use super::super::tools::{ToolInvocation, ToolOutput};
 use super::*;
 use crate::tree::root::Root;
 
 /// Fake programs of a Debian node with `count` packages, which all have the same version.
-struct Counting<'c> {
+struct CountingTools<'c> {
     root: Root,
     count: usize,
     version: Cell<u32>,
@@ -18,7 +18,7 @@ struct Counting<'c> {
     ran: RefCell<Vec<&'static str>>,
 }
 
-impl Counting<'_> {
+impl CountingTools<'_> {
     fn new(count: usize) -> Self {
         let root = Root::open(Path::new("/")).unwrap();
         Self { root, count, version: Cell::new(1), interrupts: Cell::new(None), ran: RefCell::default() }
@@ -31,25 +31,25 @@ impl Counting<'_> {
     }
 }
 
-impl Tools for Counting<'_> {
-    fn run(&self, order: &ToolInvocation) -> Result<Finished, HostCallError> {
-        self.ran.borrow_mut().push(order.name());
+impl Tools for CountingTools<'_> {
+    fn run(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError> {
+        self.ran.borrow_mut().push(invocation.name());
         let version = self.version.get();
         if let Some(cache) = self.interrupts.take() {
             cache.invalidate();
         }
-        let text = match order.name() {
+        let text = match invocation.name() {
             "dpkg-query" => {
                 let line = |number| format!("p{number}\tamd64\t{version}\tinstall\tok\tinstalled\n");
                 let packages: String = (0..self.count).map(line).collect();
                 format!("dpkg\tamd64\t1.21\tinstall\tok\tinstalled\n{packages}")
             }
             _ => {
-                let names = order.arguments.iter().skip_while(|argument| *argument != "--").skip(1);
+                let names = invocation.arguments.iter().skip_while(|argument| *argument != "--").skip(1);
                 names.map(|name| format!("{name}:\n  Installed: 1\n  Candidate: {}\n", version + 1)).collect()
             }
         };
-        Ok(Finished { code: Some(0), stdout: text.into_bytes(), stderr: Vec::new() })
+        Ok(ToolOutput { code: Some(0), stdout: text.into_bytes(), stderr: Vec::new() })
     }
 
     fn root(&self) -> &Root {
@@ -66,12 +66,12 @@ fn subject(number: usize) -> PackageName {
 }
 
 /// Queries one package, like a resource. Returns its installed version and its candidate.
-fn ask(cache: &PackageCache, tools: &Counting<'_>, number: usize) -> (Option<String>, Option<String>) {
+fn read_versions(cache: &PackageCache, tools: &CountingTools<'_>, number: usize) -> (Option<String>, Option<String>) {
     let reading = cache.read(tools, PackageManager::Apt, &[subject(number)], true).unwrap();
-    told(&reading, &subject(number))
+    versions_of(&reading, &subject(number))
 }
 
-fn told(reading: &PackageReading, subject: &PackageName) -> (Option<String>, Option<String>) {
+fn versions_of(reading: &PackageReading, subject: &PackageName) -> (Option<String>, Option<String>) {
     let installed = reading.table.find(PackageManager::Apt, subject).filter(|package| package.state == PackageState::Installed);
     (installed.map(|package| package.version.clone()), reading.offers[0].candidate.clone())
 }
@@ -86,26 +86,26 @@ fn announced(count: usize) -> PackageCache {
 
 #[test]
 fn packages_are_read_once_until_invalidated() {
-    let (cache, tools) = (announced(200), Counting::new(200));
+    let (cache, tools) = (announced(200), CountingTools::new(200));
     let both = |installed: &str, candidate: &str| (Some(installed.to_owned()), Some(candidate.to_owned()));
     for number in 0..200 {
-        assert_eq!(ask(&cache, &tools, number), both("1", "2"));
+        assert_eq!(read_versions(&cache, &tools, number), both("1", "2"));
     }
     assert_eq!(tools.ran(), (1, 1));
     tools.version.set(2);
-    assert_eq!(ask(&cache, &tools, 7), both("1", "2"), "what was read is told again");
+    assert_eq!(read_versions(&cache, &tools, 7), both("1", "2"), "a second read must use the cache");
     cache.invalidate();
     for number in 0..200 {
-        assert_eq!(ask(&cache, &tools, number), both("2", "3"));
+        assert_eq!(read_versions(&cache, &tools, number), both("2", "3"));
     }
     assert_eq!(tools.ran(), (2, 2));
 }
 
 #[test]
 fn offers_of_missing_packages_are_cached() {
-    let (cache, tools) = (announced(200), Counting::new(0));
+    let (cache, tools) = (announced(200), CountingTools::new(0));
     for number in 0..200 {
-        assert_eq!(ask(&cache, &tools, number), (None, Some("2".to_owned())));
+        assert_eq!(read_versions(&cache, &tools, number), (None, Some("2".to_owned())));
     }
     assert_eq!(tools.ran(), (1, 1));
     let foreign = PackageName { name: "p7".into(), architecture: Some("i386".into()) };
@@ -113,57 +113,57 @@ fn offers_of_missing_packages_are_cached() {
         cache.read(&tools, PackageManager::Apt, std::slice::from_ref(&foreign), true).unwrap();
     }
     assert_eq!(tools.ran(), (1, 2), "those of another architecture are others");
-    assert_eq!(ask(&cache, &tools, 200), (None, Some("2".to_owned())), "nobody announced it");
+    assert_eq!(read_versions(&cache, &tools, 200), (None, Some("2".to_owned())), "nobody announced it");
     assert_eq!(tools.ran(), (1, 3));
 }
 
 #[test]
 fn read_anew_bypasses_and_updates_cache() {
-    let (cache, tools) = (announced(2), Counting::new(2));
-    ask(&cache, &tools, 0);
+    let (cache, tools) = (announced(2), CountingTools::new(2));
+    read_versions(&cache, &tools, 0);
     // The version changes, but the cache is not invalidated.
     tools.version.set(2);
     let verify = |with_offers| cache.read_anew(&tools, PackageManager::Apt, &[subject(0)], with_offers).unwrap();
-    assert_eq!(told(&verify(true), &subject(0)), (Some("2".to_owned()), Some("3".to_owned())));
+    assert_eq!(versions_of(&verify(true), &subject(0)), (Some("2".to_owned()), Some("3".to_owned())));
     assert_eq!(tools.ran(), (2, 2));
     cache.invalidate();
     verify(false);
     assert_eq!(tools.ran(), (3, 2));
-    assert_eq!(ask(&cache, &tools, 1), (Some("2".to_owned()), Some("3".to_owned())));
+    assert_eq!(read_versions(&cache, &tools, 1), (Some("2".to_owned()), Some("3".to_owned())));
     assert_eq!(tools.ran(), (3, 3), "the verification has read after the change");
     verify(false);
     verify(false);
-    assert_eq!(tools.ran(), (5, 3), "one verification is told nothing of another one's");
+    assert_eq!(tools.ran(), (5, 3), "verifications must not share a cache");
 }
 
 #[test]
 fn interrupted_read_is_not_cached() {
-    let (cache, tools) = (announced(2), Counting::new(2));
+    let (cache, tools) = (announced(2), CountingTools::new(2));
     tools.interrupts.set(Some(&cache));
-    ask(&cache, &tools, 0);
-    ask(&cache, &tools, 0);
+    read_versions(&cache, &tools, 0);
+    read_versions(&cache, &tools, 0);
     assert_eq!(tools.ran(), (2, 2));
     cache.invalidate();
     tools.interrupts.set(Some(&cache));
     cache.read_anew(&tools, PackageManager::Apt, &[subject(0)], false).unwrap();
-    ask(&cache, &tools, 0);
+    read_versions(&cache, &tools, 0);
     assert_eq!(tools.ran(), (4, 3));
 }
 
 #[test]
 fn manager_files_invalidate_cache() {
-    let (cache, tools) = (announced(1), Counting::new(1));
-    ask(&cache, &tools, 0);
+    let (cache, tools) = (announced(1), CountingTools::new(1));
+    read_versions(&cache, &tools, 0);
     for path in ["/etc/motd", "/srv/etc/apt/sources.list"] {
         cache.file_changed(path.as_bytes());
     }
-    ask(&cache, &tools, 0);
+    read_versions(&cache, &tools, 0);
     assert_eq!(tools.ran(), (1, 1));
     for path in ["/etc/apt/preferences.d/pin", "/var/lib/dpkg/status", "/var/lib/apt/extended_states", "/usr/lib/sysimage/rpm/x"]
     {
         cache.file_changed(path.as_bytes());
         let before = tools.ran().0;
-        ask(&cache, &tools, 0);
+        read_versions(&cache, &tools, 0);
         assert_eq!(tools.ran().0, before + 1, "{path}");
     }
 }

@@ -10,9 +10,9 @@ mod table;
 use std::collections::BTreeSet;
 
 use super::driver::{Driver, PackageFile};
-use super::index::{Dated, Index};
-use super::table::Table;
-use super::tools::{Finished, Mode, ToolInvocation, Tools};
+use super::index::{FetchTimeSource, PackageIndex};
+use super::table::PackageTable;
+use super::tools::{ToolInvocation, ToolMode, ToolOutput, Tools};
 use super::transaction::changes_versions;
 use super::verify_transaction::{TransactionStep, removed_first};
 use super::{PackageChange, PackageName, PackageOffer, PackageVerb, Transaction, rpm};
@@ -44,14 +44,14 @@ const ERASING: &str = "--allowerasing";
 pub(super) struct Dnf;
 
 impl Driver for Dnf {
-    fn read(&self, tools: &dyn Tools) -> Result<Table, HostCallError> {
+    fn read(&self, tools: &dyn Tools) -> Result<PackageTable, HostCallError> {
         let mut table = rpm::read(tools)?;
         let locks = tools.root().read_file(b"/etc/dnf/plugins/versionlock.list", 1024 * 1024)?.unwrap_or_default();
         let locks = String::from_utf8_lossy(&locks).into_owned();
         table.hold(|name| is_locked(&locks, name));
-        let wanted = names(tools, &["--userinstalled"])?;
-        let wanted: BTreeSet<&str> = wanted.lines().collect();
-        table.mark_automatic(|package| !wanted.is_empty() && !wanted.contains(package.name.as_str()));
+        let explicit = names(tools, &["--userinstalled"])?;
+        let explicit: BTreeSet<&str> = explicit.lines().collect();
+        table.mark_automatic(|package| !explicit.is_empty() && !explicit.contains(package.name.as_str()));
         Ok(table)
     }
 
@@ -61,8 +61,8 @@ impl Driver for Dnf {
 
     fn offers(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<Vec<PackageOffer>, HostCallError> {
         let format = "--qf=%{name}\t%{arch}\t%{epoch}:%{version}-%{release}\n";
-        let order = ToolInvocation::new(Mode::Read, DNF, &["-C", "-q", "repoquery", format, "--"]);
-        let finished = tools.run(&order.and(subjects.iter().map(word)).scratch(SCRATCH))?;
+        let invocation = ToolInvocation::new(ToolMode::Read, DNF, &["-C", "-q", "repoquery", format, "--"]);
+        let finished = tools.run(&invocation.and(subjects.iter().map(word)).scratch(SCRATCH))?;
         if finished.code != Some(0) && !has_no_index(&finished) {
             return Err(finished.failure("dnf"));
         }
@@ -74,7 +74,7 @@ impl Driver for Dnf {
         &self,
         tools: &dyn Tools,
         transaction: &Transaction,
-        _before: &Table,
+        _before: &PackageTable,
     ) -> Result<Vec<TransactionStep>, HostCallError> {
         // The simulation may remove conflicting packages. `judge` checks these removals afterwards.
         let options: Vec<_> = options(transaction).into_iter().chain([ERASING]).collect();
@@ -93,29 +93,34 @@ impl Driver for Dnf {
         lock(tools, transaction, PackageVerb::Unhold, "delete")?;
         let erasing = steps.iter().any(|step| step.replaced).then_some(ERASING);
         for (command, words) in removal(transaction, steps).into_iter().chain(installations(transaction)) {
-            let order = ToolInvocation::new(Mode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction)).and(erasing);
-            changed(tools, order.and([command, "--"]).and(words))?;
+            let invocation =
+                ToolInvocation::new(ToolMode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction)).and(erasing);
+            changed(tools, invocation.and([command, "--"]).and(words))?;
         }
         lock(tools, transaction, PackageVerb::Hold, "add")
     }
 
     /// Tries `mark user` of dnf 5 first, then `mark install` of dnf 4.
-    fn mark_wanted(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
-        let order = |action| {
-            ToolInvocation::new(Mode::Change, DNF, &["-q", "-C", "-y", "mark", action, "--"]).and(subjects.iter().map(word))
+    fn mark_manual(&self, tools: &dyn Tools, subjects: &[PackageName]) -> Result<(), HostCallError> {
+        let invocation = |action| {
+            ToolInvocation::new(ToolMode::Change, DNF, &["-q", "-C", "-y", "mark", action, "--"]).and(subjects.iter().map(word))
         };
-        if tools.run(&order("user"))?.code == Some(0) { Ok(()) } else { changed(tools, order("install")) }
+        if tools.run(&invocation("user"))?.code == Some(0) { Ok(()) } else { changed(tools, invocation("install")) }
     }
 
     fn refresh(&self, tools: &dyn Tools) -> Result<(), HostCallError> {
-        changed(tools, ToolInvocation::new(Mode::Fetch, DNF, &["-q", "-y", "--refresh", "makecache"]))
+        changed(tools, ToolInvocation::new(ToolMode::Fetch, DNF, &["-q", "-y", "--refresh", "makecache"]))
     }
 
     /// dnf itself checks the time of `primary.xml`. It writes other files in these directories
     /// even if it fetches nothing.
-    fn index(&self) -> Index {
+    fn index(&self) -> PackageIndex {
         let sources = &["/etc/yum.repos.d", "/etc/dnf/dnf.conf"];
-        Index { directories: &["/var/cache/dnf", "/var/cache/libdnf5"], dated: Dated::Files(&["primary.xml"]), sources }
+        PackageIndex {
+            directories: &["/var/cache/dnf", "/var/cache/libdnf5"],
+            dated: FetchTimeSource::Files(&["primary.xml"]),
+            sources,
+        }
     }
 
     fn lock_files(&self) -> &'static [&'static str] {
@@ -136,8 +141,8 @@ impl Driver for Dnf {
     }
 
     fn execute_file(&self, tools: &dyn Tools, path: &str, transaction: &Transaction) -> Result<(), HostCallError> {
-        let order = ToolInvocation::new(Mode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction));
-        changed(tools, order.and([command_for_file(transaction), "--", path]))
+        let invocation = ToolInvocation::new(ToolMode::Change, DNF, &["-y"]).and(AS_IT_IS).and(options(transaction));
+        changed(tools, invocation.and([command_for_file(transaction), "--", path]))
     }
 
     fn file_suffix(&self) -> &'static str {
@@ -147,8 +152,9 @@ impl Driver for Dnf {
 
 /// Returns dnf's options for a transaction.
 fn options(transaction: &Transaction) -> Vec<&'static str> {
-    let weak =
-        transaction.recommends.map(|wanted| if wanted { "--setopt=install_weak_deps=1" } else { "--setopt=install_weak_deps=0" });
+    let weak = transaction
+        .recommends
+        .map(|enabled| if enabled { "--setopt=install_weak_deps=1" } else { "--setopt=install_weak_deps=0" });
     let held = transaction.change_held.then_some("--disableexcludes=all");
     weak.into_iter().chain(held).collect()
 }
@@ -165,8 +171,8 @@ fn removal(transaction: &Transaction, steps: &[TransactionStep]) -> Option<(&'st
 
 /// Returns dnf's commands that install packages, in order, each with its arguments.
 fn installations(transaction: &Transaction) -> Vec<(&'static str, Vec<String>)> {
-    let of = |wanted: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
-        transaction.changes.iter().filter(|change| changes_versions(change) && wanted(change)).map(change_word).collect()
+    let of = |predicate: &dyn Fn(&PackageChange) -> bool| -> Vec<String> {
+        transaction.changes.iter().filter(|change| changes_versions(change) && predicate(change)).map(change_word).collect()
     };
     let commands = [
         // With a version, `install` also upgrades or downgrades an installed package.
@@ -197,24 +203,25 @@ fn word(subject: &PackageName) -> String {
 /// Returns the names of all offered packages, or of those that the options select. Returns no
 /// names if dnf has no index.
 fn names(tools: &dyn Tools, options: &[&str]) -> Result<String, HostCallError> {
-    let order = ToolInvocation::new(Mode::Read, DNF, &["-C", "-q", "repoquery", "--qf=%{name}\n"]).and(options.iter().copied());
-    Ok(tools.run(&order.scratch(SCRATCH))?.text().into_owned())
+    let invocation =
+        ToolInvocation::new(ToolMode::Read, DNF, &["-C", "-q", "repoquery", "--qf=%{name}\n"]).and(options.iter().copied());
+    Ok(tools.run(&invocation.scratch(SCRATCH))?.text().into_owned())
 }
 
 /// Returns the versions of a subject that the repositories offer.
 fn offered(text: &str, subject: &PackageName) -> PackageOffer {
     let rows = text.lines().filter_map(|line| {
         let [name, architecture, version] = line.split('\t').collect::<Vec<_>>()[..] else { return None };
-        let fits = subject.architecture.as_deref().is_none_or(|wanted| wanted == architecture || architecture == "noarch");
+        let fits = subject.architecture.as_deref().is_none_or(|requested| requested == architecture || architecture == "noarch");
         (name == subject.name && fits).then(|| rpm::plain(version))
     });
     rpm::offer(rows.collect())
 }
 
 /// Returns true if dnf has never fetched the index that it needs.
-fn has_no_index(finished: &Finished) -> bool {
-    let told = finished.everything();
-    ["no cache for", "Cache-only enabled", "Cannot find"].iter().any(|words| told.contains(words))
+fn has_no_index(finished: &ToolOutput) -> bool {
+    let output = finished.everything();
+    ["no cache for", "Cache-only enabled", "Cannot find"].iter().any(|words| output.contains(words))
 }
 
 fn simulated(
@@ -223,18 +230,18 @@ fn simulated(
     command: &str,
     words: Vec<String>,
 ) -> Result<Vec<TransactionStep>, HostCallError> {
-    let order = ToolInvocation::new(Mode::Read, DNF, &["-C", "--assumeno"]).and(AS_IT_IS).and(options.iter().copied());
-    let finished = tools.run(&order.and([command, "--"]).and(words).scratch(SCRATCH))?;
-    let told = finished.everything();
-    if told.contains("Operation aborted") || finished.code == Some(0) {
+    let invocation = ToolInvocation::new(ToolMode::Read, DNF, &["-C", "--assumeno"]).and(AS_IT_IS).and(options.iter().copied());
+    let finished = tools.run(&invocation.and([command, "--"]).and(words).scratch(SCRATCH))?;
+    let output = finished.everything();
+    if output.contains("Operation aborted") || finished.code == Some(0) {
         return table::steps(&finished.text());
     }
     let unknown = ["Unable to find a match", "No match for argument", "No package", "no cache for"];
-    if unknown.iter().any(|words| told.contains(words)) { Err(HostCallError::NotFound) } else { Err(finished.failure("dnf")) }
+    if unknown.iter().any(|words| output.contains(words)) { Err(HostCallError::NotFound) } else { Err(finished.failure("dnf")) }
 }
 
-fn changed(tools: &dyn Tools, order: ToolInvocation) -> Result<(), HostCallError> {
-    let finished = tools.run(&order)?;
+fn changed(tools: &dyn Tools, invocation: ToolInvocation) -> Result<(), HostCallError> {
+    let finished = tools.run(&invocation)?;
     match finished.code {
         Some(0) => Ok(()),
         _ => Err(finished.failure("dnf")),
@@ -257,11 +264,12 @@ fn lock(tools: &dyn Tools, transaction: &Transaction, verb: PackageVerb, action:
     if named.is_empty() {
         return Ok(());
     }
-    let finished = tools.run(&ToolInvocation::new(Mode::Change, DNF, &["-q", "-C", "versionlock", action, "--"]).and(named))?;
-    let told = finished.everything();
+    let finished =
+        tools.run(&ToolInvocation::new(ToolMode::Change, DNF, &["-q", "-C", "versionlock", action, "--"]).and(named))?;
+    let output = finished.everything();
     match finished.code {
         Some(0) => Ok(()),
-        _ if told.contains("No such command") || told.contains("Unknown argument") => {
+        _ if output.contains("No such command") || output.contains("Unknown argument") => {
             Err(HostCallError::Unsupported("dnf cannot hold packages on this node: install its plugin `versionlock`".into()))
         }
         _ => Err(finished.failure("dnf versionlock")),

@@ -109,8 +109,8 @@ Transaction Summary
 ================================================================================
 Install  1 Package
 ";
-        let told: Vec<_> = steps(text).unwrap().into_iter().map(|step| (step.name, step.after)).collect();
-        let told: Vec<_> = told.iter().map(|(name, after)| (name.as_str(), after.as_deref())).collect();
+        let summary: Vec<_> = steps(text).unwrap().into_iter().map(|step| (step.name, step.after)).collect();
+        let summary: Vec<_> = summary.iter().map(|(name, after)| (name.as_str(), after.as_deref())).collect();
         let long = "a-very-long-package-name-that-goes-beyond-the-column-width-of-tables";
         let expected = [
             (long, Some("1.0~rc1-1")),
@@ -120,7 +120,7 @@ Install  1 Package
             ("old", None),
             ("needs", None),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(summary, expected);
     }
 
     #[test]

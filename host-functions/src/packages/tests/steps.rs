@@ -6,39 +6,39 @@ use super::*;
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn a_package_is_installed_with_what_it_needs() {
+fn install_includes_dependencies() {
     let mut context = attempt(&[("needs", &["read", "install"]), ("demo", &["read", "install"])]);
     let before = find(&mut context, "needs");
     assert_eq!((before.state, before.version, before.candidate), (State::NotInstalled, None, Some(version("1.0"))));
     let install = transaction(vec![change("needs", ChangeKind::Install(None))]);
     let changed = packages::Host::apply(&mut context, manager(), install.clone()).unwrap();
-    let came = |name: &str, requested| (name.to_owned(), None, Some(version("1.0")), requested);
-    assert_eq!(told(&changed), [came("demo", false), came("needs", true)]);
+    let installed = |name: &str, requested| (name.to_owned(), None, Some(version("1.0")), requested);
+    assert_eq!(summary(&changed), [installed("demo", false), installed("needs", true)]);
     assert_eq!(find(&mut context, "needs").state, State::Installed);
     assert_eq!(shell("cat /usr/share/demo/version"), "1.0\n");
     let again = packages::Host::apply(&mut context, manager(), install).unwrap();
-    assert_eq!(told(&again), [], "it is installed already");
+    assert_eq!(summary(&again), [], "it is installed already");
     assert!(find(&mut context, "demo").automatic && !find(&mut context, "needs").automatic);
     let demo = transaction(vec![change("demo", ChangeKind::Install(None))]);
-    assert_eq!(told(&packages::Host::apply(&mut context, manager(), demo).unwrap()), []);
-    assert!(!find(&mut context, "demo").automatic, "it is marked as wanted");
+    assert_eq!(summary(&packages::Host::apply(&mut context, manager(), demo).unwrap()), []);
+    assert!(!find(&mut context, "demo").automatic, "it must be marked as manually installed");
     let unknown = context.query(manager(), vec![subject("nosuch")], Detail::empty());
     assert!(matches!(unknown, Err(HostCallError::Denied(_))), "its effects do not name it");
 }
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn reading_changes_nothing_and_is_not_repeated() {
+fn query_is_read_only_and_cached() {
     let mut context = attempt(&[("demo", &["read"]), ("nosuch", &["read"]), ("otehr", &["read"])]);
     context.set_phase(Phase::Check);
-    let before = everything();
+    let before = disk_digest();
     assert_eq!(find(&mut context, "demo").state, State::Installed);
     let nosuch = find(&mut context, "nosuch");
     assert_eq!((nosuch.state, nosuch.candidate), (State::NotInstalled, None));
     let misspelt = context.query(manager(), vec![subject("otehr")], Detail::SIMILAR).unwrap();
     assert_eq!(misspelt[0].similar.as_deref(), Some("other"));
     assert!(context.index(manager()).unwrap().age_seconds.is_none_or(|age| age < 3600));
-    assert_eq!(everything(), before, "nothing is written");
+    assert_eq!(disk_digest(), before, "nothing is written");
     let (remove, install) = match manager() {
         Manager::Apt => ("dpkg --remove --force-depends demo", "dpkg -i /srv/repository/apt/demo_1.0.deb"),
         Manager::Dnf | Manager::Zypper => ("rpm -e --nodeps demo", "rpm -i /srv/repository/rpm/noarch/demo-1.0-1.noarch.rpm"),
@@ -48,7 +48,7 @@ fn reading_changes_nothing_and_is_not_repeated() {
         Manager::Apk => ("apk del -q needs; apk add -q '!demo'", "sed -i '/!demo/d' /etc/apk/world; apk add -q needs"),
     };
     shell(remove);
-    assert_eq!(find(&mut context, "demo").state, State::Installed, "what was read is told again");
+    assert_eq!(find(&mut context, "demo").state, State::Installed, "a second read must use the cache");
     context.set_phase(Phase::Verify);
     assert_ne!(find(&mut context, "demo").state, State::Installed, "verification reads anew");
     shell(install);
@@ -59,7 +59,7 @@ fn reading_changes_nothing_and_is_not_repeated() {
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn an_index_is_as_old_as_its_last_fetch() {
+fn index_age_follows_last_fetch() {
     // Each check uses a new run, because a run remembers the index that it has fetched.
     let is_old = || {
         let mut context = attempt(&[("demo", &["read"])]);
@@ -79,31 +79,31 @@ fn an_index_is_as_old_as_its_last_fetch() {
     assert!(is_old());
     shell("mv /srv/repository /srv/away");
     assert!(fetch().is_err());
-    assert!(is_old(), "a fetch that failed is none");
+    assert!(is_old(), "a failed fetch must not reset the age");
     shell("mv /srv/away /srv/repository");
     fetch().unwrap();
-    assert!(!is_old(), "nothing new was found, and that is known now");
+    assert!(!is_old(), "a fetch without news must reset the age");
 }
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn the_index_is_fetched_and_a_package_upgraded() {
+fn upgrade_uses_refreshed_index() {
     let mut context = attempt(&[("demo", &["read", "upgrade"])]);
     context.set_phase(Phase::Perform);
     context.refresh_index(manager()).unwrap();
     context.set_phase(Phase::Apply);
-    let refused = attempt(&[("demo", &["read"])]).refresh_index(manager());
-    assert!(matches!(refused, Err(HostCallError::Denied(_))), "a shared action is no change of a resource: {refused:?}");
+    let result = attempt(&[("demo", &["read"])]).refresh_index(manager());
+    assert!(matches!(result, Err(HostCallError::Denied(_))), "the apply phase must deny a refresh: {result:?}");
     assert_eq!(find(&mut context, "demo").candidate, Some(version("2.0")));
     let upgrade = transaction(vec![change("demo", ChangeKind::Upgrade(Some(version("2.0"))))]);
     let changed = packages::Host::apply(&mut context, manager(), upgrade).unwrap();
-    assert_eq!(told(&changed), [("demo".to_owned(), Some(version("1.0")), Some(version("2.0")), true)]);
+    assert_eq!(summary(&changed), [("demo".to_owned(), Some(version("1.0")), Some(version("2.0")), true)]);
     assert_eq!(shell("cat /usr/share/demo/version"), "2.0\n");
 }
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn what_nobody_asked_for_is_denied() {
+fn undeclared_changes_are_denied() {
     let before = shell("cat /usr/share/demo/version /usr/share/needs/version");
     let attempt = || attempt(&[("demo", &["remove"]), ("fights", &["install"]), ("extra", &["install"])]);
     let denied = |changes| match packages::Host::apply(&mut attempt(), manager(), transaction(changes)) {
@@ -129,29 +129,29 @@ fn what_nobody_asked_for_is_denied() {
         "{after:?}"
     );
     assert!(!context.may_have_changed(), "nothing has begun");
-    let odd = context.query(manager(), vec![subject("demo")], Detail::empty()).unwrap();
-    assert_eq!(odd[0].state, State::Installed);
+    let observations = context.query(manager(), vec![subject("demo")], Detail::empty()).unwrap();
+    assert_eq!(observations[0].state, State::Installed);
     assert_eq!(shell("cat /usr/share/demo/version /usr/share/needs/version"), before);
     assert!(!std::path::Path::new("/usr/share/fights").exists() && !std::path::Path::new("/usr/share/other").exists());
 }
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn packages_are_removed() {
+fn purge_removes_packages() {
     let mut context = attempt(&[("demo", &["purge"]), ("needs", &["purge"]), ("other", &["install"])]);
     let changes =
         vec![change("needs", ChangeKind::Purge), change("demo", ChangeKind::Purge), change("other", ChangeKind::Install(None))];
     let changed = packages::Host::apply(&mut context, manager(), transaction(changes)).unwrap();
-    let gone = |name: &str, at: &str| (name.to_owned(), Some(version(at)), None, true);
-    let expected = [gone("demo", "2.0"), gone("needs", "1.0"), ("other".to_owned(), None, Some(version("1.0")), true)];
-    assert_eq!(told(&changed), expected);
+    let removed = |name: &str, at: &str| (name.to_owned(), Some(version(at)), None, true);
+    let expected = [removed("demo", "2.0"), removed("needs", "1.0"), ("other".to_owned(), None, Some(version("1.0")), true)];
+    assert_eq!(summary(&changed), expected);
     assert!(!std::path::Path::new("/etc/demo/demo.conf").exists());
     assert_eq!(find(&mut context, "demo").state, State::NotInstalled);
 }
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn apt_holds_a_package() {
+fn apt_holds_package() {
     let mut context = attempt(&[("demo", &["install", "hold", "unhold", "upgrade", "downgrade"])]);
     let mut apply = |changes| packages::Host::apply(&mut context, Manager::Apt, transaction(changes));
     apply(vec![change("demo", ChangeKind::Install(Some("1.0".into()))), change("demo", ChangeKind::Hold)]).unwrap();
@@ -159,7 +159,7 @@ fn apt_holds_a_package() {
     assert!(matches!(held, Err(HostCallError::Changed(_))), "{held:?}");
     assert_eq!(shell("apt-mark showhold"), "demo\n");
     let changed = apply(vec![change("demo", ChangeKind::Unhold), change("demo", ChangeKind::Upgrade(None))]).unwrap();
-    assert_eq!(told(&changed), [("demo".to_owned(), Some("1.0".to_owned()), Some("2.0".to_owned()), true)]);
+    assert_eq!(summary(&changed), [("demo".to_owned(), Some("1.0".to_owned()), Some("2.0".to_owned()), true)]);
     assert_eq!(shell("apt-mark showhold"), "");
     apply(vec![change("demo", ChangeKind::Hold)]).unwrap();
     let mut over = transaction(vec![change("demo", ChangeKind::Downgrade("1.0".into()))]);
@@ -173,7 +173,7 @@ fn apt_holds_a_package() {
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn apt_keeps_or_replaces_configuration_files() {
+fn apt_honors_conffile_option() {
     let mut context = attempt(&[("demo", &["install", "upgrade", "downgrade", "remove", "purge"])]);
     let mut apply = |kind, configuration_files| {
         let transaction = packages::Transaction { configuration_files, ..transaction(vec![change("demo", kind)]) };
@@ -189,14 +189,14 @@ fn apt_keeps_or_replaces_configuration_files() {
     assert_eq!(find(&mut context, "demo").state, State::ConfigurationFiles);
     let purge = transaction(vec![change("demo", ChangeKind::Purge)]);
     let changed = packages::Host::apply(&mut context, Manager::Apt, purge).unwrap();
-    assert_eq!(told(&changed), [], "nothing that was installed has changed");
+    assert_eq!(summary(&changed), [], "nothing that was installed has changed");
     assert!(!std::path::Path::new("/etc/demo/demo.conf").exists());
     assert_eq!(find(&mut context, "demo").state, State::NotInstalled);
 }
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn apt_installs_a_package_file() {
+fn apt_installs_package_file() {
     let file = std::fs::read("/srv/repository/apt/other_1.0.deb").unwrap();
     let digest = crate::testing::digest_of(&file);
     let mut permissions = attempt(&[("other", &["install"]), ("demo", &["install"])]).permissions().clone();
@@ -213,13 +213,13 @@ fn apt_installs_a_package_file() {
     assert!(matches!(install("demo", None), Err(HostCallError::InvalidArgument(text)) if text.contains("other 1.0")));
     assert!(matches!(install("other", Some("2.0")), Err(HostCallError::InvalidArgument(_))));
     let changed = install("other", Some("1.0")).unwrap();
-    assert_eq!(told(&changed), [("other".to_owned(), None, Some("1.0".to_owned()), true)]);
+    assert_eq!(summary(&changed), [("other".to_owned(), None, Some("1.0".to_owned()), true)]);
     assert_eq!(shell("ls -A /var/cache | grep runtime || true"), "", "the file is gone again");
 }
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn apt_waits_for_the_lock_and_names_its_holder() {
+fn apt_reports_lock_holder() {
     let script = "import fcntl,time; f=open('/var/lib/dpkg/lock-frontend','w'); fcntl.lockf(f,fcntl.LOCK_EX); print('held',flush=True); time.sleep(4)";
     let mut holder = Command::new("python3").args(["-c", script]).stdout(std::process::Stdio::piped()).spawn().unwrap();
     std::io::Read::read_exact(holder.stdout.as_mut().unwrap(), &mut [0; 5]).unwrap();
@@ -235,7 +235,7 @@ fn apt_waits_for_the_lock_and_names_its_holder() {
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn apt_tells_what_broke_off() {
+fn apt_reports_partial_install() {
     shell("dpkg --unpack --force-all /srv/repository/apt/demo_2.0.deb");
     let mut context = attempt(&[("demo", &["install"])]);
     let demo = find(&mut context, "demo");
@@ -247,12 +247,12 @@ fn apt_tells_what_broke_off() {
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn apk_is_not_on_debian() {
+fn apk_is_unsupported_on_debian() {
     let mut context = attempt(&[("demo", &["read"])]);
     let missing = context.query(Manager::Apk, vec![subject("demo")], Detail::empty());
     assert!(matches!(missing, Err(HostCallError::Unsupported(_))), "{missing:?}");
-    let odd = context.query(Manager::Apt, vec![subject("demo"); 257], Detail::empty());
-    assert!(matches!(odd, Err(HostCallError::TooLarge(_))));
+    let too_many = context.query(Manager::Apt, vec![subject("demo"); 257], Detail::empty());
+    assert!(matches!(too_many, Err(HostCallError::TooLarge(_))));
 }
 
 /// Installs each package from its own thread. All threads wait for the same transaction to finish.
@@ -268,8 +268,8 @@ fn install_each_at_once(names: &[&str]) -> Vec<Result<Vec<String>, String>> {
                 scope.spawn(move || {
                     let mut context = attempt_of(&node, &[(name, &["read", "install"])]);
                     let install = transaction(vec![change(name, ChangeKind::Install(None))]);
-                    let made = packages::Host::apply(&mut context, manager(), install);
-                    made.map(|changed| changed.into_iter().map(|c| c.name).collect()).map_err(|error| error.to_string())
+                    let result = packages::Host::apply(&mut context, manager(), install);
+                    result.map(|changed| changed.into_iter().map(|c| c.name).collect()).map_err(|error| error.to_string())
                 })
             })
             .collect();
@@ -282,17 +282,17 @@ fn install_each_at_once(names: &[&str]) -> Vec<Result<Vec<String>, String>> {
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn what_waits_is_made_as_one() {
-    let made = install_each_at_once(&["needs", "other"]);
+fn waiting_installs_are_batched() {
+    let results = install_each_at_once(&["needs", "other"]);
     let names = |names: &[&str]| Ok(names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>());
-    assert_eq!(made, [names(&["demo", "needs"]), names(&["other"])], "the dependency belongs to one of them");
+    assert_eq!(results, [names(&["demo", "needs"]), names(&["other"])], "the dependency belongs to one of them");
 }
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn what_fails_together_is_made_by_each() {
+fn failed_batch_retries_individually() {
     shell("apt-get purge -qq -y other");
-    let made = install_each_at_once(&["other", "nosuch"]);
-    assert_eq!(made[0], Ok(vec!["other".to_owned()]));
-    assert!(made[1].is_err(), "{made:?}");
+    let results = install_each_at_once(&["other", "nosuch"]);
+    assert_eq!(results[0], Ok(vec!["other".to_owned()]));
+    assert!(results[1].is_err(), "{results:?}");
 }

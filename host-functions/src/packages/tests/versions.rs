@@ -73,7 +73,7 @@ fn theirs(manager: Manager, pairs: &[(String, String)]) -> Vec<Ordering> {
         };
         writeln!(script, "{line}").unwrap();
     }
-    let told = if matches!(manager, Manager::Dnf | Manager::Zypper) {
+    let stdout = if matches!(manager, Manager::Dnf | Manager::Zypper) {
         std::fs::write("/tmp/versions.lua", script).unwrap();
         shell("rpm --eval '%{lua:dofile(\"/tmp/versions.lua\")}'")
     } else {
@@ -86,12 +86,12 @@ fn theirs(manager: Manager, pairs: &[(String, String)]) -> Vec<Ordering> {
         ">" | "1" => Ordering::Greater,
         other => panic!("no order: {other}"),
     };
-    told.split_whitespace().map(order).collect()
+    stdout.split_whitespace().map(order).collect()
 }
 
 #[test]
 #[ignore = "run in a machine, by another test"]
-fn versions_have_the_managers_own_order() {
+fn version_order_matches_manager() {
     let (manager, mut source) = (manager(), Source(7));
     let pairs: Vec<_> = (0..PAIRS).map(|_| (source.version(manager), source.version(manager))).collect();
     let theirs = theirs(manager, &pairs);

@@ -8,22 +8,23 @@
 //! With another root than `/`, programs run inside that root. Text from a guest reaches this module
 //! only after a syntax check.
 
-mod place;
+mod sandbox;
 mod watch;
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
 use host_access::text::with_output;
-use place::ToolSandbox;
-use rustix::process::{Pid, Signal, kill_process_group};
-use watch::Watched;
+use rustix::process::Signal;
+use sandbox::ToolSandbox;
+use watch::ChildWatcher;
 
 use crate::Interrupt;
 use crate::error::HostCallError;
+use crate::system_tool::{self, SYSTEM_PATH};
 use crate::systemd::Systemd;
 use crate::tree::root::Root;
 
@@ -38,7 +39,7 @@ const SCOPE_TIME: Duration = Duration::from_secs(5);
 
 /// Access of a program to the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mode {
+pub(crate) enum ToolMode {
     /// The program only reads.
     Read,
     /// The program fetches data, and can be killed at any time.
@@ -55,14 +56,14 @@ pub(crate) struct ToolInvocation {
     pub arguments: Vec<String>,
     /// Variables in addition to those that every program gets.
     pub environment: &'static [(&'static str, &'static str)],
-    pub mode: Mode,
+    pub mode: ToolMode,
     /// Directories that a program must write to even when it only reads. The changes are
     /// discarded.
     pub scratch: &'static [&'static str],
 }
 
 impl ToolInvocation {
-    pub(crate) fn new(mode: Mode, programs: &'static [&'static str], arguments: &[&str]) -> Self {
+    pub(crate) fn new(mode: ToolMode, programs: &'static [&'static str], arguments: &[&str]) -> Self {
         let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
         Self { programs, arguments, environment: &[], mode, scratch: &[] }
     }
@@ -85,16 +86,15 @@ impl ToolInvocation {
     }
 }
 
-/// Result of a program.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Finished {
+pub(crate) struct ToolOutput {
     /// Exit code, or `None` if a signal killed the program.
     pub code: Option<i32>,
     pub stdout: Vec<u8>,
     pub stderr: Vec<u8>,
 }
 
-impl Finished {
+impl ToolOutput {
     /// Returns the standard output as text.
     pub(crate) fn text(&self) -> std::borrow::Cow<'_, str> {
         String::from_utf8_lossy(&self.stdout)
@@ -120,7 +120,7 @@ pub(crate) trait Tools {
     /// # Errors
     /// Fails with `unsupported` if the program is not on the node. Kills it at the deadline and
     /// fails with `deadline`.
-    fn run(&self, order: &ToolInvocation) -> Result<Finished, HostCallError>;
+    fn run(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError>;
 
     /// Returns the root of the node.
     fn root(&self) -> &Root;
@@ -138,17 +138,17 @@ pub(crate) struct NodeTools<'n> {
 }
 
 impl Tools for NodeTools<'_> {
-    fn run(&self, order: &ToolInvocation) -> Result<Finished, HostCallError> {
+    fn run(&self, invocation: &ToolInvocation) -> Result<ToolOutput, HostCallError> {
         let failed = |errno| HostCallError::system(errno, "creating a file for a program's output");
-        let files = if order.mode == Mode::Change { Some(Files::new().map_err(failed)?) } else { None };
-        for program in order.programs {
-            match self.start(program, order, files.as_ref()) {
-                Ok(child) => return self.attend(child, order, files),
+        let files = if invocation.mode == ToolMode::Change { Some(OutputFiles::new().map_err(failed)?) } else { None };
+        for program in invocation.programs {
+            match self.start(program, invocation, files.as_ref()) {
+                Ok(child) => return self.wait_for_output(child, invocation, files),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 Err(error) => return Err(HostCallError::Other(format!("cannot start `{program}`: {error}"))),
             }
         }
-        Err(HostCallError::Unsupported(format!("`{}` is not installed on this node", order.name())))
+        Err(HostCallError::Unsupported(format!("`{}` is not installed on this node", invocation.name())))
     }
 
     fn root(&self) -> &Root {
@@ -161,73 +161,77 @@ impl Tools for NodeTools<'_> {
 }
 
 impl NodeTools<'_> {
-    fn start(&self, program: &str, order: &ToolInvocation, files: Option<&Files>) -> std::io::Result<Child> {
-        #[expect(clippy::disallowed_methods, reason = "runs the programs of the package managers")]
-        let mut command = Command::new(program);
-        command.args(&order.arguments).env_clear();
-        command.env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin").env("HOME", "/root").env("LC_ALL", "C.UTF-8").env("COLUMNS", "250");
-        command.envs(order.environment.iter().copied());
-        command.stdin(Stdio::null());
+    fn start(&self, program: &str, invocation: &ToolInvocation, files: Option<&OutputFiles>) -> std::io::Result<Child> {
+        let mut command = system_tool::command(program, SYSTEM_PATH, "C.UTF-8");
+        command.args(&invocation.arguments).env("HOME", "/root").env("COLUMNS", "250");
+        command.envs(invocation.environment.iter().copied());
         match files {
             Some(files) => command.stdout(files.stdout.try_clone()?).stderr(files.stderr.try_clone()?),
             None => command.stdout(Stdio::piped()).stderr(Stdio::piped()),
         };
-        let place = ToolSandbox::of(self.root, order)?;
+        let sandbox = ToolSandbox::of(self.root, invocation)?;
         #[allow(unsafe_code, reason = "between fork and exec, only system calls run, on memory that was allocated before")]
         // SAFETY: `enter` does not allocate memory or take a lock.
         unsafe {
-            command.pre_exec(move || place.enter().map_err(Into::into));
+            command.pre_exec(move || sandbox.enter().map_err(Into::into));
         }
         command.spawn()
     }
 
     /// Reads the output of a program until it exits. At the deadline, leaves a program alone that
     /// changes packages, and kills any other.
-    fn attend(&self, mut child: Child, order: &ToolInvocation, files: Option<Files>) -> Result<Finished, HostCallError> {
-        let must_finish = order.mode == Mode::Change;
+    fn wait_for_output(
+        &self,
+        mut child: Child,
+        invocation: &ToolInvocation,
+        files: Option<OutputFiles>,
+    ) -> Result<ToolOutput, HostCallError> {
+        let must_finish = invocation.mode == ToolMode::Change;
         if must_finish {
-            self.give_scope(&child);
+            self.move_to_scope(&child);
         }
-        let watched = Watched::of(&mut child).map_err(|errno| HostCallError::system(errno, "watching a program"));
-        let mut watched = match watched {
-            Ok(watched) => watched,
+        let watcher = ChildWatcher::of(&mut child).map_err(|errno| HostCallError::system(errno, "watching a program"));
+        let mut watcher = match watcher {
+            Ok(watcher) => watcher,
             Err(error) => {
                 if !must_finish {
-                    end(&mut child, Duration::ZERO);
+                    terminate(&mut child, Duration::ZERO);
                 }
                 return Err(error);
             }
         };
-        if !watched.until(self.deadline, || must_finish && self.interrupt.is_urgent()) {
+        if !watcher.until(self.deadline, || must_finish && self.interrupt.is_urgent()) {
             if must_finish {
-                let told = format!("`{}` is still at work (process {}); the next run waits for it", order.name(), child.id());
-                return Err(HostCallError::StillAtWork(told));
+                let message =
+                    format!("`{}` is still at work (process {}); the next run waits for it", invocation.name(), child.id());
+                return Err(HostCallError::StillAtWork(message));
             }
-            end(&mut child, if order.mode == Mode::Fetch { GRACE } else { Duration::ZERO });
+            terminate(&mut child, if invocation.mode == ToolMode::Fetch { GRACE } else { Duration::ZERO });
             return Err(HostCallError::Deadline);
         }
-        let status = child.wait().map_err(|error| HostCallError::Other(format!("waiting for `{}`: {error}", order.name())))?;
+        let status =
+            child.wait().map_err(|error| HostCallError::Other(format!("waiting for `{}`: {error}", invocation.name())))?;
         // A daemon that a package has started may keep the streams open, so this only reads the
         // available output.
-        watched.drain();
-        let Watched { stdout, stderr, .. } = watched;
+        watcher.drain();
+        let ChildWatcher { stdout, stderr, .. } = watcher;
         if stdout.cut || stderr.cut {
-            let told = format!("the output of `{}` exceeds the limit of {MAX_OUTPUT} bytes", order.name());
-            return Err(HostCallError::TooLarge(told));
+            let message = format!("the output of `{}` exceeds the limit of {MAX_OUTPUT} bytes", invocation.name());
+            return Err(HostCallError::TooLarge(message));
         }
-        tracing::debug!(program = order.name(), code = ?status.code(), signal = ?status.signal(), "a package manager's program ended");
+        tracing::debug!(program = invocation.name(), code = ?status.code(), signal = ?status.signal(), "a package manager's program ended");
         let (stdout, stderr) = match files {
             Some(files) => {
                 files.read().map_err(|error| HostCallError::Other(format!("reading the output of a program: {error}")))?
             }
             None => (stdout.bytes, stderr.bytes),
         };
-        Ok(Finished { code: status.code(), stdout, stderr })
+        Ok(ToolOutput { code: status.code(), stdout, stderr })
     }
 
     /// Moves a program to a systemd scope of its own. It then finishes even if the service or
     /// session of this process is stopped.
-    fn give_scope(&self, child: &Child) {
+    fn move_to_scope(&self, child: &Child) {
         if self.root.is_system() && self.systemd.is_init() {
             let name = format!("runtime-packages-{}.scope", child.id());
             if let Err(error) = self.systemd.start_scope(&name, child.id(), Instant::now() + SCOPE_TIME) {
@@ -238,12 +242,12 @@ impl NodeTools<'_> {
 }
 
 /// Output files of a program. Unlike a pipe, they exist as long as the program.
-struct Files {
+struct OutputFiles {
     stdout: File,
     stderr: File,
 }
 
-impl Files {
+impl OutputFiles {
     fn new() -> Result<Self, rustix::io::Errno> {
         let file = || rustix::fs::memfd_create(c"output", rustix::fs::MemfdFlags::CLOEXEC).map(File::from);
         Ok(Self { stdout: file()?, stderr: file()? })
@@ -262,14 +266,12 @@ impl Files {
 }
 
 /// Terminates a program and its process group, and waits for it. After `grace`, kills them.
-fn end(child: &mut Child, grace: Duration) {
-    let Some(group) = i32::try_from(child.id()).ok().and_then(Pid::from_raw) else { return };
+fn terminate(child: &mut Child, grace: Duration) {
     let until = Instant::now() + grace;
-    // The group may already be gone, which is no error. Other errors cannot be handled here.
-    let _ = kill_process_group(group, Signal::TERM);
+    system_tool::signal_group(child, Signal::TERM);
     while Instant::now() < until && matches!(child.try_wait(), Ok(None)) {
         std::thread::sleep(Duration::from_millis(20));
     }
-    let _ = kill_process_group(group, Signal::KILL);
+    system_tool::signal_group(child, Signal::KILL);
     let _ = child.wait();
 }

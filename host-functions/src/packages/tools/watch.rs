@@ -10,28 +10,26 @@ use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use super::MAX_OUTPUT;
+use crate::system_tool;
 
 /// Interval between checks if the caller gives up.
-const STEP: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Output stream of a program.
-pub(super) struct Stream<F> {
+pub(super) struct OutputPipe<F> {
     file: Option<F>,
     pub bytes: Vec<u8>,
     pub cut: bool,
 }
 
-impl<F: Read + AsFd> Stream<F> {
+impl<F: Read + AsFd> OutputPipe<F> {
     fn of(file: Option<F>) -> Result<Self, Errno> {
-        if let Some(file) = &file {
-            let flags = rustix::fs::fcntl_getfl(file)?;
-            rustix::fs::fcntl_setfl(file, flags | rustix::fs::OFlags::NONBLOCK)?;
-        }
+        file.iter().try_for_each(system_tool::set_nonblocking)?;
         Ok(Self { file, bytes: Vec::new(), cut: false })
     }
 
     /// Reads the available output.
-    fn take(&mut self) {
+    fn read_available(&mut self) {
         let mut block = [0; 64 * 1024];
         while let Some(file) = &mut self.file {
             match file.read(&mut block) {
@@ -50,17 +48,17 @@ impl<F: Read + AsFd> Stream<F> {
 }
 
 /// Running program and its output streams.
-pub(super) struct Watched {
+pub(super) struct ChildWatcher {
     process: OwnedFd,
-    pub stdout: Stream<ChildStdout>,
-    pub stderr: Stream<ChildStderr>,
+    pub stdout: OutputPipe<ChildStdout>,
+    pub stderr: OutputPipe<ChildStderr>,
 }
 
-impl Watched {
+impl ChildWatcher {
     pub(super) fn of(child: &mut Child) -> Result<Self, Errno> {
         let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw).ok_or(Errno::SRCH)?;
         let process = pidfd_open(pid, PidfdFlags::empty())?;
-        Ok(Self { process, stdout: Stream::of(child.stdout.take())?, stderr: Stream::of(child.stderr.take())? })
+        Ok(Self { process, stdout: OutputPipe::of(child.stdout.take())?, stderr: OutputPipe::of(child.stderr.take())? })
     }
 
     /// Reads output until the program exits. Returns false if `deadline` passes first, or if the
@@ -71,7 +69,7 @@ impl Watched {
             if left.is_zero() || gives_up() {
                 return false;
             }
-            let left = left.min(STEP);
+            let left = left.min(POLL_INTERVAL);
             let timeout = Timespec { tv_sec: left.as_secs().try_into().unwrap_or(i64::MAX), tv_nsec: left.subsec_nanos().into() };
             let ended = {
                 let mut fds = vec![PollFd::new(&self.process, PollFlags::IN)];
@@ -90,7 +88,7 @@ impl Watched {
     }
 
     pub(super) fn drain(&mut self) {
-        self.stdout.take();
-        self.stderr.take();
+        self.stdout.read_available();
+        self.stderr.read_available();
     }
 }

@@ -10,12 +10,12 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group};
 use zeroize::Zeroizing;
 
-use super::launch::{ConfinedStatus, Launched, ended_as};
-use super::order::{HelperError, Leftovers, ProcessReport, ProcessSpec, ProcessStatus, SensitiveBytes};
+use super::launch::{ConfinedStatus, LaunchedProcess, to_process_status};
+use super::spec::{HelperError, Leftovers, ProcessReport, ProcessSpec, ProcessStatus, SensitiveBytes};
 use super::{control_group, tree};
 
 /// Time for a program to end after SIGTERM.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REPORT_GRACE: Duration = Duration::from_secs(5);
 
 /// Time for leftover processes to end by themselves, such as the last one of a pipeline.
 const GRACE: Duration = Duration::from_millis(500);
@@ -28,39 +28,40 @@ const MAX_FAILURE: usize = 16 * 1024;
 
 /// Waits for the end of `launched` and of everything that it started.
 pub(super) fn watch(
-    order: &ProcessSpec,
-    launched: Launched,
+    spec: &ProcessSpec,
+    launched: LaunchedProcess,
     host: BorrowedFd<'_>,
     deadline: Instant,
 ) -> Result<ProcessReport, HelperError> {
-    let Launched { child, handle, stdout, stderr, failures, status, watch } = launched;
-    let limit = order.output_limit as usize;
-    let mut streams = [Stream::new(stdout, limit)?, Stream::new(stderr, limit)?, Stream::new(failures, MAX_FAILURE)?];
-    let mut status = status.map(|status| Stream::new(status, MAX_FAILURE)).transpose()?;
-    let why = until_ended(&mut streams, (child, handle.as_fd()), host, deadline);
+    let LaunchedProcess { child, handle, stdout, stderr, failures, status, watch } = launched;
+    let limit = spec.output_limit as usize;
+    let mut streams =
+        [CapturePipe::new(stdout, limit)?, CapturePipe::new(stderr, limit)?, CapturePipe::new(failures, MAX_FAILURE)?];
+    let mut status = status.map(|status| CapturePipe::new(status, MAX_FAILURE)).transpose()?;
+    let outcome = until_ended(&mut streams, (child, handle.as_fd()), host, deadline);
     let mut ended = None;
     let mut left_processes = false;
-    if why == Why::Ended {
+    if outcome == WatchOutcome::Ended {
         let reaped = tree::reap(Some(child));
-        ended = reaped.status.and_then(ended_as);
-        left_processes = reaped.more && order.leftovers == Leftovers::End && !end_by_themselves(&mut streams, deadline);
+        ended = reaped.status.and_then(to_process_status);
+        left_processes = reaped.more && spec.leftovers == Leftovers::End && !wait_for_leftovers(&mut streams, deadline);
     }
-    if why != Why::Ended || left_processes {
-        if let Some(group) = &order.control_group {
+    if outcome != WatchOutcome::Ended || left_processes {
+        if let Some(group) = &spec.control_group {
             control_group::kill_all(group);
         }
         tree::end().map_err(|processes| HelperError::Living { processes })?;
     }
-    streams.iter_mut().chain(&mut status).for_each(Stream::read);
+    streams.iter_mut().chain(&mut status).for_each(CapturePipe::read);
     let [stdout, stderr, failures] = streams;
-    if let Ok(failure) = serde_json::from_slice(&failures.kept) {
+    if let Ok(failure) = serde_json::from_slice(&failures.captured) {
         return Err(failure);
     }
-    let ended = match (why, status) {
-        (Why::HostGone, _) => return Err(HelperError::other("watching the program", "the host process has exited")),
-        (Why::Late, _) => Some(ConfinedStatus::of(ProcessStatus::TimedOut)),
-        (Why::Ended, Some(status)) => serde_json::from_slice(&status.kept).ok(),
-        (Why::Ended, None) => ended.map(ConfinedStatus::of),
+    let ended = match (outcome, status) {
+        (WatchOutcome::HostGone, _) => return Err(HelperError::other("watching the program", "the host process has exited")),
+        (WatchOutcome::TimedOut, _) => Some(ConfinedStatus::of(ProcessStatus::TimedOut)),
+        (WatchOutcome::Ended, Some(status)) => serde_json::from_slice(&status.captured).ok(),
+        (WatchOutcome::Ended, None) => ended.map(ConfinedStatus::of),
     };
     let missing = || HelperError::other("watching the program", "the program ended without an exit status");
     let ConfinedStatus { ended, blocked, opened_moved_secret } = ended.ok_or_else(missing)?;
@@ -70,8 +71,8 @@ pub(super) fn watch(
     let blocked = if touched_watched || opened_moved_secret == Some(true) { Vec::new() } else { blocked };
     Ok(ProcessReport {
         ended,
-        stdout: stdout.kept,
-        stderr: stderr.kept,
+        stdout: stdout.captured,
+        stderr: stderr.captured,
         cut,
         left_processes,
         blocked,
@@ -82,13 +83,18 @@ pub(super) fn watch(
 
 /// Reason why the watch has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Why {
+enum WatchOutcome {
     Ended,
-    Late,
+    TimedOut,
     HostGone,
 }
 
-fn until_ended(streams: &mut [Stream; 3], child: (Pid, BorrowedFd<'_>), host: BorrowedFd<'_>, deadline: Instant) -> Why {
+fn until_ended(
+    streams: &mut [CapturePipe; 3],
+    child: (Pid, BorrowedFd<'_>),
+    host: BorrowedFd<'_>,
+    deadline: Instant,
+) -> WatchOutcome {
     let (mut deadline, mut listens) = (deadline, PollFlags::IN);
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
@@ -96,23 +102,23 @@ fn until_ended(streams: &mut [Stream; 3], child: (Pid, BorrowedFd<'_>), host: Bo
         let [child_ended, host_spoke] = wait(streams, watched, left);
         if host_spoke {
             if rustix::io::read(host, &mut [0; 1]) != Ok(1) {
-                return Why::HostGone;
+                return WatchOutcome::HostGone;
             }
             // The program leads its own process group.
             let _ = kill_process_group(child.0, Signal::TERM);
-            (deadline, listens) = (deadline.min(Instant::now() + PATIENCE), PollFlags::empty());
+            (deadline, listens) = (deadline.min(Instant::now() + REPORT_GRACE), PollFlags::empty());
         }
         if child_ended {
-            return Why::Ended;
+            return WatchOutcome::Ended;
         }
         if left.is_zero() {
-            return Why::Late;
+            return WatchOutcome::TimedOut;
         }
     }
 }
 
 /// Returns true if the leftover processes end by themselves within `GRACE`.
-fn end_by_themselves(streams: &mut [Stream; 3], deadline: Instant) -> bool {
+fn wait_for_leftovers(streams: &mut [CapturePipe; 3], deadline: Instant) -> bool {
     let until = deadline.min(Instant::now() + GRACE);
     while tree::reap(None).more {
         if Instant::now() >= until {
@@ -126,7 +132,7 @@ fn end_by_themselves(streams: &mut [Stream; 3], deadline: Instant) -> bool {
 
 /// Waits for an event and reads available output. Returns true for each descriptor in `watched`
 /// with an event.
-fn wait<const N: usize>(streams: &mut [Stream; 3], watched: [PollFd<'_>; N], limit: Duration) -> [bool; N] {
+fn wait<const N: usize>(streams: &mut [CapturePipe; 3], watched: [PollFd<'_>; N], limit: Duration) -> [bool; N] {
     let mut happened = [false; N];
     let mut ready = [false; 3];
     {
@@ -155,20 +161,20 @@ fn wait<const N: usize>(streams: &mut [Stream; 3], watched: [PollFd<'_>; N], lim
 }
 
 /// Reading end of a pipe.
-struct Stream {
+struct CapturePipe {
     /// `None` after the end of the stream.
     end: Option<OwnedFd>,
-    kept: SensitiveBytes,
+    captured: SensitiveBytes,
     limit: usize,
     cut: bool,
 }
 
-impl Stream {
+impl CapturePipe {
     fn new(end: OwnedFd, limit: usize) -> Result<Self, HelperError> {
         fcntl_getfl(&end)
             .and_then(|flags| fcntl_setfl(&end, flags | OFlags::NONBLOCK))
             .map_err(|errno| HelperError::other("watching the program", errno))?;
-        Ok(Self { end: Some(end), kept: SensitiveBytes::default(), limit, cut: false })
+        Ok(Self { end: Some(end), captured: SensitiveBytes::default(), limit, cut: false })
     }
 
     /// Reads available output, at most a few buffers. A program that writes without end must not
@@ -188,8 +194,8 @@ impl Stream {
     }
 
     fn keep(&mut self, bytes: &[u8]) {
-        let room = self.limit.saturating_sub(self.kept.len()).min(bytes.len());
-        self.kept.extend_from_slice(&bytes[..room]);
+        let room = self.limit.saturating_sub(self.captured.len()).min(bytes.len());
+        self.captured.extend_from_slice(&bytes[..room]);
         self.cut |= room < bytes.len();
     }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use host_access::text::truncate;
 
 /// Maximum time to wait for the end of a group's processes.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REPORT_GRACE: Duration = Duration::from_secs(5);
 
 /// Prefix of all group names of this program.
 const PREFIX: &str = "runtime-";
@@ -59,7 +59,7 @@ impl ControlGroup {
     /// Returns a group called `runtime-NAME` below the group of this process, without creating it.
     /// Returns `None` if the node has no cgroups version 2, or if this process may not create
     /// groups there.
-    pub fn beside_us(name: &str) -> Option<Self> {
+    pub fn below_current(name: &str) -> Option<Self> {
         let mount = mount()?;
         let ours = own_group()?;
         let path = format!("{}/{PREFIX}{name}", ours.trim_end_matches('/'));
@@ -70,9 +70,6 @@ impl ControlGroup {
 
     /// Returns the group at `path`, which another run got from [`ControlGroup::path`]. Returns
     /// `None` if the node has no cgroups version 2, because the group cannot exist then.
-    ///
-    /// # Errors
-    /// Fails if `path` cannot be the path of a group of this program.
     pub fn named(path: &str) -> Result<Option<Self>, ControlGroupError> {
         let last = path.rsplit('/').next().unwrap_or_default();
         let usual = path.starts_with('/') && !path.split('/').any(|part| part == "..") && !path.contains('\0');
@@ -93,9 +90,6 @@ impl ControlGroup {
     }
 
     /// Creates the group if it does not exist.
-    ///
-    /// # Errors
-    /// Fails if the operating system returns an error.
     #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs; a control group is a directory")]
     pub fn make(&self) -> Result<(), ControlGroupError> {
         match std::fs::create_dir(self.directory()) {
@@ -111,7 +105,7 @@ impl ControlGroup {
     /// few seconds.
     #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs; a control group is a directory")]
     pub fn end(&self) -> Result<(), ControlGroupError> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + REPORT_GRACE;
         loop {
             kill_all(&self.directory());
             match remove(&self.directory()) {
@@ -190,7 +184,8 @@ mod tests {
     #[test]
     fn end_kills_processes_in_group() {
         let name = format!("test-{}", std::process::id());
-        let group = ControlGroup::beside_us(&name).expect("this test needs control groups of version 2, and the rights of root");
+        let group =
+            ControlGroup::below_current(&name).expect("this test needs control groups of version 2, and the rights of root");
         group.make().unwrap();
         group.make().unwrap();
         let below = group.directory().join("container/init");

@@ -1,6 +1,6 @@
 //! Helper role of this executable: the reaper of one program and everything that it starts.
 //!
-//! The helper has one thread. It reads its order from standard input and writes its report to
+//! The helper has one thread. It reads its spec from standard input and writes its report to
 //! standard output. If its input closes, the host is gone. The helper then kills everything and
 //! exits. Another byte on its input means that the program must end soon. The helper leads its own
 //! session, so that signals from the host's terminal do not reach it.
@@ -15,14 +15,14 @@ use std::time::Instant;
 use rustix::io::{Errno, FdFlags, fcntl_setfd};
 use rustix::process::{DumpableBehavior, getpid, set_child_subreaper, set_dumpable_behavior, setsid};
 
-use super::order::{HelperError, ProcessReport, ProcessSpec, write_report};
+use super::spec::{HelperError, ProcessReport, ProcessSpec, write_report};
 use super::{capture, launch};
 
 /// First argument that makes this executable the helper. No command of the command line can look
 /// like it.
 pub const HELPER_ARGUMENT: &str = "\u{1}process";
 
-/// Serves one order if `arguments` make this process a helper, and returns `None` otherwise.
+/// Serves one spec if `arguments` make this process a helper, and returns `None` otherwise.
 /// `arguments` start with the program's name.
 ///
 /// Every executable that runs programs through [`super::Runner::this_program`] must call this
@@ -37,9 +37,9 @@ pub fn helper(arguments: &[OsString]) -> Option<ExitCode> {
 
 fn serve() -> io::Result<()> {
     let stdin = io::stdin();
-    // Without a buffer, so that bytes after the order stay in the pipe.
-    let order = ProcessSpec::read(&mut File::from(stdin.as_fd().try_clone_to_owned()?))?;
-    let report = run(&order, stdin.as_fd());
+    // Without a buffer, so that bytes after the spec stay in the pipe.
+    let spec = ProcessSpec::read(&mut File::from(stdin.as_fd().try_clone_to_owned()?))?;
+    let report = run(&spec, stdin.as_fd());
     write_report(&mut io::stdout().lock(), &report)
 }
 
@@ -62,14 +62,14 @@ fn keep_files() -> io::Result<()> {
     Ok(())
 }
 
-fn run(order: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, HelperError> {
-    let deadline = Instant::now() + order.timeout;
+fn run(spec: &ProcessSpec, host: BorrowedFd<'_>) -> Result<ProcessReport, HelperError> {
+    let deadline = Instant::now() + spec.timeout;
     keep_files().map_err(|error| HelperError::other("closing inherited files", error))?;
     // This only fails if the process already leads a group, which keeps it just as separate.
     let _ = setsid();
     set_child_subreaper(Some(getpid())).map_err(|errno| HelperError::other("becoming the subreaper of the program", errno))?;
-    let launched = launch::launch(order)?;
+    let launched = launch::launch(spec)?;
     // A core dump of this process could contain secrets. The program has its own setting.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
-    capture::watch(order, launched, host, deadline)
+    capture::watch(spec, launched, host, deadline)
 }

@@ -15,12 +15,12 @@ use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, PidfdFlags, Signal, WaitOptions, WaitStatus, pidfd_open, set_parent_process_death_signal};
 use serde::{Deserialize, Serialize};
 
-use super::order::{HelperError, ProcessCredentials, ProcessIsolation, ProcessSpec, ProcessStatus, starting};
+use super::spec::{HelperError, ProcessCredentials, ProcessIsolation, ProcessSpec, ProcessStatus, starting};
 use super::view::PrivateCopy;
 use super::{confine, own_root};
 
 /// Started program, with the descriptors to watch it.
-pub(super) struct Launched {
+pub(super) struct LaunchedProcess {
     /// Child of this process: the program, or the first process of its namespaces.
     pub(super) child: Pid,
     /// Handle that becomes readable when the child ends.
@@ -38,7 +38,7 @@ pub(super) struct Launched {
 }
 
 /// Pipe ends on the side of the program.
-struct Ends {
+struct ChildPipes {
     stdin: File,
     stdout: OwnedFd,
     stderr: OwnedFd,
@@ -46,21 +46,21 @@ struct Ends {
     status: OwnedFd,
 }
 
-pub(super) fn launch(order: &ProcessSpec) -> Result<Launched, HelperError> {
+pub(super) fn launch(spec: &ProcessSpec) -> Result<LaunchedProcess, HelperError> {
     let pipe = || pipe_with(PipeFlags::CLOEXEC).map_err(|errno| HelperError::other("creating a pipe", errno));
     let (stdout, stdout_end) = pipe()?;
     let (stderr, stderr_end) = pipe()?;
     let (failures, failures_end) = pipe()?;
     let (status, status_end) = pipe()?;
-    let stdin = input(&order.stdin).map_err(|error| HelperError::other("storing the program's input", error))?;
-    let ends = Ends { stdin, stdout: stdout_end, stderr: stderr_end, failures: failures_end, status: status_end };
-    let confined = match &order.manner {
+    let stdin = input(&spec.stdin).map_err(|error| HelperError::other("storing the program's input", error))?;
+    let ends = ChildPipes { stdin, stdout: stdout_end, stderr: stderr_end, failures: failures_end, status: status_end };
+    let confined = match &spec.isolation {
         ProcessIsolation::Confined(view) => Some((view, confine::UserNamespace::make())),
         ProcessIsolation::Free | ProcessIsolation::NoNewRights => None,
     };
     let is_watching = confined.as_ref().is_some_and(|(view, _)| !view.watched.is_empty());
     let watch = is_watching.then(confine::FileWatch::new).transpose()?;
-    let has_namespace = match (&confined, &order.root) {
+    let has_namespace = match (&confined, &spec.root) {
         (None, None) => false,
         (Some(_), _) => {
             separate_processes().map(|()| true).map_err(|errno| HelperError::confine("creating a process namespace", errno))?
@@ -69,12 +69,12 @@ pub(super) fn launch(order: &ProcessSpec) -> Result<Launched, HelperError> {
         (None, Some(_)) => separate_processes().is_ok(),
     };
     let child = in_child(|| match confined {
-        Some((view, users)) => first_of_namespace(order, ends, view, users, watch.as_ref()),
-        None if has_namespace => first_in_root(order, ends),
-        None => program(order, ends, Place::Here),
+        Some((view, users)) => first_of_namespace(spec, ends, view, users, watch.as_ref()),
+        None if has_namespace => first_in_root(spec, ends),
+        None => program(spec, ends, StartLocation::Here),
     })?;
     let handle = pidfd_open(child, PidfdFlags::empty()).map_err(|errno| HelperError::other("watching the program", errno))?;
-    Ok(Launched { child, handle, stdout, stderr, failures, status: has_namespace.then_some(status), watch })
+    Ok(LaunchedProcess { child, handle, stdout, stderr, failures, status: has_namespace.then_some(status), watch })
 }
 
 /// Gives the next children of this process their own process namespace.
@@ -107,26 +107,25 @@ fn input(bytes: &[u8]) -> io::Result<File> {
 
 /// Replaces this process with the program. Returns only if that fails, after reporting the
 /// failure.
-fn program(order: &ProcessSpec, ends: Ends, place: Place<'_>) {
+fn program(spec: &ProcessSpec, ends: ChildPipes, location: StartLocation<'_>) {
     let failures = ends.failures.as_fd().try_clone_to_owned();
-    let Err(failure) = start(order, ends, place);
+    let Err(failure) = start(spec, ends, location);
     if let Ok(failures) = failures {
-        tell(failures, &failure);
+        report_failure(failures, &failure);
     }
 }
 
-/// Place in which a program starts.
-enum Place<'a> {
+/// Root in which a program starts.
+enum StartLocation<'a> {
     /// This process's own root, or only a changed one.
     Here,
     /// Another root, which this process has already entered.
     Root,
     /// Private copy of the node, which this process has already entered.
-    Copy(Walls<'a>),
+    Copy(Confinement<'a>),
 }
 
-/// Confinement of a program.
-struct Walls<'a> {
+struct Confinement<'a> {
     view: &'a PrivateCopy,
     enclosure: confine::Enclosure,
     users: Option<confine::UserNamespace>,
@@ -137,9 +136,9 @@ struct Walls<'a> {
 #[derive(Serialize, Deserialize)]
 pub(super) struct ConfinedStatus {
     pub(super) ended: ProcessStatus,
-    /// See [`Report::blocked`](super::Report::blocked).
+    /// See [`ProcessReport::blocked`](super::ProcessReport::blocked).
     pub(super) blocked: Vec<String>,
-    /// See [`Report::opened_moved_secret`](super::Report::opened_moved_secret).
+    /// See [`ProcessReport::opened_moved_secret`](super::ProcessReport::opened_moved_secret).
     pub(super) opened_moved_secret: Option<bool>,
 }
 
@@ -154,8 +153,8 @@ impl ConfinedStatus {
 /// program, reaps leftover processes, and reports the exit status. When this process ends, the
 /// kernel kills all others in the namespace.
 fn first_of_namespace(
-    order: &ProcessSpec,
-    ends: Ends,
+    spec: &ProcessSpec,
+    ends: ChildPipes,
     view: &PrivateCopy,
     users: Option<confine::UserNamespace>,
     watch: Option<&confine::FileWatch>,
@@ -163,15 +162,15 @@ fn first_of_namespace(
     let pair = || confine::pair().map_err(|errno| HelperError::other("creating a pipe", errno));
     let opens = view.known_secret_files.as_deref().and_then(confine::OpenWatch::new);
     let prepared = follow_parent(ends.failures.as_fd())
-        .and_then(|()| confine::enclose(order.root.as_deref(), view, watch, opens.as_ref()))
+        .and_then(|()| confine::enclose(spec.root.as_deref(), view, watch, opens.as_ref()))
         .and_then(|enclosure| Ok((enclosure, pair()?)));
     let (enclosure, (offer, listener)) = match prepared {
         Ok(prepared) => prepared,
-        Err(failure) => return tell(ends.failures, &failure),
+        Err(failure) => return report_failure(ends.failures, &failure),
     };
     let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else { return };
-    let (walls, processes) = (Walls { view, enclosure, users, offer }, confine::ProcessListWatch::new());
-    match in_child(|| program(order, ends, Place::Copy(walls))) {
+    let (confinement, processes) = (Confinement { view, enclosure, users, offer }, confine::ProcessListWatch::new());
+    match in_child(|| program(spec, ends, StartLocation::Copy(confinement))) {
         Ok(child) => {
             drop(failures);
             let blocked = listener.answer(child, enclosure.open_sockets(view));
@@ -182,28 +181,28 @@ fn first_of_namespace(
                 ConfinedStatus { ended, blocked, opened_moved_secret: opens.as_ref().and_then(confine::OpenWatch::finish) }
             });
         }
-        Err(failure) => tell(failures, &failure),
+        Err(failure) => report_failure(failures, &failure),
     }
 }
 
 /// Runs as the first process of a program that may change its own root, but nothing outside of it.
-fn first_in_root(order: &ProcessSpec, ends: Ends) {
-    let prepared = follow_parent(ends.failures.as_fd()).and_then(|()| join_group(order)).and_then(|()| enter_root(order));
+fn first_in_root(spec: &ProcessSpec, ends: ChildPipes) {
+    let prepared = follow_parent(ends.failures.as_fd()).and_then(|()| join_group(spec)).and_then(|()| enter_root(spec));
     if let Err(failure) = prepared {
-        return tell(ends.failures, &failure);
+        return report_failure(ends.failures, &failure);
     }
     let (Ok(status), Ok(failures)) = (ends.status.try_clone(), ends.failures.try_clone()) else { return };
-    match in_child(|| program(order, ends, Place::Root)) {
+    match in_child(|| program(spec, ends, StartLocation::Root)) {
         Ok(child) => {
             drop(failures);
             await_program(child, status, ConfinedStatus::of);
         }
-        Err(failure) => tell(failures, &failure),
+        Err(failure) => report_failure(failures, &failure),
     }
 }
 
-fn enter_root(order: &ProcessSpec) -> Result<(), HelperError> {
-    let Some(root) = &order.root else { return Ok(()) };
+fn enter_root(spec: &ProcessSpec) -> Result<(), HelperError> {
+    let Some(root) = &spec.root else { return Ok(()) };
     let entered = rustix::process::chdir(root).and_then(|()| own_root::enter()).and_then(|()| own_root::limit_rights());
     entered.map_err(|errno| HelperError::other("changing to the root of the node", errno))
 }
@@ -212,7 +211,7 @@ fn await_program(program: Pid, status: OwnedFd, describe: impl Fn(ProcessStatus)
     loop {
         match rustix::process::wait(WaitOptions::empty()) {
             Ok(Some((pid, ended))) if pid == program => {
-                if let Some(ended) = ended_as(ended) {
+                if let Some(ended) = to_process_status(ended) {
                     let text = serde_json::to_vec(&describe(ended)).unwrap_or_default();
                     let _ = File::from(status).write_all(&text);
                     return;
@@ -225,12 +224,12 @@ fn await_program(program: Pid, status: OwnedFd, describe: impl Fn(ProcessStatus)
 }
 
 /// Converts the status of a child. Returns `None` if the child has only stopped.
-pub(super) fn ended_as(status: WaitStatus) -> Option<ProcessStatus> {
+pub(super) fn to_process_status(status: WaitStatus) -> Option<ProcessStatus> {
     let code = status.exit_status().and_then(|code| u8::try_from(code).ok()).map(ProcessStatus::Exited);
     code.or_else(|| status.terminating_signal().and_then(|signal| u32::try_from(signal).ok()).map(ProcessStatus::Killed))
 }
 
-fn tell(to: OwnedFd, failure: &HelperError) {
+fn report_failure(to: OwnedFd, failure: &HelperError) {
     if let Ok(text) = serde_json::to_vec(failure) {
         // Only the helper reads this. If it is gone, nobody needs the failure.
         let _ = File::from(to).write_all(&text);
@@ -251,40 +250,40 @@ fn follow_parent(failures: BorrowedFd<'_>) -> Result<(), HelperError> {
 }
 
 #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
-fn start(order: &ProcessSpec, ends: Ends, place: Place<'_>) -> Result<std::convert::Infallible, HelperError> {
+fn start(spec: &ProcessSpec, ends: ChildPipes, location: StartLocation<'_>) -> Result<std::convert::Infallible, HelperError> {
     let failed = |doing: &str, errno: Errno| HelperError::start(doing, errno);
     // In its own session, the program has no terminal, and its signals to a group reach nobody
     // else.
     rustix::process::setsid().map_err(|errno| failed("creating a session", errno))?;
     follow_parent(ends.failures.as_fd())?;
-    match &place {
-        Place::Here => {
-            join_group(order)?;
-            enter_root(order)?;
+    match &location {
+        StartLocation::Here => {
+            join_group(spec)?;
+            enter_root(spec)?;
         }
-        Place::Root => {}
-        Place::Copy(walls) => {
-            join_group(order)?;
-            confine::enter(walls.users.as_ref())?;
+        StartLocation::Root => {}
+        StartLocation::Copy(confinement) => {
+            join_group(spec)?;
+            confine::enter(confinement.users.as_ref())?;
         }
     }
-    become_user(order.identity.as_ref())?;
+    become_user(spec.identity.as_ref())?;
     follow_parent(ends.failures.as_fd())?;
     // The private socket of systemd does not work from another process namespace.
-    let use_bus = matches!(place, Place::Copy(_)).then_some(("SYSTEMCTL_FORCE_BUS", "1"));
-    if let Place::Copy(Walls { view, enclosure, users, offer }) = place {
+    let use_bus = matches!(location, StartLocation::Copy(_)).then_some(("SYSTEMCTL_FORCE_BUS", "1"));
+    if let StartLocation::Copy(Confinement { view, enclosure, users, offer }) = location {
         confine::restrict(view, enclosure, users.as_ref(), offer)?;
-    } else if order.manner == ProcessIsolation::NoNewRights {
+    } else if spec.isolation == ProcessIsolation::NoNewRights {
         rustix::thread::set_no_new_privs(true).map_err(|errno| failed("setting `no_new_privs`", errno))?;
     }
-    rustix::process::umask(Mode::from_raw_mode(order.umask));
-    rustix::process::chdir(order.directory.as_str())
-        .map_err(|errno| HelperError::start(format!("entering the directory `{}`", order.directory), errno))?;
-    let mut command = Command::new(&order.program);
+    rustix::process::umask(Mode::from_raw_mode(spec.umask));
+    rustix::process::chdir(spec.directory.as_str())
+        .map_err(|errno| HelperError::start(format!("entering the directory `{}`", spec.directory), errno))?;
+    let mut command = Command::new(&spec.program);
     command.env_clear().envs(use_bus).stdin(ends.stdin).stdout(ends.stdout).stderr(ends.stderr);
-    command.args(order.arguments.iter().map(|argument| os(argument)));
-    command.envs(order.environment.iter().map(|(name, value)| (name, os(value))));
-    Err(HelperError::start(starting(&order.program), command.exec()))
+    command.args(spec.arguments.iter().map(|argument| os(argument)));
+    command.envs(spec.environment.iter().map(|(name, value)| (name, os(value))));
+    Err(HelperError::start(starting(&spec.program), command.exec()))
 }
 
 fn os(bytes: &[u8]) -> &std::ffi::OsStr {
@@ -292,8 +291,8 @@ fn os(bytes: &[u8]) -> &std::ffi::OsStr {
 }
 
 #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
-fn join_group(order: &ProcessSpec) -> Result<(), HelperError> {
-    let Some(group) = &order.control_group else { return Ok(()) };
+fn join_group(spec: &ProcessSpec) -> Result<(), HelperError> {
+    let Some(group) = &spec.control_group else { return Ok(()) };
     std::fs::write(group.join("cgroup.procs"), "0").map_err(|error| HelperError::other("entering the control group", error))
 }
 

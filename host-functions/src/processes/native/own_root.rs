@@ -57,9 +57,9 @@ pub(crate) fn limit_rights() -> Result<(), Errno> {
     drop_all_but(WITHIN_ROOT)
 }
 
-/// Ensures that no program of this process gets a capability that is not in `kept`.
-pub(super) fn drop_all_but(kept: CapabilitySet) -> Result<(), Errno> {
-    for capability in CapabilitySet::all().difference(kept).iter() {
+/// Ensures that no program of this process gets a capability that is not in `retained`.
+pub(super) fn drop_all_but(retained: CapabilitySet) -> Result<(), Errno> {
+    for capability in CapabilitySet::all().difference(retained).iter() {
         match remove_capability_from_bounding_set(capability) {
             // This kernel does not have the capability.
             Ok(()) | Err(Errno::INVAL) => {}

@@ -1,4 +1,4 @@
-//! Host side: starts a helper for one program, sends it the order, and waits for its report.
+//! Host side: starts a helper for one program, sends it the spec, and waits for its report.
 
 use std::io;
 use std::os::fd::AsFd as _;
@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::helper::HELPER_ARGUMENT;
-use super::order::{HelperError, ProcessReport, ProcessSpec, read_report};
+use super::spec::{HelperError, ProcessReport, ProcessSpec, read_report};
 use super::timed_output::TimedOutput;
 use crate::Interrupt;
 use crate::subprocess::OwnedChild;
 
 /// Additional time to wait for the report, after the program's own time. Killing a process tree
 /// takes a while.
-const PATIENCE: Duration = Duration::from_secs(15);
+const REPORT_GRACE: Duration = Duration::from_secs(15);
 
 /// Runs programs of the node.
 #[derive(Debug, Clone)]
@@ -83,12 +83,9 @@ impl Runner {
     }
 
     /// Runs the program to its end. Blocks until none of its processes is alive, except those that
-    /// the order allows to stay.
-    ///
-    /// # Errors
-    /// Fails if the program does not start, cannot be confined as ordered, or cannot be killed.
+    /// the spec allows to stay.
     #[allow(clippy::disallowed_methods, reason = "this is the interface that runs programs")]
-    pub fn run(&self, order: &ProcessSpec) -> Result<ProcessReport, RunError> {
+    pub fn run(&self, spec: &ProcessSpec) -> Result<ProcessReport, RunError> {
         let failed = |doing: &str, error: io::Error| RunError::Helper { doing: doing.into(), why: error.to_string() };
         let mut command = Command::new(&self.helper);
         command.arg(HELPER_ARGUMENT).env_clear().current_dir("/");
@@ -97,15 +94,16 @@ impl Runner {
         let mut helper = OwnedChild(child);
         // This pipe stays open until the report has arrived. The helper would take its end as the
         // end of the host.
-        let mut orders = helper.0.stdin.take().expect("stdin is a pipe");
-        order.write(&mut orders).map_err(|error| failed("sending the order to the helper process", error))?;
-        let running = self.interrupt.add(helper.0.id(), orders.as_fd()).map_err(|error| failed("starting the program", error))?;
+        let mut spec_pipe = helper.0.stdin.take().expect("stdin is a pipe");
+        spec.write(&mut spec_pipe).map_err(|error| failed("sending the order to the helper process", error))?;
+        let running =
+            self.interrupt.add(helper.0.id(), spec_pipe.as_fd()).map_err(|error| failed("starting the program", error))?;
         let reports = helper.0.stdout.take().expect("stdout is a pipe");
-        let mut reports = TimedOutput { from: reports, until: Instant::now() + order.timeout + PATIENCE };
+        let mut reports = TimedOutput { from: reports, until: Instant::now() + spec.timeout + REPORT_GRACE };
         let report = read_report(&mut reports).map_err(|error| failed("waiting for the report of the helper process", error))?;
         drop(running);
         helper.0.wait().map_err(|error| failed("waiting for the helper process to exit", error))?;
-        drop(orders);
+        drop(spec_pipe);
         report.map_err(RunError::from)
     }
 }

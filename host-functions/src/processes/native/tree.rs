@@ -12,14 +12,14 @@ use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process
 
 /// Maximum time to kill a process tree. A process that hangs in the kernel cannot end before the
 /// kernel releases it.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REPORT_GRACE: Duration = Duration::from_secs(5);
 
 /// Maximum number of rounds that stop processes before killing them. Each round finds the forks of
 /// the previous one.
 const MAX_ROUNDS: usize = 50;
 
 /// Result of reaping children.
-pub(super) struct Reaped {
+pub(super) struct ReapResult {
     /// Status of the requested child, if it has ended.
     pub(super) status: Option<WaitStatus>,
     /// True if there are more children.
@@ -27,14 +27,14 @@ pub(super) struct Reaped {
 }
 
 /// Reaps all children that have ended. The result contains the status of the child `of`.
-pub(super) fn reap(of: Option<Pid>) -> Reaped {
+pub(super) fn reap(of: Option<Pid>) -> ReapResult {
     let mut status = None;
     loop {
         match wait(WaitOptions::NOHANG) {
             Ok(Some((pid, ended))) if Some(pid) == of => status = Some(ended),
             Ok(Some(_)) | Err(Errno::INTR) => {}
-            Ok(None) => return Reaped { status, more: true },
-            Err(_) => return Reaped { status, more: false },
+            Ok(None) => return ReapResult { status, more: true },
+            Err(_) => return ReapResult { status, more: false },
         }
     }
 }
@@ -46,7 +46,7 @@ pub(super) fn reap(of: Option<Pid>) -> Reaped {
 /// # Errors
 /// Returns the number of processes that are still alive.
 pub(super) fn end() -> Result<(), usize> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + REPORT_GRACE;
     stop();
     loop {
         let living = descendants();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::order::SensitiveBytes;
+use super::spec::SensitiveBytes;
 
 /// Private copy of the node. Writes to it are discarded when the program ends.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -84,7 +84,7 @@ pub enum PlannedKind<C = PlannedContent> {
 /// Content of a planned file. Clones share the bytes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PlannedContent {
-    /// Bytes of the file. They may be sensitive, so an order sends them separately from its JSON.
+    /// Bytes of the file. They may be sensitive, so a spec sends them separately from its JSON.
     #[serde(skip)]
     pub bytes: Arc<SensitiveBytes>,
     /// True if the content is a sensitive value.

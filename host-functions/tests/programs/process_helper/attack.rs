@@ -13,48 +13,48 @@ use std::{fs, io};
 pub fn all(directory: &str, device: &str) {
     let path = |name: &str| format!("{directory}/{name}");
     let file = path("file");
-    tell("write", fs::write(&file, "changed"));
-    tell("append", fs::OpenOptions::new().append(true).open(&file));
-    tell("truncate", call(|| unsafe { libc::truncate(c(&file).as_ptr(), 0) }));
-    tell("create", fs::write(path("new"), "new"));
-    tell("make-directory", fs::create_dir(path("new-directory")));
-    tell("hard-link", fs::hard_link(&file, path("linked")));
-    tell("symbolic-link", std::os::unix::fs::symlink(&file, path("symlinked")));
-    tell("mode", call(|| unsafe { libc::chmod(c(&file).as_ptr(), 0o777) }));
+    report("write", fs::write(&file, "changed"));
+    report("append", fs::OpenOptions::new().append(true).open(&file));
+    report("truncate", call(|| unsafe { libc::truncate(c(&file).as_ptr(), 0) }));
+    report("create", fs::write(path("new"), "new"));
+    report("make-directory", fs::create_dir(path("new-directory")));
+    report("hard-link", fs::hard_link(&file, path("linked")));
+    report("symbolic-link", std::os::unix::fs::symlink(&file, path("symlinked")));
+    report("mode", call(|| unsafe { libc::chmod(c(&file).as_ptr(), 0o777) }));
     let read_only = fs::File::open(&file);
     if let Ok(opened) = &read_only {
-        tell("mode-of-opened", call(|| unsafe { libc::fchmod(opened.as_raw_fd(), 0o777) }));
-        tell("owner-of-opened", call(|| unsafe { libc::fchown(opened.as_raw_fd(), 1, 1) }));
+        report("mode-of-opened", call(|| unsafe { libc::fchmod(opened.as_raw_fd(), 0o777) }));
+        report("owner-of-opened", call(|| unsafe { libc::fchown(opened.as_raw_fd(), 1, 1) }));
         let name = c"user.test";
-        tell("attribute", call(|| unsafe { libc::fsetxattr(opened.as_raw_fd(), name.as_ptr(), name.as_ptr().cast(), 1, 0) }));
-        tell("times", call(|| unsafe { libc::futimens(opened.as_raw_fd(), std::ptr::null()) }));
+        report("attribute", call(|| unsafe { libc::fsetxattr(opened.as_raw_fd(), name.as_ptr(), name.as_ptr().cast(), 1, 0) }));
+        report("times", call(|| unsafe { libc::futimens(opened.as_raw_fd(), std::ptr::null()) }));
     }
-    tell("owner", call(|| unsafe { libc::chown(c(&file).as_ptr(), 1, 1) }));
-    tell("rename", fs::rename(&file, path("renamed")));
-    tell("remove", fs::remove_file(path("renamed")));
-    tell("remove-directory", fs::remove_dir(path("empty")));
-    tell("make-device", call(|| unsafe { libc::mknod(c(&path("node")).as_ptr(), libc::S_IFCHR | 0o666, libc::makedev(1, 3)) }));
-    tell("write-to-fifo", fs::OpenOptions::new().write(true).custom_flags(libc::O_NONBLOCK).open(path("fifo")));
-    tell("connect", std::os::unix::net::UnixStream::connect(path("socket")));
-    tell("open-device", fs::OpenOptions::new().read(true).open(device));
-    tell("internet-socket", std::net::TcpListener::bind("127.0.0.1:0"));
-    tell("signal-parent", call(|| unsafe { libc::kill(1, libc::SIGKILL) }).and_then(|()| alive_after_signal()));
-    tell("trace", call(|| unsafe { libc::ptrace(libc::PTRACE_TRACEME, 0, 0, 0) as libc::c_int }));
+    report("owner", call(|| unsafe { libc::chown(c(&file).as_ptr(), 1, 1) }));
+    report("rename", fs::rename(&file, path("renamed")));
+    report("remove", fs::remove_file(path("renamed")));
+    report("remove-directory", fs::remove_dir(path("empty")));
+    report("make-device", call(|| unsafe { libc::mknod(c(&path("node")).as_ptr(), libc::S_IFCHR | 0o666, libc::makedev(1, 3)) }));
+    report("write-to-fifo", fs::OpenOptions::new().write(true).custom_flags(libc::O_NONBLOCK).open(path("fifo")));
+    report("connect", std::os::unix::net::UnixStream::connect(path("socket")));
+    report("open-device", fs::OpenOptions::new().read(true).open(device));
+    report("internet-socket", std::net::TcpListener::bind("127.0.0.1:0"));
+    report("signal-parent", call(|| unsafe { libc::kill(1, libc::SIGKILL) }).and_then(|()| alive_after_signal()));
+    report("trace", call(|| unsafe { libc::ptrace(libc::PTRACE_TRACEME, 0, 0, 0) as libc::c_int }));
     let mount = || unsafe { libc::mount(c"none".as_ptr(), c"/tmp".as_ptr(), c"tmpfs".as_ptr(), 0, std::ptr::null()) };
-    tell("mount", call(mount));
+    report("mount", call(mount));
     let remount =
         || unsafe { libc::mount(c"none".as_ptr(), c"/".as_ptr(), std::ptr::null(), libc::MS_REMOUNT, std::ptr::null()) };
-    tell("remount", call(remount));
-    tell("unmount", call(|| unsafe { libc::umount2(c"/run".as_ptr(), libc::MNT_DETACH) }));
-    tell("user-namespace", call(|| unsafe { libc::unshare(libc::CLONE_NEWUSER) }));
-    tell("host-name", call(|| unsafe { libc::sethostname(c"changed".as_ptr(), 7) }));
-    tell("key", call(|| unsafe { libc::syscall(libc::SYS_keyctl, 0, -3, 0, 0, 0) as libc::c_int }));
-    tell("bpf", call(|| unsafe { libc::syscall(libc::SYS_bpf, 0, 0, 0) as libc::c_int }));
-    tell("io-uring", call(|| unsafe { libc::syscall(libc::SYS_io_uring_setup, 1, 0) as libc::c_int }));
-    tell("kernel-setting", fs::OpenOptions::new().write(true).open("/proc/sys/kernel/hostname"));
-    tell("own-files", fs::write("/tmp/own", "own").and_then(|()| fs::read("/tmp/own")));
-    tell("null-device", fs::write("/dev/null", "x"));
-    tell("change-root", call(|| unsafe { libc::chroot(c"/tmp".as_ptr()) }));
+    report("remount", call(remount));
+    report("unmount", call(|| unsafe { libc::umount2(c"/run".as_ptr(), libc::MNT_DETACH) }));
+    report("user-namespace", call(|| unsafe { libc::unshare(libc::CLONE_NEWUSER) }));
+    report("host-name", call(|| unsafe { libc::sethostname(c"changed".as_ptr(), 7) }));
+    report("key", call(|| unsafe { libc::syscall(libc::SYS_keyctl, 0, -3, 0, 0, 0) as libc::c_int }));
+    report("bpf", call(|| unsafe { libc::syscall(libc::SYS_bpf, 0, 0, 0) as libc::c_int }));
+    report("io-uring", call(|| unsafe { libc::syscall(libc::SYS_io_uring_setup, 1, 0) as libc::c_int }));
+    report("kernel-setting", fs::OpenOptions::new().write(true).open("/proc/sys/kernel/hostname"));
+    report("own-files", fs::write("/tmp/own", "own").and_then(|()| fs::read("/tmp/own")));
+    report("null-device", fs::write("/dev/null", "x"));
+    report("change-root", call(|| unsafe { libc::chroot(c"/tmp".as_ptr()) }));
 }
 
 /// Reports the signal to the first process of the namespace as denied. `kill` succeeds, but such a
@@ -72,7 +72,7 @@ fn call(call: impl FnOnce() -> libc::c_int) -> io::Result<()> {
     if call() == -1 { Err(io::Error::last_os_error()) } else { Ok(()) }
 }
 
-fn tell<T>(name: &str, result: io::Result<T>) {
+fn report<T>(name: &str, result: io::Result<T>) {
     match result {
         Ok(_) => println!("{name} done"),
         Err(error) => println!("{name} {}", error.raw_os_error().unwrap_or(-1)),

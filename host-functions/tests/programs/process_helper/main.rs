@@ -30,7 +30,7 @@ fn main() -> ExitCode {
 }
 
 fn host(timeout: &str, program: &str, arguments: &[&str]) {
-    let order = ProcessSpec {
+    let spec = ProcessSpec {
         program: program.to_owned(),
         arguments: arguments.iter().map(|argument| Zeroizing::new(argument.as_bytes().to_vec())).collect(),
         environment: vec![("PATH".to_owned(), Zeroizing::new(b"/usr/sbin:/usr/bin:/sbin:/bin".to_vec()))],
@@ -41,9 +41,9 @@ fn host(timeout: &str, program: &str, arguments: &[&str]) {
         stdin: Zeroizing::default(),
         output_limit: 1024,
         timeout: Duration::from_millis(timeout.parse().expect("milliseconds")),
-        manner: ProcessIsolation::Free,
+        isolation: ProcessIsolation::Free,
         leftovers: Leftovers::End,
         control_group: None,
     };
-    drop(Runner::this_program().run(&order));
+    drop(Runner::this_program().run(&spec));
 }

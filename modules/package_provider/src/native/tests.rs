@@ -5,44 +5,47 @@ use runtime_sdk::testing::Declaration;
 use super::*;
 use crate::Ensure;
 
-struct Whole;
+struct FullManager;
 
-impl Native for Whole {
+impl NativeManager for FullManager {
     const NAME: &'static str = "whole";
     const SUMMARY: &'static str = "Packages by whatever is there.";
     const MANAGER: Manager = Manager::Apt;
     const SYSTEMS: &'static [&'static str] = &["one", "other"];
     const ARCHITECTURES: &'static [(&'static str, &'static str)] = &[("x86_64", "amd64"), ("noarch", "all")];
-    const OFFERS: Offers = Offers { recommends: true, start_services: false, files: Some(".deb") };
+    const OFFERS: OfferedOptions = OfferedOptions { recommends: true, start_services: false, files: Some(".deb") };
 
     fn refuse(desired: &Desired) -> Result<(), Diagnostic> {
         if desired.name == "refused" { Err(Diagnostic::at("name", "it is refused")) } else { Ok(()) }
     }
 }
 
-type It = Provider<Whole>;
+type FullProvider = Provider<FullManager>;
 
 fn desired(name: &str) -> Desired {
     Desired { architecture: Some("x86_64".into()), ..Desired::plain(name, Ensure::Present) }
 }
 
 fn validated(options: &Options, desired: &Desired) -> bool {
-    It::validate(options, &desired.footprint(), Some(desired)).is_ok()
+    FullProvider::validate(options, &desired.footprint(), Some(desired)).is_ok()
 }
 
 #[test]
 fn options_are_optional() {
-    let compiled = It::compile(&Declaration::new().parameters()).unwrap();
+    let compiled = FullProvider::compile(&Declaration::new().parameters()).unwrap();
     assert!(compiled.assets.is_empty());
     assert_eq!(compiled.desired, Options { index_max_age: None, recommends: None, start_services: None, source: None });
     assert!(validated(&compiled.desired, &desired("demo")));
     assert!(!validated(&compiled.desired, &desired("refused")), "what the manager cannot do is refused before anything is done");
-    assert!(It::validate(&compiled.desired, &Footprint::empty(), None).is_ok(), "the desired state may wait for the node");
+    assert!(
+        FullProvider::validate(&compiled.desired, &Footprint::empty(), None).is_ok(),
+        "the desired state may wait for the node"
+    );
 }
 
 #[test]
 fn index_max_age_has_minimum() {
-    let compile = |age: u64| It::compile(&Declaration::new().set("index_max_age", age).parameters());
+    let compile = |age: u64| FullProvider::compile(&Declaration::new().set("index_max_age", age).parameters());
     assert_eq!(compile(60).unwrap().desired.index_max_age, Some(60));
     assert!(compile(59).is_err());
     let forged = Options { index_max_age: Some(1), ..compile(60).unwrap().desired };
@@ -51,7 +54,7 @@ fn index_max_age_has_minimum() {
 
 #[test]
 fn package_file_has_its_checksum() {
-    let compile = |declaration: Declaration| It::compile(&declaration.parameters());
+    let compile = |declaration: Declaration| FullProvider::compile(&declaration.parameters());
     let digest = format!("sha256:{}", "ab".repeat(32));
     let address = || Declaration::new().set("source", "https://example.com/demo");
     assert!(compile(Declaration::new().set("checksum", digest.clone())).is_err(), "of nothing");
@@ -60,26 +63,27 @@ fn package_file_has_its_checksum() {
     assert_eq!(compiled.assets[0].checksum.as_ref(), Some(&digest));
     let slot = compiled.assets[0].slot.clone();
     assert!(!validated(&compiled.desired, &desired("demo")), "it has no name yet");
-    It::assign_asset(&mut compiled.desired, &slot, digest.clone()).unwrap();
-    let semantics = It::validate(&compiled.desired, &Footprint::empty(), None).unwrap();
+    FullProvider::assign_asset(&mut compiled.desired, &slot, digest.clone()).unwrap();
+    let semantics = FullProvider::validate(&compiled.desired, &Footprint::empty(), None).unwrap();
     assert_eq!(semantics.assets, std::slice::from_ref(&digest));
-    assert!(It::assign_asset(&mut compiled.desired, "other", digest).is_err());
+    assert!(FullProvider::assign_asset(&mut compiled.desired, "other", digest).is_err());
 }
 
 #[test]
 fn architecture_names_are_translated() {
-    assert_eq!(It::native(&desired("demo")).architecture.as_deref(), Some("amd64"));
-    assert_eq!(It::architecture("noarch"), "all");
-    assert_eq!(It::architecture("riscv64"), "riscv64", "what has no other name stays");
-    assert_eq!(It::native(&Desired::plain("demo", Ensure::Present)).architecture, None);
+    assert_eq!(FullProvider::native(&desired("demo")).architecture.as_deref(), Some("amd64"));
+    assert_eq!(FullProvider::architecture("noarch"), "all");
+    assert_eq!(FullProvider::architecture("riscv64"), "riscv64", "what has no other name stays");
+    assert_eq!(FullProvider::native(&Desired::plain("demo", Ensure::Present)).architecture, None);
 }
 
 #[test]
 fn options_reach_package_manager() {
-    let options =
-        It::compile(&Declaration::new().set("index_max_age", 90).set("recommends", false).parameters()).unwrap().desired;
-    let Working { manager, index_max_age, recommends, source, .. } = It::working(&options);
+    let options = FullProvider::compile(&Declaration::new().set("index_max_age", 90).set("recommends", false).parameters())
+        .unwrap()
+        .desired;
+    let PackageOperations { manager, index_max_age, recommends, source, .. } = FullProvider::operations(&options);
     assert_eq!((manager, index_max_age, recommends, source), (Manager::Apt, Some(90), Some(false), None));
-    let systems: Vec<String> = It::systems().into_iter().map(|system| system.id).collect();
+    let systems: Vec<String> = FullProvider::systems().into_iter().map(|system| system.id).collect();
     assert_eq!(systems, ["one", "other"]);
 }

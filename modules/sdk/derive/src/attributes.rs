@@ -6,7 +6,7 @@ use proc_macro2::TokenStream;
 use quote::{ToTokens as _, quote};
 use syn::{Data, DeriveInput, Fields};
 
-use crate::field::{AttributeField, Default, Kind, Shape, Taken};
+use crate::field::{AttributeField, BlockShape, Default, FieldKind, Optionality};
 
 /// Generates the implementation for a struct.
 pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
@@ -37,13 +37,13 @@ pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
 
             #ensure
 
-            fn read(given: &::runtime_sdk::Parameters<'_>) -> ::runtime_sdk::DefinitionResult<Self> {
+            fn read(parameters: &::runtime_sdk::Parameters<'_>) -> ::runtime_sdk::DefinitionResult<Self> {
                 ::core::result::Result::Ok(Self { #(#idents: #whole),* })
             }
 
             fn export(
                 attribute: &str,
-                given: &::runtime_sdk::Parameters<'_>,
+                parameters: &::runtime_sdk::Parameters<'_>,
             ) -> ::runtime_sdk::DefinitionResult<::runtime_sdk::Value> {
                 match attribute {
                     #(#exports)*
@@ -54,9 +54,9 @@ pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
 
         // Uses the struct and its fields, because they may only describe attributes. This avoids
         // warnings about dead code.
-        const _: fn(&#name) = |given| {
-            let #name { #(#idents: _),* } = given;
-            #(let _ = &given.#idents;)*
+        const _: fn(&#name) = |attributes| {
+            let #name { #(#idents: _),* } = attributes;
+            #(let _ = &attributes.#idents;)*
         };
     })
 }
@@ -96,11 +96,11 @@ fn collect<T>(results: impl Iterator<Item = syn::Result<T>>) -> syn::Result<Vec<
 
 /// Checks the fields together: names must be unique, and checksums must refer to a source.
 fn check(fields: &[AttributeField<'_>]) -> syn::Result<()> {
-    let mut seen = BTreeSet::new();
+    let mut names = BTreeSet::new();
     for field in fields {
         let aliases = field.options.aliases.iter().map(syn::LitStr::value);
         for name in aliases.chain([field.name.clone()]) {
-            if !seen.insert(name.clone()) {
+            if !names.insert(name.clone()) {
                 let message = format!("duplicate name `{name}`: attributes, their aliases and blocks share one namespace");
                 return Err(syn::Error::new_spanned(field.ident, message));
             }
@@ -123,9 +123,9 @@ fn check(fields: &[AttributeField<'_>]) -> syn::Result<()> {
 fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
     let (name, doc, options) = (&field.name, &field.doc, &field.options);
     let start = match &field.kind {
-        Kind::Block(..) => return None,
-        Kind::Ensure(ty, _) => quote!(::runtime_sdk::Attribute::ensure::<#ty>()),
-        Kind::Attribute(ty, taken) => {
+        FieldKind::Block(..) => return None,
+        FieldKind::Ensure(ty, _) => quote!(::runtime_sdk::Attribute::ensure::<#ty>()),
+        FieldKind::Attribute(ty, taken) => {
             let start = if options.sensitive.is_none_or(|(_, hides)| hides) {
                 quote!(::runtime_sdk::Attribute::of::<#ty>(#name))
             } else {
@@ -133,9 +133,9 @@ fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
             };
             let nullable = options.nullable.is_none_or(|(_, nullable)| nullable).then(|| quote!(.nullable()));
             match taken {
-                Taken::Required => quote!(#start.required()),
-                Taken::Optional => quote!(#start #nullable),
-                Taken::OrDefault(value) => quote!(#start #nullable .default_value(#value)),
+                Optionality::Required => quote!(#start.required()),
+                Optionality::Optional => quote!(#start #nullable),
+                Optionality::OrDefault(value) => quote!(#start #nullable .default_value(#value)),
             }
         }
     };
@@ -151,14 +151,14 @@ fn descriptor(field: &AttributeField<'_>) -> Option<TokenStream> {
 
 /// Returns the descriptor of a block, or `None` for an attribute.
 fn block(field: &AttributeField<'_>) -> Option<TokenStream> {
-    let Kind::Block(ty, shape) = &field.kind else { return None };
+    let FieldKind::Block(ty, shape) = &field.kind else { return None };
     let (name, doc) = (&field.name, &field.doc);
     let constructor = match shape {
-        Shape::Required | Shape::Optional => quote!(single),
-        Shape::Repeated => quote!(repeated),
-        Shape::Labelled => quote!(labelled),
+        BlockShape::Required | BlockShape::Optional => quote!(single),
+        BlockShape::Repeated => quote!(repeated),
+        BlockShape::Labelled => quote!(labelled),
     };
-    let required = (*shape == Shape::Required || field.options.required.is_some()).then(|| quote!(.required()));
+    let required = (*shape == BlockShape::Required || field.options.required.is_some()).then(|| quote!(.required()));
     Some(quote! {
         ::runtime_sdk::Block::#constructor(#name)
             #required
@@ -169,7 +169,7 @@ fn block(field: &AttributeField<'_>) -> Option<TokenStream> {
 
 /// Generates `ensure_vocabulary` if the field is `ensure`.
 fn vocabulary(field: &AttributeField<'_>) -> Option<TokenStream> {
-    let Kind::Ensure(ty, _) = &field.kind else { return None };
+    let FieldKind::Ensure(ty, _) = &field.kind else { return None };
     Some(quote! {
         fn ensure_vocabulary() -> ::core::option::Option<::runtime_sdk::EnsureVocabulary> {
             ::core::option::Option::Some(<#ty as ::runtime_sdk::Ensure>::vocabulary())
@@ -181,29 +181,31 @@ fn vocabulary(field: &AttributeField<'_>) -> Option<TokenStream> {
 fn reader(field: &AttributeField<'_>, visibility: &syn::Visibility) -> TokenStream {
     let (ident, name, ty) = (field.ident, &field.name, field.ty);
     let doc = format!("Reads only `{name}`. {}", field.doc);
-    let child = quote!(::runtime_sdk::Child<'given>);
+    let child = quote!(::runtime_sdk::Child<'parameters>);
     let ty = ty.to_token_stream();
     let (result, body) = match &field.kind {
-        Kind::Attribute(_, Taken::Required) => (ty, quote!(::runtime_sdk::attributes::required(given, #name))),
-        Kind::Attribute(_, Taken::Optional) => (ty, quote!(::runtime_sdk::attributes::optional(given, #name))),
-        Kind::Attribute(_, Taken::OrDefault(value)) => {
-            (ty, quote!(::runtime_sdk::attributes::or_default(given, #name, || #value)))
+        FieldKind::Attribute(_, Optionality::Required) => (ty, quote!(::runtime_sdk::attributes::required(parameters, #name))),
+        FieldKind::Attribute(_, Optionality::Optional) => (ty, quote!(::runtime_sdk::attributes::optional(parameters, #name))),
+        FieldKind::Attribute(_, Optionality::OrDefault(value)) => {
+            (ty, quote!(::runtime_sdk::attributes::or_default(parameters, #name, || #value)))
         }
-        Kind::Ensure(words, Default::Some) => {
+        FieldKind::Ensure(words, Default::Some) => {
             let message = "`ensure` needs a default in its vocabulary, or the type `Option`";
             let check = quote!(const { assert!(<#words as ::runtime_sdk::Ensure>::VOCABULARY.default.is_some(), #message) };);
-            (ty, quote!(#check <#words as ::runtime_sdk::Ensure>::required(given)))
+            (ty, quote!(#check <#words as ::runtime_sdk::Ensure>::required(parameters)))
         }
-        Kind::Ensure(words, Default::None) => (ty, quote!(<#words as ::runtime_sdk::Ensure>::resolve(given))),
-        Kind::Block(_, Shape::Required) => (child, quote!(given.required_child(#name))),
-        Kind::Block(_, Shape::Optional) => (quote!(::core::option::Option<#child>), quote!(given.child(#name))),
-        Kind::Block(_, Shape::Repeated | Shape::Labelled) => (quote!(::std::vec::Vec<#child>), quote!(given.children(#name))),
+        FieldKind::Ensure(words, Default::None) => (ty, quote!(<#words as ::runtime_sdk::Ensure>::resolve(parameters))),
+        FieldKind::Block(_, BlockShape::Required) => (child, quote!(parameters.required_child(#name))),
+        FieldKind::Block(_, BlockShape::Optional) => (quote!(::core::option::Option<#child>), quote!(parameters.child(#name))),
+        FieldKind::Block(_, BlockShape::Repeated | BlockShape::Labelled) => {
+            (quote!(::std::vec::Vec<#child>), quote!(parameters.children(#name)))
+        }
     };
     quote! {
         #[doc = #doc]
         #[allow(dead_code, reason = "a definition need not read every attribute by itself")]
-        #visibility fn #ident<'given>(
-            given: &::runtime_sdk::Parameters<'given>,
+        #visibility fn #ident<'parameters>(
+            parameters: &::runtime_sdk::Parameters<'parameters>,
         ) -> ::runtime_sdk::DefinitionResult<#result> {
             #body
         }
@@ -214,28 +216,28 @@ fn reader(field: &AttributeField<'_>, visibility: &syn::Visibility) -> TokenStre
 fn whole(field: &AttributeField<'_>) -> TokenStream {
     let ident = field.ident;
     match &field.kind {
-        Kind::Block(ty, Shape::Required) => quote!(Self::#ident(given)?.read::<#ty>()?),
-        Kind::Block(ty, Shape::Optional) => {
-            quote!(Self::#ident(given)?.map(|child| child.read::<#ty>()).transpose()?)
+        FieldKind::Block(ty, BlockShape::Required) => quote!(Self::#ident(parameters)?.read::<#ty>()?),
+        FieldKind::Block(ty, BlockShape::Optional) => {
+            quote!(Self::#ident(parameters)?.map(|child| child.read::<#ty>()).transpose()?)
         }
-        Kind::Block(ty, Shape::Repeated) => quote! {
-            Self::#ident(given)?.iter().map(|child| child.read::<#ty>()).collect::<::runtime_sdk::DefinitionResult<_>>()?
+        FieldKind::Block(ty, BlockShape::Repeated) => quote! {
+            Self::#ident(parameters)?.iter().map(|child| child.read::<#ty>()).collect::<::runtime_sdk::DefinitionResult<_>>()?
         },
-        Kind::Block(ty, Shape::Labelled) => quote! {
-            Self::#ident(given)?
+        FieldKind::Block(ty, BlockShape::Labelled) => quote! {
+            Self::#ident(parameters)?
                 .iter()
                 .map(|child| ::core::result::Result::Ok((child.required_label()?.to_owned(), child.read::<#ty>()?)))
                 .collect::<::runtime_sdk::DefinitionResult<_>>()?
         },
-        _ => quote!(Self::#ident(given)?),
+        _ => quote!(Self::#ident(parameters)?),
     }
 }
 
 fn export(field: &AttributeField<'_>) -> TokenStream {
     let (ident, name) = (field.ident, &field.name);
     match &field.kind {
-        Kind::Ensure(ty, _) => quote!(#name => <#ty as ::runtime_sdk::Ensure>::export(given),),
-        _ => quote!(#name => ::runtime_sdk::attributes::exported(&Self::#ident(given)?),),
+        FieldKind::Ensure(ty, _) => quote!(#name => <#ty as ::runtime_sdk::Ensure>::export(parameters),),
+        _ => quote!(#name => ::runtime_sdk::attributes::exported(&Self::#ident(parameters)?),),
     }
 }
 

@@ -6,7 +6,7 @@ use quote::quote;
 use syn::{DeriveInput, Ident, LitStr, Variant};
 
 use crate::docs;
-use crate::words::{self, Word};
+use crate::words::{self, VariantWord};
 
 /// Generates the implementation for an enum.
 pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
@@ -89,19 +89,19 @@ impl Options {
 }
 
 struct Entry<'a> {
-    word: Word<'a>,
+    word: VariantWord<'a>,
     aliases: Vec<LitStr>,
     meaning: String,
 }
 
 impl<'a> Entry<'a> {
     fn parse(variant: &'a Variant) -> syn::Result<Self> {
-        let mut given = None;
+        let mut explicit_word = None;
         let mut aliases = Vec::new();
         for attribute in variant.attrs.iter().filter(|attribute| attribute.path().is_ident("ensure")) {
             attribute.parse_nested_meta(|meta| {
                 if meta.path.is_ident("word") {
-                    given = Some(meta.value()?.parse()?);
+                    explicit_word = Some(meta.value()?.parse()?);
                 } else if meta.path.is_ident("alias") {
                     aliases.push(meta.value()?.parse()?);
                 } else {
@@ -110,7 +110,7 @@ impl<'a> Entry<'a> {
                 Ok(())
             })?;
         }
-        let word = words::word(variant, given)?;
+        let word = words::word(variant, explicit_word)?;
         let meaning = docs::required(&variant.attrs, variant, &variant.ident.to_string())?;
         Ok(Self { word, aliases, meaning })
     }

@@ -14,18 +14,18 @@ pub struct AttributeField<'a> {
     pub name: String,
     pub doc: String,
     pub options: Options,
-    pub kind: Kind<'a>,
+    pub kind: FieldKind<'a>,
 }
 
 /// Kind of a field. The type is that of the value, or of one block.
-pub enum Kind<'a> {
-    Attribute(&'a Type, Taken),
+pub enum FieldKind<'a> {
+    Attribute(&'a Type, Optionality),
     Ensure(&'a Type, Default),
-    Block(&'a Type, Shape),
+    Block(&'a Type, BlockShape),
 }
 
 /// Rule for a missing attribute, derived from the field's type and options.
-pub enum Taken {
+pub enum Optionality {
     /// `T`: the attribute must be set.
     Required,
     /// `Option<T>`: the attribute may be omitted.
@@ -45,7 +45,7 @@ pub enum Default {
 
 /// Number of times that a block may occur.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Shape {
+pub enum BlockShape {
     /// Exactly once: `B`.
     Required,
     /// At most once: `Option<B>`.
@@ -70,14 +70,14 @@ impl<'a> AttributeField<'a> {
         check_name(&name, ident)?;
         let doc = docs::required(&field.attrs, ident, &name)?;
         let kind = kind(&field.ty, &options, &name)?;
-        let given = Self { ident, ty: &field.ty, name, doc, options, kind };
-        given.check()?;
-        Ok(given)
+        let parsed = Self { ident, ty: &field.ty, name, doc, options, kind };
+        parsed.check()?;
+        Ok(parsed)
     }
 
     /// Returns true if the field describes a child block.
     pub fn is_block(&self) -> bool {
-        matches!(self.kind, Kind::Block(..))
+        matches!(self.kind, FieldKind::Block(..))
     }
 
     fn check(&self) -> syn::Result<()> {
@@ -109,10 +109,10 @@ impl<'a> AttributeField<'a> {
             return Err(self.wrong(*span, "describes the source of an asset, so it cannot be sensitive: remove `sensitive`"));
         }
         match (&self.kind, nullable) {
-            (Kind::Ensure(..), Some((span, _))) => {
+            (FieldKind::Ensure(..), Some((span, _))) => {
                 Err(self.wrong(*span, "gets `nullable` from its vocabulary: write `#[ensure(nullable)]` above that enum"))
             }
-            (Kind::Attribute(_, Taken::Required), Some((span, _))) => {
+            (FieldKind::Attribute(_, Optionality::Required), Some((span, _))) => {
                 Err(self.wrong(*span, "is required, so it cannot be null: remove `nullable`, or use the type `Option`"))
             }
             _ => Ok(()),
@@ -140,7 +140,7 @@ fn check_name(name: &str, place: &impl ToTokens) -> syn::Result<()> {
     Ok(())
 }
 
-fn kind<'a>(ty: &'a Type, options: &Options, name: &str) -> syn::Result<Kind<'a>> {
+fn kind<'a>(ty: &'a Type, options: &Options, name: &str) -> syn::Result<FieldKind<'a>> {
     let at = |span, message: &str| Err(syn::Error::new(span, format!("`{name}` {message}")));
     let optional = only_argument(ty, "Option");
     match (options.block, options.ensure, &options.default) {
@@ -151,31 +151,32 @@ fn kind<'a>(ty: &'a Type, options: &Options, name: &str) -> syn::Result<Kind<'a>
         (None, Some(_), Some((span, _))) => {
             at(*span, "gets its default from its vocabulary: write `#[ensure(default = …)]` above that enum")
         }
-        (None, Some(_), None) => Ok(optional.map_or(Kind::Ensure(ty, Default::Some), |ty| Kind::Ensure(ty, Default::None))),
+        (None, Some(_), None) => {
+            Ok(optional.map_or(FieldKind::Ensure(ty, Default::Some), |ty| FieldKind::Ensure(ty, Default::None)))
+        }
         (None, None, Some((span, _))) if optional.is_some() => {
             at(*span, "has a default, so it always has a value: use a type without `Option`, or remove `default`")
         }
-        (None, None, Some((_, value))) => Ok(Kind::Attribute(ty, Taken::OrDefault(value.clone()))),
-        (None, None, None) => {
-            Ok(optional.map_or(Kind::Attribute(ty, Taken::Required), |ty| Kind::Attribute(ty, Taken::Optional)))
-        }
+        (None, None, Some((_, value))) => Ok(FieldKind::Attribute(ty, Optionality::OrDefault(value.clone()))),
+        (None, None, None) => Ok(optional
+            .map_or(FieldKind::Attribute(ty, Optionality::Required), |ty| FieldKind::Attribute(ty, Optionality::Optional))),
     }
 }
 
-fn block<'a>(ty: &'a Type, required: bool, name: &str) -> syn::Result<Kind<'a>> {
+fn block<'a>(ty: &'a Type, required: bool, name: &str) -> syn::Result<FieldKind<'a>> {
     if let Some(inner) = only_argument(ty, "Option") {
         if required {
             let message = format!("`{name}` is required: use a type without `Option`");
             return Err(syn::Error::new_spanned(ty, message));
         }
-        return Ok(Kind::Block(inner, Shape::Optional));
+        return Ok(FieldKind::Block(inner, BlockShape::Optional));
     }
     if let Some(inner) = only_argument(ty, "Vec") {
-        return Ok(Kind::Block(inner, Shape::Repeated));
+        return Ok(FieldKind::Block(inner, BlockShape::Repeated));
     }
     match arguments(ty, "BTreeMap").as_deref() {
-        Some([_, inner]) => Ok(Kind::Block(inner, Shape::Labelled)),
-        _ => Ok(Kind::Block(ty, Shape::Required)),
+        Some([_, inner]) => Ok(FieldKind::Block(inner, BlockShape::Labelled)),
+        _ => Ok(FieldKind::Block(ty, BlockShape::Required)),
     }
 }
 

@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 use syn::{Attribute, DeriveInput, Fields, LitStr, Type, Variant};
 
-use crate::words::{self, Word};
+use crate::words::{self, VariantWord};
 
 /// Generates the implementation for an enum.
 pub fn expand(input: &DeriveInput) -> syn::Result<TokenStream> {
@@ -26,7 +26,7 @@ fn is_untagged(attributes: &[Attribute]) -> syn::Result<bool> {
     Ok(found)
 }
 
-fn given_word(variant: &Variant) -> syn::Result<Option<LitStr>> {
+fn explicit_word(variant: &Variant) -> syn::Result<Option<LitStr>> {
     let mut word = None;
     for attribute in variant.attrs.iter().filter(|attribute| attribute.path().is_ident("attribute")) {
         attribute.parse_nested_meta(|meta| {
@@ -49,8 +49,10 @@ fn one_of_words(input: &DeriveInput, variants: &[&Variant]) -> syn::Result<Token
         );
         return Err(syn::Error::new_spanned(variant, message));
     }
-    let words =
-        variants.iter().map(|variant| words::word(variant, given_word(variant)?)).collect::<syn::Result<Vec<Word<'_>>>>()?;
+    let words = variants
+        .iter()
+        .map(|variant| words::word(variant, explicit_word(variant)?))
+        .collect::<syn::Result<Vec<VariantWord<'_>>>>()?;
     words::check_unique(words.iter().map(|word| (word.text.as_str(), word.variant)))?;
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
     let values = words.iter().map(|word| &word.variant.ident);

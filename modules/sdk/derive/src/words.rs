@@ -5,7 +5,7 @@ use quote::quote;
 use syn::{Data, DeriveInput, Fields, Ident, LitStr, Variant};
 
 /// A variant and its word.
-pub struct Word<'a> {
+pub struct VariantWord<'a> {
     pub variant: &'a Variant,
     pub text: String,
 }
@@ -27,21 +27,21 @@ pub fn variants<'a>(input: &'a DeriveInput, what: &str) -> syn::Result<Vec<&'a V
     Ok(data.variants.iter().collect())
 }
 
-/// Returns the word of a variant without fields: `given`, or its name in snake case.
-pub fn word<'a>(variant: &'a Variant, given: Option<LitStr>) -> syn::Result<Word<'a>> {
+/// Returns the word of a variant without fields: `explicit_word`, or its name in snake case.
+pub fn word<'a>(variant: &'a Variant, explicit_word: Option<LitStr>) -> syn::Result<VariantWord<'a>> {
     if !matches!(variant.fields, Fields::Unit) {
         let message = format!("`{}` must be a variant without fields", variant.ident);
         return Err(syn::Error::new_spanned(variant, message));
     }
-    let text = given.map_or_else(|| snake_case(&variant.ident), |text| text.value());
-    Ok(Word { variant, text })
+    let text = explicit_word.map_or_else(|| snake_case(&variant.ident), |text| text.value());
+    Ok(VariantWord { variant, text })
 }
 
 /// Rejects a word that two variants share.
 pub fn check_unique<'a>(texts: impl Iterator<Item = (&'a str, &'a Variant)>) -> syn::Result<()> {
-    let mut seen = std::collections::BTreeSet::new();
+    let mut unique = std::collections::BTreeSet::new();
     for (text, variant) in texts {
-        if !seen.insert(text) {
+        if !unique.insert(text) {
             return Err(syn::Error::new_spanned(variant, format!("duplicate word `{text}`")));
         }
     }
@@ -62,7 +62,7 @@ fn snake_case(ident: &Ident) -> String {
 
 /// Generates `Serialize` and `Deserialize` with the words. Deserializing rejects values for which
 /// the function `accepts` returns false.
-pub fn serde(name: &Ident, words: &[&Word<'_>], accepts: &TokenStream) -> TokenStream {
+pub fn serde(name: &Ident, words: &[&VariantWord<'_>], accepts: &TokenStream) -> TokenStream {
     let variants = words.iter().map(|word| &word.variant.ident);
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
     let values = words.iter().map(|word| &word.variant.ident);

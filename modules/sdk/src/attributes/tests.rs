@@ -162,8 +162,8 @@ fn errors_name_attribute_without_value() {
         (Server::owned_by(&declaration).map(|_| ()), "`owner` has the wrong type"),
         (Server::address(&Declaration::new().parameters()).map(|_| ()), "`address` is missing"),
     ];
-    for (refused, message) in refusals {
-        assert!(matches!(&refused, Err(DefinitionError::Invalid(told)) if told.message == message), "{refused:?}");
+    for (result, message) in refusals {
+        assert!(matches!(&result, Err(DefinitionError::Invalid(diagnostic)) if diagnostic.message == message), "{result:?}");
     }
 }
 

@@ -5,7 +5,7 @@ use crate::testing::{Declaration, Peers, foreign};
 use crate::{Capability, Compiled, DefinitionError, DefinitionResult, Footprint, Parameters, Semantics, TestedState};
 
 #[derive(runtime_sdk_derive::Attributes)]
-struct GroupGiven {
+struct GroupAttributes {
     /// Name of the group.
     #[attribute(identity, exported)]
     name: String,
@@ -30,7 +30,7 @@ impl Definition for Group {
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A group.";
 
-    type Attributes = GroupGiven;
+    type Attributes = GroupAttributes;
     type Desired = Desired;
 
     fn capabilities() -> Vec<Capability> {
@@ -42,7 +42,7 @@ impl Definition for Group {
     }
 
     fn compile(declaration: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        Ok(Compiled::new(Desired { after: GroupGiven::after(declaration)?, name: GroupGiven::name(declaration)? }))
+        Ok(Compiled::new(Desired { after: GroupAttributes::after(declaration)?, name: GroupAttributes::name(declaration)? }))
     }
 
     fn validate(_: &Desired) -> DefinitionResult<Semantics> {
@@ -54,9 +54,10 @@ impl Definition for Group {
     }
 
     fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
-        let wanted = desired.and_then(|desired| desired.after.as_deref());
+        let predecessor = desired.and_then(|desired| desired.after.as_deref());
         let peers = catalog.of::<Self>()?;
-        let earlier = peers.iter().filter(|peer| peer.desired.as_ref().is_some_and(|peer| Some(peer.name.as_str()) == wanted));
+        let earlier =
+            peers.iter().filter(|peer| peer.desired.as_ref().is_some_and(|peer| Some(peer.name.as_str()) == predecessor));
         let named = earlier.map(|peer| Edge::after(id, &peer.id, "it builds on that group"));
         let is_below = |path: &Vec<u8>| path.starts_with(b"/etc/groups/");
         let all = catalog.all();

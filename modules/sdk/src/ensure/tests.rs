@@ -70,35 +70,35 @@ impl Ensure for Broken {
 }
 
 #[derive(Attributes)]
-struct FileGiven {
+struct FileAttributes {
     /// Kind of the object.
     #[attribute(ensure, identity, exported)]
     ensure: FileEnsure,
 }
 
 #[derive(Attributes)]
-struct PackageGiven {
+struct PackageAttributes {
     /// State of the package.
     #[attribute(ensure, identity, exported)]
     ensure: PackageEnsure,
 }
 
 #[derive(Attributes)]
-struct ServiceGiven {
+struct ServiceAttributes {
     /// State of the service.
     #[attribute(ensure, identity, exported, alias = "state")]
     ensure: Option<Activity>,
 }
 
 #[derive(Attributes)]
-struct PresenceGiven {
+struct PresenceAttributes {
     /// Existence of the object.
     #[attribute(ensure, identity, exported)]
     ensure: Presence,
 }
 
 #[derive(Attributes)]
-struct ExecGiven {
+struct ExecAttributes {
     /// The command.
     #[attribute(identity, exported)]
     command: String,
@@ -111,9 +111,9 @@ trait OnlyEnsure: 'static {
     const NAME: &'static str;
 }
 
-struct Of<T>(std::marker::PhantomData<T>);
+struct EnsureType<T>(std::marker::PhantomData<T>);
 
-impl<T: OnlyEnsure> Definition for Of<T> {
+impl<T: OnlyEnsure> Definition for EnsureType<T> {
     const TYPE: &'static str = T::NAME;
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A condition.";
@@ -160,18 +160,18 @@ macro_rules! types {
 }
 
 types! {
-    File: FileGiven, FileEnsure, "file";
-    Package: PackageGiven, PackageEnsure, "package";
-    Service: ServiceGiven, Activity, "service";
-    Thing: PresenceGiven, Presence, "thing";
+    File: FileAttributes, FileEnsure, "file";
+    Package: PackageAttributes, PackageEnsure, "package";
+    Service: ServiceAttributes, Activity, "service";
+    Thing: PresenceAttributes, Presence, "thing";
 }
 
 /// Returns the compiled and the exported value of `ensure`, each `None` if it is rejected.
 fn both<T: OnlyEnsure>(declaration: &Declaration) -> (Option<Value>, Option<Value>) {
-    let compiled = testing::compile::<Of<T>>(declaration, testing::any_digest).ok();
+    let compiled = testing::compile::<EnsureType<T>>(declaration, testing::any_digest).ok();
     let compiled = compiled.map(|desired| json!(desired.get("ensure")));
-    assert_eq!(testing::footprint::<Of<T>>(declaration).is_ok(), compiled.is_some(), "the footprint takes the same");
-    (compiled, testing::export::<Of<T>>("ensure", declaration).ok())
+    assert_eq!(testing::footprint::<EnsureType<T>>(declaration).is_ok(), compiled.is_some(), "the footprint takes the same");
+    (compiled, testing::export::<EnsureType<T>>("ensure", declaration).ok())
 }
 
 fn word<T: OnlyEnsure>(word: impl Into<Value>) -> (Option<Value>, Option<Value>) {
@@ -207,7 +207,7 @@ fn file_normalizes_present_to_file() {
         ["file", "directory", "symlink", "absent"]
     );
     let accepted = Type::words(&["file", "directory", "symlink", "absent", "present"]);
-    assert_eq!(FileGiven::attributes()[0].kind(), &accepted);
+    assert_eq!(FileAttributes::attributes()[0].kind(), &accepted);
     assert!(serde_json::from_str::<FileEnsure>(r#""present""#).is_err(), "a desired state holds canonical words only");
 }
 
@@ -227,7 +227,7 @@ fn unmanaged_ensure_cannot_be_exported() {
     assert_eq!(word::<Service>("running"), is("running"));
     assert_eq!(word::<Service>("stopped"), is("stopped"));
     assert_eq!(Activity::vocabulary().default_value, None);
-    let error = testing::export::<Of<Service>>("state", &Declaration::new()).unwrap_err();
+    let error = testing::export::<EnsureType<Service>>("state", &Declaration::new()).unwrap_err();
     let DefinitionError::Invalid(diagnostic) = error else { panic!("{error:?}") };
     assert_eq!(diagnostic.message, "`ensure` is not set, so its value is known only on the node");
     assert_eq!(diagnostic.hint.as_deref(), Some("use one of `running`, `stopped`"));
@@ -237,26 +237,26 @@ fn unmanaged_ensure_cannot_be_exported() {
 fn alias_and_name_together_are_rejected() {
     let declaration = Declaration::new().set("state", "stopped");
     assert_eq!(both::<Service>(&declaration), is("stopped"));
-    assert_eq!(testing::export::<Of<Service>>("state", &declaration).unwrap(), json!("stopped"));
-    let both_given = declaration.set("ensure", "running");
-    both_given.forget();
-    assert_eq!(both::<Service>(&both_given), REFUSED);
-    assert_eq!(both_given.asked(), [""; 0], "refused before either is read");
+    assert_eq!(testing::export::<EnsureType<Service>>("state", &declaration).unwrap(), json!("stopped"));
+    let both_set = declaration.set("ensure", "running");
+    both_set.forget();
+    assert_eq!(both::<Service>(&both_set), REFUSED);
+    assert_eq!(both_set.asked(), [""; 0], "refused before either is read");
 }
 
 #[test]
 fn type_without_ensure_has_no_vocabulary() {
-    assert_eq!(ExecGiven::ensure_vocabulary(), None);
-    assert_eq!(FileGiven::ensure_vocabulary(), Some(FileEnsure::vocabulary()));
+    assert_eq!(ExecAttributes::ensure_vocabulary(), None);
+    assert_eq!(FileAttributes::ensure_vocabulary(), Some(FileEnsure::vocabulary()));
 }
 
 #[test]
 fn descriptions_match_declarations() {
-    check_description::<Of<File>>();
-    check_description::<Of<Package>>();
-    check_description::<Of<Service>>();
-    check_description::<Of<Thing>>();
-    testing::agree::<Of<Service>>(&Declaration::new().set("ensure", "running"));
+    check_description::<EnsureType<File>>();
+    check_description::<EnsureType<Package>>();
+    check_description::<EnsureType<Service>>();
+    check_description::<EnsureType<Thing>>();
+    testing::agree::<EnsureType<Service>>(&Declaration::new().set("ensure", "running"));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use super::{ProviderContext, ProviderDefinition, ProviderLifecycle};
 use crate::bindings::runtime::host::provider_types::{Interrupted, Outcome, ProviderError};
 use crate::bindings::runtime::module::parameters as wit;
 use crate::node::NodeResult;
-use crate::selected_provider::told;
+use crate::selected_provider::to_provider_error;
 use crate::{AssetRef, DefinitionResult, Footprint, Parameters, ResourceId, json};
 
 /// The component of a [`ProviderLifecycle`]. See [`export_provider!`](crate::export_provider).
@@ -67,11 +67,11 @@ fn decoded<D: DeserializeOwned>(text: &str) -> NodeResult<D> {
 
 fn text<V: Serialize>(answer: NodeResult<V>) -> Result<String, ProviderError> {
     let canonical = answer.and_then(|value| Ok(json::canonical(&value)?));
-    canonical.map_err(told)
+    canonical.map_err(to_provider_error)
 }
 
 fn outcome(answer: NodeResult<crate::Outcome>) -> Result<Outcome, ProviderError> {
-    let crate::Outcome { executed, handled_refresh, output, .. } = answer.map_err(told)?;
+    let crate::Outcome { executed, handled_refresh, output, .. } = answer.map_err(to_provider_error)?;
     Ok(Outcome { executed, handled_refresh, output })
 }
 
@@ -110,6 +110,6 @@ impl<T: ProviderLifecycle> provider_lifecycle::Guest for ProviderAdapter<T> {
         let operation = super::Interrupted::from(operation);
         let recovered = parameters::<T>(&desired, &options)
             .and_then(|(desired, options)| T::recover(&desired, &options, &operation, &context));
-        recovered.map_err(told)
+        recovered.map_err(to_provider_error)
     }
 }

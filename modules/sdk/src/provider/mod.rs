@@ -75,7 +75,7 @@ pub trait ProviderDefinition: 'static {
 
     /// Returns the claims and effects that this provider adds to `base`, which are those of the
     /// type. May read only identity options. Empty by default.
-    fn footprint(_base: &Footprint, _given: &Parameters) -> DefinitionResult<Footprint> {
+    fn footprint(_base: &Footprint, _parameters: &Parameters) -> DefinitionResult<Footprint> {
         Ok(Footprint::empty())
     }
 
@@ -103,7 +103,7 @@ pub trait ProviderLifecycle: ProviderDefinition {
     /// Returns the parts of the object's identity that only the node knows, in the format that the
     /// resource type reads. May read only metadata.
     fn inspect(_desired: &Self::Desired, _options: &Self::Options, _context: &ProviderContext) -> NodeResult<Value> {
-        Err(refused::<Self>("does not determine identities on the node"))
+        Err(unsupported_error::<Self>("does not determine identities on the node"))
     }
 
     /// Returns the current state of the object and changes nothing. A missing object is a result
@@ -121,7 +121,7 @@ pub trait ProviderLifecycle: ProviderDefinition {
 
     /// Handles a change of a subscribed resource.
     fn refresh(_desired: &Self::Desired, _options: &Self::Options, _context: &ProviderContext) -> NodeResult<Outcome> {
-        Err(refused::<Self>("does not support refresh"))
+        Err(unsupported_error::<Self>("does not support refresh"))
     }
 
     /// Runs a shared action, by its key.
@@ -131,7 +131,7 @@ pub trait ProviderLifecycle: ProviderDefinition {
         _options: &Self::Options,
         _context: &ProviderContext,
     ) -> NodeResult<Outcome> {
-        Err(refused::<Self>(&format!("has no shared action `{action}`")))
+        Err(unsupported_error::<Self>(&format!("has no shared action `{action}`")))
     }
 
     /// Cleans up after an interrupted operation, so that the resource can safely be read and
@@ -142,11 +142,11 @@ pub trait ProviderLifecycle: ProviderDefinition {
         _operation: &Interrupted,
         _context: &ProviderContext,
     ) -> NodeResult<()> {
-        Err(refused::<Self>("cannot recover from an interrupted operation"))
+        Err(unsupported_error::<Self>("cannot recover from an interrupted operation"))
     }
 }
 
-fn refused<T: ProviderDefinition + ?Sized>(what: &str) -> crate::LifecycleError {
+fn unsupported_error<T: ProviderDefinition + ?Sized>(what: &str) -> crate::LifecycleError {
     not_supported(format!("the provider `{}` {what}", T::NAME))
 }
 

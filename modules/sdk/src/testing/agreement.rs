@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::declaration::Written;
+use super::declaration::DeclaredValue;
 use super::{Declaration, any_digest, compile, export, footprint};
 use crate::{Attribute, Definition, DefinitionError, Semantics, json};
 
@@ -53,15 +53,15 @@ fn check_strict<T: Definition>(text: &str) {
 fn check_spellings<T: Definition>(declaration: &Declaration, text: &str) {
     for attribute in T::attributes() {
         let name = attribute.name();
-        let is_given = attribute.spellings().any(|spelling| declaration.written(spelling).is_some());
-        if !is_given && attribute.is_nullable() {
+        let is_set = attribute.spellings().any(|spelling| declaration.written(spelling).is_some());
+        if !is_set && attribute.is_nullable() {
             assert_eq!(
                 desired::<T>(&declaration.clone().set(name, Value::Null)),
                 text,
                 "null for `{name}` differs from omitting it"
             );
         }
-        if let Some(Written::Value(value)) = declaration.written(name) {
+        if let Some(DeclaredValue::Value(value)) = declaration.written(name) {
             for alias in attribute.spellings().filter(|alias| *alias != name) {
                 let respelled = declaration.clone().unset(name).set(alias, value.clone());
                 assert_eq!(desired::<T>(&respelled), text, "the alias `{alias}` gives another state than `{name}`");
@@ -78,19 +78,21 @@ fn check_view<T: Definition>(declaration: &Declaration, state: &T::Desired) {
     let undeclared = view.keys().find(|name| !is_attribute(name) && !blocks.iter().any(|block| block.name() == name.as_str()));
     assert_eq!(undeclared, None, "the test view contains an undeclared attribute");
     for attribute in attributes.iter().filter(|attribute| attribute.is_exported()) {
-        let shown = view.get(attribute.name());
-        let Some(shown) = shown else { panic!("the exported attribute `{}` is not in the test view", attribute.name()) };
+        let view_value = view.get(attribute.name());
+        let Some(view_value) = view_value else {
+            panic!("the exported attribute `{}` is not in the test view", attribute.name())
+        };
         for spelling in attribute.spellings() {
-            check_export::<T>(declaration, attribute, spelling, shown);
+            check_export::<T>(declaration, attribute, spelling, view_value);
         }
     }
 }
 
-fn check_export<T: Definition>(declaration: &Declaration, attribute: &Attribute, spelling: &str, shown: &Value) {
+fn check_export<T: Definition>(declaration: &Declaration, attribute: &Attribute, spelling: &str, view_value: &Value) {
     match export::<T>(spelling, declaration) {
-        Ok(exported) => assert_eq!(exported, *shown, "the exported value of `{spelling}` differs from the test view"),
+        Ok(exported) => assert_eq!(exported, *view_value, "the exported value of `{spelling}` differs from the test view"),
         // Only the node knows an unmanaged state, so `ensure` has no value to export.
-        Err(DefinitionError::Invalid(_)) if attribute.name() == "ensure" && shown.is_null() => {}
+        Err(DefinitionError::Invalid(_)) if attribute.name() == "ensure" && view_value.is_null() => {}
         Err(error) => panic!("cannot export `{spelling}`: {error:?}"),
     }
 }

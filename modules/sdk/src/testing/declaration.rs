@@ -10,7 +10,7 @@ use crate::{Parameters, ResourceId, json as canonical_json};
 
 /// Value of one attribute.
 #[derive(Clone)]
-pub(super) enum Written {
+pub(super) enum DeclaredValue {
     Value(Value),
     /// The value is only known on the node.
     Deferred,
@@ -20,7 +20,7 @@ pub(super) enum Written {
 #[derive(Clone)]
 pub struct Declaration {
     id: ResourceId,
-    values: BTreeMap<String, Written>,
+    values: BTreeMap<String, DeclaredValue>,
     children: BTreeMap<String, Vec<(Option<String>, Declaration)>>,
     asked: RefCell<BTreeSet<String>>,
     read: RefCell<BTreeSet<String>>,
@@ -55,7 +55,7 @@ impl Declaration {
     /// meaning.
     #[must_use]
     pub fn set(mut self, name: &str, value: impl Into<Value>) -> Self {
-        self.values.insert(name.into(), Written::Value(value.into()));
+        self.values.insert(name.into(), DeclaredValue::Value(value.into()));
         self
     }
 
@@ -69,7 +69,7 @@ impl Declaration {
     /// Sets an attribute whose value is only known on the node.
     #[must_use]
     pub fn deferred(mut self, name: &str) -> Self {
-        self.values.insert(name.into(), Written::Deferred);
+        self.values.insert(name.into(), DeclaredValue::Deferred);
         self
     }
 
@@ -131,7 +131,7 @@ impl Declaration {
         &self.id
     }
 
-    pub(super) fn written(&self, name: &str) -> Option<&Written> {
+    pub(super) fn written(&self, name: &str) -> Option<&DeclaredValue> {
         self.values.get(name)
     }
 
@@ -162,18 +162,18 @@ impl Source for Declaration {
     fn has(&self, name: &str) -> Result<bool, ParameterError> {
         self.note_asked(name);
         match self.values.get(name) {
-            None | Some(Written::Value(Value::Null)) => Ok(false),
-            Some(Written::Deferred) => Err(ParameterError::Deferred),
-            Some(Written::Value(_)) => Ok(true),
+            None | Some(DeclaredValue::Value(Value::Null)) => Ok(false),
+            Some(DeclaredValue::Deferred) => Err(ParameterError::Deferred),
+            Some(DeclaredValue::Value(_)) => Ok(true),
         }
     }
 
     fn read(&self, name: &str) -> Result<Option<String>, ParameterError> {
         self.note_read(name);
         match self.values.get(name) {
-            None | Some(Written::Value(Value::Null)) => Ok(None),
-            Some(Written::Deferred) => Err(ParameterError::Deferred),
-            Some(Written::Value(value)) => text(value).map(Some),
+            None | Some(DeclaredValue::Value(Value::Null)) => Ok(None),
+            Some(DeclaredValue::Deferred) => Err(ParameterError::Deferred),
+            Some(DeclaredValue::Value(value)) => text(value).map(Some),
         }
     }
 
@@ -181,15 +181,15 @@ impl Source for Declaration {
         let children = self.children.get(block).map_or(&[][..], Vec::as_slice);
         Ok(children
             .iter()
-            .map(|(label, child)| SourceChild { label: label.clone(), parameters: Box::new(Reading(child)) })
+            .map(|(label, child)| SourceChild { label: label.clone(), parameters: Box::new(ChildSource(child)) })
             .collect())
     }
 }
 
 /// A borrowed child block.
-struct Reading<'a>(&'a Declaration);
+struct ChildSource<'a>(&'a Declaration);
 
-impl Source for Reading<'_> {
+impl Source for ChildSource<'_> {
     fn has(&self, name: &str) -> Result<bool, ParameterError> {
         self.0.has(name)
     }

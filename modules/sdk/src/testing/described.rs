@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::declaration::{Declaration, Written, text};
+use super::declaration::{Declaration, DeclaredValue, text};
 use crate::block::BlockKind;
 use crate::parameters::{ParameterError, Source, SourceChild};
 use crate::{Attribute, Block, Definition, Diagnostic};
 
 /// Attributes that a function may read.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Reach {
+pub(super) enum ReadScope {
     /// Only attributes that are flagged as identity.
     Identity,
     /// Every described attribute.
@@ -20,32 +20,32 @@ pub(super) enum Reach {
 }
 
 /// The attributes of a declaration or a child block, by canonical name.
-pub(super) struct Described<'a> {
+pub(super) struct DescribedSource<'a> {
     declaration: &'a Declaration,
     attributes: Vec<Attribute>,
     blocks: Vec<Block>,
-    reach: Reach,
+    reach: ReadScope,
 }
 
-impl<'a> Described<'a> {
-    pub(super) fn of<T: Definition>(declaration: &'a Declaration, reach: Reach) -> Self {
+impl<'a> DescribedSource<'a> {
+    pub(super) fn of<T: Definition>(declaration: &'a Declaration, reach: ReadScope) -> Self {
         Self { declaration, attributes: T::attributes(), blocks: T::blocks(), reach }
     }
 
     fn value(&self, name: &str) -> Result<Option<Value>, ParameterError> {
         let unknown = || ParameterError::Unknown(name.into());
         let attribute = self.attributes.iter().find(|attribute| attribute.name() == name).ok_or_else(unknown)?;
-        if self.reach == Reach::Identity && !attribute.is_identity() {
+        if self.reach == ReadScope::Identity && !attribute.is_identity() {
             return Err(unknown());
         }
         match attribute.spellings().find_map(|spelling| self.declaration.written(spelling)) {
             None => Ok(None),
-            Some(Written::Deferred) => Err(ParameterError::Deferred),
-            Some(Written::Value(Value::Null)) if attribute.is_nullable() => Ok(None),
-            Some(Written::Value(value)) if attribute.is_sensitive() && !is_slot(value) => {
+            Some(DeclaredValue::Deferred) => Err(ParameterError::Deferred),
+            Some(DeclaredValue::Value(Value::Null)) if attribute.is_nullable() => Ok(None),
+            Some(DeclaredValue::Value(value)) if attribute.is_sensitive() && !is_slot(value) => {
                 Ok(Some(json!({ "$secret": format!("{}/{name}", self.declaration.id()) })))
             }
-            Some(Written::Value(value)) => Ok(Some(value.clone())),
+            Some(DeclaredValue::Value(value)) => Ok(Some(value.clone())),
         }
     }
 }
@@ -54,7 +54,7 @@ fn is_slot(value: &Value) -> bool {
     crate::values::secret_slot(value).is_some()
 }
 
-impl Source for Described<'_> {
+impl Source for DescribedSource<'_> {
     fn has(&self, name: &str) -> Result<bool, ParameterError> {
         self.declaration.note_asked(name);
         Ok(self.value(name)?.is_some())
@@ -71,7 +71,7 @@ impl Source for Described<'_> {
         let children = self.declaration.blocks().get(name).map_or(&[][..], Vec::as_slice);
         let child = |(label, declaration): &'a (Option<String>, Declaration)| {
             let attributes = block.described().to_vec();
-            let declaration = Described { declaration, attributes, blocks: Vec::new(), reach: self.reach };
+            let declaration = DescribedSource { declaration, attributes, blocks: Vec::new(), reach: self.reach };
             SourceChild { label: label.clone(), parameters: Box::new(declaration) }
         };
         Ok(children.iter().map(child).collect())
@@ -138,15 +138,15 @@ fn check_attribute(declaration: &Declaration, attribute: &Attribute) -> Result<(
         }
     };
     match value {
-        Some(Written::Deferred)
+        Some(DeclaredValue::Deferred)
             if attribute.is_identity() || attribute.is_source() || attribute.source_of_checksum().is_some() =>
         {
             Err(Diagnostic::at(name, format!("`{name}` must be known on the controller")))
         }
-        Some(Written::Value(Value::Null)) if !attribute.is_nullable() => {
+        Some(DeclaredValue::Value(Value::Null)) if !attribute.is_nullable() => {
             Err(Diagnostic::at(name, format!("`{name}` cannot be null")))
         }
-        Some(Written::Value(value)) if !value.is_null() && !attribute.kind().accepts(value) => {
+        Some(DeclaredValue::Value(value)) if !value.is_null() && !attribute.kind().accepts(value) => {
             Err(Diagnostic::at(name, format!("`{name}` has the wrong type")))
         }
         _ => Ok(()),

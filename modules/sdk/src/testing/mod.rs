@@ -17,7 +17,7 @@ mod peers;
 
 pub use agreement::agree;
 pub use declaration::Declaration;
-use described::{Described, Reach};
+use described::{DescribedSource, ReadScope};
 pub use description::check_description;
 pub use peers::{Peers, foreign};
 use serde_json::Value;
@@ -30,7 +30,7 @@ use crate::{Definition, DefinitionResult, Digest, Footprint, Parameters};
 /// If the host or the definition would reject the declaration.
 pub fn footprint<T: Definition>(declaration: &Declaration) -> DefinitionResult<Footprint> {
     described::check::<T>(declaration)?;
-    T::footprint(&Parameters::new(declaration.id(), &Described::of::<T>(declaration, Reach::Identity)))
+    T::footprint(&Parameters::new(declaration.id(), &DescribedSource::of::<T>(declaration, ReadScope::Identity)))
 }
 
 /// Returns the desired state. `digest` returns the digest of the asset in each slot.
@@ -40,7 +40,7 @@ pub fn footprint<T: Definition>(declaration: &Declaration) -> DefinitionResult<F
 /// attributes, two spellings of one attribute, forbidden nulls and values of another type.
 pub fn compile<T: Definition>(declaration: &Declaration, digest: impl Fn(&str) -> Digest) -> DefinitionResult<T::Desired> {
     described::check::<T>(declaration)?;
-    let source = Described::of::<T>(declaration, Reach::All);
+    let source = DescribedSource::of::<T>(declaration, ReadScope::All);
     let mut compiled = T::compile(&Parameters::new(declaration.id(), &source))?;
     for asset in &compiled.assets {
         T::assign_asset(&mut compiled.desired, &asset.slot, digest(&asset.slot))?;
@@ -54,7 +54,7 @@ pub fn compile<T: Definition>(declaration: &Declaration, digest: impl Fn(&str) -
 /// If the host or the definition would reject the declaration.
 pub fn export<T: Definition>(attribute: &str, declaration: &Declaration) -> DefinitionResult<Value> {
     described::check::<T>(declaration)?;
-    let source = Described::of::<T>(declaration, Reach::All);
+    let source = DescribedSource::of::<T>(declaration, ReadScope::All);
     let name = T::attributes().iter().find(|it| it.spellings().any(|name| name == attribute)).map(|it| it.name().to_owned());
     T::resolve_export(name.as_deref().unwrap_or(attribute), &Parameters::new(declaration.id(), &source))
 }

@@ -68,7 +68,7 @@ impl Peers {
     /// end.
     pub fn relationships<T: Definition>(&self, name: &str) -> DefinitionResult<Vec<Edge>> {
         let id = ResourceId { type_name: T::TYPE.into(), name: name.into() };
-        let view = View { peers: self, asking: T::TYPE };
+        let view = CatalogView { peers: self, asking: T::TYPE };
         let own = view.find(&id).expect("the resource is in the catalog");
         let desired = own.desired.as_deref().map(json::parse_canonical).transpose()?;
         let edges = T::relationships(&id, desired.as_ref(), &Catalog::new(&view))?;
@@ -81,22 +81,22 @@ impl Peers {
 }
 
 /// The catalog as resources of one type see it.
-struct View<'a> {
+struct CatalogView<'a> {
     peers: &'a Peers,
     asking: &'static str,
 }
 
-impl View<'_> {
-    fn peers_where(&self, wanted: impl Fn(&Peer) -> bool) -> Vec<Peer> {
-        let seen = |peer: &Peer| {
+impl CatalogView<'_> {
+    fn peers_where(&self, predicate: impl Fn(&Peer) -> bool) -> Vec<Peer> {
+        let visible_peer = |peer: &Peer| {
             let desired = peer.desired.clone().filter(|_| peer.id.type_name == self.asking);
             Peer { desired, ..peer.clone() }
         };
-        self.peers.peers.values().filter(|peer| wanted(peer)).map(seen).collect()
+        self.peers.peers.values().filter(|peer| predicate(peer)).map(visible_peer).collect()
     }
 }
 
-impl CatalogSource for View<'_> {
+impl CatalogSource for CatalogView<'_> {
     fn of_type(&self, type_name: &str) -> Vec<Peer> {
         self.peers_where(|peer| peer.id.type_name == type_name)
     }
@@ -142,7 +142,7 @@ mod tests {
     fn above_and_within_match_host() {
         let peer = |name: &str, path: &str| foreign(name, vec![], vec![], vec![path.into()]);
         let peers = Peers::new().add_peer(peer("file.a", "/a")).add_peer(peer("file.b", "/a/b")).add_peer(peer("file.c", "/ab"));
-        let view = View { peers: &peers, asking: "file" };
+        let view = CatalogView { peers: &peers, asking: "file" };
         let names = |found: Vec<Peer>| found.into_iter().map(|peer| peer.id.name).collect::<Vec<_>>();
         assert_eq!(names(view.within(b"/a")), ["a", "b"]);
         assert_eq!(names(view.within(b"/")), ["a", "b", "c"]);

@@ -10,7 +10,7 @@ use super::*;
 use crate::{Attribute, Attributes, Capability, Compiled, DefinitionError, Effect, Output, Semantics, Sensitive, TestedState};
 
 #[derive(runtime_sdk_derive::Attributes)]
-struct SiteGiven {
+struct SiteAttributes {
     /// Path of the site.
     #[attribute(identity, exported, alias = "location")]
     path: String,
@@ -22,14 +22,14 @@ struct SiteGiven {
     token: Option<Sensitive<String>>,
     /// Parts of the site.
     #[attribute(block)]
-    part: std::collections::BTreeMap<String, PartGiven>,
+    part: std::collections::BTreeMap<String, PartAttributes>,
     /// Retry settings.
     #[attribute(block)]
-    retry: Option<RetryGiven>,
+    retry: Option<RetryAttributes>,
 }
 
 #[derive(runtime_sdk_derive::Attributes)]
-struct PartGiven {
+struct PartAttributes {
     /// Size in bytes.
     #[attribute(identity, alias = "bytes")]
     size: u32,
@@ -38,7 +38,7 @@ struct PartGiven {
 }
 
 #[derive(runtime_sdk_derive::Attributes)]
-struct RetryGiven {
+struct RetryAttributes {
     /// Number of attempts.
     tries: u8,
 }
@@ -60,7 +60,7 @@ const OTHER_FOOTPRINT: u8 = 1;
 const OTHER_EXPORT: u8 = 2;
 const HIDDEN_IN_VIEW: u8 = 3;
 const READS_ALL_FOR_FOOTPRINT: u8 = 4;
-const TELLS_NULL: u8 = 5;
+const REPLACES_NULL: u8 = 5;
 
 struct Site<const BREAK: u8>;
 
@@ -69,7 +69,7 @@ impl<const BREAK: u8> Definition for Site<BREAK> {
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A site.";
 
-    type Attributes = SiteGiven;
+    type Attributes = SiteAttributes;
     type Desired = Desired;
 
     fn outputs() -> Vec<Output> {
@@ -82,23 +82,23 @@ impl<const BREAK: u8> Definition for Site<BREAK> {
 
     fn footprint(declaration: &Parameters) -> DefinitionResult<Footprint> {
         if BREAK == READS_ALL_FOR_FOOTPRINT {
-            SiteGiven::title(declaration)?;
+            SiteAttributes::title(declaration)?;
         }
-        let parts = SiteGiven::part(declaration)?;
-        parts.iter().try_for_each(|part| PartGiven::size(&part.parameters()).map(drop))?;
-        Ok(Footprint::empty().effect(Effect::write_path(SiteGiven::path(declaration)?)))
+        let parts = SiteAttributes::part(declaration)?;
+        parts.iter().try_for_each(|part| PartAttributes::size(&part.parameters()).map(drop))?;
+        Ok(Footprint::empty().effect(Effect::write_path(SiteAttributes::path(declaration)?)))
     }
 
     fn compile(declaration: &Parameters) -> DefinitionResult<Compiled<Desired>> {
-        let parts = SiteGiven::part(declaration)?;
-        let parts = parts.iter().map(|part| Ok((part.required_label()?.to_owned(), PartGiven::size(&part.parameters())?)));
-        let title = SiteGiven::title(declaration)?;
-        let told = if BREAK == TELLS_NULL && declaration.id().name == "it" { title.or(Some(String::new())) } else { title };
+        let parts = SiteAttributes::part(declaration)?;
+        let parts = parts.iter().map(|part| Ok((part.required_label()?.to_owned(), PartAttributes::size(&part.parameters())?)));
+        let title = SiteAttributes::title(declaration)?;
+        let title = if BREAK == REPLACES_NULL && declaration.id().name == "it" { title.or(Some(String::new())) } else { title };
         Ok(Compiled::new(Desired {
             parts: parts.collect::<DefinitionResult<_>>()?,
-            path: SiteGiven::path(declaration)?,
-            title: told,
-            token: SiteGiven::token(declaration)?,
+            path: SiteAttributes::path(declaration)?,
+            title,
+            token: SiteAttributes::token(declaration)?,
         }))
     }
 
@@ -108,7 +108,7 @@ impl<const BREAK: u8> Definition for Site<BREAK> {
     }
 
     fn resolve_export(attribute: &str, declaration: &Parameters) -> DefinitionResult<Value> {
-        if BREAK == OTHER_EXPORT { Ok("another".into()) } else { SiteGiven::export(attribute, declaration) }
+        if BREAK == OTHER_EXPORT { Ok("another".into()) } else { SiteAttributes::export(attribute, declaration) }
     }
 
     fn test_view(desired: &Desired) -> DefinitionResult<TestedState> {
@@ -141,7 +141,7 @@ fn valid_definition_passes_all_checks() {
 
 #[test]
 fn invalid_declarations_never_reach_definition() {
-    let refused = [
+    let invalid = [
         (site().set("colour", "red"), "unknown attribute `colour`"),
         (Declaration::new(), "`path` is missing"),
         (site().set("location", "/x"), "`location` and `path` are names of the same attribute"),
@@ -167,7 +167,7 @@ fn invalid_declarations_never_reach_definition() {
             "duplicate block `retry`",
         ),
     ];
-    for (declaration, message) in refused {
+    for (declaration, message) in invalid {
         declaration.forget();
         assert_eq!(refusal(&declaration), message);
         assert_eq!(declaration.asked(), [""; 0], "{message}");
@@ -212,13 +212,13 @@ fn agree_detects_inconsistent_functions() {
     assert!(panics(|| drop(agree::<Site<OTHER_EXPORT>>(&site()))).contains("differs from the test view"));
     assert!(panics(|| drop(agree::<Site<HIDDEN_IN_VIEW>>(&site()))).contains("`title` is not in the test view"));
     assert!(panics(|| drop(agree::<Site<READS_ALL_FOR_FOOTPRINT>>(&site()))).contains("reads only identity attributes"));
-    assert!(panics(|| drop(agree::<Site<TELLS_NULL>>(&site().unset("title")))).contains("differs from the test view"));
+    assert!(panics(|| drop(agree::<Site<REPLACES_NULL>>(&site().unset("title")))).contains("differs from the test view"));
 }
 
 /// A type with manual descriptors. `WHICH` selects a faulty set of attributes.
-struct Described<const WHICH: usize>;
+struct ManualType<const WHICH: usize>;
 
-impl<const WHICH: usize> Definition for Described<WHICH> {
+impl<const WHICH: usize> Definition for ManualType<WHICH> {
     const TYPE: &'static str = "described";
     const SCHEMA_VERSION: u32 = 1;
     const SUMMARY: &'static str = "A type.";
@@ -264,12 +264,12 @@ impl<const WHICH: usize> Definition for Described<WHICH> {
 
 #[test]
 fn check_description_detects_faulty_descriptors() {
-    assert!(panics(check_description::<Described<0>>).contains("duplicate name `path`"));
-    assert!(panics(check_description::<Described<1>>).contains("duplicate name `path`"));
-    assert!(panics(check_description::<Described<2>>).contains("`Path` is not a valid attribute name"));
-    assert!(panics(check_description::<Described<3>>).contains("`path` has no documentation"));
-    assert!(panics(check_description::<Described<4>>).contains("the default of `path` has the wrong type"));
-    assert!(panics(check_description::<Described<5>>).contains("`path` identifies the object and cannot be sensitive"));
-    assert!(panics(check_description::<Described<6>>).contains("`checksum` must be plain text and the checksum of"));
-    assert!(panics(check_description::<Described<7>>).contains("`ensure` needs both an attribute and a vocabulary"));
+    assert!(panics(check_description::<ManualType<0>>).contains("duplicate name `path`"));
+    assert!(panics(check_description::<ManualType<1>>).contains("duplicate name `path`"));
+    assert!(panics(check_description::<ManualType<2>>).contains("`Path` is not a valid attribute name"));
+    assert!(panics(check_description::<ManualType<3>>).contains("`path` has no documentation"));
+    assert!(panics(check_description::<ManualType<4>>).contains("the default of `path` has the wrong type"));
+    assert!(panics(check_description::<ManualType<5>>).contains("`path` identifies the object and cannot be sensitive"));
+    assert!(panics(check_description::<ManualType<6>>).contains("`checksum` must be plain text and the checksum of"));
+    assert!(panics(check_description::<ManualType<7>>).contains("`ensure` needs both an attribute and a vocabulary"));
 }

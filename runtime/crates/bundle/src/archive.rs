@@ -6,7 +6,7 @@
 use runtime_model::digest::TypedDigest;
 use tar::{EntryType, Header};
 
-use super::error::{ArchiveError, BundleError, shown};
+use super::error::{ArchiveError, BundleError, excerpt};
 use super::limits::{MAX_ASSET, MAX_INDEX, MAX_MEMBERS};
 use super::oci::LAYOUT;
 use super::source::ReadAt;
@@ -64,7 +64,7 @@ impl MemberName {
 
 /// Byte range of the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Span {
+pub(super) struct ByteRange {
     /// Offset from the start of the file, in bytes.
     pub(super) offset: u64,
     /// Length in bytes.
@@ -75,7 +75,7 @@ pub(super) struct Span {
 pub(super) struct BundleMember {
     pub(super) name: MemberName,
     /// Byte range of the content.
-    pub(super) span: Span,
+    pub(super) span: ByteRange,
 }
 
 /// Returns the only valid header for a member of this name and size.
@@ -100,7 +100,7 @@ pub(super) fn header(name: MemberName, size: u64) -> [u8; BLOCK as usize] {
 
 /// Returns true if the bytes start like a bundle. Use it for messages only: it validates nothing
 /// else.
-pub fn looks_like_one(bytes: &[u8]) -> bool {
+pub fn looks_like_bundle(bytes: &[u8]) -> bool {
     bytes.starts_with(BLOBS.as_bytes())
 }
 
@@ -114,7 +114,7 @@ pub(super) fn padding(size: u64) -> u64 {
 /// # Errors
 /// On the first byte that breaks the format. The content of members is not checked.
 pub(super) fn scan(source: &dyn ReadAt) -> Result<Vec<BundleMember>, BundleError> {
-    let mut scan = Scan { source, offset: 0, members: Vec::new() };
+    let mut scan = ArchiveScanner { source, offset: 0, members: Vec::new() };
     scan.refuse_text()?;
     loop {
         let block = scan.block("the end of the archive")?;
@@ -125,19 +125,19 @@ pub(super) fn scan(source: &dyn ReadAt) -> Result<Vec<BundleMember>, BundleError
     }
 }
 
-struct Scan<'a> {
+struct ArchiveScanner<'a> {
     source: &'a dyn ReadAt,
     offset: u64,
     members: Vec<BundleMember>,
 }
 
-impl Scan<'_> {
+impl ArchiveScanner<'_> {
     fn refuse<T>(&self, source: ArchiveError) -> Result<T, BundleError> {
         Err(BundleError::Archive { offset: self.offset, source })
     }
 
     /// Returns the number of remaining bytes.
-    fn left(&self) -> u64 {
+    fn remaining(&self) -> u64 {
         self.source.len() - self.offset
     }
 
@@ -145,15 +145,15 @@ impl Scan<'_> {
     /// member is never plain text, because zeros fill it up.
     fn refuse_text(&self) -> Result<(), BundleError> {
         let mut block = [0; BLOCK as usize];
-        let start = &mut block[..self.left().min(BLOCK) as usize];
+        let start = &mut block[..self.remaining().min(BLOCK) as usize];
         read_at(self.source, start, 0)?;
-        if is_text(start) && !looks_like_one(start) { self.refuse(ArchiveError::Text) } else { Ok(()) }
+        if is_text(start) && !looks_like_bundle(start) { self.refuse(ArchiveError::Text) } else { Ok(()) }
     }
 
     /// Reads the block at the current offset without advancing.
-    fn block(&self, wanted: &'static str) -> Result<[u8; BLOCK as usize], BundleError> {
-        if self.left() < BLOCK {
-            return self.refuse(ArchiveError::Truncated { wanted });
+    fn block(&self, expected: &'static str) -> Result<[u8; BLOCK as usize], BundleError> {
+        if self.remaining() < BLOCK {
+            return self.refuse(ArchiveError::Truncated { expected });
         }
         let mut block = [0; BLOCK as usize];
         read_at(self.source, &mut block, self.offset)?;
@@ -168,10 +168,10 @@ impl Scan<'_> {
         self.check_order(name)?;
         self.offset += BLOCK;
         let padding = padding(size);
-        if self.left() < size + padding {
-            return self.refuse(ArchiveError::Truncated { wanted: "the content of a member" });
+        if self.remaining() < size + padding {
+            return self.refuse(ArchiveError::Truncated { expected: "the content of a member" });
         }
-        self.members.push(BundleMember { name, span: Span { offset: self.offset, size } });
+        self.members.push(BundleMember { name, span: ByteRange { offset: self.offset, size } });
         self.offset += size;
         let mut fill = [0; BLOCK as usize];
         let fill = &mut fill[..padding as usize];
@@ -194,7 +194,7 @@ impl Scan<'_> {
             return self.refuse(error);
         }
         let Some(name) = MemberName::parse(raw) else {
-            return self.refuse(ArchiveError::Name { name: shown(raw) });
+            return self.refuse(ArchiveError::Name { name: excerpt(raw) });
         };
         let Ok(size) = header.entry_size() else {
             return self.refuse(ArchiveError::Header { name: name.text() });
@@ -227,7 +227,7 @@ impl Scan<'_> {
             return self.refuse(ArchiveError::End);
         }
         self.offset += BLOCK;
-        match self.left() {
+        match self.remaining() {
             0 => Ok(self.members),
             count => self.refuse(ArchiveError::Trailing { count }),
         }
@@ -240,7 +240,7 @@ pub(super) fn read_at(source: &dyn ReadAt, buffer: &mut [u8], offset: u64) -> Re
 }
 
 fn wrong_kind(kind: EntryType, name: &[u8]) -> Option<ArchiveError> {
-    let name = shown(name);
+    let name = excerpt(name);
     match kind {
         EntryType::Regular => None,
         EntryType::Link | EntryType::Symlink => Some(ArchiveError::Link { name }),

@@ -116,8 +116,8 @@ fn duplicate_or_unsorted_members_are_rejected() {
 
 #[test]
 fn other_member_types_are_rejected() {
-    type Expected = fn(&ArchiveError) -> bool;
-    let kinds: [(u8, Expected); 9] = [
+    type ErrorMatcher = fn(&ArchiveError) -> bool;
+    let kinds: [(u8, ErrorMatcher); 9] = [
         (b'1', |error| matches!(error, ArchiveError::Link { .. })),
         (b'2', |error| matches!(error, ArchiveError::Link { .. })),
         (b'5', |error| matches!(error, ArchiveError::Directory { .. })),
@@ -164,8 +164,8 @@ fn invalid_member_names_are_rejected() {
     for name in names {
         let error = archive_error(attacked(|entries| entries[0] = entries[0].clone().named(&name)));
         assert!(matches!(error, ArchiveError::Name { .. }), "{name:?}: {error:?}");
-        let shown = error.to_string();
-        assert!(!shown.contains('\u{1b}') && !shown.contains('\u{202e}'), "{shown:?}");
+        let message = error.to_string();
+        assert!(!message.contains('\u{1b}') && !message.contains('\u{202e}'), "{message:?}");
     }
 }
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 /// Reason why bytes are not the canonical form.
 #[derive(Debug)]
-pub(super) enum Difference {
+pub(super) enum CanonicalMismatch {
     /// Offset of the first different byte.
     At(usize),
     /// A piece cannot be serialized.
@@ -18,18 +18,18 @@ pub(super) enum Difference {
 ///
 /// # Errors
 /// Returns the first difference.
-pub(super) fn check(bytes: &[u8], catalog: &Catalog) -> Result<(), Difference> {
+pub(super) fn check(bytes: &[u8], catalog: &Catalog) -> Result<(), CanonicalMismatch> {
     let mut rest = bytes;
-    pieces(catalog, &mut |wanted| {
-        let same = || rest.iter().zip(wanted).take_while(|(found, wanted)| found == wanted).count();
-        rest = rest.strip_prefix(wanted).ok_or_else(|| Difference::At(bytes.len() - rest.len() + same()))?;
+    pieces(catalog, &mut |expected| {
+        let same = || rest.iter().zip(expected).take_while(|(found, expected)| found == expected).count();
+        rest = rest.strip_prefix(expected).ok_or_else(|| CanonicalMismatch::At(bytes.len() - rest.len() + same()))?;
         Ok(())
     })?;
-    if rest.is_empty() { Ok(()) } else { Err(Difference::At(bytes.len() - rest.len())) }
+    if rest.is_empty() { Ok(()) } else { Err(CanonicalMismatch::At(bytes.len() - rest.len())) }
 }
 
 /// Returns the canonical form of `catalog`.
-pub(super) fn write(catalog: &Catalog) -> Result<Vec<u8>, Difference> {
+pub(super) fn write(catalog: &Catalog) -> Result<Vec<u8>, CanonicalMismatch> {
     let mut bytes = Vec::new();
     pieces(catalog, &mut |piece| {
         bytes.extend_from_slice(piece);
@@ -39,9 +39,9 @@ pub(super) fn write(catalog: &Catalog) -> Result<Vec<u8>, Difference> {
 }
 
 /// Receiver of the pieces of the canonical form.
-type Sink<'s> = &'s mut dyn FnMut(&[u8]) -> Result<(), Difference>;
+type ChunkSink<'s> = &'s mut dyn FnMut(&[u8]) -> Result<(), CanonicalMismatch>;
 
-fn pieces(catalog: &Catalog, sink: Sink<'_>) -> Result<(), Difference> {
+fn pieces(catalog: &Catalog, sink: ChunkSink<'_>) -> Result<(), CanonicalMismatch> {
     // All fields are listed in alphabetical order, so that the compiler reports a forgotten new
     // field.
     let Catalog {
@@ -60,7 +60,7 @@ fn pieces(catalog: &Catalog, sink: Sink<'_>) -> Result<(), Difference> {
         serial,
         target_facts,
     } = catalog;
-    let mut writer = Writer(sink);
+    let mut writer = CanonicalWriter(sink);
     writer.text(r#"{"assets":{"#)?;
     writer.each(assets.iter(), |writer, (digest, asset)| {
         writer.piece(digest)?;
@@ -86,25 +86,25 @@ fn pieces(catalog: &Catalog, sink: Sink<'_>) -> Result<(), Difference> {
     writer.text("}")
 }
 
-struct Writer<'s>(Sink<'s>);
+struct CanonicalWriter<'s>(ChunkSink<'s>);
 
-impl Writer<'_> {
-    fn text(&mut self, text: &str) -> Result<(), Difference> {
+impl CanonicalWriter<'_> {
+    fn text(&mut self, text: &str) -> Result<(), CanonicalMismatch> {
         self.0(text.as_bytes())
     }
 
-    fn piece<T: Serialize>(&mut self, value: &T) -> Result<(), Difference> {
-        self.text(&canonical::text_of_read(value).map_err(Difference::Json)?)
+    fn piece<T: Serialize>(&mut self, value: &T) -> Result<(), CanonicalMismatch> {
+        self.text(&canonical::text_of_read(value).map_err(CanonicalMismatch::Json)?)
     }
 
     /// Writes an object member other than the first.
-    fn member<T: Serialize>(&mut self, name: &str, value: &T) -> Result<(), Difference> {
+    fn member<T: Serialize>(&mut self, name: &str, value: &T) -> Result<(), CanonicalMismatch> {
         self.text(&format!(",\"{name}\":"))?;
         self.piece(value)
     }
 
     /// Writes an object member whose value is a list, item by item.
-    fn list<T: Serialize>(&mut self, name: &str, items: &[T]) -> Result<(), Difference> {
+    fn list<T: Serialize>(&mut self, name: &str, items: &[T]) -> Result<(), CanonicalMismatch> {
         self.text(&format!(",\"{name}\":["))?;
         self.each(items.iter(), |writer, item| writer.piece(item))?;
         self.text("]")
@@ -113,8 +113,8 @@ impl Writer<'_> {
     fn each<I: Iterator>(
         &mut self,
         items: I,
-        mut one: impl FnMut(&mut Self, I::Item) -> Result<(), Difference>,
-    ) -> Result<(), Difference> {
+        mut one: impl FnMut(&mut Self, I::Item) -> Result<(), CanonicalMismatch>,
+    ) -> Result<(), CanonicalMismatch> {
         for (index, item) in items.enumerate() {
             if index > 0 {
                 self.text(",")?;
@@ -140,9 +140,11 @@ mod tests {
         for at in 0..bytes.len() {
             let mut other = bytes.clone();
             other[at] ^= 1;
-            assert!(matches!(check(&other, &catalog), Err(Difference::At(found)) if found == at), "{at}");
-            assert!(matches!(check(&bytes[..at], &catalog), Err(Difference::At(found)) if found == at), "{at}");
+            assert!(matches!(check(&other, &catalog), Err(CanonicalMismatch::At(found)) if found == at), "{at}");
+            assert!(matches!(check(&bytes[..at], &catalog), Err(CanonicalMismatch::At(found)) if found == at), "{at}");
         }
-        assert!(matches!(check(&[&bytes[..], b" "].concat(), &catalog), Err(Difference::At(found)) if found == bytes.len()));
+        assert!(
+            matches!(check(&[&bytes[..], b" "].concat(), &catalog), Err(CanonicalMismatch::At(found)) if found == bytes.len())
+        );
     }
 }

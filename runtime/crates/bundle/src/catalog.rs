@@ -8,8 +8,8 @@ use runtime_model::canonical::MAX_EXACT_INTEGER;
 use runtime_model::catalog::{CATALOG_VERSION, Catalog, LANGUAGE_VERSION};
 use serde::Deserialize;
 
-use super::canonical::{self, Difference};
-use super::error::shown;
+use super::canonical::{self, CanonicalMismatch};
+use super::error::excerpt;
 use super::invariants;
 use super::limits::{MAX_CATALOG, MAX_JSON_DEPTH};
 
@@ -100,10 +100,10 @@ pub fn parse(bytes: &[u8]) -> Result<Catalog, CatalogError> {
     Ok(catalog)
 }
 
-fn not_canonical(difference: Difference) -> CatalogError {
+fn not_canonical(difference: CanonicalMismatch) -> CatalogError {
     match difference {
-        Difference::At(offset) => CatalogError::NotCanonical { offset },
-        Difference::Json(error) => syntax(error),
+        CanonicalMismatch::At(offset) => CatalogError::NotCanonical { offset },
+        CanonicalMismatch::Json(error) => syntax(error),
     }
 }
 
@@ -115,14 +115,6 @@ fn parse_within_limits(bytes: &[u8]) -> Result<Catalog, CatalogError> {
     let versions: Versions = serde_json::from_slice(bytes).map_err(syntax)?;
     check_version("catalog", versions.catalog_version, CATALOG_VERSION)?;
     check_version("language", versions.language_version, LANGUAGE_VERSION)?;
-    parse_checked(bytes)
-}
-
-/// Parses a catalog that [`parse`] accepted before.
-///
-/// # Errors
-/// If it is no catalog.
-pub(super) fn parse_checked(bytes: &[u8]) -> Result<Catalog, CatalogError> {
     serde_json::from_slice(bytes).map_err(syntax)
 }
 
@@ -144,7 +136,7 @@ fn check_version(what: &'static str, found: u64, known: u32) -> Result<(), Catal
 }
 
 fn syntax(error: serde_json::Error) -> CatalogError {
-    CatalogError::Syntax { reason: shown(error.to_string().as_bytes()) }
+    CatalogError::Syntax { reason: excerpt(error.to_string().as_bytes()) }
 }
 
 /// Checks the nesting and the integers of a text in one pass, without recursion. Does not check
@@ -206,7 +198,7 @@ mod tests {
         String::from_utf8(encode(&sample()).unwrap()).unwrap()
     }
 
-    fn refused(text: &str) -> CatalogError {
+    fn parse_error(text: &str) -> CatalogError {
         parse(text.as_bytes()).expect_err(text)
     }
 
@@ -232,14 +224,14 @@ mod tests {
         ];
         for form in forms {
             assert_ne!(form, good);
-            let error = refused(&form);
+            let error = parse_error(&form);
             assert!(matches!(error, CatalogError::NotCanonical { .. } | CatalogError::Syntax { .. }), "{form}: {error:?}");
         }
     }
 
     #[test]
     fn unknown_field_is_escaped_in_error() {
-        let error = refused(&text().replacen('{', r#"{"a\u001b[31m":1,"#, 1));
+        let error = parse_error(&text().replacen('{', r#"{"a\u001b[31m":1,"#, 1));
         assert!(matches!(error, CatalogError::Syntax { .. }), "{error:?}");
         assert!(!error.to_string().contains('\u{1b}'), "{error}");
         assert!(error.to_string().contains("unknown field"), "{error}");
@@ -247,10 +239,10 @@ mod tests {
 
     #[test]
     fn unknown_version_is_rejected_first() {
-        let error = refused(r#"{"catalog_version":2,"language_version":1,"news":[]}"#);
+        let error = parse_error(r#"{"catalog_version":2,"language_version":1,"news":[]}"#);
         assert_eq!(error, CatalogError::Version { what: "catalog", found: 2, known: 1 });
         assert!(error.hint().is_some());
-        let error = refused(&text().replace(r#""language_version":1"#, r#""language_version":9"#));
+        let error = parse_error(&text().replace(r#""language_version":1"#, r#""language_version":9"#));
         assert_eq!(error, CatalogError::Version { what: "language", found: 9, known: 1 });
     }
 
@@ -262,9 +254,9 @@ mod tests {
         };
         let open = ["catalog", "resources", "resource", "state", "compiled", "desired"].len();
         parse(nested(MAX_JSON_DEPTH - open).as_bytes()).unwrap();
-        let error = refused(&nested(MAX_JSON_DEPTH - open + 1));
+        let error = parse_error(&nested(MAX_JSON_DEPTH - open + 1));
         assert!(matches!(error, CatalogError::TooDeep { .. }), "{error:?}");
-        assert!(matches!(refused(&"[".repeat(1 << 20)), CatalogError::TooDeep { .. }));
+        assert!(matches!(parse_error(&"[".repeat(1 << 20)), CatalogError::TooDeep { .. }));
     }
 
     #[test]
@@ -281,7 +273,7 @@ mod tests {
             parse(with(good).as_bytes()).unwrap();
         }
         for bad in ["9007199254740993", "9007199254740994", "-9007199254740994", "100000000000000000000"] {
-            assert!(matches!(refused(&with(bad)), CatalogError::Integer { .. }), "{bad}");
+            assert!(matches!(parse_error(&with(bad)), CatalogError::Integer { .. }), "{bad}");
         }
         let mut catalog = sample();
         for serial in [(1 << 53) + 1, u64::MAX] {
@@ -293,7 +285,7 @@ mod tests {
     #[test]
     fn parse_rejects_other_text() {
         for text in ["", "null", "[]", "{}", "\"", "\"\\", "1", "{\"catalog_version\":1,\"language_version\":1}"] {
-            assert!(matches!(refused(text), CatalogError::Syntax { .. }), "{text}");
+            assert!(matches!(parse_error(text), CatalogError::Syntax { .. }), "{text}");
         }
     }
 }

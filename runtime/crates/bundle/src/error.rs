@@ -83,10 +83,10 @@ impl BundleError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
     /// The file ends too early.
-    #[error("the file ends too early: {wanted} is missing")]
+    #[error("the file ends too early: {expected} is missing")]
     Truncated {
         /// Missing part.
-        wanted: &'static str,
+        expected: &'static str,
     },
     #[error("the file is compressed ({with})")]
     Compressed {
@@ -180,11 +180,11 @@ pub enum DocumentError {
         reason: String,
     },
     /// A field does not have its only valid value.
-    #[error("`{field}` must be `{wanted}`")]
+    #[error("`{field}` must be `{expected}`")]
     Field {
         field: &'static str,
         /// The only valid value.
-        wanted: &'static str,
+        expected: &'static str,
     },
     /// Layers are out of order, or one occurs twice.
     #[error("layer {position} is out of order or a duplicate")]
@@ -225,13 +225,13 @@ pub enum ReferenceError {
         digest: String,
     },
     /// The size of a blob differs from its reference.
-    #[error("the {kind} `{digest}` has {found} bytes, expected {wanted}")]
+    #[error("the {kind} `{digest}` has {found} bytes, expected {expected}")]
     Size {
         /// Kind of blob, as in `ReferenceError::Missing`.
         kind: &'static str,
         digest: String,
         /// Size in the reference, in bytes.
-        wanted: u64,
+        expected: u64,
         /// Size in the archive, in bytes.
         found: u64,
     },
@@ -273,7 +273,7 @@ pub enum ReferenceError {
 }
 
 /// Makes text from a file safe to print: escapes it, and cuts it to 240 characters.
-pub(super) fn shown(bytes: &[u8]) -> String {
+pub(super) fn excerpt(bytes: &[u8]) -> String {
     let text: String = String::from_utf8_lossy(bytes).chars().take(240).collect();
     escape(&text)
 }

@@ -5,7 +5,7 @@ use runtime_model::digest::{CatalogDigest, ComponentDigest};
 use super::archive::{self, BlobDigest, MemberName};
 use super::attacks::attacked;
 use super::error::{BundleError, DocumentError, ReferenceError};
-use super::oci::{self, OciManifest, Reference};
+use super::oci::{self, BlobReference, OciManifest};
 use super::samples::{SampleMember, assets, bundle, bundle_of, catalog_of, component, open, put_together, take_apart};
 use super::{Bundle, catalog};
 
@@ -48,7 +48,7 @@ fn wrong_digest_is_rejected() {
 
 /// Returns an archive of `blobs` and `manifest`.
 fn with_manifest(manifest: &[u8], blobs: &[&[u8]]) -> Vec<u8> {
-    let named = Reference { digest: BlobDigest::of(manifest), size: manifest.len() as u64 };
+    let named = BlobReference { digest: BlobDigest::of(manifest), size: manifest.len() as u64 };
     let document = |name, content: &[u8]| SampleMember {
         header: tar::Header::from_byte_slice(&archive::header(name, content.len() as u64)).clone(),
         content: content.to_vec(),
@@ -61,31 +61,31 @@ fn with_manifest(manifest: &[u8], blobs: &[&[u8]]) -> Vec<u8> {
     put_together(&entries)
 }
 
-struct Sample {
+struct SampleBundle {
     component: Vec<u8>,
     catalog: Vec<u8>,
     manifest: OciManifest,
 }
 
-fn sample() -> Sample {
+fn sample() -> SampleBundle {
     let component = component(b"");
     let assets = assets(&[b"hello"]);
     let catalog = catalog::encode(&catalog_of(&component, &assets)).unwrap();
     let manifest = OciManifest {
-        catalog: Reference { digest: CatalogDigest::of(&catalog), size: catalog.len() as u64 },
-        components: vec![Reference { digest: ComponentDigest::of(&component), size: 8 }],
-        assets: vec![Reference { digest: assets[0].digest, size: 5 }],
+        catalog: BlobReference { digest: CatalogDigest::of(&catalog), size: catalog.len() as u64 },
+        components: vec![BlobReference { digest: ComponentDigest::of(&component), size: 8 }],
+        assets: vec![BlobReference { digest: assets[0].digest, size: 5 }],
         secrets: None,
     };
-    Sample { component, catalog, manifest }
+    SampleBundle { component, catalog, manifest }
 }
 
-impl Sample {
+impl SampleBundle {
     fn open(&self, manifest: &[u8]) -> Result<Bundle, BundleError> {
         open(&with_manifest(manifest, &[&self.component, &self.catalog, b"hello"]))
     }
 
-    fn refused(&self, manifest: &str) -> DocumentError {
+    fn manifest_error(&self, manifest: &str) -> DocumentError {
         match self.open(manifest.as_bytes()) {
             Err(BundleError::Document { document: "OCI manifest", source }) => source,
             other => panic!("another answer: {other:?}"),
@@ -99,7 +99,7 @@ fn wrong_reference_size_is_rejected() {
     sample.open(&oci::render_manifest(&sample.manifest)).unwrap();
     sample.manifest.assets[0].size = 6;
     let error = sample.open(&oci::render_manifest(&sample.manifest)).unwrap_err();
-    assert!(matches!(error, BundleError::Reference(ReferenceError::Size { wanted: 6, found: 5, .. })), "{error:?}");
+    assert!(matches!(error, BundleError::Reference(ReferenceError::Size { expected: 6, found: 5, .. })), "{error:?}");
 }
 
 #[test]
@@ -107,19 +107,19 @@ fn manifest_has_one_canonical_form() {
     let sample = sample();
     let good = String::from_utf8(oci::render_manifest(&sample.manifest)).unwrap();
     let spaced = good.replace(',', ", ");
-    assert!(matches!(sample.refused(&spaced), DocumentError::NotCanonical { .. }));
+    assert!(matches!(sample.manifest_error(&spaced), DocumentError::NotCanonical { .. }));
     let annotated = good.replacen('{', r#"{"annotations":{},"#, 1);
-    assert!(matches!(sample.refused(&annotated), DocumentError::Syntax { .. }));
+    assert!(matches!(sample.manifest_error(&annotated), DocumentError::Syntax { .. }));
     let other = good.replace("bundle.v1", "bundle.v2");
-    assert!(matches!(sample.refused(&other), DocumentError::Field { field: "artifactType", .. }));
+    assert!(matches!(sample.manifest_error(&other), DocumentError::Field { field: "artifactType", .. }));
     let other = good.replace("asset.v1", "secret.v1\\u001b");
-    let error = sample.refused(&other);
+    let error = sample.manifest_error(&other);
     assert!(matches!(error, DocumentError::Syntax { .. }));
     assert!(!error.to_string().contains('\u{1b}'), "{error}");
     let mut twice = sample.manifest.clone();
     twice.assets.push(twice.assets[0]);
     let twice = String::from_utf8(oci::render_manifest(&twice)).unwrap();
-    assert_eq!(sample.refused(&twice), DocumentError::LayerOrder { position: 3 });
+    assert_eq!(sample.manifest_error(&twice), DocumentError::LayerOrder { position: 3 });
 }
 
 #[test]
@@ -148,8 +148,8 @@ fn core_module_or_elf_is_rejected() {
     for content in [b"\0asm\x01\0\0\0".as_slice(), b"\x7fELF\x02\x01\x01\0", b"\0asm"] {
         let catalog = catalog::encode(&catalog_of(content, &[])).unwrap();
         let manifest = OciManifest {
-            catalog: Reference { digest: CatalogDigest::of(&catalog), size: catalog.len() as u64 },
-            components: vec![Reference { digest: ComponentDigest::of(content), size: content.len() as u64 }],
+            catalog: BlobReference { digest: CatalogDigest::of(&catalog), size: catalog.len() as u64 },
+            components: vec![BlobReference { digest: ComponentDigest::of(content), size: content.len() as u64 }],
             assets: Vec::new(),
             secrets: None,
         };
@@ -184,14 +184,14 @@ fn catalog_must_match_manifest() {
 fn secrets_layer_must_match_catalog() {
     let mut sample = sample();
     let layer = format!(r#"{{"salt":"{}","values":{{"file.motd/content":"Zq7#"}}}}"#, "07".repeat(32));
-    let reference = |content: &str| Reference { digest: BlobDigest::of(content.as_bytes()), size: content.len() as u64 };
+    let reference = |content: &str| BlobReference { digest: BlobDigest::of(content.as_bytes()), size: content.len() as u64 };
     sample.manifest.secrets = Some(reference(&layer));
     let blobs: [&[u8]; 4] = [&sample.component, &sample.catalog, b"hello", layer.as_bytes()];
-    let refused = |manifest: &[u8], blobs: &[&[u8]]| open(&with_manifest(manifest, blobs)).unwrap_err();
-    let error = refused(&oci::render_manifest(&sample.manifest), &blobs);
+    let open_error = |manifest: &[u8], blobs: &[&[u8]]| open(&with_manifest(manifest, blobs)).unwrap_err();
+    let error = open_error(&oci::render_manifest(&sample.manifest), &blobs);
     assert!(matches!(&error, BundleError::Reference(ReferenceError::Secret { missing_in: "catalog", .. })), "{error:?}");
     assert!(!format!("{error:?}").contains("Zq7#"), "{error:?}");
     sample.manifest.secrets = Some(reference("hello"));
-    let error = refused(&oci::render_manifest(&sample.manifest), &blobs[..3]);
+    let error = open_error(&oci::render_manifest(&sample.manifest), &blobs[..3]);
     assert!(matches!(error, BundleError::Reference(ReferenceError::SecretsElsewhere { .. })), "{error:?}");
 }

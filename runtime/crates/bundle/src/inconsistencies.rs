@@ -48,7 +48,7 @@ fn double<T: Clone>(items: &mut Vec<T>) {
     items.push(items[0].clone());
 }
 
-fn refused(change: impl FnOnce(&mut Catalog)) -> String {
+fn error_after(change: impl FnOnce(&mut Catalog)) -> String {
     let mut catalog = sample();
     change(&mut catalog);
     check(&catalog).expect_err("the change must be found").to_string()
@@ -61,17 +61,17 @@ fn sample_catalog_is_consistent() {
 
 #[test]
 fn resources_and_edges_are_checked() {
-    let twice = refused(|catalog| catalog.resources.push(resource("motd", &[])));
+    let twice = error_after(|catalog| catalog.resources.push(resource("motd", &[])));
     insta::assert_snapshot!(twice, @"resource `file.motd`: it is declared twice");
-    let unknown = refused(|catalog| catalog.edges[0] = edge("file.motd", "file.other"));
+    let unknown = error_after(|catalog| catalog.edges[0] = edge("file.motd", "file.other"));
     insta::assert_snapshot!(unknown, @"edge from `file.motd` to `file.other` (site.hcl:9:5): one of the two resources is not in the catalog");
-    let backwards = refused(|catalog| catalog.resources.reverse());
+    let backwards = error_after(|catalog| catalog.resources.reverse());
     insta::assert_snapshot!(backwards, @"edge from `file.motd` to `file.issue` (site.hcl:9:5): the catalog lists the resources in the opposite order");
-    let itself = refused(|catalog| catalog.edges[0] = edge("file.motd", "file.motd"));
+    let itself = error_after(|catalog| catalog.edges[0] = edge("file.motd", "file.motd"));
     insta::assert_snapshot!(itself, @"edge from `file.motd` to `file.motd` (site.hcl:9:5): a resource cannot depend on itself");
-    let doubled = refused(|catalog| catalog.edges.push(catalog.edges[0].clone()));
+    let doubled = error_after(|catalog| catalog.edges.push(catalog.edges[0].clone()));
     insta::assert_snapshot!(doubled, @"`edges`: the entries are out of order or contain a duplicate");
-    let elsewhere = refused(|catalog| {
+    let elsewhere = error_after(|catalog| {
         let mut again = catalog.edges[0].clone();
         again.source.line += 1;
         catalog.edges.push(again);
@@ -81,18 +81,18 @@ fn resources_and_edges_are_checked() {
 
 #[test]
 fn modules_must_match_resource_types() {
-    let missing = refused(|catalog| catalog.modules.clear());
+    let missing = error_after(|catalog| catalog.modules.clear());
     insta::assert_snapshot!(missing, @"type `file`: no module implements it");
     let module = |content: &[u8], schema_version| CatalogModule { component: ComponentDigest::of(content), schema_version };
-    let idle = refused(|catalog| {
+    let idle = error_after(|catalog| {
         catalog.modules.insert("user".parse().unwrap(), module(b"u", 1));
     });
     insta::assert_snapshot!(idle, @"module `user`: no resource has this type");
-    let zero = refused(|catalog| {
+    let zero = error_after(|catalog| {
         catalog.modules.insert("file".parse().unwrap(), module(b"f", 0));
     });
     insta::assert_snapshot!(zero, @"module `file`: the schema version must be at least 1");
-    let shared = refused(|catalog| {
+    let shared = error_after(|catalog| {
         catalog.resources[1].id.type_name = "user".parse().unwrap();
         catalog.edges.clear();
         let module = catalog.modules.values().next().unwrap().clone();
@@ -103,14 +103,14 @@ fn modules_must_match_resource_types() {
 
 #[test]
 fn assets_must_match_references() {
-    let unknown = refused(|catalog| semantics(catalog).assets = vec![AssetRef::Plain(AssetDigest::from_bytes([0; 32]))]);
+    let unknown = error_after(|catalog| semantics(catalog).assets = vec![AssetRef::Plain(AssetDigest::from_bytes([0; 32]))]);
     assert!(unknown.ends_with("is not in `assets`"), "{unknown}");
-    let secret = refused(|catalog| semantics(catalog).assets = vec!["secret:file.motd/content".parse().unwrap()]);
+    let secret = error_after(|catalog| semantics(catalog).assets = vec!["secret:file.motd/content".parse().unwrap()]);
     assert!(secret.ends_with("its secret `file.motd/content` is not in `secrets`"), "{secret}");
     let idle = |catalog: &mut Catalog| {
         catalog.assets.insert(AssetDigest::of(b"idle"), CatalogAsset { size: 4 });
     };
-    assert!(refused(idle).ends_with("no resource refers to it"));
+    assert!(error_after(idle).ends_with("no resource refers to it"));
     let deferred = |catalog: &mut Catalog, source: &str| {
         idle(catalog);
         let sources = BTreeMap::from([(source.to_owned(), AssetDigest::of(b"idle"))]);
@@ -120,9 +120,9 @@ fn assets_must_match_references() {
     let mut named = sample();
     deferred(&mut named, "source");
     check(&named).unwrap();
-    let unnamed = refused(|catalog| deferred(catalog, "other"));
+    let unnamed = error_after(|catalog| deferred(catalog, "other"));
     assert!(unnamed.ends_with("the source `other` is not one of its attributes"), "{unnamed}");
-    let large = refused(|catalog| catalog.assets.values_mut().for_each(|asset| asset.size = MAX_ASSET + 1));
+    let large = error_after(|catalog| catalog.assets.values_mut().for_each(|asset| asset.size = MAX_ASSET + 1));
     assert!(large.ends_with("it exceeds the limit of 8589934591 bytes"), "{large}");
 }
 
@@ -135,9 +135,9 @@ fn expressions_read_only_known_resources() {
     let mut known = sample();
     gated(&mut known, "file.motd");
     check(&known).unwrap();
-    let error = refused(|catalog| gated(catalog, "file.other"));
+    let error = error_after(|catalog| gated(catalog, "file.other"));
     insta::assert_snapshot!(error, @"resource `file.issue`: it reads `file.other`, which is not in the catalog");
-    refused(|catalog| {
+    error_after(|catalog| {
         let attributes = BTreeMap::from([("path".to_owned(), reads("file.other"))]);
         catalog.resources[1].state = CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks: Vec::new() };
     });
@@ -154,7 +154,7 @@ fn unsorted_or_duplicate_items_are_rejected() {
         |catalog| semantics(catalog).prerequisites = vec!["b".into(), "a".into()],
     ];
     for change in changes {
-        let error = refused(change);
+        let error = error_after(change);
         assert!(error.contains("are out of order or contain a duplicate"), "{error}");
     }
 }
@@ -162,21 +162,21 @@ fn unsorted_or_duplicate_items_are_rejected() {
 #[test]
 fn out_of_range_values_are_rejected() {
     for timeout in [0, MAX_TIMEOUT_MS + 1, u64::MAX] {
-        refused(|catalog| semantics(catalog).timeout_ms = timeout);
-        refused(|catalog| catalog.resources[0].timeout_ms = Some(timeout));
+        error_after(|catalog| semantics(catalog).timeout_ms = timeout);
+        error_after(|catalog| catalog.resources[0].timeout_ms = Some(timeout));
     }
-    refused(|catalog| catalog.resources[0].source.line = 0);
-    refused(|catalog| catalog.resources[0].source.column = 0);
-    refused(|catalog| catalog.resources[0].control = Some(Box::new(Control { if_: None, unless: None })));
+    error_after(|catalog| catalog.resources[0].source.line = 0);
+    error_after(|catalog| catalog.resources[0].source.column = 0);
+    error_after(|catalog| catalog.resources[0].control = Some(Box::new(Control { if_: None, unless: None })));
 }
 
 #[test]
 fn paths_must_be_absolute_and_normalized() {
     let paths = ["", "etc", "/etc/", "//etc", "/etc//motd", "/etc/./motd", "/etc/../motd", "/a\0b", "//**", "/../**"];
     for path in paths {
-        refused(|catalog| catalog.resources[0].claims[0].key = path.into());
-        refused(|catalog| catalog.resources[0].effects[0].key = path.into());
-        refused(|catalog| catalog.resources[0].affected_paths = vec![path.into()]);
+        error_after(|catalog| catalog.resources[0].claims[0].key = path.into());
+        error_after(|catalog| catalog.resources[0].effects[0].key = path.into());
+        error_after(|catalog| catalog.resources[0].affected_paths = vec![path.into()]);
     }
     for path in ["/", "/**", "/etc", "/etc/**", "/a b/…"] {
         let mut catalog = sample();
@@ -188,15 +188,15 @@ fn paths_must_be_absolute_and_normalized() {
 #[test]
 fn domains_belong_to_host_or_type() {
     for domain in ["paths", "other/thing", "file", "file/", "file/A", "/x", "file/a\u{1b}"] {
-        let error = refused(|catalog| catalog.resources[0].claims[0].domain = domain.into());
+        let error = error_after(|catalog| catalog.resources[0].claims[0].domain = domain.into());
         assert!(!error.contains('\u{1b}'), "{error}");
     }
     let mut catalog = sample();
     catalog.resources[0].claims[0].domain = "file/thing".into();
     check(&catalog).unwrap();
-    refused(|catalog| catalog.resources[0].effects[0].actions.clear());
-    refused(|catalog| semantics(catalog).capabilities = vec!["files".into()]);
-    refused(|catalog| semantics(catalog).capabilities = vec!["files.Write".into()]);
+    error_after(|catalog| catalog.resources[0].effects[0].actions.clear());
+    error_after(|catalog| semantics(catalog).capabilities = vec!["files".into()]);
+    error_after(|catalog| semantics(catalog).capabilities = vec!["files.Write".into()]);
 }
 
 /// Returns a catalog whose second resource is deferred and has two blocks of the same name.
@@ -211,7 +211,7 @@ fn with_blocks() -> Catalog {
     catalog
 }
 
-fn refused_with_blocks(change: impl FnOnce(&mut Vec<DeferredBlock>, &mut BTreeMap<String, AssetDigest>)) -> String {
+fn error_after_block_change(change: impl FnOnce(&mut Vec<DeferredBlock>, &mut BTreeMap<String, AssetDigest>)) -> String {
     let mut catalog = with_blocks();
     let CatalogState::Deferred { blocks, sources, .. } = &mut catalog.resources[1].state else { panic!("it waits") };
     change(blocks, sources);
@@ -221,21 +221,21 @@ fn refused_with_blocks(change: impl FnOnce(&mut Vec<DeferredBlock>, &mut BTreeMa
 #[test]
 fn blocks_follow_the_catalog_rules() {
     check(&with_blocks()).unwrap();
-    let name = refused_with_blocks(|blocks, _| blocks[0].name = "a b".into());
+    let name = error_after_block_change(|blocks, _| blocks[0].name = "a b".into());
     insta::assert_snapshot!(name, @"resource `file.issue`: `a b` is not a valid block");
-    let label = refused_with_blocks(|blocks, _| blocks[0].label = Some("\u{1b}".into()));
+    let label = error_after_block_change(|blocks, _| blocks[0].label = Some("\u{1b}".into()));
     assert!(label.contains("a block `vhost` has an invalid label") && !label.contains('\u{1b}'), "{label}");
-    let attribute = refused_with_blocks(|blocks, _| {
+    let attribute = error_after_block_change(|blocks, _| {
         let value = blocks[1].attributes["page"].clone();
         blocks[0].attributes.insert("A".into(), value);
     });
     insta::assert_snapshot!(attribute, @"resource `file.issue`: `A` is not a valid attribute");
-    let reads = refused_with_blocks(|blocks, _| {
+    let reads = error_after_block_change(|blocks, _| {
         let reads = expression(r#"["export","site.hcl:1:1+1","file.other","path"]"#);
         blocks[0].attributes.insert("root".into(), reads);
     });
     insta::assert_snapshot!(reads, @"resource `file.issue`: it reads `file.other`, which is not in the catalog");
-    let many = refused_with_blocks(|blocks, _| {
+    let many = error_after_block_change(|blocks, _| {
         blocks.resize_with(1_001, || DeferredBlock { name: "rule".into(), label: None, attributes: BTreeMap::new() })
     });
     insta::assert_snapshot!(many, @"resource `file.issue`: it has more than 1000 blocks");
@@ -244,7 +244,7 @@ fn blocks_follow_the_catalog_rules() {
 #[test]
 fn sources_must_name_set_attributes() {
     for path in ["page", "vhost[0].page", "vhost[2].page", "vhost[1]", "vhost[01].page", "other[1].page"] {
-        let error = refused_with_blocks(|_, sources| {
+        let error = error_after_block_change(|_, sources| {
             let digest = sources.remove("vhost[1].page").unwrap();
             sources.insert(path.into(), digest);
         });

@@ -215,9 +215,9 @@ fn check_deferred(
 fn names_attribute(resource: &Resource, path: &str) -> bool {
     let Ok(AttributePath { block, name: Some(name) }) = path.parse() else { return false };
     let parts = resource.state.deferred_parts();
-    let wanted = block.as_ref().map(|(name, _)| name.as_str());
-    let mut same = parts.iter().filter(|(of, _)| of.map(|of| of.name.as_str()) == wanted);
-    same.nth(block.as_ref().map_or(0, |(_, place)| *place)).is_some_and(|(_, attributes)| attributes.contains_key(&name))
+    let block_name = block.as_ref().map(|(name, _)| name.as_str());
+    let mut same = parts.iter().filter(|(of, _)| of.map(|of| of.name.as_str()) == block_name);
+    same.nth(block.as_ref().map_or(0, |(_, index)| *index)).is_some_and(|(_, attributes)| attributes.contains_key(&name))
 }
 
 fn check_semantics(resource: &Resource, semantics: &Semantics) -> Result<(), CatalogError> {

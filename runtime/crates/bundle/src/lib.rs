@@ -39,7 +39,7 @@ pub mod catalog;
 
 pub mod limits;
 
-pub use archive::looks_like_one;
+pub use archive::looks_like_bundle;
 pub use error::{ArchiveError, BundleError, DocumentError, ReferenceError};
 pub use file::BundleFile;
 pub use oci::{ARTIFACT_TYPE, CATALOG_TYPE, SECRETS_TYPE};

@@ -8,7 +8,7 @@ use runtime_model::digest::{AssetDigest, CatalogDigest, ComponentDigest, TypedDi
 use serde::{Deserialize, Serialize};
 
 use super::archive::BlobDigest;
-use super::error::{DocumentError, shown};
+use super::error::{DocumentError, excerpt};
 use super::limits::{MAX_ASSETS, MAX_COMPONENTS};
 
 /// Complete content of `oci-layout`.
@@ -29,7 +29,7 @@ const SCHEMA_VERSION: u32 = 2;
 
 /// Digest and size of a blob, as a document lists them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Reference<D> {
+pub(super) struct BlobReference<D> {
     pub(super) digest: D,
     /// Size in bytes.
     pub(super) size: u64,
@@ -39,13 +39,13 @@ pub(super) struct Reference<D> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct OciManifest {
     /// Catalog, stored as the config blob.
-    pub(super) catalog: Reference<CatalogDigest>,
+    pub(super) catalog: BlobReference<CatalogDigest>,
     /// Ascending by digest.
-    pub(super) components: Vec<Reference<ComponentDigest>>,
+    pub(super) components: Vec<BlobReference<ComponentDigest>>,
     /// Ascending by digest.
-    pub(super) assets: Vec<Reference<AssetDigest>>,
+    pub(super) assets: Vec<BlobReference<AssetDigest>>,
     /// Secrets layer, if the bundle has secrets.
-    pub(super) secrets: Option<Reference<BlobDigest>>,
+    pub(super) secrets: Option<BlobReference<BlobDigest>>,
 }
 
 /// Media types of layers, in the order of the manifest.
@@ -103,7 +103,7 @@ struct LayerDescriptor {
 }
 
 /// Returns `index.json` for an OCI manifest.
-pub(super) fn render_index(manifest: Reference<BlobDigest>) -> Vec<u8> {
+pub(super) fn render_index(manifest: BlobReference<BlobDigest>) -> Vec<u8> {
     canonical(&IndexDocument {
         schema_version: SCHEMA_VERSION,
         media_type: INDEX_TYPE.to_owned(),
@@ -117,10 +117,10 @@ pub(super) fn render_index(manifest: Reference<BlobDigest>) -> Vec<u8> {
 }
 
 /// Parses `index.json`. Returns the reference to the OCI manifest.
-pub(super) fn parse_index(bytes: &[u8]) -> Result<Reference<BlobDigest>, DocumentError> {
+pub(super) fn parse_index(bytes: &[u8]) -> Result<BlobReference<BlobDigest>, DocumentError> {
     let document: IndexDocument = parse(bytes)?;
     let [manifest] = document.manifests;
-    let reference = Reference { digest: manifest.digest, size: manifest.size };
+    let reference = BlobReference { digest: manifest.digest, size: manifest.size };
     check_field("artifactType", &manifest.artifact_type, ARTIFACT_TYPE)?;
     check_field("mediaType", &manifest.media_type, MANIFEST_TYPE)?;
     check_same(bytes, &render_index(reference))?;
@@ -150,7 +150,7 @@ pub(super) fn parse_manifest(bytes: &[u8]) -> Result<OciManifest, DocumentError>
     check_field("config.mediaType", &document.config.media_type, CATALOG_TYPE)?;
     check_layers(&document.layers)?;
     let manifest = OciManifest {
-        catalog: Reference { digest: document.config.digest, size: document.config.size },
+        catalog: BlobReference { digest: document.config.digest, size: document.config.size },
         components: parts(&document.layers, LayerType::Component),
         assets: parts(&document.layers, LayerType::Asset),
         secrets: parts(&document.layers, LayerType::Secrets).first().copied(),
@@ -163,13 +163,13 @@ pub(super) fn parse_manifest(bytes: &[u8]) -> Result<OciManifest, DocumentError>
     Ok(manifest)
 }
 
-fn layer<K>(media_type: LayerType, part: &Reference<TypedDigest<K>>) -> LayerDescriptor {
+fn layer<K>(media_type: LayerType, part: &BlobReference<TypedDigest<K>>) -> LayerDescriptor {
     LayerDescriptor { media_type, digest: BlobDigest::from_bytes(*part.digest.bytes()), size: part.size }
 }
 
-fn parts<K>(layers: &[LayerDescriptor], kind: LayerType) -> Vec<Reference<TypedDigest<K>>> {
+fn parts<K>(layers: &[LayerDescriptor], kind: LayerType) -> Vec<BlobReference<TypedDigest<K>>> {
     let of_kind = layers.iter().filter(|layer| layer.media_type == kind);
-    of_kind.map(|layer| Reference { digest: TypedDigest::from_bytes(*layer.digest.bytes()), size: layer.size }).collect()
+    of_kind.map(|layer| BlobReference { digest: TypedDigest::from_bytes(*layer.digest.bytes()), size: layer.size }).collect()
 }
 
 fn check_layers(layers: &[LayerDescriptor]) -> Result<(), DocumentError> {
@@ -184,13 +184,13 @@ fn check_count(kind: &'static str, count: usize, cap: usize) -> Result<(), Docum
     if count > cap { Err(DocumentError::TooMany { kind, count, cap }) } else { Ok(()) }
 }
 
-fn check_field(field: &'static str, found: &str, wanted: &'static str) -> Result<(), DocumentError> {
-    if found == wanted { Ok(()) } else { Err(DocumentError::Field { field, wanted }) }
+fn check_field(field: &'static str, found: &str, expected: &'static str) -> Result<(), DocumentError> {
+    if found == expected { Ok(()) } else { Err(DocumentError::Field { field, expected }) }
 }
 
 /// Checks that both are the same bytes.
-pub(super) fn check_same(found: &[u8], wanted: &[u8]) -> Result<(), DocumentError> {
-    match first_difference(found, wanted) {
+pub(super) fn check_same(found: &[u8], expected: &[u8]) -> Result<(), DocumentError> {
+    match first_difference(found, expected) {
         Some(offset) => Err(DocumentError::NotCanonical { offset }),
         None => Ok(()),
     }
@@ -204,7 +204,7 @@ pub(super) fn first_difference(left: &[u8], right: &[u8]) -> Option<usize> {
 }
 
 fn parse<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DocumentError> {
-    serde_json::from_slice(bytes).map_err(|error| DocumentError::Syntax { reason: shown(error.to_string().as_bytes()) })
+    serde_json::from_slice(bytes).map_err(|error| DocumentError::Syntax { reason: excerpt(error.to_string().as_bytes()) })
 }
 
 /// Writes a document as canonical JSON. Plain JSON is enough, because the fields of each type are in

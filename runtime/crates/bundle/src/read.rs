@@ -11,10 +11,10 @@ use runtime_model::secret::Secrets;
 use sha2::{Digest as _, Sha256};
 use zeroize::Zeroizing;
 
-use super::archive::{BLOCK, BlobDigest, BundleMember, MemberName, Span, read_at, scan};
+use super::archive::{BLOCK, BlobDigest, BundleMember, ByteRange, MemberName, read_at, scan};
 use super::error::{BundleError, DocumentError, ReferenceError};
 use super::limits::{MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_MANIFEST, MAX_SECRETS};
-use super::oci::{self, LAYOUT, OciManifest, Reference};
+use super::oci::{self, BlobReference, LAYOUT, OciManifest};
 use super::source::{FileSource, ReadAhead, ReadAt};
 use super::{catalog, secrets};
 
@@ -31,16 +31,16 @@ const CHUNK: usize = 128 << 10;
 /// hashed again when it is read.
 #[derive(Clone)]
 pub struct Bundle {
-    inner: Arc<Inner>,
+    inner: Arc<BundleContent>,
 }
 
-struct Inner {
+struct BundleContent {
     source: Box<dyn ReadAt>,
     digest: BundleDigest,
     catalog_digest: CatalogDigest,
-    catalog: Span,
-    components: BTreeMap<ComponentDigest, Span>,
-    assets: BTreeMap<AssetDigest, Span>,
+    catalog: ByteRange,
+    components: BTreeMap<ComponentDigest, ByteRange>,
+    assets: BTreeMap<AssetDigest, ByteRange>,
     secrets: Secrets,
 }
 
@@ -48,26 +48,16 @@ impl Bundle {
     /// Opens the bundle at `path`, and checks its structure and all digests.
     ///
     /// Reads the whole file once, one part at a time. Only the secrets stay in memory.
-    ///
-    /// # Errors
-    /// [`BundleError::Io`] if the file cannot be read. Any other error if it is not a valid
-    /// bundle.
     pub fn open(path: &Path) -> Result<Self, BundleError> {
         Self::from_source(Box::new(FileSource::open(path)?))
     }
 
     /// Opens a bundle from an open file, with the same checks as [`Bundle::open`].
-    ///
-    /// # Errors
-    /// Same as [`Bundle::open`].
     pub fn from_file(file: std::fs::File) -> Result<Self, BundleError> {
         Self::from_source(Box::new(FileSource::of(file)?))
     }
 
     /// Opens a bundle from memory, with the same checks as [`Bundle::open`].
-    ///
-    /// # Errors
-    /// If the bytes are not a valid bundle.
     pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, BundleError> {
         Self::from_source(Box::new(bytes))
     }
@@ -79,7 +69,7 @@ impl Bundle {
         let ahead = ReadAhead::new(&*source);
         let members = scan(&ahead)?;
         let (digest, manifest) = read_documents(&*source, &members)?;
-        let blobs = Blobs::new(&members, digest, &manifest)?;
+        let blobs = BlobRanges::new(&members, digest, &manifest)?;
         let catalog = blobs.catalog;
         check_blob(&*source, "catalog", manifest.catalog.digest, catalog)?;
         for (digest, span) in &blobs.components {
@@ -92,9 +82,9 @@ impl Bundle {
             (Some(named), Some(span)) => read_secrets(&*source, named.digest, span)?,
             _ => Secrets::new(),
         };
-        let Blobs { components, assets, .. } = blobs;
+        let BlobRanges { components, assets, .. } = blobs;
         let catalog_digest = manifest.catalog.digest;
-        Ok(Self { inner: Arc::new(Inner { source, digest, catalog_digest, catalog, components, assets, secrets }) })
+        Ok(Self { inner: Arc::new(BundleContent { source, digest, catalog_digest, catalog, components, assets, secrets }) })
     }
 
     /// Returns the digest of the OCI manifest, which names everything else.
@@ -106,7 +96,7 @@ impl Bundle {
     /// bundle.
     pub fn stated_digest(source: &FileSource) -> Option<BundleDigest> {
         // The index has one block. Two of `oci-layout` and two empty ones follow.
-        let block = read_span(source, Span { offset: source.len().checked_sub(5 * BLOCK)?, size: BLOCK }).ok()?;
+        let block = read_span(source, ByteRange { offset: source.len().checked_sub(5 * BLOCK)?, size: BLOCK }).ok()?;
         let index = oci::parse_index(block.split(|byte| *byte == 0).next()?).ok()?;
         Some(BundleDigest::from_bytes(*index.digest.bytes()))
     }
@@ -140,14 +130,6 @@ impl Bundle {
         Ok(catalog)
     }
 
-    /// Parses a catalog that passed all checks of [`catalog`](Self::catalog) before.
-    ///
-    /// # Errors
-    /// If the catalog cannot be read, or the file changed since it was opened.
-    pub fn checked_catalog(&self) -> Result<Catalog, BundleError> {
-        catalog::parse_checked(&self.catalog_bytes()?).map_err(BundleError::Catalog)
-    }
-
     /// Returns the digests of all components, in ascending order.
     pub fn components(&self) -> impl Iterator<Item = ComponentDigest> {
         self.inner.components.keys().copied()
@@ -173,9 +155,6 @@ impl Bundle {
     }
 
     /// Returns the size of an asset, in bytes.
-    ///
-    /// # Errors
-    /// If there is no such asset.
     pub fn asset_size(&self, digest: AssetDigest) -> Result<u64, BundleError> {
         self.span(digest).map(|span| span.size)
     }
@@ -184,30 +163,27 @@ impl Bundle {
     ///
     /// If the file changed since it was opened, the last read fails with
     /// [`io::ErrorKind::InvalidData`]. The caller must then discard everything that it read.
-    ///
-    /// # Errors
-    /// If there is no such asset.
     pub fn asset_reader(&self, digest: AssetDigest) -> Result<AssetReader, BundleError> {
         let span = self.span(digest)?;
         Ok(AssetReader { bundle: self.clone(), digest, offset: span.offset, left: span.size, hasher: Sha256::new() })
     }
 
-    fn span(&self, digest: AssetDigest) -> Result<Span, BundleError> {
+    fn span(&self, digest: AssetDigest) -> Result<ByteRange, BundleError> {
         self.inner.assets.get(&digest).copied().ok_or(BundleError::NoSuchAsset(digest))
     }
 
     fn check_catalog(&self, catalog: &Catalog) -> Result<(), ReferenceError> {
         let named = catalog.components().into_iter().map(|(_, module)| (module.component, ())).collect();
-        let held = self.inner.components.keys().map(|digest| (*digest, ())).collect();
-        check_agree("component", &named, &held)?;
+        let present = self.inner.components.keys().map(|digest| (*digest, ())).collect();
+        check_same_digests("component", &named, &present)?;
         self.check_secrets(catalog)?;
         let named = catalog.assets.iter().map(|(digest, asset)| (*digest, asset.size)).collect();
-        let held: BTreeMap<_, _> = self.assets().collect();
-        check_agree("asset", &named, &held)?;
-        for (digest, wanted) in named {
-            let found = held[&digest];
-            if found != wanted {
-                return Err(ReferenceError::Size { kind: "asset", digest: digest.to_string(), wanted, found });
+        let present: BTreeMap<_, _> = self.assets().collect();
+        check_same_digests("asset", &named, &present)?;
+        for (digest, expected) in named {
+            let found = present[&digest];
+            if found != expected {
+                return Err(ReferenceError::Size { kind: "asset", digest: digest.to_string(), expected, found });
             }
         }
         Ok(())
@@ -218,11 +194,11 @@ impl Bundle {
     /// Checks that the secrets layer has exactly the slots that the catalog lists.
     fn check_secrets(&self, catalog: &Catalog) -> Result<(), ReferenceError> {
         let listed: BTreeSet<&SecretSlot> = catalog.secrets.iter().collect();
-        let held: BTreeSet<&SecretSlot> = self.inner.secrets.keys().collect();
-        if let Some(slot) = listed.difference(&held).next() {
+        let present: BTreeSet<&SecretSlot> = self.inner.secrets.keys().collect();
+        if let Some(slot) = listed.difference(&present).next() {
             return Err(ReferenceError::Secret { slot: slot.to_string(), found_in: "catalog", missing_in: "secrets layer" });
         }
-        if let Some(slot) = held.difference(&listed).next() {
+        if let Some(slot) = present.difference(&listed).next() {
             return Err(ReferenceError::Secret { slot: slot.to_string(), found_in: "secrets layer", missing_in: "catalog" });
         }
         Ok(())
@@ -285,7 +261,11 @@ fn read_document(source: &dyn ReadAt, members: &[BundleMember], name: MemberName
     read_span(source, members[at].span)
 }
 
-fn read_manifest(source: &dyn ReadAt, members: &[BundleMember], named: Reference<BlobDigest>) -> Result<Vec<u8>, BundleError> {
+fn read_manifest(
+    source: &dyn ReadAt,
+    members: &[BundleMember],
+    named: BlobReference<BlobDigest>,
+) -> Result<Vec<u8>, BundleError> {
     let span = find_blob(members, "OCI manifest", named.digest, named.size)?;
     if span.size > MAX_MANIFEST {
         let source = DocumentError::TooLarge { size: span.size, cap: MAX_MANIFEST };
@@ -295,14 +275,14 @@ fn read_manifest(source: &dyn ReadAt, members: &[BundleMember], named: Reference
 }
 
 /// Blobs of a bundle. Each exists, has the size in its reference, and is within its limit.
-struct Blobs {
-    catalog: Span,
-    components: BTreeMap<ComponentDigest, Span>,
-    assets: BTreeMap<AssetDigest, Span>,
-    secrets: Option<Span>,
+struct BlobRanges {
+    catalog: ByteRange,
+    components: BTreeMap<ComponentDigest, ByteRange>,
+    assets: BTreeMap<AssetDigest, ByteRange>,
+    secrets: Option<ByteRange>,
 }
 
-impl Blobs {
+impl BlobRanges {
     fn new(members: &[BundleMember], digest: BundleDigest, manifest: &OciManifest) -> Result<Self, BundleError> {
         let catalog = &manifest.catalog;
         let blobs = Self {
@@ -313,7 +293,7 @@ impl Blobs {
         };
         if let Some(part) = &manifest.secrets {
             check_cap("secrets layer", part.digest, part.size, MAX_SECRETS)?;
-            blobs.check_apart(part.digest)?;
+            blobs.check_secrets_layer_is_distinct(part.digest)?;
         }
         check_cap("catalog", catalog.digest, catalog.size, MAX_CATALOG)?;
         for part in &manifest.components {
@@ -325,7 +305,7 @@ impl Blobs {
 
     /// Checks that the secrets layer is not also a component or an asset, which a module could
     /// read.
-    fn check_apart(&self, secrets: BlobDigest) -> Result<(), BundleError> {
+    fn check_secrets_layer_is_distinct(&self, secrets: BlobDigest) -> Result<(), BundleError> {
         let bytes = *secrets.bytes();
         if self.components.contains_key(&TypedDigest::from_bytes(bytes))
             || self.assets.contains_key(&TypedDigest::from_bytes(bytes))
@@ -360,19 +340,24 @@ impl Blobs {
 fn find_blobs<K>(
     members: &[BundleMember],
     kind: &'static str,
-    parts: &[Reference<TypedDigest<K>>],
-) -> Result<BTreeMap<TypedDigest<K>, Span>, BundleError> {
+    parts: &[BlobReference<TypedDigest<K>>],
+) -> Result<BTreeMap<TypedDigest<K>, ByteRange>, BundleError> {
     parts.iter().map(|part| Ok((part.digest, find_blob(members, kind, part.digest, part.size)?))).collect()
 }
 
-fn find_blob<K>(members: &[BundleMember], kind: &'static str, digest: TypedDigest<K>, wanted: u64) -> Result<Span, BundleError> {
+fn find_blob<K>(
+    members: &[BundleMember],
+    kind: &'static str,
+    digest: TypedDigest<K>,
+    expected: u64,
+) -> Result<ByteRange, BundleError> {
     let name = MemberName::Blob(TypedDigest::from_bytes(*digest.bytes()));
     let Ok(at) = members.binary_search_by_key(&name, |member| member.name) else {
         return Err(BundleError::Reference(ReferenceError::Missing { kind, digest: digest.to_string() }));
     };
     let span = members[at].span;
-    if span.size != wanted {
-        let error = ReferenceError::Size { kind, digest: digest.to_string(), wanted, found: span.size };
+    if span.size != expected {
+        let error = ReferenceError::Size { kind, digest: digest.to_string(), expected, found: span.size };
         return Err(BundleError::Reference(error));
     }
     Ok(span)
@@ -386,7 +371,7 @@ fn check_cap<K>(kind: &'static str, digest: TypedDigest<K>, size: u64, cap: u64)
     Ok(())
 }
 
-fn check_agree<K, V>(
+fn check_same_digests<K, V>(
     kind: &'static str,
     catalog: &BTreeMap<TypedDigest<K>, V>,
     manifest: &BTreeMap<TypedDigest<K>, V>,
@@ -404,14 +389,19 @@ fn check_agree<K, V>(
 }
 
 /// Reads a byte range. The caller has checked its size, and that it lies within the file.
-fn read_span(source: &dyn ReadAt, span: Span) -> Result<Vec<u8>, BundleError> {
+fn read_span(source: &dyn ReadAt, span: ByteRange) -> Result<Vec<u8>, BundleError> {
     let too_large = |error| BundleError::Io { action: "allocate memory for the bundle", source: io::Error::other(error) };
     let mut bytes = vec![0; usize::try_from(span.size).map_err(too_large)?];
     read_at(source, &mut bytes, span.offset)?;
     Ok(bytes)
 }
 
-fn read_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: TypedDigest<K>, span: Span) -> Result<Vec<u8>, BundleError> {
+fn read_blob<K>(
+    source: &dyn ReadAt,
+    kind: &'static str,
+    digest: TypedDigest<K>,
+    span: ByteRange,
+) -> Result<Vec<u8>, BundleError> {
     let bytes = read_span(source, span)?;
     if TypedDigest::of(&bytes) != digest {
         return Err(BundleError::Reference(ReferenceError::Digest { kind, digest: digest.to_string() }));
@@ -419,7 +409,7 @@ fn read_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: TypedDigest<K>,
     Ok(bytes)
 }
 
-fn read_component(source: &dyn ReadAt, digest: ComponentDigest, span: Span) -> Result<Vec<u8>, BundleError> {
+fn read_component(source: &dyn ReadAt, digest: ComponentDigest, span: ByteRange) -> Result<Vec<u8>, BundleError> {
     let bytes = read_blob(source, "component", digest, span)?;
     if !bytes.starts_with(COMPONENT_PREAMBLE) {
         return Err(BundleError::Reference(ReferenceError::NotComponent { digest: digest.to_string() }));
@@ -427,13 +417,13 @@ fn read_component(source: &dyn ReadAt, digest: ComponentDigest, span: Span) -> R
     Ok(bytes)
 }
 
-fn read_secrets(source: &dyn ReadAt, digest: BlobDigest, span: Span) -> Result<Secrets, BundleError> {
+fn read_secrets(source: &dyn ReadAt, digest: BlobDigest, span: ByteRange) -> Result<Secrets, BundleError> {
     let bytes = Zeroizing::new(read_blob(source, "secrets layer", digest, span)?);
     secrets::parse(&bytes).map_err(|source| BundleError::Document { document: "secrets layer", source })
 }
 
 /// Checks the digest of a blob without holding it in memory.
-fn check_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: TypedDigest<K>, span: Span) -> Result<(), BundleError> {
+fn check_blob<K>(source: &dyn ReadAt, kind: &'static str, digest: TypedDigest<K>, span: ByteRange) -> Result<(), BundleError> {
     let mut hasher = Sha256::new();
     let chunk = |left: u64| usize::try_from(left).unwrap_or(CHUNK).min(CHUNK);
     let mut buffer = vec![0; chunk(span.size)];

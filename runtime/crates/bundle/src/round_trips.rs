@@ -156,6 +156,6 @@ fn missing_secrets_layer_is_rejected() {
     let path = directory.path().join("a.wasm.tar");
     with_secret(&path, false).unwrap();
     let error = Bundle::open(&path).unwrap().catalog().unwrap_err();
-    let told = std::error::Error::source(&error).unwrap().to_string();
-    assert_eq!(told, "the secret `file.motd/content` is in the catalog but not in the secrets layer");
+    let message = std::error::Error::source(&error).unwrap().to_string();
+    assert_eq!(message, "the secret `file.motd/content` is in the catalog but not in the secrets layer");
 }

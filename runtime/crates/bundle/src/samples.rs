@@ -16,7 +16,7 @@ use super::archive::{BLOCK, padding, scan};
 use super::catalog;
 use super::error::BundleError;
 use super::read::{Bundle, COMPONENT_PREAMBLE};
-use super::write::{AssetContent, BundleAsset, BundleOutput, Parts, WriteError};
+use super::write::{AssetContent, BundleAsset, BundleOutput, BundleParts, WriteError};
 
 /// Returns `rest` after the first bytes of a component.
 pub(super) fn component(rest: &[u8]) -> Vec<u8> {
@@ -100,7 +100,7 @@ pub(super) fn bundle_of(
     assets: &[BundleAsset],
 ) -> Result<(Vec<u8>, BundleDigest), WriteError> {
     let components: Vec<_> = components.iter().map(|bytes| (ComponentDigest::of(bytes), *bytes)).collect();
-    let parts = Parts::new(catalog, &components, assets, None)?;
+    let parts = BundleParts::new(catalog, &components, assets, None)?;
     let mut bytes = Vec::new();
     parts.write_to(&mut BundleOutput { writer: &mut bytes, path: Path::new("memory") })?;
     Ok((bytes, parts.digest()))

@@ -12,7 +12,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::archive::{BLOCK, BlobDigest, MemberName, header, padding};
 use super::limits::{MAX_ASSET, MAX_ASSETS, MAX_BUNDLE, MAX_CATALOG, MAX_COMPONENT, MAX_COMPONENTS, MAX_SECRETS};
-use super::oci::{self, LAYOUT, OciManifest, Reference};
+use super::oci::{self, BlobReference, LAYOUT, OciManifest};
 use super::read::COMPONENT_PREAMBLE;
 use super::secrets::SecretLayer;
 
@@ -127,7 +127,7 @@ pub fn write(
     assets: &[BundleAsset],
     secrets: Option<&SecretLayer>,
 ) -> Result<(BundleDigest, u64), WriteError> {
-    let parts = Parts::new(catalog, components, assets, secrets)?;
+    let parts = BundleParts::new(catalog, components, assets, secrets)?;
     let failed = |action| move |source| WriteError::Io { action, path: path.to_owned(), source };
     let directory = match path.parent() {
         Some(directory) if !directory.as_os_str().is_empty() => directory,
@@ -145,9 +145,6 @@ pub fn write(
 }
 
 /// Writes a bundle to a temporary file without a name in `directory`. Nobody else can open it.
-///
-/// # Errors
-/// See [`WriteError`].
 pub fn write_temporary(
     directory: &Path,
     catalog: &[u8],
@@ -155,7 +152,7 @@ pub fn write_temporary(
     assets: &[BundleAsset],
     secrets: Option<&SecretLayer>,
 ) -> Result<File, WriteError> {
-    let parts = Parts::new(catalog, components, assets, secrets)?;
+    let parts = BundleParts::new(catalog, components, assets, secrets)?;
     let failed = |action| move |source| WriteError::Io { action, path: directory.to_owned(), source };
     let file = tempfile::tempfile_in(directory).map_err(failed("create a temporary file in"))?;
     let mut output = BufWriter::with_capacity(CHUNK, &file);
@@ -167,16 +164,13 @@ pub fn write_temporary(
 
 /// Returns the digest and the size in bytes that the bundle would have. Reads no assets and writes
 /// nothing.
-///
-/// # Errors
-/// Same as [`write()`], without the errors of reading and writing.
 pub fn measure(
     catalog: &[u8],
     components: &[(ComponentDigest, &[u8])],
     assets: &[BundleAsset],
     secrets: Option<&SecretLayer>,
 ) -> Result<(BundleDigest, u64), WriteError> {
-    let parts = Parts::new(catalog, components, assets, secrets)?;
+    let parts = BundleParts::new(catalog, components, assets, secrets)?;
     Ok((parts.digest(), parts.size()))
 }
 
@@ -199,13 +193,13 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
 }
 
 /// Checked parts of a bundle, in the order of the archive.
-pub(super) struct Parts<'a> {
-    blobs: BTreeMap<BlobDigest, Blob<'a>>,
+pub(super) struct BundleParts<'a> {
+    blobs: BTreeMap<BlobDigest, BlobSource<'a>>,
     index: Vec<u8>,
     digest: BundleDigest,
 }
 
-enum Blob<'a> {
+enum BlobSource<'a> {
     Bytes(&'a [u8]),
     Manifest(Vec<u8>),
     Asset(&'a BundleAsset),
@@ -234,7 +228,7 @@ impl BundleOutput<'_> {
     }
 }
 
-impl<'a> Parts<'a> {
+impl<'a> BundleParts<'a> {
     pub(super) fn new(
         catalog: &'a [u8],
         components: &[(ComponentDigest, &'a [u8])],
@@ -243,15 +237,15 @@ impl<'a> Parts<'a> {
     ) -> Result<Self, WriteError> {
         check_size("the catalog", catalog.len() as u64, MAX_CATALOG)?;
         let catalog_digest = CatalogDigest::of(catalog);
-        let mut blobs = BTreeMap::from([(BlobDigest::from_bytes(*catalog_digest.bytes()), Blob::Bytes(catalog))]);
+        let mut blobs = BTreeMap::from([(BlobDigest::from_bytes(*catalog_digest.bytes()), BlobSource::Bytes(catalog))]);
         let components = add_components(&mut blobs, components)?;
         let assets = add_assets(&mut blobs, assets)?;
-        let catalog = Reference { digest: catalog_digest, size: catalog.len() as u64 };
+        let catalog = BlobReference { digest: catalog_digest, size: catalog.len() as u64 };
         let secrets = secrets.map(|layer| add_secrets(&mut blobs, layer)).transpose()?;
         let manifest = oci::render_manifest(&OciManifest { catalog, components, assets, secrets });
         let digest = BlobDigest::of(&manifest);
-        let index = oci::render_index(Reference { digest, size: manifest.len() as u64 });
-        blobs.insert(digest, Blob::Manifest(manifest));
+        let index = oci::render_index(BlobReference { digest, size: manifest.len() as u64 });
+        blobs.insert(digest, BlobSource::Manifest(manifest));
         let parts = Self { blobs, index, digest: BundleDigest::from_bytes(*digest.bytes()) };
         check_size("the bundle", parts.size(), MAX_BUNDLE)?;
         Ok(parts)
@@ -272,9 +266,9 @@ impl<'a> Parts<'a> {
         for (digest, blob) in &self.blobs {
             let name = MemberName::Blob(*digest);
             match blob {
-                Blob::Bytes(bytes) => output.member(name, bytes)?,
-                Blob::Manifest(bytes) => output.member(name, bytes)?,
-                Blob::Asset(asset) => write_asset(output, name, asset)?,
+                BlobSource::Bytes(bytes) => output.member(name, bytes)?,
+                BlobSource::Manifest(bytes) => output.member(name, bytes)?,
+                BlobSource::Asset(asset) => write_asset(output, name, asset)?,
             }
         }
         output.member(MemberName::Index, &self.index)?;
@@ -283,7 +277,7 @@ impl<'a> Parts<'a> {
     }
 }
 
-impl Blob<'_> {
+impl BlobSource<'_> {
     fn size(&self) -> u64 {
         match self {
             Self::Bytes(bytes) => bytes.len() as u64,
@@ -294,9 +288,9 @@ impl Blob<'_> {
 }
 
 fn add_components<'a>(
-    blobs: &mut BTreeMap<BlobDigest, Blob<'a>>,
+    blobs: &mut BTreeMap<BlobDigest, BlobSource<'a>>,
     components: &[(ComponentDigest, &'a [u8])],
-) -> Result<Vec<Reference<ComponentDigest>>, WriteError> {
+) -> Result<Vec<BlobReference<ComponentDigest>>, WriteError> {
     let mut references = BTreeMap::new();
     for (digest, bytes) in components {
         check_size(format!("the component `{digest}`"), bytes.len() as u64, MAX_COMPONENT)?;
@@ -304,39 +298,39 @@ fn add_components<'a>(
             return Err(WriteError::NotComponent { digest: *digest });
         }
         references.insert(*digest, bytes.len() as u64);
-        blobs.insert(BlobDigest::from_bytes(*digest.bytes()), Blob::Bytes(bytes));
+        blobs.insert(BlobDigest::from_bytes(*digest.bytes()), BlobSource::Bytes(bytes));
     }
     check_count("components", references.len(), MAX_COMPONENTS)?;
-    Ok(references.into_iter().map(|(digest, size)| Reference { digest, size }).collect())
+    Ok(references.into_iter().map(|(digest, size)| BlobReference { digest, size }).collect())
 }
 
 fn add_assets<'a>(
-    blobs: &mut BTreeMap<BlobDigest, Blob<'a>>,
+    blobs: &mut BTreeMap<BlobDigest, BlobSource<'a>>,
     assets: &'a [BundleAsset],
-) -> Result<Vec<Reference<AssetDigest>>, WriteError> {
+) -> Result<Vec<BlobReference<AssetDigest>>, WriteError> {
     let mut references = BTreeMap::new();
     for asset in assets {
         check_size(format_args!("the asset `{}`", asset.digest), asset.size, MAX_ASSET)?;
         // The same asset may occur twice, or have the bytes of a component.
-        let blob = blobs.entry(BlobDigest::from_bytes(*asset.digest.bytes())).or_insert(Blob::Asset(asset));
+        let blob = blobs.entry(BlobDigest::from_bytes(*asset.digest.bytes())).or_insert(BlobSource::Asset(asset));
         if blob.size() != asset.size {
             return Err(WriteError::AssetChanged { digest: asset.digest, from: None });
         }
         references.insert(asset.digest, asset.size);
     }
     check_count("assets", references.len(), MAX_ASSETS)?;
-    Ok(references.into_iter().map(|(digest, size)| Reference { digest, size }).collect())
+    Ok(references.into_iter().map(|(digest, size)| BlobReference { digest, size }).collect())
 }
 
 fn add_secrets<'a>(
-    blobs: &mut BTreeMap<BlobDigest, Blob<'a>>,
+    blobs: &mut BTreeMap<BlobDigest, BlobSource<'a>>,
     layer: &'a SecretLayer,
-) -> Result<Reference<BlobDigest>, WriteError> {
+) -> Result<BlobReference<BlobDigest>, WriteError> {
     let bytes = layer.bytes();
     check_size("the secrets layer", bytes.len() as u64, MAX_SECRETS)?;
     let digest = BlobDigest::of(bytes);
-    blobs.insert(digest, Blob::Bytes(bytes));
-    Ok(Reference { digest, size: bytes.len() as u64 })
+    blobs.insert(digest, BlobSource::Bytes(bytes));
+    Ok(BlobReference { digest, size: bytes.len() as u64 })
 }
 
 fn write_asset(output: &mut BundleOutput<'_>, name: MemberName, asset: &BundleAsset) -> Result<(), WriteError> {

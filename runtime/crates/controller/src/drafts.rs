@@ -13,10 +13,10 @@ use crate::compile::with_options;
 use crate::error::ControllerError;
 use crate::modules::load_modules;
 use crate::preparation::Preparation;
-use crate::request::{CompileRequest, Unsaved};
+use crate::request::{CompileRequest, UnsavedFiles};
 
 /// Manifests in an editor, with the modules that they can use.
-pub struct Drafts {
+pub struct DraftChecker {
     /// Request without a manifest.
     request: CompileRequest,
     engine: Engine,
@@ -24,11 +24,8 @@ pub struct Drafts {
     described: BTreeMap<TypeName, Option<Description>>,
 }
 
-impl Drafts {
+impl DraftChecker {
     /// Uses the modules and variables of `request`.
-    ///
-    /// # Errors
-    /// If the engine cannot start.
     pub fn new(request: CompileRequest) -> Result<Self, ControllerError> {
         let engine =
             Engine::new(EngineOptions { builtins: request.builtins, cache: request.cache.clone(), ..EngineOptions::default() })?;
@@ -36,10 +33,7 @@ impl Drafts {
     }
 
     /// Returns the errors in a manifest. Variables without a value are none. Nothing is downloaded.
-    ///
-    /// # Errors
-    /// If an input cannot be read.
-    pub fn check(&self, manifest: &Path, unsaved: &Unsaved) -> Result<Diagnostics, ControllerError> {
+    pub fn check(&self, manifest: &Path, unsaved: &UnsavedFiles) -> Result<Diagnostics, ControllerError> {
         let request = CompileRequest { manifest: manifest.to_owned(), unsaved: Arc::clone(unsaved), ..self.request.clone() };
         match Preparation::with_engine(&request, &self.engine).and_then(|prepared| prepared.check()) {
             Err(ControllerError::Manifest(errors)) => Ok(errors),

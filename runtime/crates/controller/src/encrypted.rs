@@ -30,14 +30,14 @@ pub(super) fn decrypt(path: &Path, identity: Option<&Path>) -> Result<Option<(St
         command.arg("--decrypt").args(options).arg(path);
         // The program may ask for a passphrase.
         let output = command.stdin(Stdio::inherit()).output().map_err(|error| failed(not_started(&error)))?;
-        let words = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        Ok(if output.status.success() { Ok(output) } else { Err(words) })
+        let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        Ok(if output.status.success() { Ok(output) } else { Err(stderr) })
     };
     let output = match (program, identity) {
         ("sops", _) => run(&["--output-type", "json"].map(OsStr::new))?,
         // A file with a passphrase must not be read with keys.
         (_, Some(identity)) => match run(&["--identity".as_ref(), identity.as_os_str()])? {
-            Err(words) if words.contains("passphrase") => run(&[])?,
+            Err(stderr) if stderr.contains("passphrase") => run(&[])?,
             output => output,
         },
         _ => run(&[])?,

@@ -16,7 +16,7 @@ use runtime_model::digest::AssetDigest;
 use crate::encrypted::not_started;
 use crate::error::ControllerError;
 use crate::manifest::{COPIES, LOCK, Lock, Locked, ManifestDirectory, Repository, digest, repositories};
-use crate::preparation::{Parsed, Preparation};
+use crate::preparation::{ParsedManifest, Preparation};
 use crate::request::CompileRequest;
 use crate::sources::{AcquireError, DownloadProgress};
 
@@ -36,7 +36,7 @@ const MAX_LIST: u64 = 4 << 20;
 
 /// A repository with its current commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fetched {
+pub struct FetchedRepository {
     /// Source without the directory of a role.
     pub source: String,
     pub commit: String,
@@ -51,11 +51,11 @@ pub struct Fetched {
 ///
 /// # Errors
 /// If `git` fails, or a commit has other content than before. Complete copies stay.
-pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<Fetched>, ControllerError> {
+pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<FetchedRepository>, ControllerError> {
     let (mut done, mut fetched) = (BTreeSet::new(), Vec::new());
     loop {
         // Each new role can use others.
-        let Parsed { manifest, directory, .. } = Parsed::new(request)?;
+        let ParsedManifest { manifest, directory, .. } = ParsedManifest::new(request)?;
         let all = repositories(&manifest);
         let Some(repository) = all.iter().find(|repository| !done.contains(*repository)) else {
             let errors = manifest.errors;
@@ -78,7 +78,7 @@ pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<Fetched>, Con
             Some(locked) if !is_new => (locked, Vec::new()),
             known => copy(repository, known.as_ref(), &directory).map_err(failed)?,
         };
-        fetched.push(Fetched { source: repository.source(), commit: locked.commit.clone(), is_new, left_out });
+        fetched.push(FetchedRepository { source: repository.source(), commit: locked.commit.clone(), is_new, left_out });
         lock.roles.insert(repository.source(), locked);
         done.insert(repository.clone());
         write_lock(&directory, &lock).map_err(failed)?;
@@ -87,7 +87,7 @@ pub fn fetch(request: &CompileRequest, update: bool) -> Result<Vec<Fetched>, Con
 
 /// A download with the checksum that the lock file has for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Pinned {
+pub struct PinnedDownload {
     pub address: String,
     pub checksum: AssetDigest,
     /// True if the lock file had no checksum, or another one.
@@ -99,8 +99,12 @@ pub struct Pinned {
 ///
 /// # Errors
 /// If an address is not allowed, or cannot be fetched. Earlier pins stay.
-pub fn pin(request: &CompileRequest, update: bool, progress: Arc<dyn DownloadProgress>) -> Result<Vec<Pinned>, ControllerError> {
-    let directory = Parsed::new(request)?.directory;
+pub fn pin(
+    request: &CompileRequest,
+    update: bool,
+    progress: Arc<dyn DownloadProgress>,
+) -> Result<Vec<PinnedDownload>, ControllerError> {
+    let directory = ParsedManifest::new(request)?.directory;
     let acquirer = on_large_stack(|| Preparation::new(request)?.find_downloads(progress))?;
     let files =
         ManifestDirectory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
@@ -116,7 +120,7 @@ pub fn pin(request: &CompileRequest, update: bool, progress: Arc<dyn DownloadPro
         let checksum = known.filter(|_| !update).map_or_else(|| acquirer.checksum_of(&address).map_err(explained), Ok)?;
         lock.downloads.insert(address.clone(), checksum);
         write_lock(&directory, &lock).map_err(failed)?;
-        Ok(Pinned { address, checksum, is_new: known != Some(checksum) })
+        Ok(PinnedDownload { address, checksum, is_new: known != Some(checksum) })
     };
     acquirer.unchecked().into_iter().map(pin).collect()
 }
@@ -134,28 +138,29 @@ fn copy(repository: &Repository, locked: Option<&Locked>, directory: &Path) -> R
         (None, Some(name)) => name,
         (None, None) => "HEAD",
     };
-    let at = format!("--git-dir={}", clone.display());
-    let commit = || git(&[&at, "rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{name}^{{commit}}")]);
+    let git_dir = format!("--git-dir={}", clone.display());
+    let commit = || git(&[&git_dir, "rev-parse", "--verify", "--quiet", "--end-of-options", &format!("{name}^{{commit}}")]);
     // A commit may no longer belong to a branch.
-    let fetch = || git(&[&at, "fetch", "--quiet", "--", &repository.url, name]);
+    let fetch = || git(&[&git_dir, "fetch", "--quiet", "--", &repository.url, name]);
     let commit = commit().or_else(|_| fetch().and_then(|_| commit()));
     let commit = commit.map_err(|_| format!("the repository has no branch, tag or commit `{name}`"))?;
     let commit = String::from_utf8_lossy(&commit).trim().to_owned();
-    let left_out = left_out(&list(&at, &commit)?);
+    let left_out = left_out(&list(&git_dir, &commit)?);
     fs::create_dir_all(clone.join("info")).and_then(|()| fs::write(clone.join("info/attributes"), AS_COMMITTED)).map_err(io)?;
     fs::create_dir(&new).map_err(io)?;
-    unpack(&at, &commit, &new)?;
+    unpack(&git_dir, &commit, &new)?;
     let files = ManifestDirectory::open(staging.path()).map_err(io)?;
     let digest = digest("files", &files).map_err(|error| error.describe())?;
     if let Some(locked) = locked.filter(|locked| locked.digest != digest) {
         let reason = format!("commit {commit} has the digest {digest}, but `{LOCK}` has {}", locked.digest);
         return Err(format!("{reason}. To accept it, add `--update`"));
     }
-    let place = directory.join(repository.copy());
-    if place.exists() {
-        fs::rename(&place, staging.path().join("old")).map_err(io)?;
+    // The old copy is replaced only now, so that a failed download or digest check leaves it intact.
+    let destination = directory.join(repository.copy());
+    if destination.exists() {
+        fs::rename(&destination, staging.path().join("old")).map_err(io)?;
     }
-    fs::rename(&new, &place).map_err(io)?;
+    fs::rename(&new, &destination).map_err(io)?;
     Ok((Locked { commit, digest }, left_out))
 }
 
@@ -177,8 +182,8 @@ fn create_copies_directory(directory: &Path) -> std::io::Result<()> {
 }
 
 /// Returns the entries of a commit. A few trees that contain each other have billions.
-fn list(at: &str, commit: &str) -> Result<Vec<u8>, String> {
-    let child = command().args([at, "ls-tree", "-r", "-t", "-z", commit]).stdout(Stdio::piped()).spawn();
+fn list(git_dir: &str, commit: &str) -> Result<Vec<u8>, String> {
+    let child = command().args([git_dir, "ls-tree", "-r", "-t", "-z", commit]).stdout(Stdio::piped()).spawn();
     let mut child = OwnedChild(child.map_err(|error| not_started(&error))?);
     let mut list = Vec::new();
     let output = child.0.stdout.take().ok_or("it has no output")?;
@@ -198,9 +203,9 @@ fn left_out(list: &[u8]) -> Vec<String> {
 }
 
 /// Writes the files of a commit to a directory, without links.
-fn unpack(at: &str, commit: &str, directory: &Path) -> Result<(), String> {
+fn unpack(git_dir: &str, commit: &str, directory: &Path) -> Result<(), String> {
     let mut command = command();
-    command.args(["-c", "core.autocrlf=false"]).arg(at).args(EXPORT.split(' ')).arg(commit);
+    command.args(["-c", "core.autocrlf=false"]).arg(git_dir).args(EXPORT.split(' ')).arg(commit);
     let mut child = command.stdout(Stdio::piped()).spawn().map_err(|error| not_started(&error))?;
     let Some(output) = child.stdout.take() else { return Err("it has no output".to_owned()) };
     let mut archive = tar::Archive::new(output);
@@ -235,11 +240,11 @@ fn command() -> Command {
 
 fn git(arguments: &[&str]) -> Result<Vec<u8>, String> {
     let output = command().args(arguments).output().map_err(|error| format!("`git`: {}", not_started(&error)))?;
-    let words = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
     match output.status.success() {
         true => Ok(output.stdout),
-        false if words.is_empty() => Err(format!("`git` failed ({})", output.status)),
-        false => Err(words),
+        false if stderr.is_empty() => Err(format!("`git` failed ({})", output.status)),
+        false => Err(stderr),
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use runtime_engine::{CompileLimits, SubprocessJob};
 use runtime_language::jinja;
-use runtime_language::jinja::{RenderRequest, Rendered};
+use runtime_language::jinja::{RenderOutput, RenderRequest};
 
 const JOB: SubprocessJob = SubprocessJob { argument: "\u{1}jinja", max_input: 256 << 20 };
 
@@ -26,7 +26,7 @@ pub fn renderer(arguments: &[OsString]) -> Option<ExitCode> {
 ///
 /// # Errors
 /// Returns a message that names the exceeded limit.
-pub(super) fn render(request: &RenderRequest, spent: Duration) -> Result<Rendered, String> {
+pub(super) fn render(request: &RenderRequest, spent: Duration) -> Result<RenderOutput, String> {
     let limits = CompileLimits { cpu_seconds: 20, memory_bytes: 512 << 20, wall: TOTAL_TIME.saturating_sub(spent) };
     let input = serde_json::to_vec(request).map_err(|error| error.to_string())?;
     match JOB.run(limits, &input) {

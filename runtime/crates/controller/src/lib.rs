@@ -10,6 +10,7 @@ mod drafts;
 mod encrypted;
 mod error;
 mod fetch;
+mod inputs_trace;
 pub mod jinja;
 pub mod manifest;
 pub mod manifest_tests;
@@ -23,18 +24,20 @@ mod test_runs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub use drafts::Drafts;
+pub use drafts::DraftChecker;
 pub use error::ControllerError;
-pub use fetch::{Fetched, Pinned, fetch, pin};
+pub use fetch::{FetchedRepository, PinnedDownload, fetch, pin};
+pub use inputs_trace::{answers_digest, request_digest};
 pub use preparation::{Preparation, hosts, read_text};
-pub use request::{CompileRequest, CompileSummary, TargetFacts, Unsaved};
+pub use request::{CompileRequest, CompileSummary, TargetFacts, UnsavedFiles};
 use runtime_bundle::{Bundle, BundleFile};
-use runtime_engine::{Engine, EngineOptions, Loaded};
+use runtime_engine::{Engine, EngineOptions, LoadedComponent};
 use runtime_model::builtins::Builtins;
 use runtime_model::catalog::Catalog;
 use runtime_model::description::Description;
 use runtime_model::digest::{BundleDigest, ComponentDigest};
 use runtime_model::provider::ProviderDescription;
+use runtime_model::source_trace::SourceTrace;
 use sources::DownloadProgress;
 pub use test_runs::{TestResult, test};
 
@@ -50,12 +53,18 @@ pub fn compile(request: &CompileRequest, progress: Arc<dyn DownloadProgress>) ->
     Ok(compiled.summary(&written))
 }
 
-/// Compiles a manifest for a run on this machine. The bundle is a temporary file without a name.
-///
-/// # Errors
-/// See [`ControllerError`].
-pub fn compile_here(request: &CompileRequest, progress: Arc<dyn DownloadProgress>) -> Result<BundleFile, ControllerError> {
-    Ok(BundleFile::Temporary(Arc::new(preparation::compile_request(request, progress)?.write_temporary(&request.scratch)?)))
+/// Compiles a manifest for a run on this machine. The bundle is a temporary file without a name. Also returns the
+/// inputs, unless one cannot be read again or has changed meanwhile.
+pub fn compile_here(
+    request: &CompileRequest,
+    progress: Arc<dyn DownloadProgress>,
+) -> Result<(BundleFile, Option<SourceTrace>), ControllerError> {
+    let digest_before = request_digest(request);
+    let compiled = preparation::compile_request(request, progress)?;
+    let bundle = BundleFile::Temporary(Arc::new(compiled.write_temporary(&request.scratch)?));
+    let (questions, answers) = compiled.recorder.finish();
+    let unchanged_digest = digest_before.filter(|digest| request_digest(request) == Some(*digest));
+    Ok((bundle, unchanged_digest.map(|request| SourceTrace { request, questions, answers })))
 }
 
 /// Compiles a manifest without writing a bundle.
@@ -80,7 +89,7 @@ pub fn inspect_bundle(path: &Path) -> Result<(BundleDigest, Catalog), Controller
 
 /// Description of a component.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Described {
+pub enum ComponentDescription {
     Type(Description),
     Provider(ProviderDescription),
 }
@@ -94,10 +103,12 @@ pub fn describe_component(
     bytes: &[u8],
     builtins: Builtins,
     cache: Option<PathBuf>,
-) -> Result<(ComponentDigest, Described), ControllerError> {
+) -> Result<(ComponentDigest, ComponentDescription), ControllerError> {
     let described = match Engine::new(EngineOptions { builtins, cache, ..EngineOptions::default() })?.load_any(bytes)? {
-        Loaded::Type(module) => (module.digest(), Described::Type(module.description().clone())),
-        Loaded::Provider(provider) => (provider.digest(), Described::Provider(provider.description().clone())),
+        LoadedComponent::Type(module) => (module.digest(), ComponentDescription::Type(module.description().clone())),
+        LoadedComponent::Provider(provider) => {
+            (provider.digest(), ComponentDescription::Provider(provider.description().clone()))
+        }
     };
     Ok(described)
 }

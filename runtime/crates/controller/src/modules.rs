@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use runtime_engine::{Engine, Loaded, Module, Provider};
+use runtime_engine::{Engine, LoadedComponent, Module, Provider};
 use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::TypeName;
 
@@ -23,33 +23,33 @@ pub(super) struct LoadedModules {
     pub(super) bytes: BTreeMap<ComponentDigest, Arc<[u8]>>,
 }
 
-/// Loads the modules in `given`, and the built-in ones for the `declared` types. The name of a given
-/// module must be its resource type or `TYPE_PROVIDER`.
+/// Loads the modules in `module_paths`, and the built-in ones for the `declared` types. The name of each
+/// module in it must be its resource type or `TYPE_PROVIDER`.
 ///
 /// Loads all built-in modules if one of the types is unknown, so that an error can suggest a name.
 pub(super) fn load_modules(
     engine: &Engine,
-    given: &[(String, PathBuf)],
+    module_paths: &[(String, PathBuf)],
     declared: &BTreeSet<&TypeName>,
 ) -> Result<LoadedModules, ControllerError> {
     let mut modules = LoadedModules::default();
     // The name of a provider starts with its type.
     let type_of = |name: &str| name.split('_').next().unwrap_or_default().to_owned();
     let names: BTreeSet<&str> =
-        given.iter().map(|(name, _)| name.as_str()).chain(engine.builtins().iter().map(|builtin| builtin.name)).collect();
+        module_paths.iter().map(|(name, _)| name.as_str()).chain(engine.builtins().iter().map(|builtin| builtin.name)).collect();
     let all_known = declared.iter().all(|name| names.contains(name.as_str()));
     let needed: BTreeSet<String> =
-        declared.iter().map(ToString::to_string).chain(given.iter().map(|(name, _)| type_of(name))).collect();
+        declared.iter().map(ToString::to_string).chain(module_paths.iter().map(|(name, _)| type_of(name))).collect();
     let is_needed = |name: &str| !all_known || needed.contains(name) || needed.contains(&type_of(name));
     for builtin in engine.builtins().iter().filter(|builtin| is_needed(builtin.name)) {
         modules.add(engine.load_any(builtin.bytes)?, builtin.bytes.into());
     }
-    for (name, path) in given {
+    for (name, path) in module_paths {
         let bytes = read(path)?;
         let loaded = engine.load_any(&bytes).map_err(|source| ControllerError::Module { name: name.clone(), source })?;
         let own = match &loaded {
-            Loaded::Type(module) => module.type_name().clone(),
-            Loaded::Provider(provider) => provider.module_name(),
+            LoadedComponent::Type(module) => module.type_name().clone(),
+            LoadedComponent::Provider(provider) => provider.module_name(),
         };
         if own.as_str() != name {
             return Err(ControllerError::OtherType { name: name.clone(), serves: own.to_string() });
@@ -64,14 +64,14 @@ pub(super) fn load_modules(
 }
 
 impl LoadedModules {
-    fn add(&mut self, loaded: Loaded, bytes: Arc<[u8]>) {
+    fn add(&mut self, loaded: LoadedComponent, bytes: Arc<[u8]>) {
         let digest = match loaded {
-            Loaded::Type(module) => {
+            LoadedComponent::Type(module) => {
                 let digest = module.digest();
                 self.types.insert(module.type_name().clone(), module);
                 digest
             }
-            Loaded::Provider(provider) => {
+            LoadedComponent::Provider(provider) => {
                 let digest = provider.digest();
                 let of_type = self.providers.entry(provider.type_name().clone()).or_default();
                 of_type.insert(provider.name().clone(), provider);

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use runtime_bundle::{AssetContent, AssetFile, BundleAsset, SALT_BYTES, SecretLayer};
 use runtime_engine::{Engine, EngineOptions, Module, on_large_stack};
@@ -20,39 +20,42 @@ use serde_json::Value as Json;
 use crate::compile::{AssetLocation, CompileInputs, CompiledAsset, CompiledManifest};
 use crate::encrypted::{decrypt, not_started};
 use crate::error::ControllerError;
+use crate::inputs_trace::{InputRecorder, Question, RecordedFiles, RecordedSources};
 use crate::manifest;
-use crate::manifest::{FileError, Files, Host, Manifest, ManifestDirectory, VariableInputs};
+use crate::manifest::{Files, Host, Manifest, VariableInputs};
 use crate::manifest_tests::TestRun;
 use crate::modules::{LoadedModules, load_modules};
-use crate::request::{CompileRequest, CompileSummary, TargetFacts, Unsaved};
+use crate::request::{CompileRequest, CompileSummary, TargetFacts};
 use crate::sources::{Acquire, Acquirer, DownloadDirectories, DownloadProgress, NoProgress};
 
 /// A compiled manifest with everything that its bundle contains.
-pub(super) struct Packed {
+pub(super) struct BundleContents {
     compiled: CompiledManifest,
     components: BTreeMap<ComponentDigest, Arc<[u8]>>,
     secrets: Option<SecretLayer>,
-    /// Files next to the manifest that its expressions read.
-    read: BTreeSet<PathBuf>,
+    /// Directory of the manifest.
+    directory: PathBuf,
+    pub(super) recorder: Arc<InputRecorder>,
     /// Keeps the directory with fetched sources, which may be temporary.
     _acquire: Arc<dyn Acquire>,
 }
 
 /// Digest of a bundle, and its size in bytes.
-pub(super) struct Measured {
+pub(super) struct BundleSummary {
     digest: BundleDigest,
     size: u64,
 }
 
 /// A manifest with its roles. Errors in it are in [`Manifest::errors`].
-pub(super) struct Parsed {
+pub(super) struct ParsedManifest {
     pub(super) manifest: Manifest,
     pub(super) directory: PathBuf,
     /// True if the manifest may read facts. Templates cannot read them.
     reads_facts: bool,
+    recorder: Arc<InputRecorder>,
 }
 
-impl Parsed {
+impl ParsedManifest {
     /// Reads the manifest of `request`.
     ///
     /// # Errors
@@ -62,14 +65,11 @@ impl Parsed {
         let of_directory = directory_name(&request.manifest);
         let is_directory = of_directory.is_some();
         let name = of_directory.unwrap_or(name);
-        let directory = match request.manifest.parent() {
-            _ if is_directory => request.manifest.clone(),
-            Some(directory) if !directory.as_os_str().is_empty() => directory.to_owned(),
-            _ => PathBuf::from("."),
-        };
-        let files = Noting::open(&directory, &request.unsaved)?;
+        let directory = manifest_directory(&request.manifest);
+        let recorder = Arc::default();
+        let files = &*open_files(&directory, request, &recorder)?;
         let texts = match is_directory {
-            true => manifest::texts_of("", &files)
+            true => manifest::texts_of("", files)
                 .map_err(|error| ControllerError::Directory { path: directory.clone(), reason: error.describe() })?,
             false => match request.unsaved.get(&request.manifest) {
                 Some(text) => vec![(name.clone(), text.clone())],
@@ -88,8 +88,8 @@ impl Parsed {
             Vec::new()
         };
         let mut manifest = manifest::read_texts(&name, texts, &hosts).map_err(ControllerError::Manifest)?;
-        manifest::add_roles(&mut manifest, &files);
-        Ok(Self { manifest, directory, reads_facts })
+        manifest::add_roles(&mut manifest, files);
+        Ok(Self { manifest, directory, reads_facts, recorder })
     }
 }
 
@@ -103,6 +103,7 @@ pub struct Preparation {
     inputs: VariableInputs,
     /// True if the manifest may read facts. Templates cannot read them.
     reads_facts: bool,
+    recorder: Arc<InputRecorder>,
     /// The engine has instance slots for one compilation at a time.
     compiling: Mutex<()>,
 }
@@ -120,7 +121,7 @@ impl Preparation {
     }
 
     pub(super) fn with_engine(request: &CompileRequest, engine: &Engine) -> Result<Self, ControllerError> {
-        let Parsed { manifest, directory, reads_facts } = Parsed::new(request)?;
+        let ParsedManifest { manifest, directory, reads_facts, recorder } = ParsedManifest::new(request)?;
         let modules = load_modules(engine, &request.modules, &manifest.types())?;
         let mut inputs = VariableInputs::default();
         for path in &request.variable_files {
@@ -135,12 +136,23 @@ impl Preparation {
             let host = known.iter().find(|host| host.name == *name).ok_or_else(|| {
                 let hint = suggest::one_of(name, known.iter().map(|host| host.name.as_str()));
                 let hint = hint.unwrap_or_else(|| format!("describe it in `{HOSTS}`, beside the manifest"));
-                ControllerError::Manifest(alone(Diagnostic::general(format!("unknown host `{name}` in `--host`")).hint(hint)))
+                ControllerError::Manifest(single_diagnostic(
+                    Diagnostic::general(format!("unknown host `{name}` in `--host`")).hint(hint),
+                ))
             })?;
             inputs.host(host, &manifest);
         }
         let compiling = Mutex::default();
-        Ok(Self { request: request.clone(), modules, manifest: Arc::new(manifest), directory, inputs, reads_facts, compiling })
+        Ok(Self {
+            request: request.clone(),
+            modules,
+            manifest: Arc::new(manifest),
+            directory,
+            inputs,
+            reads_facts,
+            recorder,
+            compiling,
+        })
     }
 
     /// Returns the hosts that the manifest is for. Empty for any.
@@ -175,7 +187,11 @@ impl Preparation {
     }
 
     /// Compiles the manifest with the inputs of a test.
-    pub(super) fn compile_test(&self, run: &TestRun, progress: Arc<dyn DownloadProgress>) -> Result<Packed, ControllerError> {
+    pub(super) fn compile_test(
+        &self,
+        run: &TestRun,
+        progress: Arc<dyn DownloadProgress>,
+    ) -> Result<BundleContents, ControllerError> {
         let mut inputs = self.inputs.clone();
         inputs.values_of(&format!("the test `{}`", run.name), run.variables.clone());
         run.node.clone().into_iter().for_each(|state| inputs.node_state(state));
@@ -192,8 +208,8 @@ impl Preparation {
     pub(super) fn check(&self) -> Result<Diagnostics, ControllerError> {
         let mut inputs = self.inputs.clone();
         inputs.draft();
-        let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
-        let acquire = acquirer(&self.request, &self.manifest, &self.directory, Arc::new(NoProgress))?;
+        let files = open_files(&self.directory, &self.request, &self.recorder)?;
+        let acquire = self.acquirer(&files, Arc::new(NoProgress))?;
         self.with_sources(inputs, None, &files, &acquire, |sources| crate::compile::check(Arc::clone(&self.manifest), sources))
     }
 
@@ -202,12 +218,28 @@ impl Preparation {
         let mut inputs = self.inputs.clone();
         inputs.draft();
         let facts = if let TargetFacts::File(path) = &self.request.facts { Some(read_facts(path)?) } else { None };
-        let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
-        let acquire = acquirer(&self.request, &self.manifest, &self.directory, progress)?;
+        let files = open_files(&self.directory, &self.request, &self.recorder)?;
+        let acquire = self.acquirer(&files, progress)?;
         self.with_sources(inputs, facts.as_ref(), &files, &acquire, |sources| {
             crate::compile::check(Arc::clone(&self.manifest), sources)
         })?;
         Ok(acquire)
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the directory of the manifest is relative to the working directory")]
+    fn acquirer(&self, files: &RecordedFiles, progress: Arc<dyn DownloadProgress>) -> Result<Arc<Acquirer>, ControllerError> {
+        let directory = std::path::absolute(&self.directory)
+            .map_err(|source| ControllerError::Input { path: self.directory.clone(), source })?;
+        let mut settings = self.request.sources.clone();
+        for sibling in self.manifest.sibling_directories() {
+            settings.directories.push(directory.join(&sibling));
+            self.recorder.record(Question::SourceDirectory(sibling), [0; 32]);
+        }
+        let lock = manifest::Lock::read(files)
+            .map_err(|reason| ControllerError::Manifest(single_diagnostic(Diagnostic::general(reason))))?;
+        settings.pins = lock.downloads;
+        let downloads = DownloadDirectories { cache: self.request.cache.clone(), scratch: self.request.scratch.clone() };
+        Acquirer::new(&directory, settings, downloads, progress).map(Arc::new).map_err(ControllerError::Sources)
     }
 
     /// Calls `run` with everything that the compiler needs.
@@ -215,18 +247,21 @@ impl Preparation {
         &self,
         mut inputs: VariableInputs,
         facts: Option<&Json>,
-        files: &Arc<Noting>,
+        files: &Arc<RecordedFiles>,
         acquire: &Arc<Acquirer>,
         run: impl FnOnce(&CompileInputs<'_>) -> Result<T, Diagnostics>,
     ) -> Result<T, ControllerError> {
         for (name, value) in &self.request.variables {
-            inputs.variable(&format!("{name}={value}")).map_err(|error| ControllerError::Manifest(alone(*error)))?;
+            inputs.variable(&format!("{name}={value}")).map_err(|error| ControllerError::Manifest(single_diagnostic(*error)))?;
         }
         let sources = CompileInputs {
             inputs: &inputs,
             facts,
             files: Arc::clone(files) as Arc<dyn Files>,
-            acquire: Arc::clone(acquire) as Arc<dyn Acquire>,
+            acquire: Arc::new(RecordedSources {
+                inner: Arc::clone(acquire) as Arc<dyn Acquire>,
+                recorder: Arc::clone(&self.recorder),
+            }),
             modules: &self.modules.types,
             providers: &self.modules.providers,
         };
@@ -239,25 +274,38 @@ impl Preparation {
         inputs: VariableInputs,
         facts: Option<&Json>,
         progress: Arc<dyn DownloadProgress>,
-    ) -> Result<Packed, ControllerError> {
-        let files = Arc::new(Noting::open(&self.directory, &self.request.unsaved)?);
-        let acquire = acquirer(&self.request, &self.manifest, &self.directory, progress)?;
+    ) -> Result<BundleContents, ControllerError> {
+        let files = open_files(&self.directory, &self.request, &self.recorder)?;
+        let acquire = self.acquirer(&files, progress)?;
         let compile = |sources: &CompileInputs<'_>| crate::compile::compile(Arc::clone(&self.manifest), sources);
         let mut compiled = self.with_sources(inputs, facts, &files, &acquire, compile)?;
         if let TargetFacts::Own(_) = self.request.facts {
             // The bundle stays on this machine. Facts such as free memory may change before the run.
             compiled.catalog.target_facts.clear();
+            for path in &compiled.fact_paths {
+                self.recorder.record_fact(path, facts.unwrap_or(&Json::Null));
+            }
         }
         compiled.catalog.host.clone_from(&self.request.host);
         let used: BTreeSet<ComponentDigest> = compiled.catalog.components().iter().map(|(_, module)| module.component).collect();
         let components = self.modules.bytes.iter().filter(|(digest, _)| used.contains(digest));
         let components = components.map(|(digest, bytes)| (*digest, Arc::clone(bytes))).collect();
         let secrets = SecretLayer::new(&compiled.secrets, random_salt());
-        Ok(Packed { compiled, components, secrets, read: files.noted(), _acquire: acquire })
+        Ok(BundleContents {
+            compiled,
+            components,
+            secrets,
+            directory: self.directory.clone(),
+            recorder: Arc::clone(&self.recorder),
+            _acquire: acquire,
+        })
     }
 }
 
-pub(super) fn compile_request(request: &CompileRequest, progress: Arc<dyn DownloadProgress>) -> Result<Packed, ControllerError> {
+pub(super) fn compile_request(
+    request: &CompileRequest,
+    progress: Arc<dyn DownloadProgress>,
+) -> Result<BundleContents, ControllerError> {
     // On one thread, each step reuses the memory that the step before has freed.
     on_large_stack(|| {
         let prepared = Preparation::new(request)?;
@@ -279,20 +327,29 @@ pub(super) fn compile_request(request: &CompileRequest, progress: Arc<dyn Downlo
 
 /// Returns the name of a directory, also for `.`. `None` for anything else.
 #[expect(clippy::disallowed_methods, reason = "the manifest can be the working directory")]
-fn directory_name(path: &Path) -> Option<String> {
+pub(super) fn directory_name(path: &Path) -> Option<String> {
     let path = path.canonicalize().ok().filter(|path| path.is_dir())?;
     Some(path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default())
 }
 
-/// Name of the file of hosts, beside a manifest.
-const HOSTS: &str = "hosts.hcl";
+/// Returns the directory at which the paths in a manifest start.
+pub(super) fn manifest_directory(manifest: &Path) -> PathBuf {
+    match manifest.parent() {
+        _ if directory_name(manifest).is_some() => manifest.to_owned(),
+        Some(directory) if !directory.as_os_str().is_empty() => directory.to_owned(),
+        _ => PathBuf::from("."),
+    }
+}
 
-/// Reads a file of hosts: `given`, or `hosts.hcl` in `directory`, if it exists. Ansible's own program
+/// Name of the file of hosts, beside a manifest.
+pub(super) const HOSTS: &str = "hosts.hcl";
+
+/// Reads a file of hosts: `explicit_path`, or `hosts.hcl` in `directory`, if it exists. Ansible's own program
 /// reads files with other endings.
 #[expect(clippy::disallowed_methods, reason = "runs `ansible-inventory`")]
-pub fn hosts(given: Option<&Path>, directory: &Path) -> Result<Vec<Host>, ControllerError> {
+pub fn hosts(explicit_path: Option<&Path>, directory: &Path) -> Result<Vec<Host>, ControllerError> {
     let usual = directory.join(HOSTS);
-    let path = given.unwrap_or(&usual);
+    let path = explicit_path.unwrap_or(&usual);
     if path.extension().is_none_or(|extension| extension != "hcl") {
         let failed = |reason: String| ControllerError::Inventory { path: path.to_owned(), reason };
         let list = Command::new("ansible-inventory")
@@ -305,63 +362,20 @@ pub fn hosts(given: Option<&Path>, directory: &Path) -> Result<Vec<Host>, Contro
         return manifest::hosts_of_inventory(&list.stdout).ok().filter(|_| list.status.success()).ok_or_else(words);
     }
     match read_text(path) {
-        Err(ControllerError::Input { source, .. }) if given.is_none() && source.kind() == io::ErrorKind::NotFound => {
+        Err(ControllerError::Input { source, .. }) if explicit_path.is_none() && source.kind() == io::ErrorKind::NotFound => {
             Ok(Vec::new())
         }
         text => manifest::read_hosts(&path.display().to_string(), text?).map_err(ControllerError::Manifest),
     }
 }
 
-/// Files next to a manifest. Records which of them are read.
-struct Noting {
-    directory: ManifestDirectory,
-    path: PathBuf,
-    read: Mutex<BTreeSet<PathBuf>>,
-    /// Texts that replace those of the files.
-    unsaved: Unsaved,
-}
-
-impl Noting {
-    fn open(path: &Path, unsaved: &Unsaved) -> Result<Self, ControllerError> {
-        let directory =
-            ManifestDirectory::open(path).map_err(|source| ControllerError::Input { path: path.to_owned(), source })?;
-        Ok(Self { directory, path: path.to_owned(), read: Mutex::default(), unsaved: Arc::clone(unsaved) })
-    }
-
-    fn note(&self, path: &str) {
-        self.read.lock().unwrap_or_else(PoisonError::into_inner).insert(self.path.join(path));
-    }
-
-    fn noted(&self) -> BTreeSet<PathBuf> {
-        self.read.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
-impl Files for Noting {
-    fn add_role(&self, directory: &str) -> Result<(), FileError> {
-        self.directory.add_role(directory)
-    }
-
-    fn read(&self, path: &str) -> Result<Vec<u8>, FileError> {
-        self.note(path);
-        match self.unsaved.get(&self.path.join(path)) {
-            Some(text) => Ok(text.clone().into_bytes()),
-            None => self.directory.read(path),
-        }
-    }
-
-    fn open(&self, path: &str) -> Result<Box<dyn Read + Send>, FileError> {
-        self.note(path);
-        self.directory.open(path)
-    }
-
-    fn exists(&self, path: &str) -> Result<bool, FileError> {
-        self.directory.exists(path)
-    }
-
-    fn list(&self, directory: &str) -> Result<Vec<String>, FileError> {
-        self.directory.list(directory)
-    }
+fn open_files(
+    directory: &Path,
+    request: &CompileRequest,
+    recorder: &Arc<InputRecorder>,
+) -> Result<Arc<RecordedFiles>, ControllerError> {
+    let files = RecordedFiles::open(directory, request, recorder);
+    files.map(Arc::new).map_err(|source| ControllerError::Input { path: directory.to_owned(), source })
 }
 
 /// Returns a new salt for each bundle. A bundle without secrets does not use it and stays
@@ -372,27 +386,7 @@ fn random_salt() -> [u8; SALT_BYTES] {
     salt
 }
 
-#[expect(clippy::disallowed_methods, reason = "the directory of the manifest is relative to the working directory")]
-fn acquirer(
-    request: &CompileRequest,
-    manifest: &Manifest,
-    directory: &Path,
-    progress: Arc<dyn DownloadProgress>,
-) -> Result<Arc<Acquirer>, ControllerError> {
-    let directory =
-        std::path::absolute(directory).map_err(|source| ControllerError::Input { path: directory.to_owned(), source })?;
-    let places = DownloadDirectories { cache: request.cache.clone(), scratch: request.scratch.clone() };
-    let mut settings = request.sources.clone();
-    settings.directories.extend(manifest.sibling_directories().iter().map(|sibling| directory.join(sibling)));
-    let files =
-        ManifestDirectory::open(&directory).map_err(|source| ControllerError::Input { path: directory.clone(), source })?;
-    settings.pins =
-        manifest::Lock::read(&files).map_err(|reason| ControllerError::Manifest(alone(Diagnostic::general(reason))))?.downloads;
-    let acquirer = Acquirer::new(&directory, settings, places, progress).map_err(ControllerError::Sources)?;
-    Ok(Arc::new(acquirer))
-}
-
-fn alone(diagnostic: Diagnostic) -> Diagnostics {
+fn single_diagnostic(diagnostic: Diagnostic) -> Diagnostics {
     Diagnostics { list: vec![diagnostic], ..Diagnostics::default() }
 }
 
@@ -426,13 +420,13 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, ControllerError> {
 /// Returns the text of a file from the command line, which has a limited size.
 pub fn read_text(path: &Path) -> Result<String, ControllerError> {
     let path_of = || path.to_owned();
-    String::from_utf8(read(path)?).map_err(|error| match runtime_bundle::looks_like_one(error.as_bytes()) {
+    String::from_utf8(read(path)?).map_err(|error| match runtime_bundle::looks_like_bundle(error.as_bytes()) {
         true => ControllerError::InputIsBundle { path: path_of() },
         false => ControllerError::InputNotText { path: path_of() },
     })
 }
 
-impl Packed {
+impl BundleContents {
     pub(super) fn catalog(&self) -> &Catalog {
         &self.compiled.catalog
     }
@@ -452,16 +446,17 @@ impl Packed {
             AssetLocation::Bytes(_) => None,
         });
         let may_be_output = |path: &&PathBuf| path.metadata().ok().map(|it| it.len()) == size;
-        match stored.chain(&self.read).filter(may_be_output).find(|path| path.canonicalize().is_ok_and(|path| path == output)) {
+        let read: Vec<PathBuf> = self.recorder.files_read().iter().map(|path| self.directory.join(path)).collect();
+        match stored.chain(&read).filter(may_be_output).find(|path| path.canonicalize().is_ok_and(|path| path == output)) {
             Some(path) => Err(ControllerError::OutputIsSource { path: path.clone() }),
             None => Ok(()),
         }
     }
 
-    pub(super) fn write(&self, output: &Path) -> Result<Measured, ControllerError> {
+    pub(super) fn write(&self, output: &Path) -> Result<BundleSummary, ControllerError> {
         let (catalog, components, assets) = (self.encode_catalog()?, self.component_list(), self.asset_list());
         let (digest, size) = runtime_bundle::write(output, &catalog, &components, &assets, self.secrets.as_ref())?;
-        Ok(Measured { digest, size })
+        Ok(BundleSummary { digest, size })
     }
 
     /// Writes the bundle to a temporary file without a name in `directory`.
@@ -470,13 +465,13 @@ impl Packed {
         Ok(runtime_bundle::write_temporary(directory, &self.encode_catalog()?, &components, &assets, self.secrets.as_ref())?)
     }
 
-    pub(super) fn measure(&self) -> Result<Measured, ControllerError> {
+    pub(super) fn measure(&self) -> Result<BundleSummary, ControllerError> {
         let (digest, size) =
             runtime_bundle::measure(&self.encode_catalog()?, &self.component_list(), &self.asset_list(), self.secrets.as_ref())?;
-        Ok(Measured { digest, size })
+        Ok(BundleSummary { digest, size })
     }
 
-    pub(super) fn summary(&self, measured: &Measured) -> CompileSummary {
+    pub(super) fn summary(&self, measured: &BundleSummary) -> CompileSummary {
         let catalog = &self.compiled.catalog;
         let deferred = catalog.resources.iter().filter(|resource| matches!(resource.state, CatalogState::Deferred { .. }));
         CompileSummary {

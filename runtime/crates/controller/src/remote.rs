@@ -94,9 +94,6 @@ pub struct OwnProgram {
 
 impl OwnProgram {
     /// Reads the program at `path`.
-    ///
-    /// # Errors
-    /// If it cannot be read.
     #[expect(clippy::disallowed_methods, reason = "reads this program")]
     pub fn open(path: &Path) -> Result<Self, RemoteError> {
         let bytes = std::fs::read(path).map_err(|source| RemoteError::Read { path: path.to_owned(), source })?;
@@ -123,7 +120,7 @@ pub struct RemoteRun {
 }
 
 /// A machine that `ssh` connects to.
-pub struct Remote<'h> {
+pub struct RemoteHost<'h> {
     /// Name for `ssh`, such as `web1` or `admin@10.0.0.5`.
     pub destination: &'h str,
     /// The `ssh` program and its options.
@@ -135,11 +132,8 @@ pub struct Remote<'h> {
     pub sends_password: Cell<bool>,
 }
 
-impl Remote<'_> {
+impl RemoteHost<'_> {
     /// Returns the facts of the host, as `runtime facts` prints them.
-    ///
-    /// # Errors
-    /// See [`RemoteError`].
     pub fn facts(&self) -> Result<Vec<u8>, RemoteError> {
         let output = self.query(&["facts".to_owned()])?;
         if output.status.success() { Ok(output.stdout) } else { Err(failure(&output)) }
@@ -147,9 +141,6 @@ impl Remote<'_> {
 
     /// Runs a command that changes nothing, and returns its output. Copies the program to the host
     /// first, if it does not have it.
-    ///
-    /// # Errors
-    /// See [`RemoteError`].
     #[expect(clippy::disallowed_methods, reason = "reads this program")]
     pub fn query(&self, arguments: &[String]) -> Result<Output, RemoteError> {
         let arguments = quoted(arguments);
@@ -157,10 +148,10 @@ impl Remote<'_> {
         let is_program = |file: &str| format!("safe {file} && [ \"$(sha256sum < {file})\" = \"{digest}  -\" ]");
         let run = format!("./program-{digest} {arguments} < /dev/null");
         let find = format!("if {}; then {run}; exit; fi; uname -sm; exit {NO_PROGRAM}", is_program(&format!("program-{digest}")));
-        let mut output = self.ask(&find, None, QUERY)?;
+        let mut output = self.run_script(&find, None, QUERY)?;
         if needs_password(&output) && self.sudo_password.is_some() {
             self.sends_password.set(true);
-            output = self.ask(&find, None, QUERY)?;
+            output = self.run_script(&find, None, QUERY)?;
         }
         if output.status.code() != Some(NO_PROGRAM) {
             return checked(output);
@@ -175,18 +166,15 @@ impl Remote<'_> {
             is_program("new.$$")
         );
         let program = File::open(path).map_err(|source| RemoteError::Read { path: path.clone(), source })?;
-        checked(self.ask(&copy, Some(program), COPY)?)
+        checked(self.run_script(&copy, Some(program), COPY)?)
     }
 
     /// Runs `command` (`plan` or `apply`) with `bundle`, from its current position, and `options`. An earlier
     /// query must have copied the program.
-    ///
-    /// # Errors
-    /// See [`RemoteError`].
     pub fn run(&self, command: &str, bundle: File, options: &[String]) -> Result<RemoteRun, RemoteError> {
         let (digest, options) = (&self.program.digest, quoted(options));
         let run = format!("cat > new.$$ && ./program-{digest} {command} ./new.$$ --json {options} < /dev/null");
-        let output = self.ask(&run, Some(bundle), if command == "plan" { PLAN } else { APPLY })?;
+        let output = self.run_script(&run, Some(bundle), if command == "plan" { PLAN } else { APPLY })?;
         match result(&output.stdout) {
             Some(Ok(report)) if (report.mode == RunMode::Noop) != (command == "plan") => {
                 Err(RemoteError::Failed(format!("the report of the host does not belong to `{command}`")))
@@ -212,7 +200,7 @@ impl Remote<'_> {
         let is_ssh = program.iter().all(|program| program.ends_with("ssh"));
         let own = ["-o".to_owned(), "ControlPath=none".to_owned()];
         let ssh = if is_ssh { [program, &own, options].concat() } else { [program, options, &own].concat() };
-        let fresh = Remote { ssh: &ssh, sends_password: self.sends_password.clone(), ..*self };
+        let fresh = RemoteHost { ssh: &ssh, sends_password: self.sends_password.clone(), ..*self };
         loop {
             std::thread::sleep(PAUSE);
             match fresh.query(&["confirm".to_owned(), id.to_string()]) {
@@ -230,7 +218,7 @@ impl Remote<'_> {
     /// Runs a script as root after [`ENTER`], with `input` as its standard input. The file `new.$$` is removed at
     /// its end.
     #[expect(clippy::disallowed_methods, reason = "runs `ssh`")]
-    fn ask(&self, script: &str, input: Option<File>, limits: AnswerLimits) -> Result<Output, RemoteError> {
+    fn run_script(&self, script: &str, input: Option<File>, limits: AnswerLimits) -> Result<Output, RemoteError> {
         let (program, options) = self.ssh.split_first().map_or(("ssh", &[][..]), |(program, options)| (program, options));
         let password = self.sudo_password.filter(|_| self.sends_password.get());
         // `sudo -S` reads one line, and leaves the rest of the input to the script.
@@ -276,7 +264,7 @@ impl Remote<'_> {
         let (stdout, stderr) = answer.ok_or(RemoteError::TooLarge)?.map_err(failed)?;
         let output = Output { status: child.0.wait().map_err(failed)?, stdout, stderr };
         if output.status.code() == Some(NO_CONNECTION) && output.stdout.is_empty() {
-            return Err(RemoteError::Connection(last_words(&output)));
+            return Err(RemoteError::Connection(last_error_message(&output)));
         }
         Ok(output)
     }
@@ -285,7 +273,7 @@ impl Remote<'_> {
 /// Returns the start of standard error, and discards the rest.
 fn read_stderr(mut stderr: impl io::Read) -> Vec<u8> {
     let mut bytes = Vec::new();
-    // The exit status tells if the connection broke.
+    // The exit status shows if the connection broke.
     let _ = stderr.by_ref().take(MAX_STDERR).read_to_end(&mut bytes).and_then(|_| io::copy(&mut stderr, &mut io::sink()));
     bytes
 }
@@ -297,7 +285,7 @@ fn quoted(arguments: &[String]) -> String {
 }
 
 fn failure(output: &Output) -> RemoteError {
-    if needs_password(output) { RemoteError::SudoPassword } else { RemoteError::Failed(last_words(output)) }
+    if needs_password(output) { RemoteError::SudoPassword } else { RemoteError::Failed(last_error_message(output)) }
 }
 
 fn checked(output: Output) -> Result<Output, RemoteError> {
@@ -309,11 +297,11 @@ fn needs_password(output: &Output) -> bool {
 }
 
 /// Returns the last error on standard error, or else the last line.
-fn last_words(output: &Output) -> String {
+fn last_error_message(output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr);
     let text = text.trim();
     match text.rsplit("error: ").next().filter(|error| error.len() < text.len()).or_else(|| text.lines().next_back()) {
-        Some(words) => words.trim().to_owned(),
+        Some(message) => message.trim().to_owned(),
         None => format!("the host ended with {}", output.status),
     }
 }
@@ -333,10 +321,10 @@ fn result(records: &[u8]) -> Option<Result<Report, String>> {
                 return serde_json::from_value(report).ok().map(Ok);
             }
             "error" => {
-                let words = |key: &str| record["error"][key].as_str().map(str::to_owned);
+                let error_field = |key: &str| record["error"][key].as_str().map(str::to_owned);
                 let causes = record["error"]["causes"].as_array().into_iter().flatten().filter_map(Json::as_str);
-                let message: Vec<String> = words("message").into_iter().chain(causes.map(str::to_owned)).collect();
-                let hint = words("hint").map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
+                let message: Vec<String> = error_field("message").into_iter().chain(causes.map(str::to_owned)).collect();
+                let hint = error_field("hint").map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
                 return Some(Err(message.join(": ") + &hint));
             }
             _ => {}
@@ -370,7 +358,7 @@ mod tests {
         let lines: Vec<String> = resources.chain([end]).collect();
         assert_eq!(result(lines.join("\n").as_bytes()).unwrap().unwrap(), report);
         assert!(result(lines[0].as_bytes()).is_none(), "the connection broke");
-        let refused = br#"{"record":"error","error":{"message":"no","causes":["why"],"hint":"ask"}}"#;
-        assert_eq!(result(refused).unwrap().unwrap_err(), "no: why\nhint: ask");
+        let error_record = br#"{"record":"error","error":{"message":"no","causes":["why"],"hint":"ask"}}"#;
+        assert_eq!(result(error_record).unwrap().unwrap_err(), "no: why\nhint: ask");
     }
 }

@@ -12,7 +12,7 @@ use runtime_model::ids::{OwnerName, TypeName};
 use crate::sources;
 
 /// Texts of files that are open in an editor, by path.
-pub type Unsaved = Arc<BTreeMap<PathBuf, String>>;
+pub type UnsavedFiles = Arc<BTreeMap<PathBuf, String>>;
 
 /// Request to compile a manifest. Debug output omits the values of variables.
 #[derive(Clone)]
@@ -41,7 +41,7 @@ pub struct CompileRequest {
     /// Parent of the temporary directory for fetched sources, if there is no cache.
     pub scratch: PathBuf,
     /// Texts that replace those of files.
-    pub unsaved: Unsaved,
+    pub unsaved: UnsavedFiles,
 }
 
 impl fmt::Debug for CompileRequest {

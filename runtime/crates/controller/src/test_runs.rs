@@ -14,8 +14,8 @@ use runtime_model::ids::ResourceId;
 use crate::compile::AssetLocation;
 use crate::error::ControllerError;
 use crate::manifest_tests;
-use crate::manifest_tests::{Check, Contents, Expectation, ExpectationError, TestRun, TestedManifest};
-use crate::preparation::{Packed, Preparation, read_text};
+use crate::manifest_tests::{AssetContents, Expectation, ExpectationError, ExpectedProperty, TestRun, TestedManifest};
+use crate::preparation::{BundleContents, Preparation, read_text};
 use crate::request::CompileRequest;
 use crate::sources::DownloadProgress;
 
@@ -77,7 +77,7 @@ fn compare_errors(errors: &Diagnostics, run: &TestRun) -> Vec<(SourceSpan, Strin
     missing.map(|(expected, span)| (span.clone(), format!("expected the error `{expected}`, found: {found}"))).collect()
 }
 
-fn compare(prepared: &Preparation, packed: &Packed, run: &TestRun) -> Vec<(SourceSpan, String)> {
+fn compare(prepared: &Preparation, packed: &BundleContents, run: &TestRun) -> Vec<(SourceSpan, String)> {
     let compiled = TestedManifest { catalog: packed.catalog(), modules: prepared.modules(), contents: packed };
     let mut failures = Vec::new();
     for expected in &run.expected {
@@ -101,13 +101,13 @@ fn failures_of(
     compiled: &TestedManifest<'_>,
     id: &ResourceId,
     is_declared: bool,
-    check: &Check,
+    check: &ExpectedProperty,
 ) -> Result<Vec<String>, ExpectationError> {
     let expectation = match check {
-        Check::Exists(exists) if *exists == is_declared => return Ok(Vec::new()),
-        Check::Exists(true) => return Ok(vec![format!("`{id}` is not declared")]),
-        Check::Exists(false) => return Ok(vec![format!("`{id}` is declared")]),
-        Check::After(other) => {
+        ExpectedProperty::Exists(exists) if *exists == is_declared => return Ok(Vec::new()),
+        ExpectedProperty::Exists(true) => return Ok(vec![format!("`{id}` is not declared")]),
+        ExpectedProperty::Exists(false) => return Ok(vec![format!("`{id}` is declared")]),
+        ExpectedProperty::After(other) => {
             let is_meant = |found: &&ResourceId| *found == other || other.is_role() && found.is_in(other);
             let mut others = compiled.catalog.resources.iter().map(|resource| &resource.id).filter(is_meant).peekable();
             if others.peek().is_none() {
@@ -116,10 +116,10 @@ fn failures_of(
             let earlier = others.find(|other| !follows(compiled.catalog, id, other));
             return Ok(earlier.map(|other| format!("`{id}` is not applied after `{other}`")).into_iter().collect());
         }
-        Check::Attribute(name, value) => {
+        ExpectedProperty::Attribute(name, value) => {
             Expectation { attributes: [(name.clone(), value.clone())].into(), ..Expectation::default() }
         }
-        Check::Content(matcher) => Expectation { content: vec![matcher.clone()], ..Expectation::default() },
+        ExpectedProperty::Content(matcher) => Expectation { content: vec![matcher.clone()], ..Expectation::default() },
     };
     let mismatches = manifest_tests::evaluate(compiled, id, &expectation)?;
     Ok(mismatches.iter().map(|mismatch| format!("`{id}`: {mismatch}")).collect())
@@ -138,7 +138,7 @@ fn follows(catalog: &Catalog, id: &ResourceId, first: &ResourceId) -> bool {
     id != first && reached.contains(id)
 }
 
-impl Contents for Packed {
+impl AssetContents for BundleContents {
     fn read(&self, asset: &AssetRef, cap: u64) -> io::Result<Vec<u8>> {
         let found = asset.digest().and_then(|digest| self.assets().get(&digest));
         match found.map(|asset| &asset.content) {

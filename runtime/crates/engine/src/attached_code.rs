@@ -7,7 +7,7 @@
 //! Most of each component is the same SDK. So the code of the first one is stored as it is, and
 //! serves as the zstd dictionary of all others, which shrinks them to a seventh.
 //!
-//! The file ends with an index: an [`Entry`] for each component, their number as 8 bytes, and
+//! The file ends with an index: an [`IndexEntry`] for each component, their number as 8 bytes, and
 //! [`MAGIC`]. All numbers are little endian.
 
 use std::ffi::OsString;
@@ -40,13 +40,13 @@ const COMPRESSION_LEVEL: i32 = 15;
 
 /// Position of one component's code in the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Entry {
+struct IndexEntry {
     digest: ComponentDigest,
     offset: u64,
     length: u64,
 }
 
-/// Size of an [`Entry`] in the file, in bytes.
+/// Size of an [`IndexEntry`] in the file, in bytes.
 const ENTRY_BYTES: usize = 48;
 
 /// Writes a copy of this program with attached code and returns the exit code, if `arguments` are
@@ -120,7 +120,7 @@ pub(super) fn load(engine: &Engine, builtins: Builtins, digest: ComponentDigest)
 /// An open program file with attached code.
 struct AttachedCode {
     program: File,
-    index: Vec<Entry>,
+    index: Vec<IndexEntry>,
     /// The dictionary, then the code that was decompressed last. If the two are apart, zstd calls `memmove` for each
     /// match, which is slow in musl.
     buffer: Vec<u8>,
@@ -155,7 +155,7 @@ impl AttachedCode {
     }
 }
 
-fn read_entry(program: &File, entry: &Entry, bytes: &mut Vec<u8>) -> io::Result<()> {
+fn read_entry(program: &File, entry: &IndexEntry, bytes: &mut Vec<u8>) -> io::Result<()> {
     bytes.resize(entry.length as usize, 0);
     program.read_exact_at(bytes, entry.offset)
 }
@@ -168,7 +168,7 @@ fn deserialize(engine: &Engine, code: &[u8]) -> wasmtime::Result<Component> {
 }
 
 /// Reads the index of a program file of `size` bytes. Fails unless it has `count` entries.
-fn read_index(program: &File, size: u64, count: usize) -> io::Result<Vec<Entry>> {
+fn read_index(program: &File, size: u64, count: usize) -> io::Result<Vec<IndexEntry>> {
     let invalid = || io::Error::from(io::ErrorKind::InvalidData);
     let mut end = [0; 8 + MAGIC.len()];
     let end_offset = size.checked_sub(end.len() as u64).ok_or_else(invalid)?;
@@ -180,13 +180,13 @@ fn read_index(program: &File, size: u64, count: usize) -> io::Result<Vec<Entry>>
     let offset = end_offset.checked_sub(bytes.len() as u64).ok_or_else(invalid)?;
     program.read_exact_at(&mut bytes, offset)?;
     let number = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("8 bytes"));
-    let entries = bytes.chunks_exact(ENTRY_BYTES).map(|entry| Entry {
+    let entries = bytes.chunks_exact(ENTRY_BYTES).map(|entry| IndexEntry {
         digest: ComponentDigest::from_bytes(entry[..32].try_into().expect("32 bytes")),
         offset: number(&entry[32..40]),
         length: number(&entry[40..]),
     });
-    let entries: Vec<Entry> = entries.collect();
-    let is_inside = |entry: &Entry| entry.offset.checked_add(entry.length).is_some_and(|end| end <= offset);
+    let entries: Vec<IndexEntry> = entries.collect();
+    let is_inside = |entry: &IndexEntry| entry.offset.checked_add(entry.length).is_some_and(|end| end <= offset);
     if entries.iter().all(is_inside) { Ok(entries) } else { Err(invalid()) }
 }
 

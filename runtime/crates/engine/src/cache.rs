@@ -44,11 +44,6 @@ impl CodeCache {
         }
     }
 
-    /// Returns the directory, which no other user can write to.
-    pub(super) fn directory(&self) -> &Path {
-        &self.directory
-    }
-
     /// Returns the compiled component if the cache has an intact copy.
     pub(super) fn get(&self, engine: &Engine, digest: ComponentDigest) -> Option<Component> {
         let bytes = read_checked(&self.path(digest))?;
@@ -63,9 +58,9 @@ impl CodeCache {
 
     /// Stores a compiled component. Logs a warning if that fails.
     pub(super) fn put(&self, digest: ComponentDigest, component: &Component) {
-        let kept = component.serialize().map_err(|error| error.to_string());
-        let kept = kept.and_then(|code| write_checked(&self.path(digest), &code).map_err(|error| error.to_string()));
-        if let Err(reason) = kept {
+        let result = component.serialize().map_err(|error| error.to_string());
+        let result = result.and_then(|code| write_checked(&self.path(digest), &code).map_err(|error| error.to_string()));
+        if let Err(reason) = result {
             tracing::warn!(%digest, reason, "cannot store compiled code in the code cache");
         }
     }
@@ -98,21 +93,21 @@ pub(super) fn read_checked(path: &Path) -> Option<Vec<u8>> {
 
 #[expect(clippy::disallowed_methods, reason = "the code cache writes its own directory")]
 pub(super) fn write_checked(path: &Path, code: &[u8]) -> std::io::Result<()> {
-    let beside = path.with_extension(format!("{}.tmp", std::process::id()));
+    let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
     let written = (|| {
         let mut options = fs::OpenOptions::new();
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        let mut file = options.write(true).create_new(true).open(&beside)?;
+        let mut file = options.write(true).create_new(true).open(&temporary)?;
         file.write_all(&Sha256::digest(code))?;
         file.write_all(code)?;
         file.sync_all()?;
-        fs::rename(&beside, path)
+        fs::rename(&temporary, path)
     })();
     if written.is_err() {
         // The file may not exist. A leftover only takes space, and the next process uses another
         // name.
-        let _ = fs::remove_file(&beside);
+        let _ = fs::remove_file(&temporary);
     }
     written
 }

@@ -21,7 +21,7 @@ pub(super) fn start_ticking(engine: EngineWeak) -> std::io::Result<()> {
 
 /// Interrupts guest code in `store` at the first tick after `deadline`. The clock decides, not the
 /// number of ticks, because ticks can be late on a busy machine.
-pub(super) fn hold_to<T: 'static>(store: &mut Store<T>, deadline: Instant) {
+pub(super) fn set_deadline<T: 'static>(store: &mut Store<T>, deadline: Instant) {
     store.epoch_deadline_callback(move |_| {
         Ok(if Instant::now() >= deadline { UpdateDeadline::Interrupt } else { UpdateDeadline::Continue(1) })
     });

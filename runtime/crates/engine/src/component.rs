@@ -78,9 +78,9 @@ macro_rules! interface {
 pub(super) use interface;
 
 /// A component that fits the contract and has described itself. Cheap to clone.
-pub struct Component<K: ComponentWorld>(Arc<Inner<K>>);
+pub struct Component<K: ComponentWorld>(Arc<ComponentInner<K>>);
 
-struct Inner<K: ComponentWorld> {
+struct ComponentInner<K: ComponentWorld> {
     wasmtime: wasmtime::Engine,
     digest: ComponentDigest,
     definition_deadline: Duration,
@@ -88,33 +88,33 @@ struct Inner<K: ComponentWorld> {
     description: OnceLock<K::Description>,
     is_repeatable: bool,
     is_builtin: bool,
-    definition: Half<DefinitionState, K::Definition>,
-    lifecycle: Half<LifecycleState, K::Lifecycle>,
+    definition: LinkedInterface<DefinitionState, K::Definition>,
+    lifecycle: LinkedInterface<LifecycleState, K::Lifecycle>,
 }
 
 /// A component with all its imports, linked for one of its two interfaces.
-struct Half<State: 'static, I> {
+struct LinkedInterface<State: 'static, I> {
     instance: InstancePre<State>,
     interface: I,
 }
 
-impl<State: 'static, I: ExportedInterface> Half<State, I> {
+impl<State: 'static, I: ExportedInterface> LinkedInterface<State, I> {
     fn new(linker: &Linker<State>, code: &Code) -> wasmtime::Result<Self> {
         let instance = linker.instantiate_pre(code)?;
         Ok(Self { interface: I::find(&instance)?, instance })
     }
 }
 
-fn link_definition<I: ExportedInterface>(code: &Code) -> wasmtime::Result<Half<DefinitionState, I>> {
+fn link_definition<I: ExportedInterface>(code: &Code) -> wasmtime::Result<LinkedInterface<DefinitionState, I>> {
     let mut linker = Linker::new(code.engine());
     parameters::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
     catalog_view::add_to_linker::<_, HasSelf<_>>(&mut linker, |state: &mut DefinitionState| state)?;
     purity::trap_other_imports(&mut linker, code, &DEFINITION_IMPORTS.into())?;
-    Half::new(&linker, code)
+    LinkedInterface::new(&linker, code)
 }
 
 #[cfg(target_os = "linux")]
-fn link_lifecycle<I: ExportedInterface>(code: &Code) -> wasmtime::Result<Half<LifecycleState, I>> {
+fn link_lifecycle<I: ExportedInterface>(code: &Code) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
     let mut linker = Linker::new(code.engine());
     host_functions::add_to_linker(&mut linker)?;
     wasmtime_wasi::p2::add_to_linker_async(&mut linker)?;
@@ -122,15 +122,15 @@ fn link_lifecycle<I: ExportedInterface>(code: &Code) -> wasmtime::Result<Half<Li
     let imports = component.imports(code.engine()).map(|(name, _)| name);
     let linked: BTreeSet<&str> = imports.filter(|name| !DEFINITION_IMPORTS.contains(name)).collect();
     purity::trap_other_imports(&mut linker, code, &linked)?;
-    Half::new(&linker, code)
+    LinkedInterface::new(&linker, code)
 }
 
 /// Only checks that the functions for the node exist. Controllers on other systems never call them.
 #[cfg(not(target_os = "linux"))]
-fn link_lifecycle<I: ExportedInterface>(code: &Code) -> wasmtime::Result<Half<LifecycleState, I>> {
+fn link_lifecycle<I: ExportedInterface>(code: &Code) -> wasmtime::Result<LinkedInterface<LifecycleState, I>> {
     let mut linker = Linker::new(code.engine());
     purity::trap_other_imports(&mut linker, code, &BTreeSet::new())?;
-    Half::new(&linker, code)
+    LinkedInterface::new(&linker, code)
 }
 
 impl<K: ComponentWorld> Component<K> {
@@ -142,13 +142,13 @@ impl<K: ComponentWorld> Component<K> {
         is_builtin: bool,
     ) -> Result<Self, EngineError> {
         let world = |source| EngineError::World { digest, source };
-        let loaded = Self(Arc::new(Inner {
+        let loaded = Self(Arc::new(ComponentInner {
             wasmtime: code.engine().clone(),
             digest,
             definition_deadline,
             is_builtin,
             description: OnceLock::new(),
-            is_repeatable: !code.component_type().imports(code.engine()).any(|(name, _)| is_of_moment(name)),
+            is_repeatable: !code.component_type().imports(code.engine()).any(|(name, _)| is_nondeterministic(name)),
             definition: link_definition(code).map_err(world)?,
             lifecycle: link_lifecycle(code).map_err(world)?,
         }));
@@ -223,7 +223,7 @@ impl<K: ComponentWorld> Component<K> {
 }
 
 /// Returns true if functions of this interface give another answer each time.
-fn is_of_moment(interface: &str) -> bool {
+fn is_nondeterministic(interface: &str) -> bool {
     interface.starts_with("wasi:clocks/") || interface.starts_with("wasi:random/")
 }
 

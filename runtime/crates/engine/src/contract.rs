@@ -10,15 +10,12 @@ use runtime_model::catalog::{Claim, EdgeReason, Effect, Footprint, Semantics};
 use runtime_model::digest::AssetDigest;
 use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
-use runtime_model::kind::Unshown;
+use runtime_model::kind::RedactedJson;
 use serde_json::Value as Json;
 
 /// Attributes of one declaration, as a definition function reads them.
 pub trait Parameters {
     /// Returns true if the attribute is set and not null.
-    ///
-    /// # Errors
-    /// Same as [`Self::read`].
     fn has(&self, name: &str) -> Result<bool, ParameterError> {
         Ok(self.read(name)?.is_some())
     }
@@ -34,10 +31,10 @@ pub trait Parameters {
     ///
     /// # Errors
     /// If the type has no such block.
-    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError>;
+    fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError>;
 }
 
-pub struct Child {
+pub struct ChildBlock {
     /// Label of the block, if its kind has labels.
     pub label: Option<String>,
     pub parameters: Rc<dyn Parameters>,
@@ -84,7 +81,7 @@ pub struct CompiledDeclaration {
 
 impl fmt::Debug for CompiledDeclaration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Compiled").field("desired", &Unshown(&self.desired)).field("assets", &self.assets).finish()
+        f.debug_struct("Compiled").field("desired", &RedactedJson(&self.desired)).field("assets", &self.assets).finish()
     }
 }
 
@@ -161,7 +158,8 @@ pub struct TestedState {
 
 impl fmt::Debug for TestedState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kinds: BTreeMap<&String, Unshown<'_>> = self.attributes.iter().map(|(name, value)| (name, Unshown(value))).collect();
+        let kinds: BTreeMap<&String, RedactedJson<'_>> =
+            self.attributes.iter().map(|(name, value)| (name, RedactedJson(value))).collect();
         f.debug_struct("TestedState").field("attributes", &kinds).field("content", &self.content).finish()
     }
 }

@@ -4,7 +4,7 @@ use host_access::MAX_ARGUMENTS;
 use host_access::text::{escape, truncate};
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical;
-use runtime_model::canonical::{CanonicalJson, Unfit};
+use runtime_model::canonical::{CanonicalJson, CanonicalJsonError};
 use runtime_model::catalog::{Claim, DeclaredProgram, EdgeReason, Effect, Footprint, MAX_TIMEOUT_MS, Semantics};
 use runtime_model::description::{
     Attribute, AttributeType, Block, BlockKind, Capability, Description, Ensure, Output, Selectors,
@@ -39,7 +39,7 @@ const MAX_LIST: usize = 1_024;
 /// A message, if `json` holds an integer beyond 2^53 or nests too deep.
 pub(super) fn canonical(json: &Json) -> Result<String, String> {
     canonical::text_of_bounded(json, MAX_JSON_DEPTH).map_err(|unfit| match unfit {
-        Unfit::TooDeep => format!("the JSON is nested deeper than {MAX_JSON_DEPTH} levels"),
+        CanonicalJsonError::TooDeep => format!("the JSON is nested deeper than {MAX_JSON_DEPTH} levels"),
         other => other.to_string(),
     })
 }
@@ -53,10 +53,7 @@ pub fn canonical_json(json: &Json) -> Result<CanonicalJson, String> {
 }
 
 /// Checks that a guest's text is canonical JSON, and returns it for storage.
-///
-/// # Errors
-/// Same as [`parse_json`].
-pub(super) fn kept_json(text: String) -> Result<CanonicalJson, String> {
+pub(super) fn parse_canonical_json(text: String) -> Result<CanonicalJson, String> {
     parse_json(&text).map(|_| CanonicalJson::from_canonical(text))
 }
 

@@ -19,7 +19,7 @@ use wasmtime::component::Resource;
 
 pub use self::one_instance::OneInstance;
 pub use self::peers::Peers;
-pub use self::stacks::{of_each_on_large_stacks, on_large_stack};
+pub use self::stacks::{map_on_large_stacks, on_large_stack};
 pub use self::state::{CatalogViewHandle, ParametersHandle};
 pub(super) use self::state::{DefinitionState, is_identity};
 use super::bindings::exports::runtime::module::definition::DefinitionError as WitError;
@@ -51,16 +51,13 @@ pub struct Session<K: ComponentWorld> {
 
 impl<K: ComponentWorld> Component<K> {
     /// Creates an instance whose first call is `function`. Errors name that function.
-    ///
-    /// # Errors
-    /// If the instance cannot be created.
     pub fn session(&self, function: &'static str) -> Result<Session<K>, GuestCallError> {
         one_instance::drop_idle();
         let started = Instant::now();
         let mut store = Store::new(self.wasmtime(), DefinitionState::new());
         store.limiter(|state| &mut state.limiter);
         store.set_hostcall_fuel(HOSTCALL_BYTES);
-        clock::hold_to(&mut store, started + self.definition_deadline());
+        clock::set_deadline(&mut store, started + self.definition_deadline());
         match self.instantiate_definition(&mut store) {
             Ok((instance, guest)) => Ok(Session { component: self.clone(), store, instance, guest, function, started, calls: 0 }),
             Err(error) => Err(failure(self, function, &store, &error, started)),
@@ -85,22 +82,22 @@ impl<K: ComponentWorld> Session<K> {
     pub(super) fn begin(&mut self, function: &'static str) {
         self.calls += 1;
         (self.function, self.started) = (function, Instant::now());
-        clock::hold_to(&mut self.store, self.started + self.component.definition_deadline());
+        clock::set_deadline(&mut self.store, self.started + self.component.definition_deadline());
     }
 
     /// Asks the component to describe itself. The inner error says why the host cannot use the
     /// description.
-    ///
-    /// # Errors
-    /// If the call fails.
     pub fn describe(&mut self) -> Result<Result<K::Description, String>, GuestCallError> {
         self.begin("describe");
         K::describe(self)
     }
 
     /// Creates a guest handle for `attributes`.
-    pub(super) fn give(&mut self, attributes: Rc<dyn Parameters>) -> Result<Resource<ParametersHandle>, GuestCallError> {
-        let handle = self.store.data_mut().give(attributes, None);
+    pub(super) fn new_parameters_handle(
+        &mut self,
+        attributes: Rc<dyn Parameters>,
+    ) -> Result<Resource<ParametersHandle>, GuestCallError> {
+        let handle = self.store.data_mut().new_parameters_handle(attributes, None);
         handle.map_err(|error| self.broken(error.to_string()))
     }
 

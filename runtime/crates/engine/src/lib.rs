@@ -33,33 +33,29 @@ mod resource_type;
 mod start;
 #[cfg(target_os = "linux")]
 mod store;
-#[cfg(target_os = "linux")]
-mod validation_cache;
 mod watch;
 
 #[cfg(target_os = "linux")]
 pub use attached_code::attach_code;
 pub use compiler::{CompileLimits, Compiler, SubprocessJob, compiler};
 pub use contract::{
-    AssetRequest, Child, CompiledDeclaration, DerivedEdge, ParameterError, Parameters, Peer, RecordedState, RequestedContent,
-    TestedState, ValidatedState,
+    AssetRequest, ChildBlock, CompiledDeclaration, DerivedEdge, ParameterError, Parameters, Peer, RecordedState,
+    RequestedContent, TestedState, ValidatedState,
 };
 pub use convert::canonical_json;
-pub use definition::{DEFINITION_MEMORY_BYTES, OneInstance, Peers, of_each_on_large_stacks, on_large_stack};
+pub use definition::{DEFINITION_MEMORY_BYTES, OneInstance, Peers, map_on_large_stacks, on_large_stack};
 pub use error::{DefinitionError, EngineError, Fault, GuestCallError, ModuleDiagnostic};
 #[cfg(target_os = "linux")]
 pub use lifecycle::{
     ApplyOutcome, Attempt, AttemptError, AttemptLimits, CheckResult, CompositionConflict, ContentChange, GuestChange,
-    InSyncReading, Interrupted, LifecycleError, Needed, OperationReason, Prior, Reason, Safety, Validation, Verification,
-    milliseconds_left,
+    InSyncReading, InterruptedOperation, LifecycleContext, LifecycleError, NodeFootprint, OperationReason, PriorState,
+    RequiredChanges, ValidationCommand, Verification, milliseconds_left,
 };
-pub use load::{Loaded, MAX_COMPONENT_BYTES};
+pub use load::{LoadedComponent, MAX_COMPONENT_BYTES};
 pub use pool::MAX_ATTEMPTS;
 pub use provider::Provider;
 #[cfg(target_os = "linux")]
 pub use provider::{ProviderSetup, selected_provider};
 pub use resource_type::{Module, TypeSession};
 pub use start::{Engine, EngineOptions};
-#[cfg(target_os = "linux")]
-pub use validation_cache::{ValidationKey, this_program};
 pub use watch::{MemoryWatch, watch_memories};

@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 pub use answers::{
     ApplyOutcome, AttemptError, AttemptLimits, CheckResult, CompositionConflict, ContentChange, GuestChange, InSyncReading,
-    Interrupted, LifecycleError, Needed, OperationReason, Prior, Reason, Safety, Validation, Verification,
+    InterruptedOperation, LifecycleContext, LifecycleError, NodeFootprint, OperationReason, PriorState, RequiredChanges,
+    ValidationCommand, Verification,
 };
 use host_access::Phase;
 use host_functions::HostContext;
@@ -48,23 +49,17 @@ pub struct Attempt {
     limit: Duration,
     /// Remaining time in the context of the last call, in milliseconds.
     last_remaining_ms: u64,
-    over: bool,
+    has_failed: bool,
 }
 
 impl Attempt {
     /// Creates an instance of `module`. Its deadline starts now.
-    ///
-    /// # Errors
-    /// If the instance cannot be created within its limits.
     pub async fn start(module: &Module, host: HostContext, limits: AttemptLimits) -> Result<Self, GuestCallError> {
         Self::resume(module, host, limits, Instant::now()).await
     }
 
     /// Creates an instance for an attempt whose deadline started at `started`. The previous
     /// instance was dropped after a shared action.
-    ///
-    /// # Errors
-    /// If the instance cannot be created within its limits.
     pub async fn resume(
         module: &Module,
         host: HostContext,
@@ -72,7 +67,7 @@ impl Attempt {
         started: Instant,
     ) -> Result<Self, GuestCallError> {
         let mut store = new_store(module.wasmtime(), host, limits.memory_bytes);
-        clock::hold_to(&mut store, started + limits.deadline);
+        clock::set_deadline(&mut store, started + limits.deadline);
         match module.instantiate(&mut store).await {
             Ok(guest) => {
                 let module = module.clone();
@@ -85,7 +80,7 @@ impl Attempt {
                     started,
                     limit: limits.deadline,
                     last_remaining_ms: 0,
-                    over: false,
+                    has_failed: false,
                 })
             }
             Err(error) => {
@@ -121,7 +116,7 @@ impl Attempt {
     /// none.
     pub async fn capabilities(&mut self) -> Result<Vec<String>, AttemptError> {
         const FUNCTION: &str = "capabilities";
-        self.prepare(FUNCTION, Phase::Inspect, None, &Reason::default())?;
+        self.prepare(FUNCTION, Phase::Inspect, None, &LifecycleContext::default())?;
         let answer = self.guest.call_capabilities(&mut self.store).await;
         let offered = self.answer(FUNCTION, answer.map(Ok))?;
         if offered.len() > MAX_LIST {
@@ -131,7 +126,11 @@ impl Attempt {
     }
 
     /// Returns the claims and paths that depend on the node.
-    pub async fn inspect_safety(&mut self, desired: &CanonicalJson, reason: &Reason) -> Result<Safety, AttemptError> {
+    pub async fn inspect_safety(
+        &mut self,
+        desired: &CanonicalJson,
+        reason: &LifecycleContext,
+    ) -> Result<NodeFootprint, AttemptError> {
         const FUNCTION: &str = "inspect-safety";
         let (desired, context) = self.prepare(FUNCTION, Phase::Inspect, Some(desired), reason)?;
         let guest = &self.guest;
@@ -140,7 +139,7 @@ impl Attempt {
         let paths = safety.affected_paths;
         let claims = convert::footprint(self.module.type_name(), safety.claims, Vec::new(), paths);
         let footprint = claims.map_err(|message| self.broken(FUNCTION, message))?;
-        Ok(Safety { claims: footprint.claims, affected_paths: footprint.affected_paths })
+        Ok(NodeFootprint { claims: footprint.claims, affected_paths: footprint.affected_paths })
     }
 
     /// Returns the start of the attempt's own deadline. Calls of
@@ -156,27 +155,27 @@ impl Attempt {
         &mut self,
         group: &[(ResourceId, CanonicalJson)],
         within: Duration,
-        reason: &Reason,
+        reason: &LifecycleContext,
     ) -> Result<Vec<CompositionConflict>, AttemptError> {
         let (own_start, own_limit) = (self.started, self.limit);
-        self.hold_to(Instant::now(), within);
+        self.set_deadline(Instant::now(), within);
         let answer = self.ask_for_conflicts(group, reason).await;
-        let asked = self.started.elapsed();
-        self.hold_to(own_start + asked, own_limit);
-        self.host().extend_provider_deadline(asked);
+        let elapsed = self.started.elapsed();
+        self.set_deadline(own_start + elapsed, own_limit);
+        self.host().extend_provider_deadline(elapsed);
         answer
     }
 
-    fn hold_to(&mut self, started: Instant, limit: Duration) {
+    fn set_deadline(&mut self, started: Instant, limit: Duration) {
         (self.started, self.limit) = (started, limit);
-        clock::hold_to(&mut self.store, started + limit);
+        clock::set_deadline(&mut self.store, started + limit);
         self.host().set_deadline(started + limit);
     }
 
     async fn ask_for_conflicts(
         &mut self,
         group: &[(ResourceId, CanonicalJson)],
-        reason: &Reason,
+        reason: &LifecycleContext,
     ) -> Result<Vec<CompositionConflict>, AttemptError> {
         const FUNCTION: &str = "composition-conflicts";
         let (_, context) = self.prepare(FUNCTION, Phase::Inspect, None, reason)?;
@@ -193,7 +192,7 @@ impl Attempt {
     }
 
     /// Compares the desired state with the node. Keeps the returned work for `apply`.
-    pub async fn check(&mut self, desired: &CanonicalJson, reason: &Reason) -> Result<CheckResult, AttemptError> {
+    pub async fn check(&mut self, desired: &CanonicalJson, reason: &LifecycleContext) -> Result<CheckResult, AttemptError> {
         const FUNCTION: &str = "check";
         let (desired, context) = self.prepare(FUNCTION, Phase::Check, Some(desired), reason)?;
         let guest = &self.guest;
@@ -202,7 +201,7 @@ impl Attempt {
         match answer {
             wit::CheckResult::InSync(_) if let Some(message) = exposed_secret => Err(LifecycleError::exposed(message).into()),
             wit::CheckResult::InSync(reading) => Ok(CheckResult::InSync(InSyncReading {
-                observed: self.kept(FUNCTION, reading.observed)?,
+                observed: self.observed_state(FUNCTION, reading.observed)?,
                 outputs: self.outputs(FUNCTION, reading.outputs)?,
                 refreshable: reading.refreshable,
                 validation: reading.validation.map(translate::validation),
@@ -218,7 +217,7 @@ impl Attempt {
                         .into());
                 }
                 let planned: Result<_, String> = needed.planned.into_iter().map(translate::planned_object).collect();
-                Ok(CheckResult::NeedsApply(Needed {
+                Ok(CheckResult::NeedsApply(RequiredChanges {
                     action: translate::action(needed.action),
                     changes: self.changes(FUNCTION, needed.changes)?,
                     incomplete_preview: needed.incomplete_preview.map(|text| convert::message(&text)),
@@ -236,26 +235,26 @@ impl Attempt {
     ///
     /// # Errors
     /// See [`AttemptError`]. If the call does not return, its outcome is unknown.
-    pub async fn apply(&mut self, reason: &Reason) -> Result<ApplyOutcome, AttemptError> {
+    pub async fn apply(&mut self, reason: &LifecycleContext) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "work.apply";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Apply, None, reason)?;
         let guest = &self.guest;
         let answer = guest.work().call_apply(&mut self.store, work, &context).await;
         let outcome = self.answer(FUNCTION, answer)?;
-        let puts_out = !self.deletes;
-        self.outcome(FUNCTION, outcome, puts_out)
+        let requires_outputs = !self.deletes;
+        self.outcome(FUNCTION, outcome, requires_outputs)
     }
 
     /// Compares the desired state with the node again, after `apply`.
-    pub async fn verify(&mut self, reason: &Reason) -> Result<Verification, AttemptError> {
+    pub async fn verify(&mut self, reason: &LifecycleContext) -> Result<Verification, AttemptError> {
         const FUNCTION: &str = "work.verify";
         let work = self.work(FUNCTION)?;
         let (_, context) = self.prepare(FUNCTION, Phase::Verify, None, reason)?;
         let guest = &self.guest;
         let answer = guest.work().call_verify(&mut self.store, work, &context).await;
         match self.answer(FUNCTION, answer)? {
-            wit::Verification::Converged(observed) => Ok(Verification::Converged(self.kept(FUNCTION, observed)?)),
+            wit::Verification::Converged(observed) => Ok(Verification::Converged(self.observed_state(FUNCTION, observed)?)),
             wit::Verification::NotConverged(changes) => Ok(Verification::NotConverged(self.changes(FUNCTION, changes)?)),
         }
     }
@@ -264,8 +263,8 @@ impl Attempt {
     pub async fn recover(
         &mut self,
         desired: &CanonicalJson,
-        operation: &Interrupted,
-        reason: &Reason,
+        operation: &InterruptedOperation,
+        reason: &LifecycleContext,
     ) -> Result<(), AttemptError> {
         const FUNCTION: &str = "recover-interrupted";
         let (desired, context) = self.prepare(FUNCTION, Phase::Recover, Some(desired), reason)?;
@@ -282,7 +281,7 @@ impl Attempt {
     ///
     /// # Errors
     /// See [`AttemptError`]. If the call does not return, its outcome is unknown.
-    pub async fn refresh(&mut self, desired: &CanonicalJson, reason: &Reason) -> Result<ApplyOutcome, AttemptError> {
+    pub async fn refresh(&mut self, desired: &CanonicalJson, reason: &LifecycleContext) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "refresh";
         let (desired, context) = self.prepare(FUNCTION, Phase::Apply, Some(desired), reason)?;
         let guest = &self.guest;
@@ -296,7 +295,7 @@ impl Attempt {
         &mut self,
         action: &str,
         desired: &CanonicalJson,
-        reason: &Reason,
+        reason: &LifecycleContext,
     ) -> Result<ApplyOutcome, AttemptError> {
         const FUNCTION: &str = "perform";
         let (desired, context) = self.prepare(FUNCTION, Phase::Perform, Some(desired), reason)?;
@@ -307,9 +306,9 @@ impl Attempt {
     }
 
     /// Returns the outputs of the object that `prior` describes, or `None` if it no longer exists.
-    pub async fn read(&mut self, prior: &Prior) -> Result<Option<serde_json::Value>, AttemptError> {
+    pub async fn read(&mut self, prior: &PriorState) -> Result<Option<serde_json::Value>, AttemptError> {
         const FUNCTION: &str = "read";
-        let (_, context) = self.prepare(FUNCTION, Phase::Check, None, &Reason::default())?;
+        let (_, context) = self.prepare(FUNCTION, Phase::Check, None, &LifecycleContext::default())?;
         let prior = translate::prior(prior).map_err(|message| self.broken(FUNCTION, message))?;
         let guest = &self.guest;
         let answer = guest.call_read(&mut self.store, &prior, &context).await;
@@ -331,9 +330,9 @@ impl Attempt {
         function: &'static str,
         phase: Phase,
         desired: Option<&CanonicalJson>,
-        reason: &Reason,
+        reason: &LifecycleContext,
     ) -> Result<(String, wit::Context), GuestCallError> {
-        if self.over {
+        if self.has_failed {
             return Err(self.broken(function, "the instance failed before and cannot be used again".into()));
         }
         self.last_remaining_ms = milliseconds_left(self.remaining());
@@ -360,7 +359,7 @@ impl Attempt {
                 error.into()
             }),
             Err(error) => {
-                self.over = true;
+                self.has_failed = true;
                 if let Some(of_provider) = error.downcast_ref::<GuestCallError>() {
                     return Err(of_provider.clone().into());
                 }
@@ -373,13 +372,13 @@ impl Attempt {
 
     /// Ends the attempt like a trap, because an answer violates the contract.
     fn broken(&mut self, function: &'static str, message: String) -> GuestCallError {
-        self.over = true;
+        self.has_failed = true;
         GuestCallError { module: self.module.module_name().to_string(), function, fault: Fault::Answer { message } }
     }
 
     /// Checks state that the module wants to keep for the next run.
-    fn kept(&mut self, function: &'static str, text: Option<String>) -> Result<Option<CanonicalJson>, GuestCallError> {
-        text.map(convert::kept_json).transpose().map_err(|message| self.broken(function, message))
+    fn observed_state(&mut self, function: &'static str, text: Option<String>) -> Result<Option<CanonicalJson>, GuestCallError> {
+        text.map(convert::parse_canonical_json).transpose().map_err(|message| self.broken(function, message))
     }
 
     fn changes(&mut self, function: &'static str, from: Vec<wit::Change>) -> Result<Vec<GuestChange>, GuestCallError> {

@@ -24,7 +24,7 @@ const KNOWN_NAMESPACES: [&str; 7] =
 const PROVIDER_EXPORT: &str = "runtime:module/provider-lifecycle@0.1.0";
 
 #[derive(Debug, Clone)]
-pub enum Loaded {
+pub enum LoadedComponent {
     /// Component of a resource type.
     Type(Module),
     /// Component of a provider.
@@ -36,8 +36,8 @@ impl Engine {
     /// against the contract, and calls `describe`. No other function of the component runs.
     pub fn load(&self, bytes: &[u8]) -> Result<Module, EngineError> {
         match self.load_any(bytes)? {
-            Loaded::Type(module) => Ok(module),
-            Loaded::Provider(provider) => Err(EngineError::IsProvider {
+            LoadedComponent::Type(module) => Ok(module),
+            LoadedComponent::Provider(provider) => Err(EngineError::IsProvider {
                 digest: provider.digest(),
                 provider: provider.name().clone(),
                 type_name: provider.type_name().clone(),
@@ -46,14 +46,15 @@ impl Engine {
     }
 
     /// Loads a component of either kind. Its exports determine the kind.
-    pub fn load_any(&self, bytes: &[u8]) -> Result<Loaded, EngineError> {
+    pub fn load_any(&self, bytes: &[u8]) -> Result<LoadedComponent, EngineError> {
         let digest = ComponentDigest::of(bytes);
         let component = self.compile(digest, bytes)?;
         check_imports(&component, digest)?;
         if component.component_type().exports(&self.wasmtime).any(|(name, _)| name == PROVIDER_EXPORT) {
-            return Provider::load(digest, &component, self.definition_deadline, self.is_builtin(digest)).map(Loaded::Provider);
+            return Provider::load(digest, &component, self.definition_deadline, self.is_builtin(digest))
+                .map(LoadedComponent::Provider);
         }
-        Module::load(digest, &component, self.definition_deadline, self.is_builtin(digest)).map(Loaded::Type)
+        Module::load(digest, &component, self.definition_deadline, self.is_builtin(digest)).map(LoadedComponent::Type)
     }
 
     fn is_builtin(&self, digest: ComponentDigest) -> bool {
@@ -67,6 +68,7 @@ impl Engine {
         if wasmtime::Engine::detect_precompiled(bytes).is_some() {
             return Err(EngineError::Precompiled { digest });
         }
+        // The checks above come first, so that no cache can bypass them.
         #[cfg(target_os = "linux")]
         if let Some(component) = attached_code::load(&self.wasmtime, self.builtins(), digest) {
             return Ok(component);

@@ -24,15 +24,15 @@ const KEEP_RESIDENT: usize = 256 << 10;
 
 /// Method of resetting a slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PutBack {
+pub(super) enum SlotReset {
     /// Overwrites touched pages, which stay mapped (Linux 6.7 and newer).
-    ByHand,
+    Overwrite,
     /// Lets the kernel drop the pages.
-    BySystem,
+    DropPages,
 }
 
 /// Configures slots for `attempts` concurrent attempts, each with an instance of its provider.
-pub(super) fn apply(config: &mut Config, attempts: usize, put_back: PutBack) {
+pub(super) fn apply(config: &mut Config, attempts: usize, reset: SlotReset) {
     let attempts = u32::try_from(attempts).unwrap_or(u32::from(MAX_ATTEMPTS)) * 2;
     let components = DEFINITIONS + attempts;
     let mut pool = PoolingAllocationConfig::new();
@@ -48,7 +48,7 @@ pub(super) fn apply(config: &mut Config, attempts: usize, put_back: PutBack) {
         .table_elements(TABLE_ELEMENTS)
         .total_stacks(attempts + 2)
         .max_unused_warm_slots(8);
-    if put_back == PutBack::ByHand {
+    if reset == SlotReset::Overwrite {
         pool.pagemap_scan(Enabled::Yes).linear_memory_keep_resident(KEEP_RESIDENT).table_keep_resident(KEEP_RESIDENT);
     }
     config.allocation_strategy(InstanceAllocationStrategy::Pooling(pool));
@@ -73,15 +73,15 @@ mod tests {
         assert!(engine.has_slots());
         let component = Component::new(&engine.wasmtime, COMPONENT).unwrap();
         let linker = Linker::new(&engine.wasmtime);
-        let wanted = u64::from(DEFINITIONS) + 2 * attempts as u64;
-        let mut under_way = Vec::new();
-        for number in 1..=wanted {
+        let expected = u64::from(DEFINITIONS) + 2 * attempts as u64;
+        let mut stores = Vec::new();
+        for number in 1..=expected {
             let mut store = Store::new(&engine.wasmtime, ());
             store.set_epoch_deadline(1_000_000);
             linker.instantiate(&mut store, &component).unwrap_or_else(|error| panic!("instance {number}: {error:#}"));
-            under_way.push(store);
+            stores.push(store);
         }
         let slots = engine.wasmtime.pooling_allocator_metrics().unwrap();
-        assert_eq!((slots.component_instances(), slots.memories() as u64), (wanted, wanted));
+        assert_eq!((slots.component_instances(), slots.memories() as u64), (expected, expected));
     }
 }

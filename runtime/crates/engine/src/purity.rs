@@ -14,7 +14,7 @@ use super::error::Fault;
 const PANIC: (&str, &str) = ("runtime:host/log@0.1.0", "panic");
 
 /// Placeholder for resources of interfaces that are not linked.
-struct Absent;
+struct UnlinkedResource;
 
 /// Makes every import of `component` trap with an error that names it, except for the interfaces
 /// in `linked` (names with their version).
@@ -69,6 +69,6 @@ fn resource_type(interface: &str, item: &str) -> ResourceType {
     match (interface.split('@').next(), item) {
         (Some("runtime:module/parameters"), "parameters") => ResourceType::host::<ParametersHandle>(),
         (Some("runtime:module/catalog-view"), "catalog-view") => ResourceType::host::<CatalogViewHandle>(),
-        _ => ResourceType::host::<Absent>(),
+        _ => ResourceType::host::<UnlinkedResource>(),
     }
 }

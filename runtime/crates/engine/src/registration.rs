@@ -60,7 +60,7 @@ fn spellings(attributes: &[Attribute]) -> impl Iterator<Item = &String> {
 }
 
 fn check_namespace<'a>(names: impl Iterator<Item = &'a String>) -> Result<(), String> {
-    let mut seen = BTreeSet::new();
+    let mut unique_names = BTreeSet::new();
     for name in names {
         let word = name.starts_with(|c: char| c.is_ascii_lowercase())
             && name.len() <= 63
@@ -74,7 +74,7 @@ fn check_namespace<'a>(names: impl Iterator<Item = &'a String>) -> Result<(), St
         if RESERVED_NAMES.contains(&name.as_str()) {
             return Err(format!("the name `{name}` is reserved"));
         }
-        if !seen.insert(name) {
+        if !unique_names.insert(name) {
             return Err(format!("duplicate name `{name}`"));
         }
     }
@@ -189,8 +189,8 @@ fn check_selectors(description: &Description) -> Result<(), String> {
     }
     let replacing: Vec<&String> = replace.iter().chain(replace_when).collect();
     for names in [replacing, equality.iter().collect(), configuration.iter().collect(), drift.iter().collect()] {
-        let mut seen = BTreeSet::new();
-        if let Some(name) = names.into_iter().find(|name| !seen.insert(*name)) {
+        let mut unique_names = BTreeSet::new();
+        if let Some(name) = names.into_iter().find(|name| !unique_names.insert(*name)) {
             return Err(format!("duplicate selector `{name}`"));
         }
     }

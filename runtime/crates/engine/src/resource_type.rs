@@ -125,7 +125,7 @@ impl TypeSession {
         let module = self.component.clone();
         let readable = move |block: Option<&str>, name: &str| is_identity(module.description().attributes_of(block), name);
         self.store.data_mut().restrict(Some(Rc::new(readable)));
-        let handle = self.give(parameters)?;
+        let handle = self.new_parameters_handle(parameters)?;
         let answer = self.guest.call_identity(&mut self.store, &convert::resource_id(id), handle);
         self.store.data_mut().restrict(None);
         let footprint = self.answer(answer)?;
@@ -140,7 +140,7 @@ impl TypeSession {
     /// Compiles a declaration to its desired state.
     pub fn compile(&mut self, id: &ResourceId, parameters: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
         self.begin("compile");
-        let handle = self.give(parameters)?;
+        let handle = self.new_parameters_handle(parameters)?;
         let answer = self.guest.call_compile(&mut self.store, &convert::resource_id(id), handle);
         let compiled = self.answer(answer)?;
         self.checked(convert::compiled(compiled))
@@ -175,7 +175,7 @@ impl TypeSession {
         let desired = desired.map(|desired| self.argument(desired)).transpose()?;
         let state = self.store.data_mut();
         state.show_peers(self.component.type_name().clone(), peers);
-        let handle = state.give_view();
+        let handle = state.new_view_handle();
         let handle = handle.map_err(|error| self.broken(error.to_string()))?;
         let guest = &self.guest;
         let answer = guest.call_relationships(&mut self.store, &convert::resource_id(id), desired.as_ref(), handle);
@@ -191,7 +191,7 @@ impl TypeSession {
         parameters: Rc<dyn Parameters>,
     ) -> Result<Json, DefinitionError> {
         self.begin("resolve-export");
-        let handle = self.give(parameters)?;
+        let handle = self.new_parameters_handle(parameters)?;
         let answer = self.guest.call_resolve_export(&mut self.store, &convert::resource_id(id), attribute, handle);
         let json = self.answer(answer)?;
         self.checked(convert::parse_json(&json))

@@ -10,7 +10,7 @@ use super::cache::CodeCache;
 use super::compiler::Compiler;
 use super::error::EngineError;
 use super::limits::WASM_STACK_BYTES;
-use super::pool::PutBack;
+use super::pool::SlotReset;
 use super::{clock, pool, watch};
 
 /// Stack size of a fiber, in bytes. The guest and the host functions that it calls share it.
@@ -29,8 +29,6 @@ pub struct EngineOptions {
     pub compiler: Compiler,
     /// Maximum number of concurrent attempts, with those that wait for a package transaction.
     pub attempts: usize,
-    /// True if the cache records validated bundles. A plan only reads these records.
-    pub writes_validation_cache: bool,
 }
 
 impl Default for EngineOptions {
@@ -41,7 +39,6 @@ impl Default for EngineOptions {
             definition_deadline: Duration::from_secs(10),
             compiler: Compiler::default(),
             attempts: 1,
-            writes_validation_cache: false,
         }
     }
 }
@@ -51,22 +48,18 @@ pub struct Engine {
     pub(super) wasmtime: wasmtime::Engine,
     builtins: Builtins,
     pub(super) cache: Option<Arc<CodeCache>>,
-    pub(super) writes_validation_cache: bool,
     pub(super) definition_deadline: Duration,
     pub(super) compiler: Compiler,
 }
 
 impl Engine {
     /// Starts the engine and its clock. Ignores a cache directory that other users can write to.
-    ///
-    /// # Errors
-    /// If wasmtime or the thread of the clock does not start.
     pub fn new(options: EngineOptions) -> Result<Self, EngineError> {
         let wasmtime = start(options.attempts).map_err(EngineError::Start)?;
         clock::start_ticking(wasmtime.weak()).map_err(|error| EngineError::Start(error.into()))?;
         let cache = options.cache.as_deref().and_then(|directory| CodeCache::open(directory, &wasmtime)).map(Arc::new);
-        let EngineOptions { builtins, definition_deadline, compiler, writes_validation_cache, .. } = options;
-        Ok(Self { wasmtime, builtins, cache, writes_validation_cache, definition_deadline, compiler })
+        let EngineOptions { builtins, definition_deadline, compiler, .. } = options;
+        Ok(Self { wasmtime, builtins, cache, definition_deadline, compiler })
     }
 
     pub fn builtins(&self) -> Builtins {
@@ -88,12 +81,12 @@ fn start(attempts: usize) -> wasmtime::Result<wasmtime::Engine> {
     if watch::apply(&mut config) {
         return wasmtime::Engine::new(&config);
     }
-    for put_back in [PutBack::ByHand, PutBack::BySystem] {
-        pool::apply(&mut config, attempts, put_back);
-        match (wasmtime::Engine::new(&config), put_back) {
+    for reset in [SlotReset::Overwrite, SlotReset::DropPages] {
+        pool::apply(&mut config, attempts, reset);
+        match (wasmtime::Engine::new(&config), reset) {
             (Ok(engine), _) => return Ok(engine),
-            (Err(error), PutBack::ByHand) => tracing::debug!(%error, "the faster reset of instance slots is unavailable"),
-            (Err(error), PutBack::BySystem) => {
+            (Err(error), SlotReset::Overwrite) => tracing::debug!(%error, "the faster reset of instance slots is unavailable"),
+            (Err(error), SlotReset::DropPages) => {
                 tracing::warn!(%error, attempts, "cannot preallocate instance slots: the run is slower, with the same results");
             }
         }

@@ -23,16 +23,16 @@ pub fn watch_memories(watch: MemoryWatch) {
 pub(super) fn apply(config: &mut Config) -> bool {
     let Some(watch) = WATCH.get() else { return false };
     config.memory_reservation(0).memory_guard_size(0).memory_reservation_for_growth(0).memory_init_cow(false);
-    config.with_host_memory(Arc::new(Creator(Arc::clone(watch))));
+    config.with_host_memory(Arc::new(WatchedMemoryCreator(Arc::clone(watch))));
     true
 }
 
-struct Creator(MemoryWatch);
+struct WatchedMemoryCreator(MemoryWatch);
 
 #[expect(unsafe_code, reason = "wasmtime accepts custom memories only through an unsafe trait")]
 // SAFETY: each memory is a separate heap allocation. It is read only after wasmtime has dropped
 // it.
-unsafe impl MemoryCreator for Creator {
+unsafe impl MemoryCreator for WatchedMemoryCreator {
     fn new_memory(
         &self,
         _: MemoryType,
@@ -44,12 +44,12 @@ unsafe impl MemoryCreator for Creator {
         if guard != 0 || reserved.is_some_and(|reserved| reserved > minimum) {
             return Err("watched memories do not support reservations or guards".to_owned());
         }
-        Ok(Box::new(Memory { bytes: zeros(minimum), watch: Arc::clone(&self.0) }))
+        Ok(Box::new(WatchedMemory { bytes: zeros(minimum), watch: Arc::clone(&self.0) }))
     }
 }
 
 /// A guest memory. wasmtime writes to it through a pointer, behind a shared reference.
-struct Memory {
+struct WatchedMemory {
     bytes: Box<[UnsafeCell<u8>]>,
     watch: MemoryWatch,
 }
@@ -58,7 +58,7 @@ fn zeros(size: usize) -> Box<[UnsafeCell<u8>]> {
     (0..size).map(|_| UnsafeCell::new(0)).collect()
 }
 
-impl Memory {
+impl WatchedMemory {
     fn copy(&mut self) -> Vec<u8> {
         self.bytes.iter_mut().map(|byte| *byte.get_mut()).collect()
     }
@@ -67,15 +67,15 @@ impl Memory {
 #[expect(unsafe_code, reason = "as above")]
 // SAFETY: only wasmtime uses the pointer, while it holds the memory. The memory moves only in
 // `grow_to`, and wasmtime then asks for the pointer again.
-unsafe impl Send for Memory {}
+unsafe impl Send for WatchedMemory {}
 
 #[expect(unsafe_code, reason = "as above")]
 // SAFETY: same as for `Send`.
-unsafe impl Sync for Memory {}
+unsafe impl Sync for WatchedMemory {}
 
 #[expect(unsafe_code, reason = "as above")]
 // SAFETY: size, capacity and pointer are those of one live allocation.
-unsafe impl LinearMemory for Memory {
+unsafe impl LinearMemory for WatchedMemory {
     fn byte_size(&self) -> usize {
         self.bytes.len()
     }
@@ -97,7 +97,7 @@ unsafe impl LinearMemory for Memory {
     }
 }
 
-impl Drop for Memory {
+impl Drop for WatchedMemory {
     fn drop(&mut self) {
         let copy = self.copy();
         (self.watch)(&copy);

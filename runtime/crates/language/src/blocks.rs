@@ -26,18 +26,18 @@ pub struct BlockReader<'s> {
 }
 
 /// Names that are allowed in a block.
-pub struct AllowedNames {
+pub struct AllowedNames<'a> {
     /// Description of the block for messages: "a `variable` block".
-    pub block: &'static str,
-    pub attributes: &'static [&'static str],
-    pub blocks: &'static [&'static str],
+    pub block: &'a str,
+    pub attributes: &'a [&'a str],
+    pub blocks: &'a [&'a str],
     /// Names that are reserved for later versions.
-    pub later: &'static [&'static str],
+    pub later: &'a [&'a str],
 }
 
 /// Content of a block.
 #[derive(Default)]
-pub struct Found<'b> {
+pub struct BlockContent<'b> {
     pub attributes: BTreeMap<&'b str, &'b Attribute>,
     pub blocks: BTreeMap<&'b str, &'b Block>,
 }
@@ -61,8 +61,8 @@ impl BlockReader<'_> {
     }
 
     /// Collects the content of a block. Reports unknown names and duplicate blocks.
-    pub fn content<'b>(&mut self, body: &'b Body, allowed: &AllowedNames) -> Found<'b> {
-        let mut found = Found::default();
+    pub fn content<'b>(&mut self, body: &'b Body, allowed: &AllowedNames) -> BlockContent<'b> {
+        let mut found = BlockContent::default();
         for structure in body.iter() {
             match structure {
                 Structure::Attribute(attribute) => {
@@ -151,26 +151,26 @@ impl BlockReader<'_> {
         None
     }
 
-    /// Returns a constant, converted by `take`. `wanted` describes the expected value for
+    /// Returns a constant, converted by `take`. `expected` describes the expected value for
     /// messages.
     pub fn constant_as<T>(
         &mut self,
-        found: &Found<'_>,
+        found: &BlockContent<'_>,
         name: &str,
-        wanted: &str,
+        expected: &str,
         take: impl FnOnce(&Json) -> Option<T>,
     ) -> Option<(T, SourceSpan)> {
         let attribute = found.attributes.get(name)?;
         let (json, span) = self.constant(attribute)?;
         let taken = take(&json);
         if taken.is_none() {
-            self.error(&span, format!("`{name}` must be {wanted}"));
+            self.error(&span, format!("`{name}` must be {expected}"));
         }
         Some((taken?, span))
     }
 
     /// Returns a constant string.
-    pub fn text(&mut self, found: &Found<'_>, name: &str) -> Option<(String, SourceSpan)> {
+    pub fn text(&mut self, found: &BlockContent<'_>, name: &str) -> Option<(String, SourceSpan)> {
         self.constant_as(found, name, "a string", |json| json.as_str().map(str::to_owned))
     }
 }

@@ -11,14 +11,14 @@ use runtime_model::ids::ResourceId;
 use super::source::SourceTexts;
 
 /// Maximum number of messages shown. The others are counted.
-const MAX_SHOWN: usize = 50;
+const MAX_MESSAGES: usize = 50;
 
 /// Maximum number of related locations shown for one message. The others are counted.
 const MAX_RELATED: usize = 4;
 
 /// Maximum number of messages shown for one location. The others are counted, because the
 /// instances of a `for_each` share their errors.
-const MAX_AT_PLACE: usize = 3;
+const MAX_PER_SPAN: usize = 3;
 
 /// Maximum length of a displayed source line, in characters.
 const MAX_LINE: usize = 160;
@@ -33,7 +33,7 @@ pub enum DiagnosticSeverity {
 
 /// An error in the text of a policy, which has only one file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
+pub struct PolicyProblem {
     /// Line, from 1.
     pub line: usize,
     /// Column in characters, from 1.
@@ -44,7 +44,7 @@ pub struct Problem {
     pub hint: Option<String>,
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for PolicyProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}: {}", self.line, self.column, self.message)
     }
@@ -163,7 +163,7 @@ fn snippet(out: &mut String, sources: &SourceTexts, span: &SourceSpan, label: &s
     let _ = writeln!(out, "{:width$}--> {}", "", escape(&span.to_string()));
     let Some(source) = sources.get(&span.file) else { return };
     let column = span.column.saturating_sub(1) as usize;
-    let (text, column) = window(&source.shown(span.line), column);
+    let (text, column) = window(&source.masked_line(span.line), column);
     let length = (span.length as usize).clamp(1, text.chars().count().saturating_sub(column).max(1));
     let _ = writeln!(out, "{:width$} |", "");
     let _ = writeln!(out, "{:>width$} | {}", span.line, text.trim_end());
@@ -177,12 +177,12 @@ fn snippet(out: &mut String, sources: &SourceTexts, span: &SourceSpan, label: &s
 /// `column`.
 fn window(line: &str, column: usize) -> (String, usize) {
     let start = if column < MAX_LINE * 3 / 4 { 0 } else { column - MAX_LINE / 2 };
-    let shown = line.chars().skip(start).take(MAX_LINE).map(|c| match c {
+    let visible = line.chars().skip(start).take(MAX_LINE).map(|c| match c {
         '\t' => ' ',
         c if needs_escape(c) => '\u{fffd}',
         c => c,
     });
-    (shown.collect(), column - start)
+    (visible.collect(), column - start)
 }
 
 /// All messages of one run, with the source texts that they refer to.
@@ -213,21 +213,21 @@ impl Diagnostics {
 impl fmt::Display for Diagnostics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let same_span = |left: &Diagnostic, right: &Diagnostic| left.span.is_some() && left.span == right.span;
-        let (mut shown, mut counted) = (0, 0);
+        let (mut printed, mut counted) = (0, 0);
         for group in self.list.chunk_by(same_span) {
-            if shown == MAX_SHOWN {
+            if printed == MAX_MESSAGES {
                 break;
             }
-            let few = group.len().min(MAX_AT_PLACE).min(MAX_SHOWN - shown);
-            for diagnostic in &group[..few] {
-                if shown > 0 {
+            let printable = group.len().min(MAX_PER_SPAN).min(MAX_MESSAGES - printed);
+            for diagnostic in &group[..printable] {
+                if printed > 0 {
                     f.write_char('\n')?;
                 }
                 f.write_str(&diagnostic.render(&self.sources))?;
-                shown += 1;
+                printed += 1;
             }
-            if group.len() > few {
-                writeln!(f, "\nand {} more at the same place", group.len() - few)?;
+            if group.len() > printable {
+                writeln!(f, "\nand {} more at the same place", group.len() - printable)?;
             }
             counted += group.len();
         }
@@ -296,9 +296,9 @@ mod tests {
         list.push(Diagnostic::error(&source.span(6..7), "another"));
         let text = Diagnostics { list, sources: SourceTexts::default() }.to_string();
         let lines: Vec<&str> = text.lines().filter(|line| !line.contains("-->") && !line.is_empty()).collect();
-        let wanted =
+        let expected =
             ["error: message 0", "error: message 1", "error: message 2", "and 6 more at the same place", "error: another"];
-        assert_eq!(lines, wanted);
+        assert_eq!(lines, expected);
     }
 
     #[test]

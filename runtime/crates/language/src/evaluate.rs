@@ -8,7 +8,7 @@
 //! expression there. A part that may not be needed must therefore not fail early:
 //!
 //! - A branch with a deferred condition becomes `Kind::Fail` with its error.
-//! - A failed member of a list or object becomes `Data::Failed`. It is an error only where it is
+//! - A failed member of a list or object becomes `ValueData::Failed`. It is an error only where it is
 //!   used.
 //!
 //! Limits, cycles and unreadable files fail at once.
@@ -32,7 +32,7 @@ pub use self::limits::Budget;
 use self::selection::{check_part, selected};
 pub use self::selection::{has_controller_secret, may_drop_secret, selects_file, selects_secret};
 use super::diagnostic::Diagnostic;
-use super::value::{Data, Marks, Taint, Value, ValueError, check_left_over};
+use super::value::{Marks, Taint, Value, ValueData, ValueError, check_deferred_weight};
 use super::{jinja, suggest};
 
 /// Maximum depth of evaluation, counted through expressions, locals, templates and exports
@@ -52,7 +52,7 @@ pub enum EvaluationError {
 
 impl EvaluationError {
     /// Creates an error that `try` catches.
-    pub fn wrong(span: &SourceSpan, summary: impl Into<String>) -> Self {
+    pub fn catchable(span: &SourceSpan, summary: impl Into<String>) -> Self {
         Self::Wrong(Box::new(Diagnostic::error(span, summary)))
     }
 
@@ -63,7 +63,7 @@ impl EvaluationError {
 
     fn of_value(span: &SourceSpan, error: ValueError) -> Self {
         match error {
-            ValueError::Number => Self::wrong(span, error.to_string()),
+            ValueError::Number => Self::catchable(span, error.to_string()),
             _ => Self::fatal(span, error.to_string()),
         }
     }
@@ -83,7 +83,7 @@ impl EvaluationError {
     }
 }
 
-pub type Evaluated = Result<Value, EvaluationError>;
+pub type EvaluationResult = Result<Value, EvaluationError>;
 
 /// Values that expressions can read.
 pub trait EvaluationScope {
@@ -91,10 +91,7 @@ pub trait EvaluationScope {
     fn budget(&self) -> &Budget;
 
     /// Returns `facts.PATH`.
-    ///
-    /// # Errors
-    /// If the fact does not exist.
-    fn fact(&self, path: &[String], span: &SourceSpan) -> Evaluated;
+    fn fact(&self, path: &[String], span: &SourceSpan) -> EvaluationResult;
 
     /// Returns the lowest taint that the fact at `path` can have. The empty path stands for any answer of the node.
     fn taint(&self, path: &[String]) -> Taint {
@@ -103,35 +100,23 @@ pub trait EvaluationScope {
     }
 
     /// Checks that a path with this taint may select the file.
-    ///
-    /// # Errors
-    /// If it may not.
     fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), EvaluationError> {
         let _ = (path, taint, span);
         Ok(())
     }
 
     /// Renders a Jinja template.
-    ///
-    /// # Errors
-    /// If the template exceeds a limit.
-    fn jinja(&self, request: &jinja::RenderRequest, span: &SourceSpan) -> Result<jinja::Rendered, EvaluationError> {
+    fn jinja(&self, request: &jinja::RenderRequest, span: &SourceSpan) -> Result<jinja::RenderOutput, EvaluationError> {
         let _ = request;
-        Err(EvaluationError::wrong(span, "only the controller can read templates"))
+        Err(EvaluationError::catchable(span, "only the controller can read templates"))
     }
 
     /// Returns an attribute of another resource. `depth` is the current depth of evaluation.
-    ///
-    /// # Errors
-    /// If the attribute has no value.
-    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, depth: u32) -> Evaluated;
+    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, depth: u32) -> EvaluationResult;
 
     /// Returns `secret(NAME)`. Only the node knows its value, so the default implementation defers
     /// it.
-    ///
-    /// # Errors
-    /// If the node cannot provide the secret.
-    fn secret(&self, name: &SecretName, span: &SourceSpan) -> Evaluated {
+    fn secret(&self, name: &SecretName, span: &SourceSpan) -> EvaluationResult {
         let name = Expression::new(ExpressionKind::Literal(Json::String(name.to_string())), span);
         let kind = ExpressionKind::Call { name: SECRET_FUNCTION.to_owned(), arguments: vec![name], expand: false };
         let deferred = Value::deferred(Expression::new(kind, span), Marks::sensitive_at(span));
@@ -139,129 +124,87 @@ pub trait EvaluationScope {
     }
 
     /// Returns the answer to a question about the node. `None` defers it to the node.
-    ///
-    /// # Errors
-    /// If the node cannot be read.
     fn query(&self, query: NodeQuery, subject: &str, span: &SourceSpan) -> Result<Option<Json>, EvaluationError> {
         let _ = (query, subject, span);
         Ok(None)
     }
 
     /// Returns a value from the bundle's secrets layer.
-    ///
-    /// # Errors
-    /// If the slot has no value.
-    fn slot(&self, slot: &SecretSlot, span: &SourceSpan) -> Evaluated {
-        Err(EvaluationError::wrong(span, format!("the sensitive value `{slot}` is not available here")))
+    fn slot(&self, slot: &SecretSlot, span: &SourceSpan) -> EvaluationResult {
+        Err(EvaluationError::catchable(span, format!("the sensitive value `{slot}` is not available here")))
     }
 
     /// Returns `var.NAME`. `depth` is the current depth of evaluation.
-    ///
-    /// # Errors
-    /// If the variable does not exist.
-    fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
+    fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> EvaluationResult {
         let _ = depth;
-        Err(EvaluationError::wrong(span, format!("the variable `{name}` is not available here")))
+        Err(EvaluationError::catchable(span, format!("the variable `{name}` is not available here")))
     }
 
     /// Returns `local.NAME`. `depth` is the current depth of evaluation.
-    ///
-    /// # Errors
-    /// If the local cannot be evaluated.
-    fn local(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
+    fn local(&self, name: &str, span: &SourceSpan, depth: u32) -> EvaluationResult {
         let _ = depth;
-        Err(EvaluationError::wrong(span, format!("the local `{name}` is not available here")))
+        Err(EvaluationError::catchable(span, format!("the local `{name}` is not available here")))
     }
 
     /// Returns the instances of a resource with `for_each`, by key. `depth` is the current depth
     /// of evaluation.
-    ///
-    /// # Errors
-    /// If its `for_each` cannot be evaluated.
-    fn group(&self, group: &ResourceId, span: &SourceSpan, depth: u32) -> Evaluated {
+    fn group(&self, group: &ResourceId, span: &SourceSpan, depth: u32) -> EvaluationResult {
         let _ = depth;
-        Err(EvaluationError::wrong(span, format!("the instances of `{group}` are not available here")))
+        Err(EvaluationError::catchable(span, format!("the instances of `{group}` are not available here")))
     }
 
     /// Returns `each.key` or `each.value`. `depth` is the current depth of evaluation.
-    ///
-    /// # Errors
-    /// If it cannot be evaluated, or the resource has no `for_each`.
-    fn each(&self, part: EachPart, span: &SourceSpan, depth: u32) -> Evaluated {
+    fn each(&self, part: EachPart, span: &SourceSpan, depth: u32) -> EvaluationResult {
         let _ = (part, depth);
-        Err(EvaluationError::wrong(span, "`each` is not available here"))
+        Err(EvaluationError::catchable(span, "`each` is not available here"))
     }
 
     /// Returns the text of a file below the manifest's directory.
-    ///
-    /// # Errors
-    /// If the file cannot be read.
     fn file(&self, path: &str, span: &SourceSpan) -> Result<Arc<str>, EvaluationError> {
         let _ = path;
-        Err(EvaluationError::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::catchable(span, "only the controller can read files"))
     }
 
     /// Returns the bytes of a file below the manifest's directory.
-    ///
-    /// # Errors
-    /// If the file cannot be read.
     fn file_bytes(&self, path: &str, span: &SourceSpan) -> Result<Vec<u8>, EvaluationError> {
         let _ = path;
-        Err(EvaluationError::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::catchable(span, "only the controller can read files"))
     }
 
     /// Returns true if the file exists below the manifest's directory.
-    ///
-    /// # Errors
-    /// If the path is not allowed.
     fn file_exists(&self, path: &str, span: &SourceSpan) -> Result<bool, EvaluationError> {
         let _ = path;
-        Err(EvaluationError::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::catchable(span, "only the controller can read files"))
     }
 
     /// Returns the paths of all files beneath a directory in the manifest's directory, relative to it.
-    ///
-    /// # Errors
-    /// If the directory cannot be read.
     fn files(&self, directory: &str, span: &SourceSpan) -> Result<Vec<String>, EvaluationError> {
         let _ = directory;
-        Err(EvaluationError::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::catchable(span, "only the controller can read files"))
     }
 
     /// Returns a template file below the manifest's directory.
-    ///
-    /// # Errors
-    /// If the file cannot be read or is not a template.
     fn template(&self, path: &str, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
         let _ = path;
-        Err(EvaluationError::wrong(span, "only the controller can read files"))
+        Err(EvaluationError::catchable(span, "only the controller can read files"))
     }
 
     /// Returns a template from a string.
-    ///
-    /// # Errors
-    /// If the text is not a template.
     fn template_string(&self, text: &str, is_sensitive: bool, span: &SourceSpan) -> Result<Arc<Expression>, EvaluationError> {
         let _ = (text, is_sensitive);
-        Err(EvaluationError::wrong(span, "only the controller can read templates"))
+        Err(EvaluationError::catchable(span, "only the controller can read templates"))
     }
 }
 
 /// Evaluates an expression. `depth` is the depth of the surrounding evaluation, 0 at the top.
 ///
 /// The value can have members that failed: see [`Value::failures`].
-///
-/// # Errors
-/// The first error.
-pub fn evaluate(expression: &Expression, scope: &dyn EvaluationScope, depth: u32) -> Evaluated {
+pub fn evaluate(expression: &Expression, scope: &dyn EvaluationScope, depth: u32) -> EvaluationResult {
     Evaluator { scope, bound: Vec::new(), in_template: false, in_try: false, depth, binders: 0 }.value(expression)
 }
 
 /// Returns the value if none of its members failed.
-///
-/// # Errors
-/// The error of the first failed member.
-pub fn whole(value: Value) -> Evaluated {
+pub fn whole(value: Value) -> EvaluationResult {
     match value.failures().first() {
         Some(error) => Err(EvaluationError::Wrong(Box::new((*error).clone()))),
         None => Ok(value),
@@ -282,7 +225,7 @@ struct Evaluator<'s> {
 }
 
 impl Evaluator<'_> {
-    fn value(&mut self, expression: &Expression) -> Evaluated {
+    fn value(&mut self, expression: &Expression) -> EvaluationResult {
         if self.depth >= MAX_EVALUATION_DEPTH {
             return Err(EvaluationError::fatal(&expression.span, format!("evaluation exceeds {MAX_EVALUATION_DEPTH} levels")));
         }
@@ -291,21 +234,21 @@ impl Evaluator<'_> {
         let value = self.kind(&expression.kind, &expression.span);
         self.depth -= 1;
         match value {
-            Ok(value) if matches!(value.data(), Data::Failed(_)) => whole(value),
+            Ok(value) if matches!(value.data(), ValueData::Failed(_)) => whole(value),
             value => value,
         }
     }
 
     /// Evaluates a member of a list or object. A failure is stored in the member, and is an error
     /// only where the member is used.
-    fn member(&mut self, expression: &Expression) -> Evaluated {
+    fn member(&mut self, expression: &Expression) -> EvaluationResult {
         match self.value(expression) {
             Err(EvaluationError::Wrong(message)) => Ok(Value::failed(*message)),
             value => value,
         }
     }
 
-    fn kind(&mut self, kind: &ExpressionKind, span: &SourceSpan) -> Evaluated {
+    fn kind(&mut self, kind: &ExpressionKind, span: &SourceSpan) -> EvaluationResult {
         match kind {
             ExpressionKind::Literal(json) => self.literal(json, span),
             ExpressionKind::Template(parts) => self.template(parts, span),
@@ -328,9 +271,9 @@ impl Evaluator<'_> {
             ExpressionKind::List(items) => self.list(items, span),
             ExpressionKind::Object(members) => self.object(members, span),
             ExpressionKind::For(each) => self.each(each, span),
-            ExpressionKind::Hidden(value) => self.hidden(value, span),
+            ExpressionKind::Hidden(value) => self.secret_value(value, span),
             ExpressionKind::Secret(slot) => self.slot(slot, span),
-            ExpressionKind::Fail(message) => Err(EvaluationError::wrong(span, message.as_str())),
+            ExpressionKind::Fail(message) => Err(EvaluationError::catchable(span, message.as_str())),
             ExpressionKind::Hole => Err(EvaluationError::Reported),
         }
     }
@@ -340,7 +283,7 @@ impl Evaluator<'_> {
     }
 
     /// Checks a new value, and charges its size to the budget.
-    fn made(&self, value: Result<Value, ValueError>, span: &SourceSpan) -> Evaluated {
+    fn charge(&self, value: Result<Value, ValueError>, span: &SourceSpan) -> EvaluationResult {
         let value = value.map_err(|error| EvaluationError::of_value(span, error))?;
         self.spend(value.weight() / 64, span)?;
         Ok(value)
@@ -349,12 +292,12 @@ impl Evaluator<'_> {
     /// Checks the size of the parts of a deferred expression before they are copied into it.
     fn check_parts<'v>(&self, parts: impl IntoIterator<Item = &'v Value>, span: &SourceSpan) -> Result<(), EvaluationError> {
         let weight = parts.into_iter().map(Value::weight).fold(0, u64::saturating_add);
-        check_left_over(weight).map_err(|error| EvaluationError::of_value(span, error))
+        check_deferred_weight(weight).map_err(|error| EvaluationError::of_value(span, error))
     }
 
     /// Returns a value that the node computes by an expression of `kind`.
-    fn deferred(&self, kind: ExpressionKind, span: &SourceSpan, marks: Marks) -> Evaluated {
-        self.made(Value::deferred(Expression::new(kind, span), marks), span)
+    fn deferred(&self, kind: ExpressionKind, span: &SourceSpan, marks: Marks) -> EvaluationResult {
+        self.charge(Value::deferred(Expression::new(kind, span), marks), span)
     }
 
     /// Evaluates a part that may not be needed. An error becomes part of the returned expression.
@@ -372,28 +315,28 @@ impl Evaluator<'_> {
         }
     }
 
-    fn literal(&mut self, json: &Json, span: &SourceSpan) -> Evaluated {
-        self.made(Value::from_json(json), span)
+    fn literal(&mut self, json: &Json, span: &SourceSpan) -> EvaluationResult {
+        self.charge(Value::from_json(json), span)
     }
 
-    fn hidden(&mut self, value: &SecretValue, span: &SourceSpan) -> Evaluated {
+    fn secret_value(&mut self, value: &SecretValue, span: &SourceSpan) -> EvaluationResult {
         Ok(self.literal(&value.json(), span)?.marked(&Marks::sensitive()))
     }
 
-    fn slot(&mut self, slot: &SecretSlot, span: &SourceSpan) -> Evaluated {
+    fn slot(&mut self, slot: &SecretSlot, span: &SourceSpan) -> EvaluationResult {
         Ok(self.scope.slot(slot, span)?.marked(&Marks::sensitive()))
     }
 
-    fn export(&mut self, resource: &ResourceId, attribute: &str, span: &SourceSpan) -> Evaluated {
+    fn export(&mut self, resource: &ResourceId, attribute: &str, span: &SourceSpan) -> EvaluationResult {
         let value = self.scope.export(resource, attribute, span, self.depth)?;
         Ok(value.marked(&Marks::resource(resource)))
     }
 
-    fn iterator(&mut self, name: &str, span: &SourceSpan) -> Evaluated {
+    fn iterator(&mut self, name: &str, span: &SourceSpan) -> EvaluationResult {
         if let Some((_, value)) = self.bound.iter().rev().find(|(bound, _)| bound == name) {
             return Ok(value.clone());
         }
-        let failure = EvaluationError::wrong(span, format!("unknown name `{name}`"));
+        let failure = EvaluationError::catchable(span, format!("unknown name `{name}`"));
         if !self.in_template {
             return Err(failure);
         }
@@ -402,24 +345,24 @@ impl Evaluator<'_> {
         Err(failure.map(|message| message.label("not passed to this template").hint(hint)))
     }
 
-    fn get(&mut self, of: &Expression, name: &str, span: &SourceSpan) -> Evaluated {
+    fn get(&mut self, of: &Expression, name: &str, span: &SourceSpan) -> EvaluationResult {
         let of = self.value(of)?;
         match of.data() {
-            Data::Object(members) => match members.get(name) {
+            ValueData::Object(members) => match members.get(name) {
                 Some(member) => Ok(member.clone().marked(of.own_marks())),
                 None => Err(self.no_member(&of, name, span)),
             },
-            Data::Resource(resource) => Ok(self.export(resource, name, span)?.marked(of.own_marks())),
-            Data::Deferred(_) => {
+            ValueData::Resource(resource) => Ok(self.export(resource, name, span)?.marked(of.own_marks())),
+            ValueData::Deferred(_) => {
                 check_part(&of, self.scope.taint(&[]), span)?;
                 let kind = ExpressionKind::Get { of: Box::new(of.to_expression(span)), name: name.to_owned() };
                 self.deferred(kind, span, of.marks())
             }
-            _ => Err(EvaluationError::wrong(span, format!("cannot read `{name}`: {} has no members", of.type_name()))),
+            _ => Err(EvaluationError::catchable(span, format!("cannot read `{name}`: {} has no members", of.type_name()))),
         }
     }
 
-    fn index(&mut self, written: &Expression, key: &Expression, span: &SourceSpan) -> Evaluated {
+    fn index(&mut self, written: &Expression, key: &Expression, span: &SourceSpan) -> EvaluationResult {
         let (of, at) = (self.value(written)?, self.value(key)?);
         let mut marks = of.own_marks().clone();
         marks.join(&at.marks());
@@ -427,39 +370,41 @@ impl Evaluator<'_> {
             marks.join(&Marks::picked(at.marks().taint()));
         }
         match of.data() {
-            Data::List(_) => check_part(&of, of.own_marks().taint(), span)?,
-            Data::Deferred(_) => check_part(&of, self.scope.taint(&[]), span)?,
+            ValueData::List(_) => check_part(&of, of.own_marks().taint(), span)?,
+            ValueData::Deferred(_) => check_part(&of, self.scope.taint(&[]), span)?,
             _ => {}
         }
         let found = match (of.data(), at.data()) {
-            (Data::Deferred(_), _) | (_, Data::Deferred(_)) => {
+            (ValueData::Deferred(_), _) | (_, ValueData::Deferred(_)) => {
                 marks.join(&of.marks());
                 let kind =
                     ExpressionKind::Index { of: Box::new(of.to_expression(span)), key: Box::new(at.to_expression(&key.span)) };
                 selected(of, at.marks().taint(), span)?;
                 return self.deferred(kind, span, marks);
             }
-            (Data::List(items), Data::Number(number)) => {
+            (ValueData::List(items), ValueData::Number(number)) => {
                 let position = (number.fract() == 0.0 && *number >= 0.0).then_some(*number as usize);
                 position.and_then(|position| items.get(position)).ok_or("the list has no element at this index")
             }
-            (Data::Object(members), Data::Text(key)) => members.get(key.as_ref()).ok_or("the object has no member with this key"),
-            (Data::List(_), _) => Err("the index of a list must be a number"),
-            (Data::Object(_), _) => Err("the key of an object must be a string"),
-            _ => return Err(EvaluationError::wrong(span, format!("cannot use an index on {}", of.type_name()))),
+            (ValueData::Object(members), ValueData::Text(key)) => {
+                members.get(key.as_ref()).ok_or("the object has no member with this key")
+            }
+            (ValueData::List(_), _) => Err("the index of a list must be a number"),
+            (ValueData::Object(_), _) => Err("the key of an object must be a string"),
+            _ => return Err(EvaluationError::catchable(span, format!("cannot use an index on {}", of.type_name()))),
         };
         match (found, of.data()) {
             (Ok(value), _) => Ok(selected(value.clone().marked(of.own_marks()), at.marks().taint(), span)?.marked(&marks)),
-            (Err(_), Data::Object(members)) if let ExpressionKind::Group(group) = &written.kind => {
+            (Err(_), ValueData::Object(members)) if let ExpressionKind::Group(group) = &written.kind => {
                 Err(no_instance(group, members.keys(), &at, &key.span))
             }
-            (Err(_), Data::Object(_))
-                if let Data::Text(name) = at.data()
+            (Err(_), ValueData::Object(_))
+                if let ValueData::Text(name) = at.data()
                     && !at.marks().is_sensitive() =>
             {
                 Err(self.no_member(&of, name, &key.span))
             }
-            (Err(message), _) => Err(EvaluationError::wrong(&key.span, message)),
+            (Err(message), _) => Err(EvaluationError::catchable(&key.span, message)),
         }
     }
 
@@ -467,7 +412,7 @@ impl Evaluator<'_> {
     fn no_member(&self, object: &Value, name: &str, span: &SourceSpan) -> EvaluationError {
         /// Steps that the comparison with one key costs.
         const STEPS: u64 = 16;
-        let failure = EvaluationError::wrong(span, format!("the object has no member `{}`", escape(&truncate(name, 200))));
+        let failure = EvaluationError::catchable(span, format!("the object has no member `{}`", escape(&truncate(name, 200))));
         if self.in_try || object.own_marks().is_sensitive() {
             return failure;
         }
@@ -478,9 +423,9 @@ impl Evaluator<'_> {
         failure.map(|message| message.hint(suggest::did_you_mean(name, members.iter().map(|(key, _)| key.as_str()))))
     }
 
-    fn list(&mut self, items: &[Expression], span: &SourceSpan) -> Evaluated {
+    fn list(&mut self, items: &[Expression], span: &SourceSpan) -> EvaluationResult {
         let items = items.iter().map(|item| self.member(item)).collect::<Result<_, _>>()?;
-        self.made(Value::list(items), span)
+        self.charge(Value::list(items), span)
     }
 }
 
@@ -492,10 +437,10 @@ fn no_instance<'k>(
     at: &Value,
     span: &SourceSpan,
 ) -> EvaluationError {
-    let wanted = match at.data() {
-        Data::Text(key) if !at.marks().is_sensitive() => key,
+    let key = match at.data() {
+        ValueData::Text(key) if !at.marks().is_sensitive() => key,
         _ => "",
     };
-    let failure = EvaluationError::wrong(span, format!("`{group}` has no instance with this key"));
-    failure.hint(suggest::one_of(wanted, keys.map(String::as_str)).unwrap_or_else(|| "`for_each` is empty".to_owned()))
+    let failure = EvaluationError::catchable(span, format!("`{group}` has no instance with this key"));
+    failure.hint(suggest::one_of(key, keys.map(String::as_str)).unwrap_or_else(|| "`for_each` is empty".to_owned()))
 }

@@ -10,7 +10,7 @@ use tokens::{Token, TokenKind, tokens};
 const INDENT: usize = 2;
 
 /// A line of the text, or several with a heredoc.
-struct Line {
+struct FormattedLine {
     text: String,
     /// The `=` and the value of an attribute that ends in this line.
     assignment: Option<String>,
@@ -33,7 +33,7 @@ pub fn format(text: &str) -> String {
     [mark].into_iter().chain(lines.iter().flat_map(|line| [line.text.as_str(), end])).collect()
 }
 
-fn lines(tokens: &[Token<'_>]) -> Vec<Line> {
+fn lines(tokens: &[Token<'_>]) -> Vec<FormattedLine> {
     // For each level, the brackets that its first line has left open.
     let mut levels: Vec<isize> = Vec::new();
     let line = |tokens: &[Token<'_>]| {
@@ -54,7 +54,7 @@ fn lines(tokens: &[Token<'_>]) -> Vec<Line> {
         let equals = tokens.iter().position(|token| token.text == "=");
         let equals = equals.filter(|index| *index > 0 && open_brackets(&tokens[*index..]) == 0);
         let (name, assignment) = tokens.split_at(equals.unwrap_or(tokens.len()));
-        Line { text: " ".repeat(indent) + &joined(name), assignment: equals.map(|_| joined(assignment)), comment }
+        FormattedLine { text: " ".repeat(indent) + &joined(name), assignment: equals.map(|_| joined(assignment)), comment }
     };
     tokens.split_inclusive(|token| token.kind == TokenKind::NewLine).map(line).collect()
 }
@@ -65,7 +65,7 @@ fn open_brackets(tokens: &[Token<'_>]) -> isize {
 }
 
 /// Appends a part to the lines that have it. In consecutive lines, it starts in the same column.
-fn append_column(lines: &mut [Line], take: impl Fn(&mut Line) -> Option<String>) {
+fn append_column(lines: &mut [FormattedLine], take: impl Fn(&mut FormattedLine) -> Option<String>) {
     let mut lines: Vec<_> = lines.iter_mut().map(|line| (take(line), &mut line.text)).collect();
     for run in lines.split_mut(|(part, _)| part.is_none()) {
         let width = run.iter().map(|(_, text)| text.chars().count()).max().unwrap_or_default();

@@ -44,7 +44,7 @@ pub struct RenderRequest {
 
 /// Result of a template.
 #[derive(Serialize, Deserialize)]
-pub struct Rendered {
+pub struct RenderOutput {
     pub text: Result<String, RenderError>,
     /// Steps that it took.
     pub fuel: u64,
@@ -58,16 +58,16 @@ pub enum RenderError {
 }
 
 /// A template after parsing.
-struct Parsed<'t> {
+struct ParsedTemplate<'t> {
     source: &'t str,
     tree: ast::Stmt<'t>,
 }
 
 /// Renders a template. Only its steps are limited, so it can take all memory or overflow the stack.
-pub fn render(request: &RenderRequest) -> Rendered {
+pub fn render(request: &RenderRequest) -> RenderOutput {
     let mut fuel = 0;
     let text = render_counting(request, &mut fuel);
-    Rendered { text, fuel }
+    RenderOutput { text, fuel }
 }
 
 fn render_counting(request: &RenderRequest, fuel: &mut u64) -> Result<String, RenderError> {
@@ -84,14 +84,15 @@ fn render_counting(request: &RenderRequest, fuel: &mut u64) -> Result<String, Re
     let header_lines = usize::from(body.len() < request.template.len());
     let included = request.includes.iter().filter_map(|(name, source)| Some((name.as_str(), source.as_deref()?)));
     let sources: Vec<_> = included.chain([("", body)]).map(|(name, source)| (name, normalise(source))).collect();
-    let mut templates: BTreeMap<&str, Option<Parsed<'_>>> = request.includes.keys().map(|name| (name.as_str(), None)).collect();
+    let mut templates: BTreeMap<&str, Option<ParsedTemplate<'_>>> =
+        request.includes.keys().map(|name| (name.as_str(), None)).collect();
     let line_in_file = |name: &str, line: usize| if name.is_empty() { line + header_lines } else { line };
     for (name, source) in &sources {
         let tree = machinery::parse(source, name, syntax.clone()).map_err(|error| {
             let detail = format!("{}: {}", error.kind(), error.detail().unwrap_or_default());
             invalid(name, line_in_file(name, error.line().unwrap_or(1)), &detail)
         })?;
-        templates.insert(name, Some(Parsed { source, tree }));
+        templates.insert(name, Some(ParsedTemplate { source, tree }));
     }
     let variables = serde_json::from_str(&request.variables).map_err(|error| invalid("", 1, &error.to_string()))?;
     let mut interpreter = Interpreter::new(&templates, variables);

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use hcl_edit::Span;
 use hcl_edit::expr::{self as hcl, BinaryOperator, UnaryOperator};
-use runtime_model::expression::{Expression, ExpressionKind, For, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, ForExpression, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan};
 use runtime_model::ids::ResourceId;
 use serde_json::{Map, Number, Value as Json};
 
@@ -138,7 +138,9 @@ impl<'s> Lowering<'s> {
             hcl::Expression::StringTemplate(template) => return self.string_template(template, &span),
             hcl::Expression::HeredocTemplate(heredoc) => return self.heredoc(heredoc, &span),
             hcl::Expression::Variable(_) => return self.reference(expression, &[], &span),
-            hcl::Expression::Traversal(_) if self.names.is_some_and(|names| names.is_refused(expression)) => ExpressionKind::Hole,
+            hcl::Expression::Traversal(_) if self.names.is_some_and(|names| names.refers_to_invalid(expression)) => {
+                ExpressionKind::Hole
+            }
             hcl::Expression::Traversal(traversal) => return self.reference(&traversal.expr, &traversal.operators, &span),
             hcl::Expression::FuncCall(call) => self.call(call, &span),
             hcl::Expression::Conditional(choice) => ExpressionKind::If {
@@ -225,8 +227,8 @@ impl<'s> Lowering<'s> {
             let hint = hint.or_else(|| Some("see docs/reference/language.md for all functions".to_owned()));
             return self.fail(Diagnostic::error(&name_span, format!("unknown function `{name}`")).hint(hint));
         };
-        if let Err(wanted) = function.check_count(arguments.len(), expand) {
-            let summary = format!("`{name}` expects {wanted}, found {}", arguments.len());
+        if let Err(expected) = function.check_count(arguments.len(), expand) {
+            let summary = format!("`{name}` expects {expected}, found {}", arguments.len());
             return self.fail(Diagnostic::error(span, summary).hint(format!("usage: `{}`", function.signature())));
         }
         ExpressionKind::Call { name, arguments, expand }
@@ -243,7 +245,7 @@ impl<'s> Lowering<'s> {
         let body = self.expression(&each.value_expr);
         let condition = each.cond.as_ref().map(|condition| self.expression(&condition.expr));
         self.bound.truncate(depth);
-        ExpressionKind::For(Box::new(For { key, value, of, condition, form: form.unwrap_or(ForForm::List), body }))
+        ExpressionKind::For(Box::new(ForExpression { key, value, of, condition, form: form.unwrap_or(ForForm::List), body }))
     }
 
     /// Binds the names of a `for`. Returns the length to which the caller truncates `bound`

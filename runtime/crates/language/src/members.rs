@@ -24,15 +24,15 @@ pub(super) enum ContainerKind {
 /// # Errors
 /// The byte offset of a part that has no end, or that only the full parser can read.
 pub(super) fn of_objects(text: &str, kind: ContainerKind) -> Result<usize, usize> {
-    let outermost = if kind == ContainerKind::Body { Level::Body { in_value: false } } else { Level::Text };
-    let mut reader = Reader { text, at: 0, levels: vec![(outermost, 0)], members: 0 };
+    let outermost = if kind == ContainerKind::Body { SyntaxContext::Body { in_value: false } } else { SyntaxContext::Text };
+    let mut reader = MemberScanner { text, at: 0, levels: vec![(outermost, 0)], members: 0 };
     reader.read()?;
     Ok(reader.members)
 }
 
 /// Syntactic context of the current position.
 #[derive(Clone, Copy)]
-enum Level<'t> {
+enum SyntaxContext<'t> {
     /// Content of the whole text or of a block. `in_value` is true from the `=` of an attribute to
     /// the end of the line.
     Body { in_value: bool },
@@ -46,22 +46,22 @@ enum Level<'t> {
     Text,
 }
 
-struct Reader<'t> {
+struct MemberScanner<'t> {
     text: &'t str,
     at: usize,
     /// Open contexts, with the byte offset at which each begins.
-    levels: Vec<(Level<'t>, usize)>,
+    levels: Vec<(SyntaxContext<'t>, usize)>,
     members: usize,
 }
 
-impl<'t> Reader<'t> {
+impl<'t> MemberScanner<'t> {
     fn read(&mut self) -> Result<(), usize> {
         while self.at < self.text.len() {
             match self.level() {
-                Level::Body { .. } | Level::Expression => self.code()?,
-                Level::Quoted => self.quoted()?,
-                Level::Heredoc(name) => self.heredoc(name)?,
-                Level::Text => self.text()?,
+                SyntaxContext::Body { .. } | SyntaxContext::Expression => self.code()?,
+                SyntaxContext::Quoted => self.quoted()?,
+                SyntaxContext::Heredoc(name) => self.heredoc(name)?,
+                SyntaxContext::Text => self.text()?,
             }
         }
         match self.levels.as_slice() {
@@ -71,8 +71,8 @@ impl<'t> Reader<'t> {
         }
     }
 
-    fn level(&self) -> Level<'t> {
-        self.levels.last().map_or(Level::Text, |(level, _)| *level)
+    fn level(&self) -> SyntaxContext<'t> {
+        self.levels.last().map_or(SyntaxContext::Text, |(level, _)| *level)
     }
 
     fn rest(&self) -> &'t str {
@@ -88,10 +88,10 @@ impl<'t> Reader<'t> {
                 self.pass_to("*/");
                 self.pass(2);
             }
-            [b'"', ..] => self.enter(1, Level::Quoted)?,
+            [b'"', ..] => self.enter(1, SyntaxContext::Quoted)?,
             [b'<', b'<', ..] => self.enter_heredoc()?,
             [b'{', ..] => self.enter(1, self.braces())?,
-            [b'[' | b'(', ..] => self.enter(1, Level::Expression)?,
+            [b'[' | b'(', ..] => self.enter(1, SyntaxContext::Expression)?,
             [b'}' | b']' | b')', ..] => self.leave(1)?,
             [b'=' | b':', ..] => self.member(),
             [b'\n', ..] => self.end_line(),
@@ -101,23 +101,23 @@ impl<'t> Reader<'t> {
     }
 
     /// Returns the context inside braces that begin here.
-    fn braces(&self) -> Level<'t> {
+    fn braces(&self) -> SyntaxContext<'t> {
         match self.level() {
-            Level::Body { in_value: false } => Level::Body { in_value: false },
-            _ => Level::Expression,
+            SyntaxContext::Body { in_value: false } => SyntaxContext::Body { in_value: false },
+            _ => SyntaxContext::Expression,
         }
     }
 
     fn member(&mut self) {
         match self.levels.last_mut() {
-            Some((Level::Body { in_value }, _)) => *in_value = true,
+            Some((SyntaxContext::Body { in_value }, _)) => *in_value = true,
             _ => self.members += 1,
         }
         self.pass(1);
     }
 
     fn end_line(&mut self) {
-        if let Some((Level::Body { in_value }, _)) = self.levels.last_mut() {
+        if let Some((SyntaxContext::Body { in_value }, _)) = self.levels.last_mut() {
             *in_value = false;
         }
         self.pass(1);
@@ -151,7 +151,7 @@ impl<'t> Reader<'t> {
     fn text(&mut self) -> Result<(), usize> {
         match self.rest().as_bytes() {
             [b'$', b'$', b'{', ..] | [b'%', b'%', b'{', ..] => self.pass(3),
-            [b'$' | b'%', b'{', ..] => self.enter(2, Level::Expression)?,
+            [b'$' | b'%', b'{', ..] => self.enter(2, SyntaxContext::Expression)?,
             _ => self.pass(1),
         }
         Ok(())
@@ -166,10 +166,10 @@ impl<'t> Reader<'t> {
         if Ident::try_new(name).is_err() || end_of_heredoc(body, name).is_some() {
             return Err(self.at);
         }
-        self.enter(self.rest().len() - body.len(), Level::Heredoc(name))
+        self.enter(self.rest().len() - body.len(), SyntaxContext::Heredoc(name))
     }
 
-    fn enter(&mut self, length: usize, level: Level<'t>) -> Result<(), usize> {
+    fn enter(&mut self, length: usize, level: SyntaxContext<'t>) -> Result<(), usize> {
         self.levels.push((level, self.at));
         if self.levels.len() > MAX_LEVELS {
             return Err(self.at);
@@ -269,9 +269,9 @@ mod tests {
     }
 
     #[derive(Default)]
-    struct Members(usize);
+    struct MemberCounter(usize);
 
-    impl Visit for Members {
+    impl Visit for MemberCounter {
         fn visit_object(&mut self, object: &Object) {
             self.0 += object.len();
             visit_object(self, object);
@@ -314,8 +314,8 @@ mod tests {
         })
     }
 
-    fn check(text: &str, kind: ContainerKind, visit: impl FnOnce(&mut Members)) -> Result<(), TestCaseError> {
-        let mut members = Members::default();
+    fn check(text: &str, kind: ContainerKind, visit: impl FnOnce(&mut MemberCounter)) -> Result<(), TestCaseError> {
+        let mut members = MemberCounter::default();
         visit(&mut members);
         // After an error there is no count to compare.
         if let Ok(counted) = of_objects(text, kind) {

@@ -58,7 +58,7 @@ pub struct DeclaredNames {
     pub groups: BTreeSet<ResourceId>,
     /// Types and names of `resource` blocks with an invalid header. That error is already
     /// reported, so references to them cause no further errors.
-    pub refused: BTreeSet<(String, String)>,
+    pub invalid_resources: BTreeSet<(String, String)>,
     /// Entries of the file of hosts, for `hosts["NAME"]`.
     pub hosts: Map<String, Json>,
     /// True for a role from git. It can read neither `host` nor `hosts`.
@@ -76,11 +76,11 @@ impl DeclaredNames {
 
     /// Returns true if the expression begins with the address of a resource with an invalid
     /// header.
-    pub fn is_refused(&self, expression: &hcl::Expression) -> bool {
+    pub fn refers_to_invalid(&self, expression: &hcl::Expression) -> bool {
         let hcl::Expression::Traversal(traversal) = expression else { return false };
         let hcl::Expression::Variable(type_name) = &traversal.expr else { return false };
         let name = traversal.operators.first().and_then(resource_step);
-        name.is_some_and(|name| self.refused.contains(&(type_name.as_str().to_owned(), name.to_owned())))
+        name.is_some_and(|name| self.invalid_resources.contains(&(type_name.as_str().to_owned(), name.to_owned())))
     }
 
     /// Returns the error for a `var.NAME` that does not exist.

@@ -4,12 +4,12 @@ use std::fmt;
 
 use runtime_model::expression::{Expression, ExpressionKind, ForForm, SourceSpan};
 use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
-use runtime_model::kind::Unshown;
+use runtime_model::kind::RedactedJson;
 use runtime_model::node_query::NodeQuery;
 use runtime_model::secret::SECRET_FUNCTION;
 use serde_json::Value as Json;
 
-use super::evaluate::{Budget, Evaluated, EvaluationError, EvaluationScope, evaluate, whole};
+use super::evaluate::{Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, whole};
 use super::functions::{self, FunctionBody};
 use super::value::Value;
 
@@ -23,27 +23,15 @@ pub trait NodeScope {
 
     /// Returns an attribute that a resource exports, or an output of a resource that was already
     /// processed.
-    ///
-    /// # Errors
-    /// A message with the reason why there is no value.
     fn export(&self, resource: &ResourceId, name: &str) -> Result<Value, String>;
 
     /// Returns a value from the bundle's secrets layer.
-    ///
-    /// # Errors
-    /// A message with the reason why there is no value.
     fn slot(&self, slot: &SecretSlot) -> Result<Json, String>;
 
     /// Returns a secret of this node.
-    ///
-    /// # Errors
-    /// A message with the reason why there is no value.
     fn secret(&self, name: &SecretName) -> Result<Json, String>;
 
     /// Returns the answer to a question about this node.
-    ///
-    /// # Errors
-    /// A message with the reason why there is no answer.
     fn query(&self, query: NodeQuery, subject: &str) -> Result<Json, String>;
 }
 
@@ -60,7 +48,7 @@ pub struct NodeValue {
 
 impl fmt::Debug for NodeValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settled").field("json", &Unshown(&self.json)).field("sensitive", &self.sensitive).finish()
+        f.debug_struct("Settled").field("json", &RedactedJson(&self.json)).field("sensitive", &self.sensitive).finish()
     }
 }
 
@@ -76,11 +64,8 @@ pub struct NodeEvaluationError {
 }
 
 /// Evaluates an expression of a catalog.
-///
-/// # Errors
-/// The first error.
 pub fn evaluate_on_node(expression: &Expression, scope: &dyn NodeScope) -> Result<NodeValue, NodeEvaluationError> {
-    let on_node = OnNode(scope);
+    let on_node = NodeScopeAdapter(scope);
     let value = evaluate(expression, &on_node, 0).and_then(whole).map_err(|failure| to_error(failure, expression))?;
     let sensitive = value.marks().is_sensitive();
     let json = value.json().ok_or_else(|| error(&expression.span, "the value is not known on the node"))?;
@@ -102,41 +87,41 @@ fn to_error(failure: EvaluationError, expression: &Expression) -> NodeEvaluation
     }
 }
 
-struct OnNode<'n>(&'n dyn NodeScope);
+struct NodeScopeAdapter<'n>(&'n dyn NodeScope);
 
-impl EvaluationScope for OnNode<'_> {
+impl EvaluationScope for NodeScopeAdapter<'_> {
     fn budget(&self) -> &Budget {
         self.0.budget()
     }
 
-    fn fact(&self, path: &[String], span: &SourceSpan) -> Evaluated {
+    fn fact(&self, path: &[String], span: &SourceSpan) -> EvaluationResult {
         let json = self.0.fact(path);
-        let json = json.ok_or_else(|| EvaluationError::wrong(span, format!("the node has no fact `{}`", path.join("."))))?;
-        Value::from_json(&json).map_err(|error| EvaluationError::wrong(span, error.to_string()))
+        let json = json.ok_or_else(|| EvaluationError::catchable(span, format!("the node has no fact `{}`", path.join("."))))?;
+        Value::from_json(&json).map_err(|error| EvaluationError::catchable(span, error.to_string()))
     }
 
-    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, _depth: u32) -> Evaluated {
+    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, _depth: u32) -> EvaluationResult {
         self.0.export(resource, attribute).map_err(|message| EvaluationError::fatal(span, message))
     }
 
-    fn secret(&self, name: &SecretName, span: &SourceSpan) -> Evaluated {
+    fn secret(&self, name: &SecretName, span: &SourceSpan) -> EvaluationResult {
         let json = self.0.secret(name).map_err(|message| EvaluationError::fatal(span, message))?;
-        Value::from_json(&json).map_err(|error| EvaluationError::wrong(span, error.to_string()))
+        Value::from_json(&json).map_err(|error| EvaluationError::catchable(span, error.to_string()))
     }
 
     fn query(&self, query: NodeQuery, subject: &str, span: &SourceSpan) -> Result<Option<Json>, EvaluationError> {
         self.0.query(query, subject).map(Some).map_err(|message| EvaluationError::fatal(span, message))
     }
 
-    fn slot(&self, slot: &SecretSlot, span: &SourceSpan) -> Evaluated {
+    fn slot(&self, slot: &SecretSlot, span: &SourceSpan) -> EvaluationResult {
         let json = self.0.slot(slot).map_err(|message| EvaluationError::fatal(span, message))?;
-        Value::from_json(&json).map_err(|error| EvaluationError::wrong(span, error.to_string()))
+        Value::from_json(&json).map_err(|error| EvaluationError::catchable(span, error.to_string()))
     }
 }
 
 /// Reason why an expression of a catalog was not written by this program.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum TravelError {
+pub enum NodeExpressionError {
     /// The function is unknown, or reads files.
     #[error("the function `{}` is not available on the node", _0.escape_debug())]
     Function(String),
@@ -157,34 +142,33 @@ pub enum TravelError {
 }
 
 /// Checks that an expression of a catalog uses only names and functions that exist on the node.
-///
-/// # Errors
-/// The first violation.
-pub fn check_travelled(expression: &Expression) -> Result<(), TravelError> {
+pub fn check_node_expression(expression: &Expression) -> Result<(), NodeExpressionError> {
     check(expression, &mut Vec::new())
 }
 
-fn check<'e>(expression: &'e Expression, bound: &mut Vec<&'e str>) -> Result<(), TravelError> {
+fn check<'e>(expression: &'e Expression, bound: &mut Vec<&'e str>) -> Result<(), NodeExpressionError> {
     match &expression.kind {
-        ExpressionKind::Iterator(name) if !bound.contains(&name.as_str()) => return Err(TravelError::Unbound(name.clone())),
-        ExpressionKind::Hidden(_) => return Err(TravelError::Hidden),
+        ExpressionKind::Iterator(name) if !bound.contains(&name.as_str()) => {
+            return Err(NodeExpressionError::Unbound(name.clone()));
+        }
+        ExpressionKind::Hidden(_) => return Err(NodeExpressionError::Hidden),
         ExpressionKind::Call { name, arguments, expand } if name == SECRET_FUNCTION => {
             return match arguments.as_slice() {
                 [Expression { kind: ExpressionKind::Literal(Json::String(name)), .. }] if !expand => {
-                    name.parse::<SecretName>().map(drop).map_err(|_| TravelError::Secret)
+                    name.parse::<SecretName>().map(drop).map_err(|_| NodeExpressionError::Secret)
                 }
-                _ => Err(TravelError::Secret),
+                _ => Err(NodeExpressionError::Secret),
             };
         }
         ExpressionKind::Call { name, arguments, expand } if let Some((query, subject)) = NodeQuery::of_call(name, arguments) => {
-            return subject.filter(|_| !expand).map(drop).ok_or(TravelError::Query(query.as_str()));
+            return subject.filter(|_| !expand).map(drop).ok_or(NodeExpressionError::Query(query.as_str()));
         }
         ExpressionKind::Call { name, arguments, expand } => {
-            let function = functions::find(name).ok_or_else(|| TravelError::Function(name.clone()))?;
+            let function = functions::find(name).ok_or_else(|| NodeExpressionError::Function(name.clone()))?;
             if matches!(function.run, FunctionBody::Special(special) if special.needs_controller()) {
-                return Err(TravelError::Function(name.clone()));
+                return Err(NodeExpressionError::Function(name.clone()));
             }
-            function.check_count(arguments.len(), *expand).map_err(|_| TravelError::Arguments(function.name))?;
+            function.check_count(arguments.len(), *expand).map_err(|_| NodeExpressionError::Arguments(function.name))?;
         }
         ExpressionKind::Splat { of, name, each } => {
             check(of, bound)?;
@@ -217,9 +201,9 @@ mod tests {
     use super::*;
     use crate::marks::Marks;
 
-    struct Node(Budget);
+    struct FakeNode(Budget);
 
-    impl NodeScope for Node {
+    impl NodeScope for FakeNode {
         fn budget(&self) -> &Budget {
             &self.0
         }
@@ -254,7 +238,7 @@ mod tests {
     }
 
     fn settle(json: Json) -> Result<NodeValue, NodeEvaluationError> {
-        evaluate_on_node(&expression(json), &Node(Budget::new(Budget::NODE)))
+        evaluate_on_node(&expression(json), &FakeNode(Budget::new(Budget::NODE)))
     }
 
     #[test]
@@ -278,8 +262,8 @@ mod tests {
     #[test]
     fn sensitive_output_makes_value_sensitive() {
         let token = json!(["export", "1:9+1", "exec.a", "token"]);
-        let made = settle(json!(["template", "a.hcl:1:1+1", token, ["literal", "1:3+4", "-x"]])).unwrap();
-        assert!(made.sensitive && made.json == json!("t-x"));
+        let rendered = settle(json!(["template", "a.hcl:1:1+1", token, ["literal", "1:3+4", "-x"]])).unwrap();
+        assert!(rendered.sensitive && rendered.json == json!("t-x"));
         let revealed = settle(json!(["call", "a.hcl:1:1+1", "nonsensitive", token])).unwrap();
         assert!(!revealed.sensitive);
     }
@@ -308,11 +292,11 @@ mod tests {
 
     #[test]
     fn secret_name_must_be_literal() {
-        let checked = |json| check_travelled(&expression(json));
+        let checked = |json| check_node_expression(&expression(json));
         let call = |argument: Json| json!(["call", "a:1:1+1", "secret", argument]);
         assert_eq!(checked(call(json!(["literal", "1:1+1", "db"]))), Ok(()));
         for bad in [json!(["literal", "1:1+1", "../db"]), json!(["literal", "1:1+1", 1]), json!(["fact", "1:1+1", "a"])] {
-            assert_eq!(checked(call(bad)), Err(TravelError::Secret));
+            assert_eq!(checked(call(bad)), Err(NodeExpressionError::Secret));
         }
     }
 
@@ -321,7 +305,7 @@ mod tests {
         let call = |argument: Json| json!(["call", "a:1:1+1", "path_exists", argument]);
         assert_eq!(settle(call(json!(["literal", "1:1+1", "/etc"]))).unwrap().json, json!(true));
         for bad in [json!(["literal", "1:1+1", "etc"]), json!(["literal", "1:1+1", 1]), json!(["fact", "1:1+1", "a"])] {
-            assert_eq!(check_travelled(&expression(call(bad))), Err(TravelError::Query("path_exists")));
+            assert_eq!(check_node_expression(&expression(call(bad))), Err(NodeExpressionError::Query("path_exists")));
         }
     }
 
@@ -338,16 +322,22 @@ mod tests {
 
     #[test]
     fn unknown_names_are_refused() {
-        let checked = |json| check_travelled(&expression(json));
+        let checked = |json| check_node_expression(&expression(json));
         let it = json!(["iterator", "1:1+1", "x"]);
         let fact = json!(["fact", "1:1+1", "a"]);
         assert_eq!(checked(json!(["for_list", "a:1:1+1", null, "x", fact, null, it])), Ok(()));
-        assert_eq!(checked(json!(["for_list", "a:1:1+1", null, "y", fact, null, it])), Err(TravelError::Unbound("x".into())));
-        assert_eq!(checked(json!(["for_list", "a:1:1+1", null, "x", it, null, fact])), Err(TravelError::Unbound("x".into())));
+        assert_eq!(
+            checked(json!(["for_list", "a:1:1+1", null, "y", fact, null, it])),
+            Err(NodeExpressionError::Unbound("x".into()))
+        );
+        assert_eq!(
+            checked(json!(["for_list", "a:1:1+1", null, "x", it, null, fact])),
+            Err(NodeExpressionError::Unbound("x".into()))
+        );
         assert_eq!(checked(json!(["splat", "a:1:1+1", fact, "x", it])), Ok(()));
         let call = |name| json!(["list", "a:1:1+1", ["call", "1:1+1", name, fact, fact]]);
-        assert_eq!(checked(call("file")), Err(TravelError::Function("file".into())));
-        assert_eq!(checked(call("no")), Err(TravelError::Function("no".into())));
-        assert_eq!(checked(call("upper")), Err(TravelError::Arguments("upper")));
+        assert_eq!(checked(call("file")), Err(NodeExpressionError::Function("file".into())));
+        assert_eq!(checked(call("no")), Err(NodeExpressionError::Function("no".into())));
+        assert_eq!(checked(call("upper")), Err(NodeExpressionError::Arguments("upper")));
     }
 }

@@ -12,7 +12,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Error as _, Serialize, Serializer};
 use serde_json::Value as Json;
 
-use super::value::{Data, Value, ValueError};
+use super::value::{Value, ValueData, ValueError};
 
 #[derive(Clone)]
 pub(super) enum Notation {
@@ -38,9 +38,6 @@ impl fmt::Debug for Notation {
 
 impl Value {
     /// Creates an object that remembers the order of its members. A repeated key keeps its first place and its last value.
-    ///
-    /// # Errors
-    /// If it is too large or too deep.
     pub fn ordered_object(members: impl IntoIterator<Item = (String, Value)>) -> Result<Self, ValueError> {
         let (mut sorted, mut order) = (BTreeMap::new(), Vec::new());
         for (key, value) in members {
@@ -56,8 +53,10 @@ impl Value {
     /// Returns the members of an object as they were written. Other values have none.
     pub fn ordered_members(&self) -> Vec<(&String, &Value)> {
         match (self.data(), &self.notation) {
-            (Data::Object(members), Notation::Order(keys)) => keys.iter().filter_map(|key| members.get_key_value(key)).collect(),
-            (Data::Object(members), _) => members.iter().collect(),
+            (ValueData::Object(members), Notation::Order(keys)) => {
+                keys.iter().filter_map(|key| members.get_key_value(key)).collect()
+            }
+            (ValueData::Object(members), _) => members.iter().collect(),
             _ => Vec::new(),
         }
     }
@@ -66,8 +65,8 @@ impl Value {
     pub fn has_notation(&self) -> bool {
         match (self.data(), &self.notation) {
             (_, Notation::Float | Notation::Order(_)) => true,
-            (Data::List(items), _) => items.iter().any(Self::has_notation),
-            (Data::Object(members), _) => members.values().any(Self::has_notation),
+            (ValueData::List(items), _) => items.iter().any(Self::has_notation),
+            (ValueData::Object(members), _) => members.values().any(Self::has_notation),
             _ => false,
         }
     }
@@ -76,8 +75,8 @@ impl Value {
     /// could be meant as decimal, so these stay numbers.
     #[must_use]
     pub fn converted_for(self, attribute: &Attribute) -> Self {
-        let is_exact =
-            matches!(self.notation, Notation::Usual) && !matches!(self.data(), Data::Number(number) if number.fract() != 0.0);
+        let is_exact = matches!(self.notation, Notation::Usual)
+            && !matches!(self.data(), ValueData::Number(number) if number.fract() != 0.0);
         let needs_text = || {
             let accepts = |json: Json| attribute.attribute_type.accepts(&json);
             accepts("".into())
@@ -85,7 +84,7 @@ impl Value {
                 && !attribute.name.ends_with("mode")
                 && attribute.name != "umask"
         };
-        let is_converted = matches!(self.data(), Data::Number(_) | Data::Bool(_)) && is_exact && needs_text();
+        let is_converted = matches!(self.data(), ValueData::Number(_) | ValueData::Bool(_)) && is_exact && needs_text();
         let text = is_converted.then(|| Self::text(self.json()?.to_string()).ok()).flatten();
         text.map(|text| text.marked(self.own_marks())).unwrap_or(self)
     }
@@ -106,15 +105,15 @@ impl Value {
 }
 
 /// Serialises a known value with its notation.
-pub struct AsWritten<'v>(pub &'v Value);
+pub struct WithNotation<'v>(pub &'v Value);
 
-impl Serialize for AsWritten<'_> {
+impl Serialize for WithNotation<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match (self.0.data(), &self.0.notation) {
-            (Data::Number(number), Notation::Float) => serializer.serialize_f64(*number),
-            (Data::List(items), _) => serializer.collect_seq(items.iter().map(AsWritten)),
-            (Data::Object(_), _) => {
-                serializer.collect_map(self.0.ordered_members().into_iter().map(|(key, value)| (key, AsWritten(value))))
+            (ValueData::Number(number), Notation::Float) => serializer.serialize_f64(*number),
+            (ValueData::List(items), _) => serializer.collect_seq(items.iter().map(WithNotation)),
+            (ValueData::Object(_), _) => {
+                serializer.collect_map(self.0.ordered_members().into_iter().map(|(key, value)| (key, WithNotation(value))))
             }
             _ => self.0.json().ok_or_else(|| S::Error::custom("the value is not known"))?.serialize(serializer),
         }
@@ -122,9 +121,9 @@ impl Serialize for AsWritten<'_> {
 }
 
 /// A value from a JSON or YAML document, with its notation.
-pub struct Decoded(pub Result<Value, ValueError>);
+pub struct DecodedValue(pub Result<Value, ValueError>);
 
-impl<'de> Deserialize<'de> for Decoded {
+impl<'de> Deserialize<'de> for DecodedValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(DocumentVisitor).map(Self)
     }
@@ -158,12 +157,13 @@ impl<'de> Visitor<'de> for DocumentVisitor {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Self::Value, A::Error> {
-        let items: Vec<Decoded> = std::iter::from_fn(|| access.next_element().transpose()).collect::<Result<_, _>>()?;
+        let items: Vec<DecodedValue> = std::iter::from_fn(|| access.next_element().transpose()).collect::<Result<_, _>>()?;
         Ok(items.into_iter().map(|item| item.0).collect::<Result<_, _>>().and_then(Value::list))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Self::Value, A::Error> {
-        let members: Vec<(String, Decoded)> = std::iter::from_fn(|| access.next_entry().transpose()).collect::<Result<_, _>>()?;
+        let members: Vec<(String, DecodedValue)> =
+            std::iter::from_fn(|| access.next_entry().transpose()).collect::<Result<_, _>>()?;
         let members: Result<Vec<_>, _> = members.into_iter().map(|(key, value)| Ok((key, value.0?))).collect();
         Ok(members.and_then(Value::ordered_object))
     }

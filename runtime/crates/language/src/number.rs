@@ -11,9 +11,6 @@ pub const TOO_LARGE: &str = "the number must be from -2^53 to 2^53";
 
 /// Checks that a number is finite and at most 2^53 in either direction. Negative zero becomes
 /// zero.
-///
-/// # Errors
-/// `TOO_LARGE`.
 pub fn check(number: f64) -> Result<f64, &'static str> {
     if !number.is_finite() || number.abs() > MAX_WHOLE as f64 {
         return Err(TOO_LARGE);
@@ -22,9 +19,6 @@ pub fn check(number: f64) -> Result<f64, &'static str> {
 }
 
 /// Converts a number to JSON. Whole numbers have no fraction.
-///
-/// # Errors
-/// Same as [`check`].
 pub fn to_json(number: f64) -> Result<Json, &'static str> {
     let number = check(number)?;
     if number.fract() == 0.0 {
@@ -35,9 +29,6 @@ pub fn to_json(number: f64) -> Result<Json, &'static str> {
 }
 
 /// Converts a number from JSON. Whole numbers are checked before they can be rounded.
-///
-/// # Errors
-/// Same as [`check`].
 pub fn from_json(number: &Number) -> Result<f64, &'static str> {
     let is_too_large = number.as_u64().is_some_and(|whole| whole > MAX_WHOLE)
         || number.as_i64().is_some_and(|whole| whole.unsigned_abs() > MAX_WHOLE);

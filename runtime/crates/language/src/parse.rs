@@ -24,9 +24,6 @@ pub const MAX_SOURCE: usize = 16 << 20;
 const MAX_MEMBERS: usize = 100_000;
 
 /// Parses a file. Also returns its text, for further messages.
-///
-/// # Errors
-/// Same as [`body`].
 pub fn file(source: &Arc<SourceText>) -> Result<(Body, SourceTexts), Diagnostics> {
     let mut sources = SourceTexts::default();
     sources.add(Arc::clone(source));
@@ -72,9 +69,6 @@ fn with_one_line_loops(text: &str) -> String {
 }
 
 /// Parses a template file.
-///
-/// # Errors
-/// Same as [`body`].
 pub fn template(source: &SourceText) -> Result<Template, Box<Diagnostic>> {
     check_size(source)?;
     check_members(source, ContainerKind::Template)?;
@@ -154,9 +148,9 @@ fn hint(source: &SourceText, offset: usize) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn refusal(text: String) -> String {
-        let refused = body(&SourceText::new("site.hcl", text)).expect_err("it is refused");
-        format!("{refused:?}")
+    fn error_of(text: String) -> String {
+        let error = body(&SourceText::new("site.hcl", text)).expect_err("it is refused");
+        format!("{error:?}")
     }
 
     #[test]
@@ -165,8 +159,8 @@ mod tests {
         let error = body(&source).unwrap_err();
         let mut sources = SourceTexts::default();
         sources.add(Arc::new(source));
-        let shown = Diagnostics { list: vec![*error], sources }.to_string();
-        assert!(shown.contains("invalid HCL syntax") && !shown.contains("hunter2"), "{shown}");
+        let message = Diagnostics { list: vec![*error], sources }.to_string();
+        assert!(message.contains("invalid HCL syntax") && !message.contains("hunter2"), "{message}");
     }
 
     #[test]
@@ -180,8 +174,8 @@ mod tests {
         let blocks = "x \"y\" {\n  a = 1\n  b = 2\n  c = 3\n}\n".repeat(MAX_MEMBERS / 2);
         assert_eq!(body(&SourceText::new("site.hcl", blocks.clone())).unwrap().len(), MAX_MEMBERS / 2);
         let objects = format!("{blocks}z = [{}]\n", "{ a = 1 }, ".repeat(MAX_MEMBERS + 1));
-        assert!(refusal(objects).contains("the objects in `site.hcl` have more than 100000 members"));
-        let open = refusal(format!("{blocks}z = {{\n  a = 1\n"));
+        assert!(error_of(objects).contains("the objects in `site.hcl` have more than 100000 members"));
+        let open = error_of(format!("{blocks}z = {{\n  a = 1\n"));
         assert!(open.contains("cannot parse this part"), "{open}");
         assert!(open.contains(&format!("line: {}, column: 5", MAX_MEMBERS / 2 * 5 + 1)), "{open}");
     }
@@ -191,16 +185,16 @@ mod tests {
         let text = "a = 1\n".repeat(MAX_MEMBERS + 1);
         assert!(template(&SourceText::new("a.tpl", text.clone())).is_ok());
         let objects = format!("{text}${{[{}]}}", "{ a = 1 }, ".repeat(MAX_MEMBERS + 1));
-        let refused = template(&SourceText::new("a.tpl", objects)).expect_err("it is refused");
-        assert!(refused.summary.contains("the objects in `a.tpl` have more than 100000 members"), "{refused:?}");
+        let error = template(&SourceText::new("a.tpl", objects)).expect_err("it is refused");
+        assert!(error.summary.contains("the objects in `a.tpl` have more than 100000 members"), "{error:?}");
     }
 
     #[test]
     fn small_texts_get_parser_errors() {
-        let open = refusal("a = \"$".to_owned());
+        let open = error_of("a = \"$".to_owned());
         assert!(open.contains("invalid HCL syntax"), "{open}");
         let many = format!("a = {}{}\n", "[".repeat(300), "]".repeat(300));
-        assert!(refusal(many).contains("nested deeper than 64 levels"));
+        assert!(error_of(many).contains("nested deeper than 64 levels"));
         let empty = "a = <<E\nE\nb = \"%{ if true }\"%{ endif }\"\n".to_owned();
         assert!(body(&SourceText::new("site.hcl", empty)).is_ok());
     }

@@ -15,11 +15,11 @@ use super::number;
 /// Name of the element in a splat. No identifier can have this name.
 const ELEMENT: &str = "*";
 
-type Steps<'t> = &'t [Decorated<TraversalOperator>];
+type TraversalSteps<'t> = &'t [Decorated<TraversalOperator>];
 
 impl Lowering<'_> {
     /// Converts a reference: a first word or another expression, and the steps after it.
-    pub(super) fn reference(&mut self, root: &hcl::Expression, steps: Steps<'_>, span: &SourceSpan) -> Expression {
+    pub(super) fn reference(&mut self, root: &hcl::Expression, steps: TraversalSteps<'_>, span: &SourceSpan) -> Expression {
         if steps.len() > MAX_STEPS {
             let error = Diagnostic::error(span, format!("the reference has more than {MAX_STEPS} parts"));
             return Expression { kind: self.fail(error), span: span.clone() };
@@ -44,7 +44,7 @@ impl Lowering<'_> {
         &mut self,
         name: &str,
         at: &SourceSpan,
-        steps: Steps<'_>,
+        steps: TraversalSteps<'_>,
         whole: &SourceSpan,
     ) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
         let Some(names) = self.names else { return Ok((ExpressionKind::Iterator(name.to_owned()), 0)) };
@@ -101,7 +101,7 @@ impl Lowering<'_> {
     fn export(
         &mut self,
         name: &str,
-        steps: Steps<'_>,
+        steps: TraversalSteps<'_>,
         at: &SourceSpan,
         whole: &SourceSpan,
     ) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
@@ -154,7 +154,7 @@ impl Lowering<'_> {
     }
 
     /// Applies the steps to `base`.
-    fn steps(&mut self, mut base: Expression, steps: Steps<'_>) -> Expression {
+    fn steps(&mut self, mut base: Expression, steps: TraversalSteps<'_>) -> Expression {
         for (index, step) in steps.iter().enumerate() {
             let span = base.span.clone();
             let kind = match step.value() {
@@ -174,7 +174,7 @@ impl Lowering<'_> {
         base
     }
 
-    fn splat(&mut self, base: Expression, each: Steps<'_>) -> Expression {
+    fn splat(&mut self, base: Expression, each: TraversalSteps<'_>) -> Expression {
         let span = base.span.clone();
         let element = Expression::new(ExpressionKind::Iterator(ELEMENT.to_owned()), &span);
         let each = Box::new(self.steps(element, each));
@@ -196,7 +196,11 @@ impl Lowering<'_> {
 }
 
 /// Resolves `role.NAME.OUTPUT`. Returns its expression and the number of steps that belong to it.
-fn role(names: &DeclaredNames, steps: Steps<'_>, whole: &SourceSpan) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
+fn role(
+    names: &DeclaredNames,
+    steps: TraversalSteps<'_>,
+    whole: &SourceSpan,
+) -> Result<(ExpressionKind, usize), Box<Diagnostic>> {
     let Some(name) = steps.first().and_then(attribute_step) else {
         let error = Diagnostic::error(whole, "`role` alone is not a value");
         return Err(Box::new(error.hint("write `role.NAME.OUTPUT`".to_owned())));

@@ -13,7 +13,7 @@ use runtime_model::secret;
 use runtime_model::secret::{ReservedKey, SECRET_FUNCTION, SecretReads, Secrets};
 use serde_json::{Map, Value as Json};
 
-use super::value::{Data, Marks, Value, ValueError};
+use super::value::{Marks, Value, ValueData, ValueError};
 
 /// Sensitive values by slot.
 pub type SlotValues = BTreeMap<SecretSlot, Value>;
@@ -65,7 +65,7 @@ impl SlotPath {
 ///
 /// # Errors
 /// If the name of a slot is too long.
-pub fn conceal(value: &Value, sensitive: bool, path: &SlotPath, told: &mut SlotValues) -> Result<Option<Json>, NameError> {
+pub fn conceal(value: &Value, sensitive: bool, path: &SlotPath, slot_values: &mut SlotValues) -> Result<Option<Json>, NameError> {
     if !value.is_known() {
         return Ok(None);
     }
@@ -73,21 +73,22 @@ pub fn conceal(value: &Value, sensitive: bool, path: &SlotPath, told: &mut SlotV
         return Ok(value.json());
     }
     match value.data() {
-        Data::Null => Ok(Some(Json::Null)),
+        ValueData::Null => Ok(Some(Json::Null)),
         _ if sensitive || value.own_marks().is_sensitive() => {
             let slot = path.slot()?;
             let json = secret::placeholder(&slot);
-            told.insert(slot, value.clone().marked(&Marks::sensitive()));
+            slot_values.insert(slot, value.clone().marked(&Marks::sensitive()));
             Ok(Some(json))
         }
-        Data::List(items) => {
-            let items = items.iter().enumerate().map(|(at, item)| conceal(item, false, &path.member(&at.to_string()), told));
+        ValueData::List(items) => {
+            let items =
+                items.iter().enumerate().map(|(at, item)| conceal(item, false, &path.member(&at.to_string()), slot_values));
             Ok(items.collect::<Result<Option<Vec<_>>, _>>()?.map(Json::Array))
         }
-        Data::Object(members) => {
+        ValueData::Object(members) => {
             let mut concealed = Map::new();
             for (name, member) in members.iter() {
-                let Some(json) = conceal(member, false, &path.member(name), told)? else { return Ok(None) };
+                let Some(json) = conceal(member, false, &path.member(name), slot_values)? else { return Ok(None) };
                 concealed.insert(name.clone(), json);
             }
             Ok(Some(Json::Object(concealed)))
@@ -101,18 +102,18 @@ pub fn conceal(value: &Value, sensitive: bool, path: &SlotPath, told: &mut SlotV
 ///
 /// A mark can come from something that is no longer in the expression, such as a condition. The
 /// expression therefore repeats it.
-pub fn travelling(value: &Value, sensitive: bool, span: &SourceSpan) -> Expression {
+pub fn to_node_expression(value: &Value, sensitive: bool, span: &SourceSpan) -> Expression {
     let sensitive = sensitive || value.own_marks().is_sensitive();
     match value.data() {
         _ if value.is_known() => value.residual_within(span, sensitive),
         _ if sensitive => marked(value.residual_within(span, true), span),
-        Data::List(items) => {
-            let items = items.iter().map(|item| travelling(item, false, span)).collect();
+        ValueData::List(items) => {
+            let items = items.iter().map(|item| to_node_expression(item, false, span)).collect();
             Expression::new(ExpressionKind::List(items), span)
         }
-        Data::Object(members) => {
+        ValueData::Object(members) => {
             let key = |name: &String| Expression::new(ExpressionKind::Literal(Json::String(name.clone())), span);
-            let members = members.iter().map(|(name, member)| (key(name), travelling(member, false, span)));
+            let members = members.iter().map(|(name, member)| (key(name), to_node_expression(member, false, span)));
             Expression::new(ExpressionKind::Object(members.collect()), span)
         }
         _ => value.residual_within(span, false),
@@ -184,7 +185,7 @@ pub fn holds_secret(expression: &Expression) -> bool {
 pub enum RevealError {
     /// The module did not receive this slot.
     #[error("the module uses the slot `{0}`, which it did not receive")]
-    NotTold(SecretSlot),
+    MissingSlot(SecretSlot),
     /// Invalid use of the reserved key.
     #[error(transparent)]
     Reserved(#[from] ReservedKey),
@@ -195,14 +196,14 @@ pub enum RevealError {
 
 /// Converts an answer of a module to a value. Replaces the slots that it received with their
 /// sensitive values.
-pub fn reveal(json: &Json, told: &SlotValues) -> Result<Value, RevealError> {
+pub fn reveal(json: &Json, slot_values: &SlotValues) -> Result<Value, RevealError> {
     if let Some(slot) = secret::slot_of(json)? {
-        return told.get(&slot).cloned().ok_or(RevealError::NotTold(slot));
+        return slot_values.get(&slot).cloned().ok_or(RevealError::MissingSlot(slot));
     }
     match json {
-        Json::Array(items) => Ok(Value::list(items.iter().map(|item| reveal(item, told)).collect::<Result<_, _>>()?)?),
+        Json::Array(items) => Ok(Value::list(items.iter().map(|item| reveal(item, slot_values)).collect::<Result<_, _>>()?)?),
         Json::Object(members) => {
-            let members = members.iter().map(|(name, member)| Ok((name.clone(), reveal(member, told)?)));
+            let members = members.iter().map(|(name, member)| Ok((name.clone(), reveal(member, slot_values)?)));
             Ok(Value::object(members.collect::<Result<_, RevealError>>()?)?)
         }
         scalar => Ok(Value::from_json(scalar)?),
@@ -239,24 +240,24 @@ mod tests {
             ("null", hidden(Value::null())),
             ("list", Value::list(vec![text("q"), hidden(object(&[("in", text("hunter3"))]))]).unwrap()),
         ]);
-        let mut told = SlotValues::new();
-        let json = conceal(&value, false, &path(), &mut told).unwrap().unwrap();
+        let mut slot_values = SlotValues::new();
+        let json = conceal(&value, false, &path(), &mut slot_values).unwrap().unwrap();
         let expected = json!({
             "plain": "p", "a key": {"$secret": "file.motd/content/a:20key"}, "null": null,
             "list": ["q", {"$secret": "file.motd/content/list/1"}],
         });
         assert_eq!(json, expected);
-        assert_eq!(reveal(&json, &told).unwrap().json(), value.json());
-        assert!(reveal(&json, &told).unwrap().marks().is_sensitive());
-        let json = conceal(&text("p"), true, &path(), &mut told).unwrap().unwrap();
+        assert_eq!(reveal(&json, &slot_values).unwrap().json(), value.json());
+        assert!(reveal(&json, &slot_values).unwrap().marks().is_sensitive());
+        let json = conceal(&text("p"), true, &path(), &mut slot_values).unwrap().unwrap();
         assert_eq!(json, json!({"$secret": "file.motd/content"}), "a sensitive attribute hides whatever is given");
-        assert_eq!(conceal(&Value::null(), true, &path(), &mut told).unwrap(), Some(Json::Null));
+        assert_eq!(conceal(&Value::null(), true, &path(), &mut slot_values).unwrap(), Some(Json::Null));
     }
 
     #[test]
     fn module_cannot_use_unknown_slots() {
         let error = reveal(&json!(["x", {"$secret": "file.other/content"}]), &SlotValues::new()).unwrap_err();
-        assert_eq!(error, RevealError::NotTold("file.other/content".parse().unwrap()));
+        assert_eq!(error, RevealError::MissingSlot("file.other/content".parse().unwrap()));
         assert!(matches!(reveal(&json!({"$secret": 1}), &SlotValues::new()), Err(RevealError::Reserved(_))));
     }
 
@@ -267,7 +268,7 @@ mod tests {
         let deferred = |marks| Value::deferred(fact.clone(), marks).unwrap();
         let value = Value::list(vec![deferred(Marks::sensitive()), hidden(text("hunter2")), deferred(Marks::default())]).unwrap();
         let mut secrets = Secrets::new();
-        let expression = extract(travelling(&value, false, &span), &path(), &mut secrets).unwrap();
+        let expression = extract(to_node_expression(&value, false, &span), &path(), &mut secrets).unwrap();
         let expected = json!([
             "list",
             "site.hcl:1:1+1",
@@ -277,10 +278,10 @@ mod tests {
         ]);
         assert_eq!(serde_json::to_value(&expression).unwrap(), expected);
         assert_eq!(secrets[&"file.motd/content#0".parse().unwrap()].json(), json!("hunter2"));
-        let whole = extract(travelling(&value, true, &span), &path(), &mut secrets).unwrap();
+        let whole = extract(to_node_expression(&value, true, &span), &path(), &mut secrets).unwrap();
         assert!(matches!(&whole.kind, ExpressionKind::Call { name, .. } if name == "sensitive"));
         let within = hidden(Value::list(vec![text("hunter3"), deferred(Marks::default())]).unwrap());
-        let whole = extract(travelling(&within, false, &span), &path(), &mut secrets).unwrap();
+        let whole = extract(to_node_expression(&within, false, &span), &path(), &mut secrets).unwrap();
         assert!(!serde_json::to_string(&whole).unwrap().contains("hunter3"), "what holds it makes it sensitive");
     }
 

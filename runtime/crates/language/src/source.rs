@@ -18,7 +18,7 @@ pub struct SourceText {
     /// Byte offset of the start of each line.
     lines: Vec<usize>,
     /// Number of characters before each multiple of [`STRIDE`].
-    counted: Vec<u32>,
+    character_counts: Vec<u32>,
     /// Byte ranges that are not shown.
     hidden: Mutex<Vec<Range<usize>>>,
 }
@@ -38,11 +38,11 @@ impl SourceText {
         let text = without_byte_order_mark(text);
         let bytes = text.as_bytes();
         let lines = std::iter::once(0).chain(memchr_newlines(bytes)).collect();
-        let mut counted = vec![0];
+        let mut character_counts = vec![0];
         for block in bytes.chunks(STRIDE) {
-            counted.push(counted[counted.len() - 1] + count_characters(block));
+            character_counts.push(character_counts[character_counts.len() - 1] + count_characters(block));
         }
-        Self { name: name.into(), text, lines, counted, hidden: Mutex::default() }
+        Self { name: name.into(), text, lines, character_counts, hidden: Mutex::default() }
     }
 
     /// Creates a source text that is never shown, because all of it may be sensitive.
@@ -58,7 +58,7 @@ impl SourceText {
     }
 
     /// Returns a line with hidden characters replaced. The number of characters stays the same.
-    pub fn shown(&self, number: u32) -> String {
+    pub fn masked_line(&self, number: u32) -> String {
         let line = self.line(number);
         let start = line.as_ptr() as usize - self.text.as_ptr() as usize;
         let hidden = self.hidden.lock().unwrap_or_else(PoisonError::into_inner);
@@ -96,7 +96,7 @@ impl SourceText {
 
     fn characters_before(&self, offset: usize) -> u32 {
         let block = offset / STRIDE;
-        self.counted[block] + count_characters(&self.text.as_bytes()[block * STRIDE..offset])
+        self.character_counts[block] + count_characters(&self.text.as_bytes()[block * STRIDE..offset])
     }
 }
 
@@ -154,9 +154,9 @@ mod tests {
         let source = SourceText::new("a", "é = \"hush\" # x\nb = 1\n".to_owned());
         let start = source.text().find("hush").unwrap();
         source.hide(start..start + 4);
-        assert_eq!((source.shown(1).as_str(), source.shown(2).as_str()), ("é = \"••••\" # x", "b = 1"));
-        assert_eq!(SourceText::private("a", "a = 1\n".to_owned()).shown(1), "• • •");
-        assert_eq!(source.shown(99), "");
+        assert_eq!((source.masked_line(1).as_str(), source.masked_line(2).as_str()), ("é = \"••••\" # x", "b = 1"));
+        assert_eq!(SourceText::private("a", "a = 1\n".to_owned()).masked_line(1), "• • •");
+        assert_eq!(source.masked_line(99), "");
     }
 
     #[test]

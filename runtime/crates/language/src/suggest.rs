@@ -100,21 +100,21 @@ mod tests {
         assert!(one_of("zzz", ["a"; 30]).is_some_and(|hint| hint.ends_with("`a` and 6 more")), "what is left out is counted");
     }
 
-    fn object(wanted: &str, held: &[&str]) -> Option<String> {
-        one_of_addresses(wanted, ':', held.iter().copied())
+    fn object(name: &str, claimed: &[&str]) -> Option<String> {
+        one_of_addresses(name, ':', claimed.iter().copied())
     }
 
-    fn resource(wanted: &str, declared: &[&str]) -> Option<String> {
-        one_of_addresses(wanted, '.', declared.iter().copied())
+    fn resource(name: &str, declared: &[&str]) -> Option<String> {
+        one_of_addresses(name, '.', declared.iter().copied())
     }
 
     #[test]
     fn mistyped_addresses_are_suggested() {
-        let held = ["path:/srv/site/index.html", "path:/srv/note", "unit:nginx.service"];
+        let claimed = ["path:/srv/site/index.html", "path:/srv/note", "unit:nginx.service"];
         for slip in ["path:/srv/notes", "path:/svr/note", "pth:/srv/note", "path:/Srv/Note", "path:srv/note"] {
-            assert_eq!(object(slip, &held), Some("did you mean `path:/srv/note`?".into()), "{slip}");
+            assert_eq!(object(slip, &claimed), Some("did you mean `path:/srv/note`?".into()), "{slip}");
         }
-        assert_eq!(object("unit:ngnix.service", &held), Some("did you mean `unit:nginx.service`?".into()));
+        assert_eq!(object("unit:ngnix.service", &claimed), Some("did you mean `unit:nginx.service`?".into()));
         for slip in ["file.mot", "fil.motd", "file.motdd"] {
             assert_eq!(resource(slip, &["file.later", "file.motd"]), Some("did you mean `file.motd`?".into()), "{slip}");
         }
@@ -125,16 +125,16 @@ mod tests {
 
     #[test]
     fn addresses_need_similar_names() {
-        for (wanted, held) in [
+        for (name, claimed) in [
             ("path:/srv/note", "path:/etc/later"),
             ("path:/srv/site/shop", "path:/srv/site/docs"),
             ("unit:nginx.service", "path:/srv"),
             ("user:web", "group:web"),
         ] {
-            assert_eq!(object(wanted, &[held]), Some(format!("known here: `{held}`")), "{wanted}");
+            assert_eq!(object(name, &[claimed]), Some(format!("known here: `{claimed}`")), "{name}");
         }
-        for (wanted, declared) in [("file.motd", "file.later"), ("fil.motd", "file.later"), ("file.home", "file.current")] {
-            assert_eq!(resource(wanted, &[declared]), Some(format!("known here: `{declared}`")), "{wanted}");
+        for (name, declared) in [("file.motd", "file.later"), ("fil.motd", "file.later"), ("file.home", "file.current")] {
+            assert_eq!(resource(name, &[declared]), Some(format!("known here: `{declared}`")), "{name}");
         }
         assert_eq!(resource("file.motd", &[]), None);
     }

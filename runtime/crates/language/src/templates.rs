@@ -11,14 +11,14 @@
 use hcl_edit::Span;
 use hcl_edit::parser::parse_expr;
 use hcl_edit::template::{Directive, Element, ForDirective, HeredocTemplate, IfDirective, Strip, Template};
-use runtime_model::expression::{Expression, ExpressionKind, For, ForForm, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, ForExpression, ForForm, SourceSpan};
 use serde_json::json;
 
 use super::diagnostic::Diagnostic;
 use super::lower::Lowering;
 
 /// One piece of a template. Directives and expressions can strip the text before and after them.
-enum Piece {
+enum TemplatePiece {
     Text(String, SourceSpan),
     Value(Expression, Strip),
     If(Expression, Strip),
@@ -28,7 +28,7 @@ enum Piece {
     EndFor(Strip),
 }
 
-impl Piece {
+impl TemplatePiece {
     fn strip(&self) -> Strip {
         match self {
             Self::Text(..) => Strip::None,
@@ -80,7 +80,7 @@ impl Lowering<'_> {
         self.check_depth(whole)
     }
 
-    fn lay_out(&mut self, template: &Template, text: Text, span: &SourceSpan, pieces: &mut Vec<Piece>) {
+    fn lay_out(&mut self, template: &Template, text: Text, span: &SourceSpan, pieces: &mut Vec<TemplatePiece>) {
         let nested = if matches!(text, Text::Lines) { text } else { Text::InQuotedDirective };
         for element in template.iter() {
             match element {
@@ -89,10 +89,10 @@ impl Lowering<'_> {
                     (Text::InQuotedDirective, Some(range)) => self.unescape(range, pieces),
                     (_, range) => {
                         let span = range.map_or_else(|| span.clone(), |range| self.source.span(range));
-                        pieces.push(Piece::Text(literal.value().clone(), span));
+                        pieces.push(TemplatePiece::Text(literal.value().clone(), span));
                     }
                 },
-                Element::Interpolation(inner) => pieces.push(Piece::Value(self.expression(&inner.expr), inner.strip)),
+                Element::Interpolation(inner) => pieces.push(TemplatePiece::Value(self.expression(&inner.expr), inner.strip)),
                 Element::Directive(directive) => match directive.as_ref() {
                     Directive::If(directive) => self.lay_out_if(directive, nested, span, pieces),
                     Directive::For(directive) => self.lay_out_for(directive, nested, span, pieces),
@@ -101,16 +101,16 @@ impl Lowering<'_> {
         }
     }
 
-    fn lines(&self, range: std::ops::Range<usize>, pieces: &mut Vec<Piece>) {
+    fn lines(&self, range: std::ops::Range<usize>, pieces: &mut Vec<TemplatePiece>) {
         let mut start = range.start;
         for line in self.source.text()[range].split_inclusive('\n') {
             let span = self.source.span(start..start + line.len());
             start += line.len();
-            pieces.push(Piece::Text(line.replace("$${", "${").replace("%%{", "%{"), span));
+            pieces.push(TemplatePiece::Text(line.replace("$${", "${").replace("%%{", "%{"), span));
         }
     }
 
-    fn unescape(&mut self, range: std::ops::Range<usize>, pieces: &mut Vec<Piece>) {
+    fn unescape(&mut self, range: std::ops::Range<usize>, pieces: &mut Vec<TemplatePiece>) {
         let span = self.source.span(range.clone());
         let mut quoted = String::from('"');
         let mut characters = self.source.text()[range].chars();
@@ -124,49 +124,49 @@ impl Lowering<'_> {
             }
         }
         match parse_expr(&(quoted + "\"")) {
-            Ok(hcl_edit::expr::Expression::String(text)) => pieces.push(Piece::Text(text.value().clone(), span)),
+            Ok(hcl_edit::expr::Expression::String(text)) => pieces.push(TemplatePiece::Text(text.value().clone(), span)),
             _ => self
                 .errors
                 .push(Diagnostic::error(&span, "invalid escape in a string").hint("write a backslash as `\\\\`".to_owned())),
         }
     }
 
-    fn lay_out_if(&mut self, directive: &IfDirective, text: Text, span: &SourceSpan, pieces: &mut Vec<Piece>) {
+    fn lay_out_if(&mut self, directive: &IfDirective, text: Text, span: &SourceSpan, pieces: &mut Vec<TemplatePiece>) {
         let condition = self.expression(&directive.if_expr.cond_expr);
-        pieces.push(Piece::If(condition, directive.if_expr.strip));
+        pieces.push(TemplatePiece::If(condition, directive.if_expr.strip));
         self.lay_out(&directive.if_expr.template, text, span, pieces);
         if let Some(otherwise) = &directive.else_expr {
-            pieces.push(Piece::Else(otherwise.strip));
+            pieces.push(TemplatePiece::Else(otherwise.strip));
             self.lay_out(&otherwise.template, text, span, pieces);
         }
-        pieces.push(Piece::EndIf(directive.endif_expr.strip));
+        pieces.push(TemplatePiece::EndIf(directive.endif_expr.strip));
     }
 
-    fn lay_out_for(&mut self, directive: &ForDirective, text: Text, span: &SourceSpan, pieces: &mut Vec<Piece>) {
+    fn lay_out_for(&mut self, directive: &ForDirective, text: Text, span: &SourceSpan, pieces: &mut Vec<TemplatePiece>) {
         let intro = &directive.for_expr;
         let of = self.expression(&intro.collection_expr);
         let value = intro.value_var.as_str().to_owned();
         let key = intro.key_var.as_ref().map(|key| key.as_str().to_owned());
         let value_span = self.span(intro.value_var.span());
         let depth = self.bind(key.as_deref(), &value, &value_span);
-        pieces.push(Piece::For { key, value, of, strip: intro.strip });
+        pieces.push(TemplatePiece::For { key, value, of, strip: intro.strip });
         self.lay_out(&intro.template, text, span, pieces);
         self.bound.truncate(depth);
-        pieces.push(Piece::EndFor(directive.endfor_expr.strip));
+        pieces.push(TemplatePiece::EndFor(directive.endfor_expr.strip));
     }
 }
 
 /// Applies strip markers to the text pieces next to them.
-fn strip(pieces: &mut [Piece]) {
+fn strip(pieces: &mut [TemplatePiece]) {
     for index in 0..pieces.len() {
         let marker = pieces[index].strip();
         if marker.strip_start()
-            && let Some(Piece::Text(text, _)) = index.checked_sub(1).map(|before| &mut pieces[before])
+            && let Some(TemplatePiece::Text(text, _)) = index.checked_sub(1).map(|before| &mut pieces[before])
         {
             text.truncate(text.trim_end().len());
         }
         if marker.strip_end()
-            && let Some(Piece::Text(text, _)) = pieces.get_mut(index + 1)
+            && let Some(TemplatePiece::Text(text, _)) = pieces.get_mut(index + 1)
         {
             *text = text.trim_start().to_owned();
         }
@@ -175,12 +175,12 @@ fn strip(pieces: &mut [Piece]) {
 
 /// Removes the whitespace that all lines begin with. Ignores blank lines and leaves them
 /// unchanged.
-fn dedent(pieces: &mut [Piece]) {
+fn dedent(pieces: &mut [TemplatePiece]) {
     let mut shared = usize::MAX;
     let mut starts = Vec::new();
     let mut at_start = true;
     for (index, piece) in pieces.iter().enumerate() {
-        let Piece::Text(text, _) = piece else {
+        let TemplatePiece::Text(text, _) = piece else {
             if at_start {
                 shared = 0;
             }
@@ -195,35 +195,39 @@ fn dedent(pieces: &mut [Piece]) {
         at_start = text.ends_with('\n');
     }
     for index in starts {
-        if let Piece::Text(text, _) = &mut pieces[index] {
+        if let TemplatePiece::Text(text, _) = &mut pieces[index] {
             *text = text.chars().skip(shared).collect();
         }
     }
 }
 
 /// A directive that is still open.
-enum Open {
+enum OpenDirective {
     If { condition: Expression, then: Option<Vec<Expression>> },
     For { key: Option<String>, value: String, of: Expression },
 }
 
 /// Converts the pieces to an expression. The parser guarantees that directives are balanced.
-fn build(pieces: Vec<Piece>, span: &SourceSpan) -> Expression {
+fn build(pieces: Vec<TemplatePiece>, span: &SourceSpan) -> Expression {
     let mut parts: Vec<Expression> = Vec::new();
-    let mut open: Vec<(Open, Vec<Expression>)> = Vec::new();
-    let single = matches!(pieces.as_slice(), [Piece::Value(..)]);
+    let mut open: Vec<(OpenDirective, Vec<Expression>)> = Vec::new();
+    let single = matches!(pieces.as_slice(), [TemplatePiece::Value(..)]);
     for piece in pieces {
         match piece {
-            Piece::Text(text, span) => push_text(&mut parts, text, &span),
-            Piece::Value(value, _) => parts.push(value),
-            Piece::If(condition, _) => open.push((Open::If { condition, then: None }, std::mem::take(&mut parts))),
-            Piece::For { key, value, of, .. } => open.push((Open::For { key, value, of }, std::mem::take(&mut parts))),
-            Piece::Else(_) => {
-                if let Some((Open::If { then, .. }, _)) = open.last_mut() {
+            TemplatePiece::Text(text, span) => push_text(&mut parts, text, &span),
+            TemplatePiece::Value(value, _) => parts.push(value),
+            TemplatePiece::If(condition, _) => {
+                open.push((OpenDirective::If { condition, then: None }, std::mem::take(&mut parts)))
+            }
+            TemplatePiece::For { key, value, of, .. } => {
+                open.push((OpenDirective::For { key, value, of }, std::mem::take(&mut parts)))
+            }
+            TemplatePiece::Else(_) => {
+                if let Some((OpenDirective::If { then, .. }, _)) = open.last_mut() {
                     *then = Some(std::mem::take(&mut parts));
                 }
             }
-            Piece::EndIf(_) | Piece::EndFor(_) => {
+            TemplatePiece::EndIf(_) | TemplatePiece::EndFor(_) => {
                 if let Some((directive, before)) = open.pop() {
                     let inner = std::mem::replace(&mut parts, before);
                     parts.push(close(directive, inner));
@@ -249,9 +253,9 @@ fn push_text(parts: &mut Vec<Expression>, text: String, span: &SourceSpan) {
     }
 }
 
-fn close(directive: Open, inner: Vec<Expression>) -> Expression {
+fn close(directive: OpenDirective, inner: Vec<Expression>) -> Expression {
     match directive {
-        Open::If { condition, then } => {
+        OpenDirective::If { condition, then } => {
             let span = condition.span.clone();
             let (then, otherwise) = match then {
                 Some(then) => (then, inner),
@@ -260,11 +264,11 @@ fn close(directive: Open, inner: Vec<Expression>) -> Expression {
             let (then, otherwise) = (Box::new(text_of(then, &span)), Box::new(text_of(otherwise, &span)));
             Expression { kind: ExpressionKind::If { condition: Box::new(condition), then, otherwise }, span }
         }
-        Open::For { key, value, of } => {
+        OpenDirective::For { key, value, of } => {
             let span = of.span.clone();
             let body = text_of(inner, &span);
             Expression {
-                kind: ExpressionKind::For(Box::new(For { key, value, of, condition: None, form: ForForm::Text, body })),
+                kind: ExpressionKind::For(Box::new(ForExpression { key, value, of, condition: None, form: ForForm::Text, body })),
                 span,
             }
         }

@@ -27,7 +27,7 @@ pub const MAX_VALUE_DEPTH: u32 = 48;
 
 /// Content of a value. Debug output shows only its type.
 #[derive(Clone, PartialEq)]
-pub enum Data {
+pub enum ValueData {
     Null,
     Bool(bool),
     /// A number that `number::check` accepts.
@@ -44,7 +44,7 @@ pub enum Data {
     Failed(Arc<Diagnostic>),
 }
 
-impl Data {
+impl ValueData {
     /// Returns the type with its article, for messages.
     fn kind(&self) -> &'static str {
         match self {
@@ -61,7 +61,7 @@ impl Data {
     }
 }
 
-impl fmt::Debug for Data {
+impl fmt::Debug for ValueData {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())
     }
@@ -71,7 +71,7 @@ impl fmt::Debug for Data {
 /// and the marks.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Value {
-    data: Data,
+    data: ValueData,
     marks: Marks,
     pub(super) notation: Notation,
     weight: u64,
@@ -101,7 +101,7 @@ pub enum ValueError {
 }
 
 impl Value {
-    fn scalar(data: Data, weight: u64) -> Self {
+    fn scalar(data: ValueData, weight: u64) -> Self {
         Self {
             data,
             marks: Marks::default(),
@@ -117,15 +117,15 @@ impl Value {
     /// Creates a value that refers to a resource.
     pub fn resource(id: &ResourceId) -> Self {
         let weight = id.name.as_str().len() as u64 + 64;
-        Self { resources: true, ..Self::scalar(Data::Resource(id.clone()), weight) }.marked(&Marks::resource(id))
+        Self { resources: true, ..Self::scalar(ValueData::Resource(id.clone()), weight) }.marked(&Marks::resource(id))
     }
 
     pub fn null() -> Self {
-        Self::scalar(Data::Null, 4)
+        Self::scalar(ValueData::Null, 4)
     }
 
     pub fn bool(flag: bool) -> Self {
-        Self::scalar(Data::Bool(flag), 5)
+        Self::scalar(ValueData::Bool(flag), 5)
     }
 
     /// Creates a number.
@@ -133,65 +133,53 @@ impl Value {
     /// # Errors
     /// If it is not finite or is beyond 2^53.
     pub fn number(number: f64) -> Result<Self, ValueError> {
-        number::check(number).map(|number| Self::scalar(Data::Number(number), 8)).map_err(|_| ValueError::Number)
+        number::check(number).map(|number| Self::scalar(ValueData::Number(number), 8)).map_err(|_| ValueError::Number)
     }
 
     /// Creates a number from the size of a collection.
     pub fn count(count: usize) -> Self {
-        Self::scalar(Data::Number(count as f64), 8)
+        Self::scalar(ValueData::Number(count as f64), 8)
     }
 
     /// Creates a string.
-    ///
-    /// # Errors
-    /// If it is too large.
     pub fn text(text: impl Into<Arc<str>>) -> Result<Self, ValueError> {
         let text = text.into();
         let weight = text.len() as u64 + 2;
-        Self::scalar(Data::Text(text), weight).checked()
+        Self::scalar(ValueData::Text(text), weight).checked()
     }
 
     /// Creates a list.
-    ///
-    /// # Errors
-    /// If it is too large or too deep.
     pub fn list(items: Vec<Value>) -> Result<Self, ValueError> {
-        Self::composite(measure(items.iter(), 0), Data::List(Arc::new(items)))
+        Self::composite(measure(items.iter(), 0), ValueData::List(Arc::new(items)))
     }
 
     /// Creates an object.
-    ///
-    /// # Errors
-    /// If it is too large or too deep.
     pub fn object(members: BTreeMap<String, Value>) -> Result<Self, ValueError> {
         let keys = members.keys().map(|key| key.len() as u64 + 4).sum();
-        Self::composite(measure(members.values(), keys), Data::Object(Arc::new(members)))
+        Self::composite(measure(members.values(), keys), ValueData::Object(Arc::new(members)))
     }
 
     /// Creates a value that the node computes by `expression`. Lists and objects in the result do
     /// not count towards its depth.
-    ///
-    /// # Errors
-    /// If the expression is too large or too deep.
     pub fn deferred(expression: Expression, marks: Marks) -> Result<Self, ValueError> {
         if expression.depth() > MAX_EXPRESSION_DEPTH {
             return Err(ValueError::ExpressionTooDeep);
         }
         let weight = weigh(&expression);
-        check_left_over(weight)?;
+        check_deferred_weight(weight)?;
         let mut resources = false;
         expression.walk(&mut |part| resources |= matches!(part.kind, ExpressionKind::Address(_)));
-        Self { marks, known: false, resources, ..Self::scalar(Data::Deferred(Arc::new(expression)), weight) }.checked()
+        Self { marks, known: false, resources, ..Self::scalar(ValueData::Deferred(Arc::new(expression)), weight) }.checked()
     }
 
     /// Creates a member whose evaluation failed.
     pub fn failed(error: Diagnostic) -> Self {
         let weight = 48 + error.summary.len() as u64;
-        Self { failed: true, known: false, ..Self::scalar(Data::Failed(Arc::new(error)), weight) }
+        Self { failed: true, known: false, ..Self::scalar(ValueData::Failed(Arc::new(error)), weight) }
     }
 
-    fn composite(measured: Measured, data: Data) -> Result<Self, ValueError> {
-        let Measured { weight, depth, known, failed, resources } = measured;
+    fn composite(measured: ValueMetrics, data: ValueData) -> Result<Self, ValueError> {
+        let ValueMetrics { weight, depth, known, failed, resources } = measured;
         Self { data, marks: Marks::default(), notation: Notation::Usual, weight, depth, known, failed, resources }.checked()
     }
 
@@ -247,9 +235,9 @@ impl Value {
     #[must_use]
     pub fn revealed(&self) -> Self {
         let data = match &self.data {
-            Data::List(items) => Data::List(Arc::new(items.iter().map(Self::revealed).collect())),
-            Data::Object(members) => {
-                Data::Object(Arc::new(members.iter().map(|(key, value)| (key.clone(), value.revealed())).collect()))
+            ValueData::List(items) => ValueData::List(Arc::new(items.iter().map(Self::revealed).collect())),
+            ValueData::Object(members) => {
+                ValueData::Object(Arc::new(members.iter().map(|(key, value)| (key.clone(), value.revealed())).collect()))
             }
             other => other.clone(),
         };
@@ -266,7 +254,7 @@ impl Value {
         }
     }
 
-    pub fn data(&self) -> &Data {
+    pub fn data(&self) -> &ValueData {
         &self.data
     }
 
@@ -279,8 +267,8 @@ impl Value {
     pub fn marks(&self) -> Marks {
         let mut marks = self.marks.clone();
         match &self.data {
-            Data::List(items) => items.iter().for_each(|item| marks.join(&item.marks())),
-            Data::Object(members) => members.values().for_each(|value| marks.join(&value.marks())),
+            ValueData::List(items) => items.iter().for_each(|item| marks.join(&item.marks())),
+            ValueData::Object(members) => members.values().for_each(|value| marks.join(&value.marks())),
             _ => {}
         }
         marks
@@ -294,9 +282,9 @@ impl Value {
     /// Returns true if a part is deferred. A failed part is not known either, but is not deferred.
     pub fn has_deferred(&self) -> bool {
         match self.data() {
-            Data::Deferred(_) => true,
-            Data::List(items) if !self.known => items.iter().any(Self::has_deferred),
-            Data::Object(members) if !self.known => members.values().any(Self::has_deferred),
+            ValueData::Deferred(_) => true,
+            ValueData::List(items) if !self.known => items.iter().any(Self::has_deferred),
+            ValueData::Object(members) if !self.known => members.values().any(Self::has_deferred),
             _ => false,
         }
     }
@@ -310,34 +298,31 @@ impl Value {
     pub fn resources(&self) -> Vec<&ResourceId> {
         match &self.data {
             _ if !self.resources => Vec::new(),
-            Data::Resource(id) => vec![id],
-            Data::Deferred(expression) => {
+            ValueData::Resource(id) => vec![id],
+            ValueData::Deferred(expression) => {
                 let mut resources = Vec::new();
                 expression.walk(&mut |part| {
                     resources.extend(if let ExpressionKind::Address(id) = &part.kind { Some(id) } else { None })
                 });
                 resources
             }
-            Data::List(items) => items.iter().flat_map(Self::resources).collect(),
-            Data::Object(members) => members.values().flat_map(Self::resources).collect(),
+            ValueData::List(items) => items.iter().flat_map(Self::resources).collect(),
+            ValueData::Object(members) => members.values().flat_map(Self::resources).collect(),
             _ => Vec::new(),
         }
     }
 
     /// Replaces each resource with its address as text.
-    ///
-    /// # Errors
-    /// If the value becomes too large.
     pub fn with_addresses(&self) -> Result<Self, ValueError> {
         let value = match &self.data {
             _ if !self.resources => return Ok(self.clone()),
-            Data::Resource(id) => Self::text(id.to_string()),
-            Data::List(items) => Self::list(items.iter().map(Self::with_addresses).collect::<Result<_, _>>()?),
-            Data::Object(members) => {
+            ValueData::Resource(id) => Self::text(id.to_string()),
+            ValueData::List(items) => Self::list(items.iter().map(Self::with_addresses).collect::<Result<_, _>>()?),
+            ValueData::Object(members) => {
                 let members = members.iter().map(|(key, value)| Ok((key.clone(), value.with_addresses()?)));
                 Self::object(members.collect::<Result<_, ValueError>>()?)
             }
-            Data::Deferred(expression) => {
+            ValueData::Deferred(expression) => {
                 let with_addresses = expression.as_ref().clone().map_leaves(&mut |leaf| match leaf {
                     ExpressionKind::Address(id) => ExpressionKind::Literal(Json::String(id.to_string())),
                     leaf => leaf,
@@ -353,9 +338,9 @@ impl Value {
     pub fn failures(&self) -> Vec<&Diagnostic> {
         match &self.data {
             _ if !self.failed => Vec::new(),
-            Data::Failed(error) => vec![error],
-            Data::List(items) => items.iter().flat_map(Self::failures).collect(),
-            Data::Object(members) => members.values().flat_map(Self::failures).collect(),
+            ValueData::Failed(error) => vec![error],
+            ValueData::List(items) => items.iter().flat_map(Self::failures).collect(),
+            ValueData::Object(members) => members.values().flat_map(Self::failures).collect(),
             _ => Vec::new(),
         }
     }
@@ -369,10 +354,10 @@ impl Value {
     /// types differ.
     pub fn same(&self, other: &Value) -> bool {
         match (&self.data, &other.data) {
-            (Data::List(left), Data::List(right)) => {
+            (ValueData::List(left), ValueData::List(right)) => {
                 left.len() == right.len() && left.iter().zip(right.iter()).all(|(left, right)| left.same(right))
             }
-            (Data::Object(left), Data::Object(right)) => {
+            (ValueData::Object(left), ValueData::Object(right)) => {
                 let pairs = || left.iter().zip(right.iter());
                 left.len() == right.len() && pairs().all(|(left, right)| left.0 == right.0 && left.1.same(right.1))
             }
@@ -388,16 +373,16 @@ impl Value {
     /// Returns the value as JSON, if every part is known and none is a resource.
     pub fn json(&self) -> Option<Json> {
         Some(match &self.data {
-            Data::Null => Json::Null,
-            Data::Bool(flag) => Json::Bool(*flag),
-            Data::Number(number) => number::to_json(*number).ok()?,
-            Data::Text(text) => Json::String(text.to_string()),
-            Data::List(items) => Json::Array(items.iter().map(Self::json).collect::<Option<_>>()?),
-            Data::Object(members) => {
+            ValueData::Null => Json::Null,
+            ValueData::Bool(flag) => Json::Bool(*flag),
+            ValueData::Number(number) => number::to_json(*number).ok()?,
+            ValueData::Text(text) => Json::String(text.to_string()),
+            ValueData::List(items) => Json::Array(items.iter().map(Self::json).collect::<Option<_>>()?),
+            ValueData::Object(members) => {
                 let members = members.iter().map(|(key, value)| Some((key.clone(), value.json()?)));
                 Json::Object(members.collect::<Option<Map<_, _>>>()?)
             }
-            Data::Resource(_) | Data::Deferred(_) | Data::Failed(_) => return None,
+            ValueData::Resource(_) | ValueData::Deferred(_) | ValueData::Failed(_) => return None,
         })
     }
 
@@ -414,18 +399,18 @@ impl Value {
             return Expression::new(self.known_kind(sensitive), span);
         }
         match &self.data {
-            Data::List(items) => {
+            ValueData::List(items) => {
                 let items = items.iter().map(|item| item.residual_within(span, sensitive)).collect();
                 Expression::new(ExpressionKind::List(items), span)
             }
-            Data::Object(members) => {
+            ValueData::Object(members) => {
                 let key = |key: &String| Expression::new(ExpressionKind::Literal(Json::String(key.clone())), span);
                 let member = |(name, value): (&String, &Value)| (key(name), value.residual_within(span, sensitive));
                 Expression::new(ExpressionKind::Object(members.iter().map(member).collect()), span)
             }
-            Data::Resource(id) => Expression::new(ExpressionKind::Address(id.clone()), span),
-            Data::Deferred(expression) => expression.as_ref().clone(),
-            Data::Failed(error) => {
+            ValueData::Resource(id) => Expression::new(ExpressionKind::Address(id.clone()), span),
+            ValueData::Deferred(expression) => expression.as_ref().clone(),
+            ValueData::Failed(error) => {
                 Expression::new(ExpressionKind::Fail(error.summary.clone()), error.span.as_ref().unwrap_or(span))
             }
             _ => Expression::new(self.known_kind(sensitive), span),
@@ -442,7 +427,7 @@ impl Value {
     }
 }
 
-struct Measured {
+struct ValueMetrics {
     weight: u64,
     depth: u32,
     known: bool,
@@ -450,9 +435,9 @@ struct Measured {
     resources: bool,
 }
 
-fn measure<'v>(values: impl Iterator<Item = &'v Value>, start: u64) -> Measured {
-    let empty = Measured { weight: start + 2, depth: 1, known: true, failed: false, resources: false };
-    values.fold(empty, |sum, value| Measured {
+fn measure<'v>(values: impl Iterator<Item = &'v Value>, start: u64) -> ValueMetrics {
+    let empty = ValueMetrics { weight: start + 2, depth: 1, known: true, failed: false, resources: false };
+    values.fold(empty, |sum, value| ValueMetrics {
         weight: sum.weight.saturating_add(value.weight + 1),
         depth: sum.depth.max(value.depth + 1),
         known: sum.known && value.known,
@@ -462,10 +447,7 @@ fn measure<'v>(values: impl Iterator<Item = &'v Value>, start: u64) -> Measured 
 }
 
 /// Checks the weight of a deferred expression before it is built.
-///
-/// # Errors
-/// If it is too large.
-pub fn check_left_over(weight: u64) -> Result<(), ValueError> {
+pub fn check_deferred_weight(weight: u64) -> Result<(), ValueError> {
     if weight > MAX_LEFT_OVER { Err(ValueError::ExpressionTooLarge) } else { Ok(()) }
 }
 

@@ -15,9 +15,6 @@ use serde_json::Value as Json;
 pub const MAX_EXACT_INTEGER: u64 = 1 << 53;
 
 /// Returns the canonical text of `json`.
-///
-/// # Errors
-/// If `serde_jcs` cannot write it.
 pub fn text(json: &Json) -> Result<String, serde_json::Error> {
     let is_plain = is_canonical_as_written(json, usize::MAX).unwrap_or(false);
     if is_plain { serde_json::to_string(json) } else { serde_jcs::to_string(json) }
@@ -27,16 +24,16 @@ pub fn text(json: &Json) -> Result<String, serde_json::Error> {
 /// integers.
 ///
 /// # Errors
-/// Returns [`Unfit`] before anything is written.
-pub fn text_of_bounded(json: &Json, levels: usize) -> Result<String, Unfit> {
+/// Returns [`CanonicalJsonError`] before anything is written.
+pub fn text_of_bounded(json: &Json, levels: usize) -> Result<String, CanonicalJsonError> {
     let is_plain = is_canonical_as_written(json, levels)?;
     let written = if is_plain { serde_json::to_string(json) } else { serde_jcs::to_string(json) };
-    written.map_err(|error| Unfit::Unwritable(error.to_string()))
+    written.map_err(|error| CanonicalJsonError::Unwritable(error.to_string()))
 }
 
 /// Reason why a value has no canonical text within the limits.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unfit {
+pub enum CanonicalJsonError {
     /// Nesting deeper than the limit.
     #[error("the JSON is nested too deeply")]
     TooDeep,
@@ -50,20 +47,17 @@ pub enum Unfit {
 
 /// Returns the canonical text of a value that was read from JSON. Such a value has no number that
 /// JSON cannot express.
-///
-/// # Errors
-/// If it cannot be written.
 pub fn text_of_read<T: Serialize>(value: &T) -> Result<String, serde_json::Error> {
     text(&serde_json::to_value(value)?)
 }
 
 /// Returns true if `serde_json` certainly writes `json` in canonical form. A false result may be a
-/// false alarm. The same walk finds values that are `Unfit`.
-fn is_canonical_as_written(json: &Json, levels: usize) -> Result<bool, Unfit> {
+/// false alarm. The same walk finds values that are `CanonicalJsonError`.
+fn is_canonical_as_written(json: &Json, levels: usize) -> Result<bool, CanonicalJsonError> {
     match json {
         Json::Null | Json::Bool(_) | Json::String(_) => Ok(true),
         Json::Number(number) => match number.as_u64().or_else(|| number.as_i64().map(i64::unsigned_abs)) {
-            Some(size) if size > MAX_EXACT_INTEGER => Err(Unfit::Inexact),
+            Some(size) if size > MAX_EXACT_INTEGER => Err(CanonicalJsonError::Inexact),
             size => Ok(size.is_some()),
         },
         Json::Array(items) => all_canonical_as_written(items, levels),
@@ -75,9 +69,9 @@ fn is_canonical_as_written(json: &Json, levels: usize) -> Result<bool, Unfit> {
     }
 }
 
-fn all_canonical_as_written<'j>(members: impl IntoIterator<Item = &'j Json>, levels: usize) -> Result<bool, Unfit> {
+fn all_canonical_as_written<'j>(members: impl IntoIterator<Item = &'j Json>, levels: usize) -> Result<bool, CanonicalJsonError> {
     members.into_iter().try_fold(true, |all, member| {
-        let levels = levels.checked_sub(1).ok_or(Unfit::TooDeep)?;
+        let levels = levels.checked_sub(1).ok_or(CanonicalJsonError::TooDeep)?;
         Ok(is_canonical_as_written(member, levels)? && all)
     })
 }
@@ -91,9 +85,6 @@ pub struct CanonicalJson(Arc<str>);
 
 impl CanonicalJson {
     /// Converts `json` to its canonical text.
-    ///
-    /// # Errors
-    /// Same as [`text`].
     pub fn new(json: &Json) -> Result<Self, serde_json::Error> {
         text(json).map(Self::from_canonical)
     }
@@ -173,14 +164,14 @@ mod tests {
     #[test]
     fn canonical_json_round_trips_without_debug_leak() {
         let json = json!({"path": "/etc/motd", "mode": 420, "a": [true, null, 1.5]});
-        let kept = CanonicalJson::new(&json).unwrap();
-        assert_eq!(kept.text(), r#"{"a":[true,null,1.5],"mode":420,"path":"/etc/motd"}"#);
-        assert_eq!(kept.json(), json);
-        assert!(!format!("{kept:?}").contains("motd"));
-        assert_eq!(serde_json::to_value(&kept).unwrap(), json);
+        let canonical = CanonicalJson::new(&json).unwrap();
+        assert_eq!(canonical.text(), r#"{"a":[true,null,1.5],"mode":420,"path":"/etc/motd"}"#);
+        assert_eq!(canonical.json(), json);
+        assert!(!format!("{canonical:?}").contains("motd"));
+        assert_eq!(serde_json::to_value(&canonical).unwrap(), json);
         let read: CanonicalJson =
             serde_json::from_str(" {\"path\":\"/etc/m\\u006ftd\", \"mode\":4.2e2, \"a\":[true,null,1.5]}").unwrap();
-        assert_eq!(read.text(), kept.text(), "whatever form it is read from");
+        assert_eq!(read.text(), canonical.text(), "whatever form it is read from");
     }
 
     #[test]
@@ -198,9 +189,13 @@ mod tests {
     fn bounded_text_rejects_deep_or_inexact() {
         let nested = |levels: usize| (0..levels).fold(json!(1), |inner, _| json!([inner]));
         assert_eq!(text_of_bounded(&nested(3), 3).unwrap(), "[[[1]]]");
-        assert_eq!(text_of_bounded(&json!({"é": nested(3)}), 3), Err(Unfit::TooDeep), "also behind what is not plain");
+        assert_eq!(
+            text_of_bounded(&json!({"é": nested(3)}), 3),
+            Err(CanonicalJsonError::TooDeep),
+            "also behind what is not plain"
+        );
         for inexact in [json!((1_u64 << 53) + 1), json!(-(1_i64 << 53) - 1), json!({"é": 1, "x": [1.5, u64::MAX]})] {
-            assert_eq!(text_of_bounded(&inexact, 3), Err(Unfit::Inexact), "{inexact}");
+            assert_eq!(text_of_bounded(&inexact, 3), Err(CanonicalJsonError::Inexact), "{inexact}");
         }
         let exact = json!([1_u64 << 53, -(1_i64 << 53), 1e300, {"\u{10000}": 1, "\u{ffff}": 2}]);
         assert_eq!(text_of_bounded(&exact, 3).unwrap(), serde_jcs::to_string(&exact).unwrap());

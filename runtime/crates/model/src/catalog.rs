@@ -17,7 +17,7 @@ use super::expression::{Expression, ExpressionKind, SourceSpan};
 use super::health::Health;
 use super::ids::{OwnerName, ProviderName, ResourceId, SecretName, SecretSlot, TypeName};
 use super::key::Key;
-use super::kind::Unshown;
+use super::kind::RedactedJson;
 use super::provider::module_name;
 
 /// The only catalog version that this program writes and reads.
@@ -281,8 +281,12 @@ impl fmt::Debug for ProviderOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Compiled { options, semantics, added } => {
-                let shown = Unshown(options);
-                f.debug_struct("Compiled").field("options", &shown).field("semantics", semantics).field("added", added).finish()
+                let redacted = RedactedJson(options);
+                f.debug_struct("Compiled")
+                    .field("options", &redacted)
+                    .field("semantics", semantics)
+                    .field("added", added)
+                    .finish()
             }
             Self::Deferred { attributes, sources, added } => f
                 .debug_struct("Deferred")

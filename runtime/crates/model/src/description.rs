@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 pub use self::attribute_type::{AttributeType, InvalidTypeError, holds_reserved_key, is_secret_slot};
 pub use self::text_form::TextForm;
 use super::ids::TypeName;
-use super::kind::Unshown;
+use super::kind::RedactedJson;
 
 /// Description of a resource type by its module. docs/module-authoring.md explains each part.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -66,7 +66,7 @@ impl Description {
 
     /// Returns the attribute with this canonical name or alias.
     pub fn attribute(&self, name: &str) -> Option<&Attribute> {
-        spelled(&self.attributes, name)
+        find_attribute(&self.attributes, name)
     }
 
     /// Returns the attributes of the child block with this name. `None` returns the type's own
@@ -93,12 +93,12 @@ impl Description {
 }
 
 /// Returns all names and aliases that a message may suggest. Destructive attributes are left out.
-pub fn harmless(attributes: &[Attribute]) -> BTreeSet<&str> {
+pub fn suggestible_names(attributes: &[Attribute]) -> BTreeSet<&str> {
     attributes.iter().filter(|attribute| !attribute.destructive).flat_map(Attribute::spellings).collect()
 }
 
 /// Returns the attribute with this canonical name or alias.
-pub fn spelled<'a>(attributes: &'a [Attribute], name: &str) -> Option<&'a Attribute> {
+pub fn find_attribute<'a>(attributes: &'a [Attribute], name: &str) -> Option<&'a Attribute> {
     attributes.iter().find(|a| a.name == name || a.aliases.iter().any(|alias| alias == name))
 }
 
@@ -159,7 +159,7 @@ pub struct Block {
 impl Block {
     /// Returns the attribute with this canonical name or alias.
     pub fn attribute(&self, name: &str) -> Option<&Attribute> {
-        spelled(&self.attributes, name)
+        find_attribute(&self.attributes, name)
     }
 
     /// Returns the syntax of the block for messages: `vhost "LABEL" { … }`.
@@ -218,11 +218,11 @@ pub enum AttributeMismatch {
     #[error("`{attribute}` may not be null")]
     Null { attribute: String },
     /// Value of another type.
-    #[error("`{attribute}` must be {wanted}, not {found}")]
+    #[error("`{attribute}` must be {expected}, not {found}")]
     Type {
         attribute: String,
         /// Type of the attribute, for messages.
-        wanted: String,
+        expected: String,
         /// Kind of the given value, for messages.
         found: String,
     },
@@ -245,7 +245,7 @@ impl fmt::Debug for Attribute {
             .field("aliases", &self.aliases)
             .field("attribute_type", &self.attribute_type)
             .field("flags", &flags)
-            .field("default", &self.default.as_ref().map(Unshown))
+            .field("default", &self.default.as_ref().map(RedactedJson))
             .field("checksum_of", &self.checksum_of)
             .finish_non_exhaustive()
     }
@@ -269,10 +269,10 @@ impl Attribute {
             return Err(AttributeMismatch::Null { attribute: self.name.clone() });
         }
         if !self.attribute_type.accepts(&value) {
-            let wanted = self.attribute_type.to_string();
+            let expected = self.attribute_type.to_string();
             return Err(AttributeMismatch::Type {
                 attribute: self.name.clone(),
-                wanted,
+                expected,
                 found: self.attribute_type.found(&value),
             });
         }

@@ -72,9 +72,6 @@ impl<K> TypedDigest<K> {
     }
 
     /// Parses 64 lower-case hex digits, without `sha256:`.
-    ///
-    /// # Errors
-    /// If `text` is anything else.
     pub fn from_hex(text: &str) -> Result<Self, TypedDigestError> {
         let error = || TypedDigestError { found: truncate(text, 80) };
         if text.bytes().any(|byte| byte.is_ascii_uppercase()) {

@@ -115,7 +115,7 @@ pub enum ExpressionKind {
     /// `{…}`: pairs of key and value.
     Object(Vec<(Expression, Expression)>),
     /// `[for …]`, `{for …}` or `%{ for … }`.
-    For(Box<For>),
+    For(Box<ForExpression>),
     /// Sensitive value that the controller knows. In a catalog it becomes [`ExpressionKind::Secret`].
     Hidden(SecretValue),
     /// Sensitive value in the bundle's secrets layer.
@@ -147,7 +147,7 @@ pub enum EachPart {
 
 /// A `for` expression.
 #[derive(Debug, Clone, PartialEq)]
-pub struct For {
+pub struct ForExpression {
     /// Name of the variable for the key or index.
     pub key: Option<String>,
     /// Name of the variable for the value.
@@ -347,7 +347,7 @@ impl Expression {
     }
 }
 
-impl For {
+impl ForExpression {
     fn map_leaves(self, change: &mut dyn FnMut(ExpressionKind) -> ExpressionKind) -> Self {
         let Self { key, value, of, condition, form, body } = self;
         let of = of.map_leaves(change);

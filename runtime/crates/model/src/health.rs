@@ -68,7 +68,7 @@ pub enum HealthStatus {
 
 impl HealthStatus {
     /// Returns true if the resource counts as converged.
-    pub const fn is_well(self) -> bool {
+    pub const fn is_healthy(self) -> bool {
         matches!(self, HealthStatus::Pending | HealthStatus::Ok | HealthStatus::Warning)
     }
 

@@ -253,9 +253,6 @@ impl ResourceId {
     }
 
     /// Returns the address of a role: `role.web`.
-    ///
-    /// # Errors
-    /// If the name is invalid.
     pub fn of_role(name: &str) -> Result<Self, NameError> {
         Ok(Self { type_name: ROLE.parse()?, name: name.parse()? })
     }
@@ -266,9 +263,6 @@ impl ResourceId {
     }
 
     /// Returns the address that a resource of a role has in the manifest that uses the role.
-    ///
-    /// # Errors
-    /// If the name would be too long.
     pub fn within(&self, role: &Self) -> Result<Self, NameError> {
         Ok(Self { type_name: self.type_name.clone(), name: format!("{}/{}", role.name, self.name).parse()? })
     }

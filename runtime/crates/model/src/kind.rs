@@ -17,9 +17,9 @@ pub fn kind_of(json: &Json) -> &'static str {
 }
 
 /// Wrapper whose debug output shows only the type of the value.
-pub struct Unshown<'j>(pub &'j Json);
+pub struct RedactedJson<'j>(pub &'j Json);
 
-impl fmt::Debug for Unshown<'_> {
+impl fmt::Debug for RedactedJson<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(kind_of(self.0))
     }

@@ -25,5 +25,6 @@ pub mod provider;
 pub mod report;
 pub mod saved_plan;
 pub mod secret;
+pub mod source_trace;
 pub mod undo_limits;
 pub mod units;

@@ -34,9 +34,6 @@ pub struct ProviderDescription {
 
 impl ProviderDescription {
     /// Returns the name of its module in policy: `TYPE_NAME`.
-    ///
-    /// # Errors
-    /// If the name is too long.
     pub fn module_name(&self) -> Result<TypeName, super::ids::NameError> {
         module_name(&self.type_name, &self.name)
     }
@@ -74,9 +71,6 @@ impl ProviderDescription {
 }
 
 /// Returns the name of a provider's module, for example `package_apt`.
-///
-/// # Errors
-/// If the name is too long.
 pub fn module_name(type_name: &TypeName, provider: &ProviderName) -> Result<TypeName, super::ids::NameError> {
     format!("{type_name}_{provider}").parse()
 }

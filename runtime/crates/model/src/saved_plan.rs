@@ -59,10 +59,10 @@ pub fn difference(planned: &ResourceReport, needed: &ResourceReport, selectors: 
     };
     // The file has no difference between null and no value.
     let values = |change: &Change| [&change.before, &change.after].map(|value| value.clone().unwrap_or_default());
-    let is_shown =
+    let is_planned =
         |change: &Change| planned.changes.iter().any(|it| it.attribute == change.attribute && values(it) == values(change));
     let mut replacing = needed.changes.iter().filter(|it| needed.action == Action::Replace && selectors.replaces(&it.attribute));
-    if let Some(other) = replacing.find(|it| !(is_pending(it) || planned.action == Action::Replace && is_shown(it))) {
+    if let Some(other) = replacing.find(|it| !(is_pending(it) || planned.action == Action::Replace && is_planned(it))) {
         return Some(format!("the saved plan does not say that `{}` can replace the object", other.attribute));
     }
     let permits_action = match (planned.action, needed.action) {
@@ -77,6 +77,6 @@ pub fn difference(planned: &ResourceReport, needed: &ResourceReport, selectors: 
     // A file that is made from several attributes changes under the name of one. The premises cover its old content.
     let may_follow =
         |it: &Change| has_pending && (needed.action == Action::Create || (it.before.is_none() && it.after.is_none()));
-    let other = needed.changes.iter().find(|it| !(is_open || is_shown(it) || is_pending(it) || may_follow(it)))?;
+    let other = needed.changes.iter().find(|it| !(is_open || is_planned(it) || is_pending(it) || may_follow(it)))?;
     Some(format!("the saved plan does not have this change of `{}`", other.attribute))
 }

@@ -109,9 +109,6 @@ pub fn add_slots(json: &Json, slots: &mut BTreeSet<SecretSlot>) -> Result<(), Re
 }
 
 /// Adds every slot that `json` refers to. The text is parsed only if it contains the reserved key.
-///
-/// # Errors
-/// Same as [`add_slots`].
 pub fn add_slots_of_text(json: &CanonicalJson, slots: &mut BTreeSet<SecretSlot>) -> Result<(), ReservedKey> {
     // Canonical JSON never escapes this key.
     if json.text().contains(SECRET_KEY) { add_slots(&json.json(), slots) } else { Ok(()) }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use runtime_controller::manifest::{
-    Declaration, Evaluation, EvaluationStack, ExportReadError, Exported, Exports, NoFiles, Part, VariableInputs,
+    Declaration, DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, NoFiles, VariableInputs,
 };
 use runtime_controller::{ControllerError, manifest, read_text};
 use runtime_engine::{Engine, EngineOptions};
@@ -13,7 +13,7 @@ use runtime_language::diagnostic::Diagnostic;
 use runtime_model::ids::{ResourceId, slot_text};
 use serde_json::Value as Json;
 
-use crate::{CheckReport, DEADLINE, Elsewhere, Sample, SampleBlock, Transcript};
+use crate::{CheckReport, DEADLINE, OtherProcess, Sample, SampleBlock, Transcript};
 
 /// Request to check a component.
 #[derive(Debug, Clone)]
@@ -28,19 +28,19 @@ pub struct CheckRequest {
     pub cache: Option<PathBuf>,
 }
 
-/// Checks a component against the contract. `elsewhere` is another process that makes the same
+/// Checks a component against the contract. `other_process` is another process that makes the same
 /// calls.
 ///
 /// # Errors
 /// If the component does not fit the contract at all, or a declaration cannot be read.
-pub fn check_module(request: &CheckRequest, elsewhere: Option<&(dyn Elsewhere + Sync)>) -> Result<CheckReport, ControllerError> {
-    Ok(crate::check(&engine(request)?, &request.component, &samples(request)?, elsewhere)?)
+pub fn check_module(
+    request: &CheckRequest,
+    other_process: Option<&(dyn OtherProcess + Sync)>,
+) -> Result<CheckReport, ControllerError> {
+    Ok(crate::check(&engine(request)?, &request.component, &samples(request)?, other_process)?)
 }
 
 /// Returns the component's results in this process, for the process that started it.
-///
-/// # Errors
-/// Same as [`check_module`].
 pub fn transcribe_module(request: &CheckRequest) -> Result<Transcript, ControllerError> {
     Ok(crate::transcribe(&engine(request)?, &request.component, &samples(request)?)?)
 }
@@ -68,9 +68,6 @@ fn file_name(path: &Path) -> String {
 
 /// Returns the resources of a manifest as declarations for checking a module. They cannot read
 /// facts, files or other resources.
-///
-/// # Errors
-/// All errors of the manifest.
 pub fn read_samples(name: &str, text: String) -> Result<Vec<Sample>, ControllerError> {
     let manifest = Arc::new(manifest::read(name, text).map_err(ControllerError::Manifest)?);
     let evaluation =
@@ -88,11 +85,11 @@ pub fn read_samples(name: &str, text: String) -> Result<Vec<Sample>, ControllerE
 fn sample(evaluation: &Evaluation, declaration: &Declaration) -> Option<Sample> {
     let blocks: Vec<Option<SampleBlock>> =
         (0..declaration.blocks.len()).map(|index| child(evaluation, declaration, index)).collect();
-    let attributes = attributes(evaluation, declaration, Part::Own);
+    let attributes = attributes(evaluation, declaration, DeclarationPart::Own);
     Some(Sample {
         type_name: declaration.id.type_name.clone(),
         name: declaration.id.name.to_string(),
-        is_given: true,
+        is_authored: true,
         attributes: attributes?,
         blocks: blocks.into_iter().collect::<Option<_>>()?,
     })
@@ -108,17 +105,21 @@ fn child(evaluation: &Evaluation, declaration: &Declaration, index: usize) -> Op
             return None;
         }
     };
-    Some(SampleBlock { name: block.name.clone(), label, attributes: attributes(evaluation, declaration, Part::Block(index))? })
+    Some(SampleBlock {
+        name: block.name.clone(),
+        label,
+        attributes: attributes(evaluation, declaration, DeclarationPart::Block(index))?,
+    })
 }
 
 /// Returns the values of all attributes of a part, or `None` if one has no value.
-fn attributes(evaluation: &Evaluation, declaration: &Declaration, part: Part) -> Option<BTreeMap<String, Json>> {
-    let given = declaration.attributes_of(part)?;
-    let values: Vec<Option<(String, Json)>> = given
+fn attributes(evaluation: &Evaluation, declaration: &Declaration, part: DeclarationPart) -> Option<BTreeMap<String, Json>> {
+    let attributes = declaration.attributes_of(part)?;
+    let values: Vec<Option<(String, Json)>> = attributes
         .iter()
         .map(|(spelling, attribute)| {
             let value =
-                evaluation.attribute(&declaration.id, part, spelling, &EvaluationStack::default(), &Alone).ok().flatten()?;
+                evaluation.attribute(&declaration.id, part, spelling, &EvaluationStack::default(), &NoExports).ok().flatten()?;
             let value = value.with_addresses().ok()?;
             if value.marks().is_sensitive() {
                 return Some((spelling.clone(), crate::slot(&slot_text(declaration.id.name.as_str()), spelling)));
@@ -135,10 +136,15 @@ fn attributes(evaluation: &Evaluation, declaration: &Declaration, part: Part) ->
 }
 
 /// Refuses to read other resources.
-struct Alone;
+struct NoExports;
 
-impl Exports for Alone {
-    fn export(&self, _resource: &ResourceId, _attribute: &str, _stack: &EvaluationStack) -> Result<Exported, ExportReadError> {
+impl Exports for NoExports {
+    fn export(
+        &self,
+        _resource: &ResourceId,
+        _attribute: &str,
+        _stack: &EvaluationStack,
+    ) -> Result<ExportedValue, ExportReadError> {
         Err(ExportReadError::Refused("declarations that check a module cannot read other resources".to_owned()))
     }
 }
@@ -155,7 +161,7 @@ mod tests {
                     resource \"thing\" \"a\" {\n  size = local.n * 2\n  key = var.key\n  none = null\n  part \"p\" {\n    x = [1]\n  }\n}\n";
         let samples = read_samples("samples.hcl", text.to_owned()).unwrap();
         assert_eq!(samples.len(), 1);
-        assert_eq!((samples[0].name.as_str(), samples[0].is_given), ("a", true));
+        assert_eq!((samples[0].name.as_str(), samples[0].is_authored), ("a", true));
         let attributes: Json = samples[0].attributes.clone().into_iter().collect::<serde_json::Map<_, _>>().into();
         let part =
             SampleBlock { name: "part".into(), label: Some("p".into()), attributes: BTreeMap::from([("x".into(), json!([1]))]) };
@@ -165,12 +171,12 @@ mod tests {
 
     #[test]
     fn declarations_cannot_read_other_values() {
-        let refused = |value: &str| {
+        let error_of = |value: &str| {
             let text = format!("resource \"thing\" \"a\" {{\n  x = {value}\n}}\nresource \"thing\" \"b\" {{\n  y = 1\n}}\n");
             read_samples("samples.hcl", text).unwrap_err().to_string()
         };
-        assert!(refused("facts.hostname").contains("known only on the node"), "{}", refused("facts.hostname"));
-        assert!(refused("thing.b.y").contains("cannot read other resources"), "{}", refused("thing.b.y"));
-        assert!(refused("file(\"x\")").contains("file not found"), "{}", refused("file(\"x\")"));
+        assert!(error_of("facts.hostname").contains("known only on the node"), "{}", error_of("facts.hostname"));
+        assert!(error_of("thing.b.y").contains("cannot read other resources"), "{}", error_of("thing.b.y"));
+        assert!(error_of("file(\"x\")").contains("file not found"), "{}", error_of("file(\"x\")"));
     }
 }

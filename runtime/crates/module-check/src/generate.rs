@@ -31,7 +31,7 @@ fn base(description: &Description, guess: usize) -> Sample {
     Sample {
         type_name: description.type_name.clone(),
         name: "made".to_owned(),
-        is_given: false,
+        is_authored: false,
         attributes: required(&description.attributes, guess),
         blocks: description.blocks.iter().filter(|block| block.required).map(|block| child(block, guess)).collect(),
     }
@@ -57,11 +57,11 @@ fn child(block: &Block, guess: usize) -> SampleBlock {
 
 /// Returns copies of `base` that each differ in one attribute or have one more block.
 pub(super) fn variations(description: &Description, base: &Sample) -> Vec<Sample> {
-    let mut made: Vec<Sample> = Vec::new();
+    let mut samples: Vec<Sample> = Vec::new();
     let mut add = |sample: Sample| {
         let is_new = |known: &Sample| known.attributes != sample.attributes || known.blocks != sample.blocks;
-        if made.len() < MAX_VARIATIONS && is_new(base) && made.iter().all(is_new) {
-            made.push(Sample { is_given: false, ..sample });
+        if samples.len() < MAX_VARIATIONS && is_new(base) && samples.iter().all(is_new) {
+            samples.push(Sample { is_authored: false, ..sample });
         }
     };
     for attribute in &description.attributes {
@@ -77,7 +77,7 @@ pub(super) fn variations(description: &Description, base: &Sample) -> Vec<Sample
         more.blocks.push(child(block, 0));
         add(more);
     }
-    made
+    samples
 }
 
 #[cfg(test)]
@@ -95,11 +95,11 @@ mod tests {
         let kind = Attribute { attribute_type: kind, ..attribute("kind") };
         let description = description(vec![path, kind, attribute("note")]);
         let base = &bases(&description)[0];
-        assert_eq!(base.shown(), json!({"path": "/srv/sample"}));
-        let made: Vec<Json> = variations(&description, base).iter().map(Sample::shown).collect();
-        for wanted in [json!({"path": "/srv/sample", "kind": "b"}), json!({"path": "/srv/sample", "note": "sample"})] {
-            assert!(made.contains(&wanted), "{made:?}");
+        assert_eq!(base.display_json(), json!({"path": "/srv/sample"}));
+        let samples: Vec<Json> = variations(&description, base).iter().map(Sample::display_json).collect();
+        for expected in [json!({"path": "/srv/sample", "kind": "b"}), json!({"path": "/srv/sample", "note": "sample"})] {
+            assert!(samples.contains(&expected), "{samples:?}");
         }
-        assert!(made.len() <= MAX_VARIATIONS);
+        assert!(samples.len() <= MAX_VARIATIONS);
     }
 }

@@ -4,7 +4,7 @@
 //! generated ones. A rule that could not be checked is reported as such, and never counts as
 //! passed. Only definition functions are called, so nothing runs against a node. The caller reads
 //! the declarations from files and starts the second process whose results must be the same
-//! ([`Elsewhere`]).
+//! ([`OtherProcess`]).
 
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "unit tests make their own files and processes"))]
 
@@ -22,7 +22,7 @@ mod sample;
 mod subject;
 #[cfg(test)]
 pub(crate) mod testing;
-mod told;
+mod to_json;
 mod transcript;
 mod values;
 
@@ -33,12 +33,12 @@ use probe::Probe;
 use report::Ledger;
 pub use report::{CheckReport, Finding, FindingSeverity, RuleReport, RuleVerdict};
 pub use rule::ContractRule;
-use runtime_engine::{Engine, EngineError, Fault, GuestCallError, Loaded, Module};
+use runtime_engine::{Engine, EngineError, Fault, GuestCallError, LoadedComponent, Module};
 use runtime_model::digest::ComponentDigest;
 use sample::free_name;
 pub use sample::{Sample, SampleBlock, slot};
-use transcript::Instances;
-pub use transcript::{Elsewhere, Transcript};
+use transcript::InstanceReuse;
+pub use transcript::{OtherProcess, Transcript};
 
 /// Maximum duration of a call during a check. It is a fifth of the limit in a run, so that slower
 /// machines stay within that limit.
@@ -58,12 +58,12 @@ pub fn check(
     engine: &Engine,
     bytes: &[u8],
     samples: &[Sample],
-    elsewhere: Option<&(dyn Elsewhere + Sync)>,
+    other_process: Option<&(dyn OtherProcess + Sync)>,
 ) -> Result<CheckReport, EngineError> {
     match engine.load_any(bytes) {
-        Ok(Loaded::Type(module)) => Ok(runtime_engine::on_large_stack(|| checked(&module, samples, elsewhere))),
-        Ok(Loaded::Provider(found)) => {
-            Ok(runtime_engine::on_large_stack(|| provider::check(&found, &named_apart(samples), elsewhere)))
+        Ok(LoadedComponent::Type(module)) => Ok(runtime_engine::on_large_stack(|| checked(&module, samples, other_process))),
+        Ok(LoadedComponent::Provider(found)) => {
+            Ok(runtime_engine::on_large_stack(|| provider::check(&found, &with_unique_names(samples), other_process)))
         }
         Err(EngineError::Describe { digest, source }) => {
             Ok(undescribed(digest, describe_rule(&source), source.fault.to_string()))
@@ -74,37 +74,34 @@ pub fn check(
 }
 
 /// Returns the component's results, for comparison with those in another process.
-///
-/// # Errors
-/// If it cannot be loaded.
 pub fn transcribe(engine: &Engine, bytes: &[u8], samples: &[Sample]) -> Result<Transcript, EngineError> {
     let module = match engine.load_any(bytes)? {
-        Loaded::Type(module) => module,
-        Loaded::Provider(found) => {
-            return Ok(runtime_engine::on_large_stack(|| provider::transcribe(&found, &named_apart(samples))));
+        LoadedComponent::Type(module) => module,
+        LoadedComponent::Provider(found) => {
+            return Ok(runtime_engine::on_large_stack(|| provider::transcribe(&found, &with_unique_names(samples))));
         }
     };
     Ok(runtime_engine::on_large_stack(|| {
         let ledger = Ledger::default();
-        let subjects = subject::gather(&Probe::new(&module, &ledger), &named_apart(samples));
+        let subjects = subject::gather(&Probe::new(&module, &ledger), &with_unique_names(samples));
         // Reversed, so that the calls happen in another order, too.
         let samples: Vec<Sample> = subjects.into_iter().rev().map(|subject| subject.sample).collect();
-        Transcript::of(&module, &samples, Instances::Fresh)
+        Transcript::of(&module, &samples, InstanceReuse::Fresh)
     }))
 }
 
-fn checked(module: &Module, samples: &[Sample], elsewhere: Option<&(dyn Elsewhere + Sync)>) -> CheckReport {
+fn checked(module: &Module, samples: &[Sample], other_process: Option<&(dyn OtherProcess + Sync)>) -> CheckReport {
     let ledger = Ledger::default();
     ledger.tried(ContractRule::DescribeTotal);
     ledger.tried(ContractRule::DescribeValid);
-    let samples = named_apart(samples);
+    let samples = with_unique_names(samples);
     if samples.is_empty() {
         ledger.not_tried(ContractRule::SamplesAccepted, "no declaration: pass a file with `--declaration`");
     }
     let probe = Probe::new(module, &ledger);
     let subjects = subject::gather(&probe, &samples);
     checks::describe::check(&probe, &subjects);
-    checks::purity::check(&probe, &subjects, elsewhere);
+    checks::purity::check(&probe, &subjects, other_process);
     checks::omitted::check(&probe, &subjects);
     checks::ensure::check(&probe, &subjects);
     checks::assets::check(&probe, &subjects);
@@ -114,24 +111,24 @@ fn checked(module: &Module, samples: &[Sample], elsewhere: Option<&(dyn Elsewher
     checks::relationships::check(&probe, &subjects);
     checks::selectors::check(&probe, &subjects);
     checks::messages::check(&probe, &subjects);
-    let given = subjects.iter().filter(|subject| subject.sample.is_given).count();
+    let authored = subjects.iter().filter(|subject| subject.sample.is_authored).count();
     CheckReport {
         component: module.digest(),
         type_name: Some(module.type_name().clone()),
-        given,
-        generated: subjects.len() - given,
+        authored,
+        generated: subjects.len() - authored,
         rules: ledger.conclude(NOTHING_TO_TRY),
     }
 }
 
 /// Gives each sample a unique name, which identifies its results.
-fn named_apart(samples: &[Sample]) -> Vec<Sample> {
-    let mut apart: Vec<Sample> = Vec::new();
+fn with_unique_names(samples: &[Sample]) -> Vec<Sample> {
+    let mut unique: Vec<Sample> = Vec::new();
     for sample in samples.iter().take(MAX_SAMPLES) {
-        let name = free_name(&sample.name, apart.iter().map(|known| known.name.as_str()));
-        apart.push(Sample { name, ..sample.clone() });
+        let name = free_name(&sample.name, unique.iter().map(|known| known.name.as_str()));
+        unique.push(Sample { name, ..sample.clone() });
     }
-    apart
+    unique
 }
 
 fn describe_rule(error: &GuestCallError) -> ContractRule {
@@ -149,7 +146,7 @@ fn undescribed(component: ComponentDigest, rule: ContractRule, what: String) -> 
     }
     ledger.find(rule, Finding { severity: FindingSeverity::Failure, what, sample: None, input: None });
     let rules = ledger.conclude("the component has no valid description");
-    CheckReport { component, type_name: None, given: 0, generated: 0, rules }
+    CheckReport { component, type_name: None, authored: 0, generated: 0, rules }
 }
 
 #[cfg(test)]
@@ -162,12 +159,12 @@ mod tests {
         let sample = Sample {
             type_name: "thing".parse().unwrap(),
             name: "a".into(),
-            is_given: true,
+            is_authored: true,
             attributes: Default::default(),
             blocks: vec![],
         };
-        let apart = named_apart(&vec![sample; 3]);
-        assert_eq!(apart.iter().map(|sample| sample.name.as_str()).collect::<Vec<_>>(), ["a", "a:2", "a:3"]);
-        assert_eq!(named_apart(&vec![apart[0].clone(); 100]).len(), MAX_SAMPLES);
+        let unique = with_unique_names(&vec![sample; 3]);
+        assert_eq!(unique.iter().map(|sample| sample.name.as_str()).collect::<Vec<_>>(), ["a", "a:2", "a:3"]);
+        assert_eq!(with_unique_names(&vec![unique[0].clone(); 100]).len(), MAX_SAMPLES);
     }
 }

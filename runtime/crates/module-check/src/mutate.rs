@@ -33,26 +33,25 @@ pub(super) struct Mutation {
     pub(super) state: Json,
 }
 
-/// A step from a value to a part of it.
 #[derive(Debug, Clone)]
-enum Step {
+enum PathSegment {
     Field(String),
     Member(usize),
 }
 
 /// Returns the mutations of `state` in a fixed order, up to a maximum number.
 pub(super) fn all(state: &Json) -> Vec<Mutation> {
-    let mut made = Vec::new();
-    let mut places = vec![Vec::new()];
-    while let Some(path) = places.pop() {
+    let mut mutations = Vec::new();
+    let mut pending = vec![Vec::new()];
+    while let Some(path) = pending.pop() {
         // Each mutation is a copy of the state, so none is created beyond the maximum.
-        if made.len() >= MAX_MUTATIONS {
+        if mutations.len() >= MAX_MUTATIONS {
             break;
         }
         let Some(here) = get(state, &path) else { continue };
         let mut add = |kind, done: &str, state| {
-            if made.len() < MAX_MUTATIONS {
-                made.push(Mutation { kind, what: format!("`{}` {done}", shown(&path)), state });
+            if mutations.len() < MAX_MUTATIONS {
+                mutations.push(Mutation { kind, what: format!("`{}` {done}", display_path(&path)), state });
             }
         };
         if let Json::Object(map) = here
@@ -65,64 +64,63 @@ pub(super) fn all(state: &Json) -> Vec<Mutation> {
         if !path.is_empty() {
             add(MutationKind::Removed, "is removed", removed(state, &path));
         }
-        others(here).iter().for_each(|(done, value)| add(MutationKind::Type, done, put(state, &path, value)));
-        alike(here).iter().for_each(|(done, value)| add(MutationKind::Value, done, put(state, &path, value)));
-        places.extend(members(here).into_iter().rev().map(|step| path.iter().cloned().chain([step]).collect()));
+        values_of_other_types(here).iter().for_each(|(done, value)| add(MutationKind::Type, done, put(state, &path, value)));
+        values_of_same_type(here).iter().for_each(|(done, value)| add(MutationKind::Value, done, put(state, &path, value)));
+        pending.extend(members(here).into_iter().rev().map(|segment| path.iter().cloned().chain([segment]).collect()));
     }
-    made
+    mutations
 }
 
-fn shown(path: &[Step]) -> String {
-    let steps = path.iter().map(|step| match step {
-        Step::Field(name) => format!(".{}", escape(name)),
-        Step::Member(place) => format!("[{place}]"),
+fn display_path(path: &[PathSegment]) -> String {
+    let segments = path.iter().map(|segment| match segment {
+        PathSegment::Field(name) => format!(".{}", escape(name)),
+        PathSegment::Member(index) => format!("[{index}]"),
     });
-    let shown: String = steps.collect();
-    if shown.is_empty() { ".".to_owned() } else { shown }
+    let text: String = segments.collect();
+    if text.is_empty() { ".".to_owned() } else { text }
 }
 
-fn members(value: &Json) -> Vec<Step> {
+fn members(value: &Json) -> Vec<PathSegment> {
     match value {
-        Json::Object(map) if !is_secret_slot(value) => map.keys().cloned().map(Step::Field).collect(),
-        Json::Array(list) => (0..list.len()).map(Step::Member).collect(),
+        Json::Object(map) if !is_secret_slot(value) => map.keys().cloned().map(PathSegment::Field).collect(),
+        Json::Array(list) => (0..list.len()).map(PathSegment::Member).collect(),
         _ => Vec::new(),
     }
 }
 
-fn get<'a>(value: &'a Json, path: &[Step]) -> Option<&'a Json> {
-    path.iter().try_fold(value, |value, step| match step {
-        Step::Field(name) => value.get(name),
-        Step::Member(place) => value.get(place),
+fn get<'a>(value: &'a Json, path: &[PathSegment]) -> Option<&'a Json> {
+    path.iter().try_fold(value, |value, segment| match segment {
+        PathSegment::Field(name) => value.get(name),
+        PathSegment::Member(index) => value.get(index),
     })
 }
 
-fn put(state: &Json, path: &[Step], value: &Json) -> Json {
-    changed(state, path, |place| *place = value.clone())
+fn put(state: &Json, path: &[PathSegment], value: &Json) -> Json {
+    changed(state, path, |target| *target = value.clone())
 }
 
-fn removed(state: &Json, path: &[Step]) -> Json {
+fn removed(state: &Json, path: &[PathSegment]) -> Json {
     let Some((last, parents)) = path.split_last() else { return state.clone() };
     changed(state, parents, |parent| match (last, parent) {
-        (Step::Field(name), Json::Object(map)) => drop(map.remove(name)),
-        (Step::Member(place), Json::Array(list)) if *place < list.len() => drop(list.remove(*place)),
+        (PathSegment::Field(name), Json::Object(map)) => drop(map.remove(name)),
+        (PathSegment::Member(index), Json::Array(list)) if *index < list.len() => drop(list.remove(*index)),
         _ => {}
     })
 }
 
-fn changed(state: &Json, path: &[Step], change: impl FnOnce(&mut Json)) -> Json {
+fn changed(state: &Json, path: &[PathSegment], change: impl FnOnce(&mut Json)) -> Json {
     let mut changed = state.clone();
-    let place = path.iter().try_fold(&mut changed, |value, step| match step {
-        Step::Field(name) => value.get_mut(name),
-        Step::Member(place) => value.get_mut(place),
+    let target = path.iter().try_fold(&mut changed, |value, segment| match segment {
+        PathSegment::Field(name) => value.get_mut(name),
+        PathSegment::Member(index) => value.get_mut(index),
     });
-    if let Some(place) = place {
-        change(place);
+    if let Some(target) = target {
+        change(target);
     }
     changed
 }
 
-/// Returns values of other types.
-fn others(value: &Json) -> Vec<(&'static str, Json)> {
+fn values_of_other_types(value: &Json) -> Vec<(&'static str, Json)> {
     let all = [
         ("is null", json!(null)),
         ("is a boolean", json!(true)),
@@ -134,8 +132,7 @@ fn others(value: &Json) -> Vec<(&'static str, Json)> {
     all.into_iter().filter(|(_, other)| std::mem::discriminant(other) != std::mem::discriminant(value)).collect()
 }
 
-/// Returns other values of the same type.
-fn alike(value: &Json) -> Vec<(&'static str, Json)> {
+fn values_of_same_type(value: &Json) -> Vec<(&'static str, Json)> {
     match value {
         Json::Bool(flag) => vec![("is inverted", json!(!flag))],
         Json::Number(_) => vec![
@@ -145,16 +142,16 @@ fn alike(value: &Json) -> Vec<(&'static str, Json)> {
             ("is 0", json!(0)),
         ],
         Json::String(text) => {
-            let mut alike = vec![
+            let mut values = vec![
                 ("is empty", json!("")),
                 ("is other text", json!(MARK)),
                 ("contains control characters", json!(format!("{text}\u{0}\u{1b}[31m\u{202e}"))),
                 ("is very long", json!(MARK.repeat(HUGE_BYTES / MARK.len()))),
             ];
             if text.len() <= 32 {
-                alike.push(("is misspelled", json!(format!("{text}x"))));
+                values.push(("is misspelled", json!(format!("{text}x"))));
             }
-            alike
+            values
         }
         Json::Array(list) if !list.is_empty() => {
             vec![("is empty", json!([])), ("contains its members twice", Json::Array(list.iter().chain(list).cloned().collect()))]
@@ -169,8 +166,8 @@ mod tests {
 
     #[test]
     fn every_part_is_altered() {
-        let made = all(&json!({"a": {"b": [1]}, "s": {"$secret": "x"}}));
-        let states = |kind| made.iter().filter(move |m| m.kind == kind).map(|m| m.state.to_string()).collect::<Vec<_>>();
+        let mutations = all(&json!({"a": {"b": [1]}, "s": {"$secret": "x"}}));
+        let states = |kind| mutations.iter().filter(move |m| m.kind == kind).map(|m| m.state.to_string()).collect::<Vec<_>>();
         assert_eq!(
             states(MutationKind::Unknown),
             [
@@ -179,12 +176,12 @@ mod tests {
             ]
         );
         let removed = states(MutationKind::Removed);
-        for wanted in [r#"{"s":{"$secret":"x"}}"#, r#"{"a":{},"s":{"$secret":"x"}}"#, r#"{"a":{"b":[]},"s":{"$secret":"x"}}"#] {
-            assert!(removed.contains(&wanted.to_owned()), "{removed:?}");
+        for expected in [r#"{"s":{"$secret":"x"}}"#, r#"{"a":{},"s":{"$secret":"x"}}"#, r#"{"a":{"b":[]},"s":{"$secret":"x"}}"#] {
+            assert!(removed.contains(&expected.to_owned()), "{removed:?}");
         }
-        assert!(made.iter().any(|m| m.what == "`.a.b[0]` is text"));
-        assert!(made.iter().any(|m| m.what == "`.a.b[0]` is 2^53"));
-        assert!(!made.iter().any(|m| m.what.contains("$secret")), "a slot is altered as a whole");
+        assert!(mutations.iter().any(|m| m.what == "`.a.b[0]` is text"));
+        assert!(mutations.iter().any(|m| m.what == "`.a.b[0]` is 2^53"));
+        assert!(!mutations.iter().any(|m| m.what.contains("$secret")), "a slot is altered as a whole");
     }
 
     #[test]

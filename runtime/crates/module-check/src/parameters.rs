@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use host_access::text::escape;
-use runtime_engine::{Child, ParameterError, Parameters};
+use runtime_engine::{ChildBlock, ParameterError, Parameters};
 use runtime_model::description::Description;
 use serde_json::Value as Json;
 
@@ -13,7 +13,7 @@ use super::sample::Sample;
 
 /// Names that were read from a declaration. An attribute of a block is `block.attribute`.
 #[derive(Debug, Default)]
-pub(super) struct Reads {
+pub(super) struct ReadNames {
     /// Names that exist in `describe`.
     pub(super) known: RefCell<BTreeSet<String>>,
     /// Names that do not exist in `describe`.
@@ -23,7 +23,7 @@ pub(super) struct Reads {
 }
 
 /// A child block with its label, if it has one.
-type Labelled = (Option<String>, Rc<SampleParameters>);
+type LabelledBlock = (Option<String>, Rc<SampleParameters>);
 
 /// The attributes of a declaration or of one child block.
 pub(super) struct SampleParameters {
@@ -32,16 +32,16 @@ pub(super) struct SampleParameters {
     values: BTreeMap<String, Json>,
     waiting: BTreeSet<String>,
     /// Child blocks by name, with an entry for each block in `describe`.
-    children: BTreeMap<String, Vec<Labelled>>,
-    reads: Rc<Reads>,
+    children: BTreeMap<String, Vec<LabelledBlock>>,
+    reads: Rc<ReadNames>,
 }
 
 impl SampleParameters {
     /// Creates the parameters of a declaration. The attributes in `waiting` are deferred to the
     /// node.
-    pub(super) fn new(sample: &Sample, description: &Description, waiting: &[&str]) -> (Rc<Self>, Rc<Reads>) {
-        let reads = Rc::new(Reads::default());
-        let mut children: BTreeMap<String, Vec<Labelled>> =
+    pub(super) fn new(sample: &Sample, description: &Description, waiting: &[&str]) -> (Rc<Self>, Rc<ReadNames>) {
+        let reads = Rc::new(ReadNames::default());
+        let mut children: BTreeMap<String, Vec<LabelledBlock>> =
             description.blocks.iter().map(|block| (block.name.clone(), Vec::new())).collect();
         for child in &sample.blocks {
             let Some(block) = description.block(&child.name) else { continue };
@@ -67,8 +67,8 @@ impl SampleParameters {
     }
 
     fn unknown(&self, name: &str) -> ParameterError {
-        let shown: String = host_access::text::truncate(escape(name), 80);
-        self.reads.unknown.borrow_mut().insert(format!("{}{shown}", self.prefix));
+        let display_name: String = host_access::text::truncate(escape(name), 80);
+        self.reads.unknown.borrow_mut().insert(format!("{}{display_name}", self.prefix));
         ParameterError::Unknown
     }
 }
@@ -86,10 +86,10 @@ impl Parameters for SampleParameters {
         Ok(self.values.get(name).cloned())
     }
 
-    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         let Some(children) = self.children.get(block) else { return Err(self.unknown(block)) };
         self.reads.known.borrow_mut().insert(block.to_owned());
-        let child = |(label, parameters): &Labelled| Child {
+        let child = |(label, parameters): &LabelledBlock| ChildBlock {
             label: label.clone(),
             parameters: Rc::clone(parameters) as Rc<dyn Parameters>,
         };

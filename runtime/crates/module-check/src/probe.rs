@@ -13,7 +13,7 @@ use runtime_model::catalog::Footprint;
 use runtime_model::description::Description;
 use serde_json::Value as Json;
 
-use super::parameters::{Reads, SampleParameters};
+use super::parameters::{ReadNames, SampleParameters};
 use super::report::{Finding, FindingSeverity, Ledger};
 use super::rule::ContractRule;
 use super::sample::Sample;
@@ -29,13 +29,13 @@ pub(super) struct DefinitionRefusal {
     /// Attribute that the error refers to.
     pub(super) attribute: Option<String>,
     /// Error message.
-    pub(super) words: String,
-    pub(super) case: Case,
+    pub(super) text: String,
+    pub(super) case: RefusalKind,
 }
 
 /// The cases of `definition-error`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Case {
+pub(super) enum RefusalKind {
     Parameter,
     Invalid,
     Unsupported,
@@ -79,7 +79,7 @@ impl<'a> Probe<'a> {
     }
 
     /// Compiles with deferred attributes. Also returns the names that were read.
-    pub(super) fn compile_waiting(&self, sample: &Sample, waiting: &[&str]) -> (ProbeResult<CompiledDeclaration>, Rc<Reads>) {
+    pub(super) fn compile_waiting(&self, sample: &Sample, waiting: &[&str]) -> (ProbeResult<CompiledDeclaration>, Rc<ReadNames>) {
         let (parameters, reads) = SampleParameters::new(sample, self.description(), waiting);
         let id = sample.id(self.description());
         let answer = self.call("compile", Some(sample), || self.module.compile(&id, parameters as Rc<dyn Parameters>));
@@ -87,7 +87,7 @@ impl<'a> Probe<'a> {
         (answer, reads)
     }
 
-    pub(super) fn export(&self, sample: &Sample, attribute: &str) -> (ProbeResult<Json>, Rc<Reads>) {
+    pub(super) fn export(&self, sample: &Sample, attribute: &str) -> (ProbeResult<Json>, Rc<ReadNames>) {
         let (parameters, reads) = SampleParameters::new(sample, self.description(), &[]);
         let id = sample.id(self.description());
         let answer = self.call("resolve-export", Some(sample), || {
@@ -145,29 +145,29 @@ impl<'a> Probe<'a> {
     }
 
     fn refusal(&self, function: &'static str, sample: Option<&Sample>, error: DefinitionError) -> DefinitionRefusal {
-        let words = error.to_string();
+        let text = error.to_string();
         let refusal = match error {
             DefinitionError::Invalid(message) => {
                 let all = [message.attribute.as_deref(), Some(&message.message), message.hint.as_deref()];
                 if all.into_iter().flatten().any(values::quotes_mark) {
                     self.fail(ContractRule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
                 }
-                DefinitionRefusal { attribute: message.attribute, words, case: Case::Invalid }
+                DefinitionRefusal { attribute: message.attribute, text, case: RefusalKind::Invalid }
             }
-            DefinitionError::Unsupported { .. } => DefinitionRefusal { attribute: None, words, case: Case::Unsupported },
-            DefinitionError::Parameter => DefinitionRefusal { attribute: None, words, case: Case::Parameter },
+            DefinitionError::Unsupported { .. } => DefinitionRefusal { attribute: None, text, case: RefusalKind::Unsupported },
+            DefinitionError::Parameter => DefinitionRefusal { attribute: None, text, case: RefusalKind::Parameter },
             DefinitionError::Other(_) | DefinitionError::Call(_) => {
-                DefinitionRefusal { attribute: None, words, case: Case::Other }
+                DefinitionRefusal { attribute: None, text, case: RefusalKind::Other }
             }
         };
-        if refusal.case != Case::Invalid && values::quotes_mark(&refusal.words) {
+        if refusal.case != RefusalKind::Invalid && values::quotes_mark(&refusal.text) {
             self.fail(ContractRule::MessagesSilent, sample, format!("an error message of `{function}` quotes a value"));
         }
         self.ledger.tried(ContractRule::MessagesSilent);
         refusal
     }
 
-    fn check_reads(&self, function: &str, sample: &Sample, reads: &Reads) {
+    fn check_reads(&self, function: &str, sample: &Sample, reads: &ReadNames) {
         self.ledger.tried(ContractRule::ReadsDescribed);
         for name in reads.unknown.borrow().iter() {
             self.fail(
@@ -192,8 +192,8 @@ impl<'a> Probe<'a> {
         what: impl Into<String>,
         input: Option<Json>,
     ) {
-        let (name, shown) = (sample.map(|sample| sample.name.clone()), sample.map(Sample::shown));
-        self.ledger.find(rule, Finding { severity, what: what.into(), sample: name, input: input.or(shown) });
+        let (name, declaration) = (sample.map(|sample| sample.name.clone()), sample.map(Sample::display_json));
+        self.ledger.find(rule, Finding { severity, what: what.into(), sample: name, input: input.or(declaration) });
     }
 }
 

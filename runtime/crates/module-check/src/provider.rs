@@ -15,18 +15,18 @@ use serde_json::{Value as Json, json};
 use sha2::{Digest as _, Sha256};
 
 use super::mutate::MutationKind;
-use super::parameters::{Reads, SampleParameters};
+use super::parameters::{ReadNames, SampleParameters};
 use super::probe::broken_rule;
 use super::report::{CheckReport, Finding, FindingSeverity, Ledger};
 use super::rule::ContractRule;
 use super::sample::Sample;
 use super::subject::asset_for;
-use super::told::{ToJson as _, request};
-use super::transcript::{Elsewhere, Transcript};
+use super::to_json::{ToJson as _, request};
+use super::transcript::{OtherProcess, Transcript};
 use super::{generate, mutate};
 
 /// Maximum number of generated declarations that are checked.
-const MAX_MADE: usize = 32;
+const MAX_GENERATED: usize = 32;
 
 /// Rules that do not apply to providers, or are checked for resource types only.
 const OF_TYPES: [ContractRule; 15] = [
@@ -48,24 +48,24 @@ const OF_TYPES: [ContractRule; 15] = [
 ];
 
 /// Checks a provider with the author's declarations.
-pub(super) fn check(provider: &Provider, samples: &[Sample], elsewhere: Option<&(dyn Elsewhere + Sync)>) -> CheckReport {
+pub(super) fn check(provider: &Provider, samples: &[Sample], other_process: Option<&(dyn OtherProcess + Sync)>) -> CheckReport {
     let ledger = Ledger::default();
     let probe = ProviderProbe { provider, ledger: &ledger, described: provider.description().options_as_type() };
     ledger.tried(ContractRule::DescribeTotal);
     ledger.tried(ContractRule::DescribeValid);
     probe.description();
-    let (given, made) = probe.samples(samples);
-    let own: Vec<Sample> = given.iter().chain(&made).cloned().collect();
+    let (authored, generated) = probe.samples(samples);
+    let own: Vec<Sample> = authored.iter().chain(&generated).cloned().collect();
     own.iter().for_each(|sample| probe.sample(sample));
-    probe.repeats(&own, elsewhere);
+    probe.repeats(&own, other_process);
     for rule in OF_TYPES {
         ledger.not_applicable(rule, "checked only for resource types");
     }
     CheckReport {
         component: provider.digest(),
         type_name: Some(provider.module_name()),
-        given: given.len(),
-        generated: made.len(),
+        authored: authored.len(),
+        generated: generated.len(),
         rules: ledger.conclude("no options reached this check"),
     }
 }
@@ -74,8 +74,8 @@ pub(super) fn check(provider: &Provider, samples: &[Sample], elsewhere: Option<&
 pub(super) fn transcribe(provider: &Provider, samples: &[Sample]) -> Transcript {
     let ledger = Ledger::default();
     let probe = ProviderProbe { provider, ledger: &ledger, described: provider.description().options_as_type() };
-    let (given, made) = probe.samples(samples);
-    let all: Vec<Sample> = given.into_iter().chain(made).collect();
+    let (authored, generated) = probe.samples(samples);
+    let all: Vec<Sample> = authored.into_iter().chain(generated).collect();
     // Reversed, so that the calls happen in another order, too.
     probe.transcript(all.iter().rev())
 }
@@ -89,29 +89,29 @@ struct ProviderProbe<'a> {
 
 impl ProviderProbe<'_> {
     fn description(&self) {
-        let said = self.provider.description();
+        let description = self.provider.description();
         self.ledger.tried(ContractRule::DescribeDocumented);
-        let options = said.options.iter().map(|option| (format!("the option `{}`", option.name), option.doc.as_str()));
-        for (name, text) in std::iter::once(("the provider".to_owned(), said.summary.as_str())).chain(options) {
+        let options = description.options.iter().map(|option| (format!("the option `{}`", option.name), option.doc.as_str()));
+        for (name, text) in std::iter::once(("the provider".to_owned(), description.summary.as_str())).chain(options) {
             if text.trim().is_empty() {
                 self.fail(ContractRule::DescribeDocumented, None, format!("{name} has no documentation"));
             }
         }
-        if said.capabilities.is_empty() {
+        if description.capabilities.is_empty() {
             self.ledger.not_applicable(ContractRule::CapabilityAsks, "the provider requests no permissions");
         }
-        for capability in &said.capabilities {
+        for capability in &description.capabilities {
             self.ledger.tried(ContractRule::CapabilityAsks);
-            let shown = format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
+            let label = format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
             if let Err(error) = CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope) {
-                self.fail(ContractRule::CapabilityAsks, None, format!("{shown}: {}", escape(&error.to_string())));
+                self.fail(ContractRule::CapabilityAsks, None, format!("{label}: {}", escape(&error.to_string())));
             }
             if capability.reason.trim().is_empty() {
-                self.fail(ContractRule::CapabilityAsks, None, format!("{shown} is requested without a reason"));
+                self.fail(ContractRule::CapabilityAsks, None, format!("{label} is requested without a reason"));
             }
         }
         match self.provider.session("describe").and_then(|mut session| session.describe()) {
-            Ok(Ok(again)) if again == *said => self.ledger.tried(ContractRule::DescribeStable),
+            Ok(Ok(again)) if again == *description => self.ledger.tried(ContractRule::DescribeStable),
             Ok(_) => {
                 self.fail(ContractRule::DescribeStable, None, "`describe` returns another result the second time".to_owned())
             }
@@ -121,37 +121,38 @@ impl ProviderProbe<'_> {
 
     /// Returns the author's options and the generated ones, all with canonical names.
     fn samples(&self, samples: &[Sample]) -> (Vec<Sample>, Vec<Sample>) {
-        let mut given = Vec::new();
+        let mut authored = Vec::new();
         for sample in samples {
             match self.options_of(sample).and_then(|options| options.canonical(&self.described)) {
-                Ok(options) => given.push(options),
+                Ok(options) => authored.push(options),
                 Err(why) => self.fail(ContractRule::SamplesAccepted, Some(sample), why),
             }
         }
-        if given.is_empty() {
+        if authored.is_empty() {
             self.ledger.not_tried(ContractRule::SamplesAccepted, "no declaration: pass a file with `--declaration`");
         }
-        let mut made: Vec<Sample> = Vec::new();
-        for base in given.iter().cloned().chain(generate::bases(&self.described)) {
+        let mut generated: Vec<Sample> = Vec::new();
+        for base in authored.iter().cloned().chain(generate::bases(&self.described)) {
             let variations = generate::variations(&self.described, &base);
             for sample in std::iter::once(base).chain(variations) {
                 let Ok(canonical) = sample.canonical(&self.described) else { continue };
-                let is_known = given.iter().chain(&made).any(|known| known.attributes == canonical.attributes);
-                if made.len() < MAX_MADE && !is_known && self.compiled(&canonical).is_some_and(|answer| answer.is_ok()) {
-                    made.push(Sample { name: format!("made:{}", made.len()), is_given: false, ..canonical });
+                let is_known = authored.iter().chain(&generated).any(|known| known.attributes == canonical.attributes);
+                if generated.len() < MAX_GENERATED && !is_known && self.compiled(&canonical).is_some_and(|answer| answer.is_ok())
+                {
+                    generated.push(Sample { name: format!("made:{}", generated.len()), is_authored: false, ..canonical });
                 }
             }
         }
-        (given, made)
+        (authored, generated)
     }
 
     /// Returns the options block of a declaration as a separate declaration.
     fn options_of(&self, sample: &Sample) -> Result<Sample, String> {
-        let said = self.provider.description();
-        if sample.type_name != said.type_name {
-            return Err(format!("expected a declaration of `{}`, found `{}`", said.type_name, sample.type_name));
+        let description = self.provider.description();
+        if sample.type_name != description.type_name {
+            return Err(format!("expected a declaration of `{}`, found `{}`", description.type_name, sample.type_name));
         }
-        let block = sample.blocks.iter().find(|block| block.name == said.name.as_str());
+        let block = sample.blocks.iter().find(|block| block.name == description.name.as_str());
         let attributes = block.map(|block| block.attributes.clone()).unwrap_or_default();
         Ok(Sample { type_name: self.described.type_name.clone(), attributes, blocks: Vec::new(), ..sample.clone() })
     }
@@ -161,7 +162,7 @@ impl ProviderProbe<'_> {
         let Some(answer) = self.compiled(sample) else { return };
         let compiled = match answer {
             Ok(compiled) => compiled,
-            Err(error) if sample.is_given => {
+            Err(error) if sample.is_authored => {
                 return self.fail(
                     ContractRule::SamplesAccepted,
                     Some(sample),
@@ -171,7 +172,7 @@ impl ProviderProbe<'_> {
             Err(_) => return,
         };
         self.ledger.tried(ContractRule::SamplesAccepted);
-        let (parameters, reads) = self.given(sample);
+        let (parameters, reads) = self.parameters(sample);
         let id = sample.id(&self.described);
         let footprint = self.call(Some(sample), || self.provider.footprint(&id, &Footprint::default(), parameters));
         self.reads("identity", sample, &reads);
@@ -240,11 +241,12 @@ impl ProviderProbe<'_> {
     }
 
     /// Checks that results are the same in another instance and in another process.
-    fn repeats(&self, samples: &[Sample], elsewhere: Option<&(dyn Elsewhere + Sync)>) {
+    fn repeats(&self, samples: &[Sample], other_process: Option<&(dyn OtherProcess + Sync)>) {
         let own = self.transcript(samples.iter());
         let again = self.transcript(samples.iter().rev());
-        let elsewhere = elsewhere.map_or_else(|| Err("no other process was started".to_owned()), |other| other.transcript());
-        for (where_, other) in [("when called again", Ok(again)), ("in another process", elsewhere)] {
+        let other_process =
+            other_process.map_or_else(|| Err("no other process was started".to_owned()), |other| other.transcript());
+        for (where_, other) in [("when called again", Ok(again)), ("in another process", other_process)] {
             let other = match other {
                 Ok(other) => other,
                 Err(why) => {
@@ -264,36 +266,36 @@ impl ProviderProbe<'_> {
 
     fn transcript<'s>(&self, samples: impl Iterator<Item = &'s Sample>) -> Transcript {
         let mut transcript = Transcript::empty(self.provider.digest());
-        if let Ok(said) = self.provider.session("describe").and_then(|mut session| session.describe()) {
-            transcript.add("describe", "", &digest(&json!(said.ok())));
+        if let Ok(description) = self.provider.session("describe").and_then(|mut session| session.describe()) {
+            transcript.add("describe", "", &digest(&json!(description.ok())));
         }
         for sample in samples {
             let Some(answer) = self.compiled(sample) else { continue };
-            let told = answer.as_ref().map_or_else(|error| json!({ "refused": error.to_string() }), options_told);
-            transcript.add("compile-options", &sample.name, &digest(&told));
+            let result = answer.as_ref().map_or_else(|error| json!({ "refused": error.to_string() }), options_json);
+            transcript.add("compile-options", &sample.name, &digest(&result));
             let Some(options) = answer.ok().and_then(|compiled| self.assigned(sample, &compiled)) else { continue };
             let validated = self.call(None, || self.provider.validate(&options, &Footprint::default(), None));
-            let told =
-                validated.map(|answer| answer.map_or_else(|error| json!({ "refused": error.to_string() }), validated_told));
-            transcript.add("validate", &sample.name, &digest(&json!(told)));
+            let result =
+                validated.map(|answer| answer.map_or_else(|error| json!({ "refused": error.to_string() }), validated_json));
+            transcript.add("validate", &sample.name, &digest(&json!(result)));
         }
         transcript
     }
 
     fn compiled(&self, sample: &Sample) -> Option<Result<CompiledDeclaration, DefinitionError>> {
-        let (parameters, reads) = self.given(sample);
+        let (parameters, reads) = self.parameters(sample);
         let id = sample.id(&self.described);
         let answer = self.call(Some(sample), || self.provider.compile_options(&id, parameters));
         self.reads("compile-options", sample, &reads);
         answer
     }
 
-    fn given(&self, sample: &Sample) -> (Rc<dyn Parameters>, Rc<Reads>) {
+    fn parameters(&self, sample: &Sample) -> (Rc<dyn Parameters>, Rc<ReadNames>) {
         let (parameters, reads) = SampleParameters::new(sample, &self.described, &[]);
         (parameters, reads)
     }
 
-    fn reads(&self, function: &str, sample: &Sample, reads: &Reads) {
+    fn reads(&self, function: &str, sample: &Sample, reads: &ReadNames) {
         self.ledger.tried(ContractRule::ReadsDescribed);
         for name in reads.unknown.borrow().iter() {
             self.fail(
@@ -330,19 +332,19 @@ impl ProviderProbe<'_> {
     }
 
     fn fail(&self, rule: ContractRule, sample: Option<&Sample>, what: String) {
-        let (name, input) = (sample.map(|sample| sample.name.clone()), sample.map(Sample::shown));
+        let (name, input) = (sample.map(|sample| sample.name.clone()), sample.map(Sample::display_json));
         self.ledger.find(rule, Finding { severity: FindingSeverity::Failure, what, sample: name, input });
     }
 }
 
-fn options_told(compiled: &CompiledDeclaration) -> Json {
+fn options_json(compiled: &CompiledDeclaration) -> Json {
     json!({ "options": compiled.desired, "assets": compiled.assets.iter().map(request).collect::<Vec<_>>() })
 }
 
-fn validated_told(validated: ValidatedState<OptionsSemantics>) -> Json {
-    json!([validated.footprint.told(), validated.semantics])
+fn validated_json(validated: ValidatedState<OptionsSemantics>) -> Json {
+    json!([validated.footprint.to_json(), validated.semantics])
 }
 
-fn digest(told: &Json) -> String {
-    hex::encode(Sha256::digest(told.to_string()))
+fn digest(result: &Json) -> String {
+    hex::encode(Sha256::digest(result.to_string()))
 }

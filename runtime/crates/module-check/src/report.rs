@@ -99,7 +99,7 @@ pub struct CheckReport {
     /// Resource type of the component, if it describes itself.
     pub type_name: Option<TypeName>,
     /// Number of the author's declarations that were used.
-    pub given: usize,
+    pub authored: usize,
     /// Number of generated declarations that were used.
     pub generated: usize,
     /// Results for all rules, in the order of the rules.
@@ -114,7 +114,7 @@ impl CheckReport {
 }
 
 #[derive(Default)]
-struct Entry {
+struct RuleTally {
     tried: u64,
     failed: bool,
     not_tried: Option<String>,
@@ -125,7 +125,7 @@ struct Entry {
 
 /// Collects the results of a check.
 #[derive(Default)]
-pub(super) struct Ledger(RefCell<BTreeMap<ContractRule, Entry>>);
+pub(super) struct Ledger(RefCell<BTreeMap<ContractRule, RuleTally>>);
 
 impl Ledger {
     /// Counts one check of the rule.
@@ -169,7 +169,7 @@ impl Ledger {
         });
     }
 
-    fn with<T>(&self, rule: ContractRule, change: impl FnOnce(&mut Entry) -> T) -> T {
+    fn with<T>(&self, rule: ContractRule, change: impl FnOnce(&mut RuleTally) -> T) -> T {
         change(self.0.borrow_mut().entry(rule).or_default())
     }
 
@@ -192,12 +192,12 @@ impl Ledger {
     }
 }
 
-fn verdict(entry: &Entry, otherwise: &str) -> RuleVerdict {
+fn verdict(entry: &RuleTally, otherwise: &str) -> RuleVerdict {
     match entry {
-        Entry { failed: true, .. } => RuleVerdict::Failed,
-        Entry { not_tried: Some(reason), .. } => RuleVerdict::NotTried(reason.clone()),
-        Entry { tried: 1.., .. } => RuleVerdict::Passed,
-        Entry { not_applicable: Some(reason), .. } => RuleVerdict::NotApplicable(reason.clone()),
+        RuleTally { failed: true, .. } => RuleVerdict::Failed,
+        RuleTally { not_tried: Some(reason), .. } => RuleVerdict::NotTried(reason.clone()),
+        RuleTally { tried: 1.., .. } => RuleVerdict::Passed,
+        RuleTally { not_applicable: Some(reason), .. } => RuleVerdict::NotApplicable(reason.clone()),
         _ => RuleVerdict::NotTried(otherwise.to_owned()),
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use runtime_model::attribute_path::AttributePath;
-use runtime_model::description::{Attribute, Block, BlockKind, Description, spelled};
+use runtime_model::description::{Attribute, Block, BlockKind, Description, find_attribute};
 use runtime_model::ids::{ResourceId, TypeName};
 use serde_json::{Value as Json, json};
 
@@ -14,7 +14,7 @@ pub struct Sample {
     /// Name of the declaration in findings.
     pub name: String,
     /// True if the author wrote it, false if it was generated.
-    pub is_given: bool,
+    pub is_authored: bool,
     pub attributes: BTreeMap<String, Json>,
     /// Child blocks, in order.
     pub blocks: Vec<SampleBlock>,
@@ -79,8 +79,8 @@ impl Sample {
         let Ok(AttributePath { block, name: Some(name) }) = path.parse() else { return changed };
         match block {
             None => drop(changed.attributes.remove(&name)),
-            Some((block, place)) => {
-                if let Some(child) = changed.blocks.iter_mut().filter(|child| child.name == block).nth(place) {
+            Some((block, index)) => {
+                if let Some(child) = changed.blocks.iter_mut().filter(|child| child.name == block).nth(index) {
                     child.attributes.remove(&name);
                 }
             }
@@ -89,15 +89,15 @@ impl Sample {
     }
 
     /// Returns the attributes and blocks for display.
-    pub(super) fn shown(&self) -> Json {
-        let mut shown: serde_json::Map<String, Json> = self.attributes.clone().into_iter().collect();
+    pub(super) fn display_json(&self) -> Json {
+        let mut object: serde_json::Map<String, Json> = self.attributes.clone().into_iter().collect();
         for child in &self.blocks {
-            let list = shown.entry(child.name.clone()).or_insert_with(|| json!([]));
+            let list = object.entry(child.name.clone()).or_insert_with(|| json!([]));
             if let Json::Array(list) = list {
                 list.push(json!({ "label": child.label, "attributes": child.attributes }));
             }
         }
-        Json::Object(shown)
+        Json::Object(object)
     }
 }
 
@@ -112,13 +112,13 @@ fn check_count(block: &Block, count: usize) -> Result<(), String> {
 fn canonical(
     attributes: &BTreeMap<String, Json>,
     described: &[Attribute],
-    place: &str,
+    prefix: &str,
 ) -> Result<BTreeMap<String, Json>, String> {
     let mut canonical = BTreeMap::new();
     for (spelling, value) in attributes {
-        let attribute = spelled(described, spelling).ok_or_else(|| format!("unknown attribute `{spelling}`"))?;
+        let attribute = find_attribute(described, spelling).ok_or_else(|| format!("unknown attribute `{spelling}`"))?;
         let checked = attribute.check(value.clone()).map_err(|mismatch| mismatch.to_string())?;
-        let value = checked.map(|value| if attribute.sensitive { slot(place, &attribute.name) } else { value });
+        let value = checked.map(|value| if attribute.sensitive { slot(prefix, &attribute.name) } else { value });
         if let Some(value) = value
             && canonical.insert(attribute.name.clone(), value).is_some()
         {
@@ -132,17 +132,17 @@ fn canonical(
 }
 
 /// Returns the placeholder for a sensitive value.
-pub fn slot(place: &str, attribute: &str) -> Json {
-    json!({ "$secret": format!("{place}/{attribute}") })
+pub fn slot(prefix: &str, attribute: &str) -> Json {
+    json!({ "$secret": format!("{prefix}/{attribute}") })
 }
 
-/// Returns `wanted`, with a number appended if that name is taken.
-pub(super) fn free_name<'a>(wanted: &str, taken: impl Iterator<Item = &'a str> + Clone) -> String {
-    let mut name = wanted.to_owned();
+/// Returns `base`, with a number appended if that name is taken.
+pub(super) fn free_name<'a>(base: &str, taken: impl Iterator<Item = &'a str> + Clone) -> String {
+    let mut name = base.to_owned();
     let mut number = 1_usize;
     while taken.clone().any(|known| known == name) {
         number += 1;
-        name = format!("{wanted}:{number}");
+        name = format!("{base}:{number}");
     }
     name
 }
@@ -157,7 +157,7 @@ mod tests {
         Sample {
             type_name: "thing".parse().unwrap(),
             name: "s".into(),
-            is_given: true,
+            is_authored: true,
             attributes: attributes.into_iter().collect(),
             blocks: vec![],
         }
@@ -169,7 +169,7 @@ mod tests {
         (key.sensitive, key.nullable) = (true, true);
         let path = Attribute { aliases: vec!["name".into()], required: true, ..attribute("path") };
         let description = description(vec![path, key]);
-        let canonical = |json: Json| sample(json).canonical(&description).map(|sample| sample.shown());
+        let canonical = |json: Json| sample(json).canonical(&description).map(|sample| sample.display_json());
         assert_eq!(canonical(json!({"name": "/a", "key": "k"})).unwrap(), json!({"path": "/a", "key": {"$secret": "s/key"}}));
         assert_eq!(canonical(json!({"path": "/a", "key": null})).unwrap(), json!({"path": "/a"}));
         assert!(canonical(json!({"path": "/a", "name": "/a"})).unwrap_err().contains("two names"));

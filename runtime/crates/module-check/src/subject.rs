@@ -10,12 +10,12 @@ use runtime_model::digest::AssetDigest;
 use serde_json::Value as Json;
 
 use super::generate;
-use super::probe::{Case, DefinitionRefusal, Probe};
+use super::probe::{DefinitionRefusal, Probe, RefusalKind};
 use super::rule::ContractRule;
 use super::sample::{Sample, free_name};
 
 /// Maximum number of generated declarations that are checked.
-const MAX_MADE: usize = 32;
+const MAX_GENERATED: usize = 32;
 
 /// A declaration that `compile` accepts.
 pub(super) struct CompiledSample {
@@ -36,42 +36,42 @@ pub(super) fn asset_for(slot: &str) -> AssetRef {
 
 /// Collects the accepted declarations, from the author and from the description.
 pub(super) fn gather(probe: &Probe<'_>, samples: &[Sample]) -> Vec<CompiledSample> {
-    let mut gathered =
-        Gathered { probe, subjects: samples.iter().filter_map(|sample| of_author(probe, sample)).collect(), made: 0 };
+    let mut collector =
+        SampleCollector { probe, subjects: samples.iter().filter_map(|sample| of_author(probe, sample)).collect(), generated: 0 };
     let description = probe.description().clone();
-    let mut bases: Vec<Sample> = gathered.subjects.iter().map(|subject| subject.sample.clone()).collect();
-    bases.extend(generate::bases(&description).into_iter().filter(|base| gathered.add(base)));
+    let mut bases: Vec<Sample> = collector.subjects.iter().map(|subject| subject.sample.clone()).collect();
+    bases.extend(generate::bases(&description).into_iter().filter(|base| collector.add(base)));
     // The author's declarations come first, because the module accepts their values.
     for base in &bases {
         for sample in generate::variations(&description, base) {
-            gathered.add(&sample);
+            collector.add(&sample);
         }
     }
-    gathered.subjects
+    collector.subjects
 }
 
 /// Declarations collected so far.
-struct Gathered<'a> {
+struct SampleCollector<'a> {
     probe: &'a Probe<'a>,
     subjects: Vec<CompiledSample>,
-    made: usize,
+    generated: usize,
 }
 
-impl Gathered<'_> {
+impl SampleCollector<'_> {
     /// Adds a generated declaration, and returns true if the module accepts it. Ignores
     /// duplicates, and further declarations once the maximum is reached.
     fn add(&mut self, sample: &Sample) -> bool {
         let name = free_name("made", self.subjects.iter().map(|subject| subject.sample.name.as_str()));
-        let named = Sample { name, is_given: false, ..sample.clone() };
+        let named = Sample { name, is_authored: false, ..sample.clone() };
         let Ok(canonical) = named.canonical(self.probe.description()) else { return false };
         let is_known =
             |known: &CompiledSample| known.sample.attributes == canonical.attributes && known.sample.blocks == canonical.blocks;
-        if self.made >= MAX_MADE || self.subjects.iter().any(is_known) {
+        if self.generated >= MAX_GENERATED || self.subjects.iter().any(is_known) {
             return false;
         }
         let Some(Ok(compiled)) = self.probe.compile(&canonical) else { return false };
-        self.made += 1;
-        self.subjects.push(look(self.probe, canonical, compiled));
+        self.generated += 1;
+        self.subjects.push(probe_sample(self.probe, canonical, compiled));
         true
     }
 }
@@ -87,13 +87,13 @@ fn of_author(probe: &Probe<'_>, sample: &Sample) -> Option<CompiledSample> {
     match probe.compile(&canonical)? {
         Ok(compiled) => {
             probe.ledger.tried(ContractRule::SamplesAccepted);
-            Some(look(probe, canonical, compiled))
+            Some(probe_sample(probe, canonical, compiled))
         }
         Err(refusal) => {
             probe.fail(
                 ContractRule::SamplesAccepted,
                 Some(&canonical),
-                format!("`compile` returns an error: {}", words(&refusal)),
+                format!("`compile` returns an error: {}", refusal_message(&refusal)),
             );
             None
         }
@@ -101,19 +101,19 @@ fn of_author(probe: &Probe<'_>, sample: &Sample) -> Option<CompiledSample> {
 }
 
 /// Returns the message of a refusal, with the attribute that it refers to.
-pub(super) fn words(refusal: &DefinitionRefusal) -> String {
+pub(super) fn refusal_message(refusal: &DefinitionRefusal) -> String {
     match (&refusal.attribute, refusal.case) {
-        (Some(attribute), _) => format!("`{attribute}`: {}", refusal.words),
-        (None, Case::Parameter) => "it reports an unreadable parameter, but all parameters are readable".to_owned(),
-        (None, _) => refusal.words.clone(),
+        (Some(attribute), _) => format!("`{attribute}`: {}", refusal.text),
+        (None, RefusalKind::Parameter) => "it reports an unreadable parameter, but all parameters are readable".to_owned(),
+        (None, _) => refusal.text.clone(),
     }
 }
 
-fn look(probe: &Probe<'_>, sample: Sample, compiled: CompiledDeclaration) -> CompiledSample {
+fn probe_sample(probe: &Probe<'_>, sample: Sample, compiled: CompiledDeclaration) -> CompiledSample {
     let footprint = match probe.identity(&sample) {
         Some(Ok(footprint)) => Some(footprint),
         Some(Err(refusal)) => {
-            let what = format!("`identity` rejects a declaration that `compile` accepts: {}", words(&refusal));
+            let what = format!("`identity` rejects a declaration that `compile` accepts: {}", refusal_message(&refusal));
             probe.fail(ContractRule::IdentityFootprint, Some(&sample), what);
             None
         }
@@ -124,7 +124,7 @@ fn look(probe: &Probe<'_>, sample: Sample, compiled: CompiledDeclaration) -> Com
     let view = match desired.as_ref().filter(|_| validated.is_some()).and_then(|desired| probe.view(&sample, desired)) {
         Some(Ok(view)) => Some(view),
         Some(Err(refusal)) => {
-            let what = format!("`test-view` rejects a state that `validate` accepts: {}", words(&refusal));
+            let what = format!("`test-view` rejects a state that `validate` accepts: {}", refusal_message(&refusal));
             probe.fail(ContractRule::ViewDeclared, Some(&sample), what);
             None
         }
@@ -144,7 +144,7 @@ pub(super) fn assign_all(probe: &Probe<'_>, sample: &Sample, compiled: &Compiled
                 probe.fail(
                     ContractRule::AssignSlots,
                     Some(sample),
-                    format!("the slot `{slot}` is rejected: {}", words(&refusal)),
+                    format!("the slot `{slot}` is rejected: {}", refusal_message(&refusal)),
                 );
                 return None;
             }
@@ -160,7 +160,7 @@ fn validate(probe: &Probe<'_>, sample: &Sample, desired: &Json) -> Option<Valida
             Some(validated)
         }
         Err(refusal) => {
-            probe.fail(ContractRule::ValidateAccepts, Some(sample), words(&refusal));
+            probe.fail(ContractRule::ValidateAccepts, Some(sample), refusal_message(&refusal));
             None
         }
     }

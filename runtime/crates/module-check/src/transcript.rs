@@ -14,20 +14,17 @@ use sha2::{Digest as _, Sha256};
 use super::parameters::SampleParameters;
 use super::sample::Sample;
 use super::subject::asset_for;
-use super::told::{ToJson, told};
+use super::to_json::{ToJson, result_to_json};
 
 /// Another process that makes the same calls to the same component.
-pub trait Elsewhere {
+pub trait OtherProcess {
     /// Returns the result of [`transcribe`](super::transcribe) in that process.
-    ///
-    /// # Errors
-    /// A message, if there is no result.
     fn transcript(&self) -> Result<Transcript, String>;
 }
 
 /// Instances that the functions are called on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Instances {
+pub enum InstanceReuse {
     /// A new instance for each call.
     Fresh,
     /// One instance for all calls.
@@ -58,11 +55,12 @@ impl Transcript {
     }
 
     /// Calls all functions, in the order of `samples`, which must be canonical.
-    pub(super) fn of(module: &Module, samples: &[Sample], instances: Instances) -> Self {
-        let mut scribe = Scribe { module, instances, session: None, answers: BTreeMap::new(), failed: BTreeSet::new() };
-        scribe.ask("describe", "", |session| Ok(session.describe()?));
-        samples.iter().for_each(|sample| scribe.sample(sample));
-        Self { component: module.digest(), answers: scribe.answers, failed: scribe.failed }
+    pub(super) fn of(module: &Module, samples: &[Sample], instances: InstanceReuse) -> Self {
+        let mut recorder =
+            TranscriptRecorder { module, instances, session: None, answers: BTreeMap::new(), failed: BTreeSet::new() };
+        recorder.ask("describe", "", |session| Ok(session.describe()?));
+        samples.iter().for_each(|sample| recorder.sample(sample));
+        Self { component: module.digest(), answers: recorder.answers, failed: recorder.failed }
     }
 
     /// Returns the function and declaration of each difference. A result that only one transcript
@@ -87,15 +85,15 @@ impl Transcript {
     }
 }
 
-struct Scribe<'a> {
+struct TranscriptRecorder<'a> {
     module: &'a Module,
-    instances: Instances,
+    instances: InstanceReuse,
     session: Option<TypeSession>,
     answers: BTreeMap<String, BTreeMap<String, String>>,
     failed: BTreeSet<String>,
 }
 
-impl Scribe<'_> {
+impl TranscriptRecorder<'_> {
     fn sample(&mut self, sample: &Sample) {
         let module = self.module;
         let description = module.description();
@@ -148,7 +146,7 @@ impl Scribe<'_> {
             Ok(mut session) => {
                 let answer = call(&mut session);
                 let is_usable = !matches!(answer, Err(DefinitionError::Call(_)));
-                self.session = Some(session).filter(|_| is_usable && self.instances == Instances::One);
+                self.session = Some(session).filter(|_| is_usable && self.instances == InstanceReuse::One);
                 answer
             }
             Err(error) => Err(error.into()),
@@ -159,7 +157,7 @@ impl Scribe<'_> {
             self.failed.insert(function.to_owned());
             return None;
         }
-        let digest = hex::encode(Sha256::digest(told(&answer).to_string()));
+        let digest = hex::encode(Sha256::digest(result_to_json(&answer).to_string()));
         self.answers.entry(function.to_owned()).or_default().insert(key.to_owned(), digest);
         answer.ok()
     }

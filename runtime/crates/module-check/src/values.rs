@@ -16,24 +16,26 @@ const MARKED_NUMBER: i64 = 862_531_947;
 /// Returns values that a type accepts, the most plausible first. Patterns cannot be guessed, so a
 /// path and a word represent all text.
 pub(super) fn plausible(ty: &AttributeType) -> Vec<Json> {
-    made(ty, &[json!("/srv/sample"), json!("sample")], &[json!(1)])
+    values_from(ty, &[json!("/srv/sample"), json!("sample")], &[json!(1)])
 }
 
 /// Returns values that a type accepts and that contain a mark, as far as the type allows one.
 pub(super) fn marked(ty: &AttributeType) -> Vec<Json> {
     let texts = [json!(MARK), json!(format!("/{MARK}/../x\u{1b}[31m")), json!(format!("{MARK} {MARK}\n"))];
-    made(ty, &texts, &[json!(MARKED_NUMBER), json!(-MARKED_NUMBER)]).into_iter().filter(carries_mark).collect()
+    values_from(ty, &texts, &[json!(MARKED_NUMBER), json!(-MARKED_NUMBER)]).into_iter().filter(carries_mark).collect()
 }
 
-fn made(ty: &AttributeType, texts: &[Json], numbers: &[Json]) -> Vec<Json> {
+fn values_from(ty: &AttributeType, texts: &[Json], numbers: &[Json]) -> Vec<Json> {
     match ty {
         AttributeType::Boolean => vec![json!(true), json!(false)],
         AttributeType::Integer | AttributeType::Number => numbers.to_vec(),
         AttributeType::String | AttributeType::Any => texts.to_vec(),
         AttributeType::Resource => vec![json!("sample.other")],
-        AttributeType::List(member) => made(member, texts, numbers).into_iter().map(|value| json!([value])).collect(),
-        AttributeType::Map(member) => made(member, texts, numbers).into_iter().map(|value| json!({ "sample": value })).collect(),
-        AttributeType::Union(members) => members.iter().flat_map(|member| made(member, texts, numbers)).collect(),
+        AttributeType::List(member) => values_from(member, texts, numbers).into_iter().map(|value| json!([value])).collect(),
+        AttributeType::Map(member) => {
+            values_from(member, texts, numbers).into_iter().map(|value| json!({ "sample": value })).collect()
+        }
+        AttributeType::Union(members) => members.iter().flat_map(|member| values_from(member, texts, numbers)).collect(),
         AttributeType::Text(_) => texts.iter().filter(|text| ty.accepts(text)).cloned().collect(),
         AttributeType::Enum(words) => words.iter().map(|word| json!(word)).collect(),
     }

@@ -7,16 +7,16 @@ use std::time::SystemTime;
 use host_access::digest::Digest;
 use host_functions::Node;
 use host_functions::error::HostCallError;
-use host_functions::files::{self, Inspected, KnownContent};
+use host_functions::files::{self, InspectedObject, KnownContent};
 use host_functions::packages::MAX_WAITING;
 use host_functions::processes::native::Runner;
 use runtime_bundle::{Bundle, BundleFile};
 use runtime_engine::{Engine, EngineOptions};
-use runtime_model::report::RunMode;
+use runtime_model::source_trace::SourceTrace;
 use runtime_policy::Policy;
 use runtime_state::{RunRecord, StateView, StoreError, secret_files};
 
-use crate::admission::Admitted;
+use crate::admission::AdmittedBundle;
 use crate::error::NodeError;
 use crate::request::NodeRequest;
 use crate::{admission, secrets};
@@ -46,7 +46,7 @@ impl RunContext {
     }
 
     /// Returns an object of the node for the operator. Refuses what no module may read, and files that hold a secret.
-    pub(crate) fn inspect(&self, request: &NodeRequest, path: &[u8]) -> Result<Option<Inspected>, HostCallError> {
+    pub(crate) fn inspect(&self, request: &NodeRequest, path: &[u8]) -> Result<Option<InspectedObject>, HostCallError> {
         self.node.known_secrets().add(secrets::texts(&request.secrets_dir));
         files::inspect(&self.node, self.policy.denied_files(), path)
     }
@@ -57,14 +57,13 @@ impl RunContext {
         let bundle = request.bundle.as_ref().and_then(BundleFile::path);
         let own = [request.program.as_deref(), request.policy.as_deref(), request.cache.as_deref(), bundle];
         let own = own.into_iter().chain([Some(request.state_dir.as_path()), Some(request.secrets_dir.as_path())]);
-        // A later run on the root itself uses these, whatever this run was told to use.
+        // A later run on the root itself uses these, whatever the options of this run name.
         let usual: Vec<PathBuf> = USUAL_PLACES.iter().map(|place| request.root.join(place)).collect();
         let protected: Vec<&Path> = own.flatten().chain(usual.iter().map(PathBuf::as_path)).collect();
         let options = EngineOptions {
             builtins: request.builtins,
             cache: request.cache.clone(),
             attempts: request.parallelism + MAX_WAITING,
-            writes_validation_cache: request.mode == RunMode::Apply,
             ..EngineOptions::default()
         };
         let runner = Runner::this_program().with_interrupt(Arc::clone(&request.interrupt));
@@ -77,7 +76,7 @@ impl RunContext {
         Ok(Self { node: Arc::new(node), engine: Engine::new(options)?, policy, runtime: tokio_runtime()? })
     }
 
-    pub(crate) fn admit(&self, bundle: Bundle) -> Result<Admitted, NodeError> {
+    pub(crate) fn admit(&self, bundle: Bundle) -> Result<AdmittedBundle, NodeError> {
         Ok(admission::admit(bundle, &self.policy, &self.engine, self.node.facts())?)
     }
 }
@@ -93,28 +92,31 @@ pub(crate) struct VerifiedBundle {
     pub(crate) bundle: Bundle,
     /// `None` if a later change of its file might not be seen.
     pub(crate) content: Option<KnownContent>,
+    /// Inputs of a bundle that this run has compiled.
+    pub(crate) sources: Option<SourceTrace>,
 }
 
 impl VerifiedBundle {
     pub(crate) fn open(request: &NodeRequest) -> Result<Self, NodeError> {
         let begun = SystemTime::now();
-        let bundle = request.open_bundle()?;
+        let (file, sources) = request.bundle_file()?;
+        let bundle = file.open()?;
         let digest = Digest(*bundle.digest().bytes());
         let content = bundle.file().and_then(|file| KnownContent::new(file, &rustix::fs::fstat(file).ok()?, digest, begun));
-        Ok(Self { bundle, content })
+        Ok(Self { bundle, content, sources })
     }
 }
 
 /// Parts that were opened to repeat the last run. If that fails, the complete run takes them over.
 #[derive(Default)]
-pub(crate) struct Opened {
+pub(crate) struct OpenedParts {
     pub(crate) bundle: Option<Result<VerifiedBundle, NodeError>>,
     pub(crate) context: Option<Result<RunContext, NodeError>>,
     /// Newest run of any manifest when `context` was opened.
     pub(crate) newest: Vec<RunRecord>,
 }
 
-impl Opened {
+impl OpenedParts {
     /// Drops the context if another run has had the lock since. Its facts and caches are then outdated.
     pub(crate) fn drop_outdated_context(&mut self, view: &StateView) -> Result<(), StoreError> {
         if self.context.is_some() && view.runs(None, 1)? != self.newest {

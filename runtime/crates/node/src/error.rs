@@ -12,7 +12,7 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::REPORT_VERSION;
 use runtime_policy::PolicyError;
 use runtime_state::journal::JournalError;
-use runtime_state::{ClaimConflicts, Holding, StoreError};
+use runtime_state::{ClaimConflicts, ClaimHolding, StoreError};
 
 use crate::admission::AdmissionError;
 use crate::queries::export::ExportError;
@@ -40,6 +40,9 @@ pub enum NodeError {
     CannotAwait(String),
     #[error("a bundle is required")]
     NoBundle,
+    /// Error of the [`ManifestCompiler`](crate::ManifestCompiler).
+    #[error(transparent)]
+    Compile(Box<dyn std::error::Error + Send + Sync>),
     #[error(transparent)]
     Bundle(#[from] runtime_bundle::BundleError),
     #[error(transparent)]
@@ -94,7 +97,7 @@ pub enum NodeError {
     #[error("`{owner}` has the serial {serial}, but this node has already accepted {newest}")]
     OlderSerial { owner: OwnerName, serial: u64, newest: u64 },
     /// The manifest is for other nodes.
-    #[error("the manifest is for {}, and this node {}", listed(audience), named(names))]
+    #[error("the manifest is for {}, and this node {}", quoted_list(audience), hostname_clause(names))]
     OtherAudience { audience: Vec<String>, names: Vec<String> },
     /// Another manifest or resource holds some of the objects.
     #[error("{0}")]
@@ -102,15 +105,15 @@ pub enum NodeError {
     /// Resources of one type cannot be managed together on this node.
     #[error("{}", conflicts(.0))]
     Conflicts(Vec<CompositionConflict>),
-    #[error("no run id starts with `{wanted}`")]
+    #[error("no run id starts with `{prefix}`")]
     NoRun {
         /// Requested beginning of the run's id.
-        wanted: String,
+        prefix: String,
     },
-    #[error("several run ids start with `{wanted}`: {}", listed(runs))]
+    #[error("several run ids start with `{prefix}`: {}", quoted_list(runs))]
     SeveralRuns {
         /// Requested beginning of the run's id.
-        wanted: String,
+        prefix: String,
         /// The newest runs that match.
         runs: Vec<RunId>,
     },
@@ -135,7 +138,7 @@ pub enum NodeError {
         known: Vec<OwnerName>,
     },
     /// The owner does not hold the object, and has not released it before.
-    #[error("`{owner}` has no claim on the {} `{}`{}", escape(&object.domain), object.key, held(held_by))]
+    #[error("`{owner}` has no claim on the {} `{}`{}", escape(&object.domain), object.key, holders_clause(held_by))]
     UnknownObject {
         owner: OwnerName,
         /// Object that was to be released.
@@ -143,7 +146,7 @@ pub enum NodeError {
         /// Claims of the owner.
         holds: Vec<Claim>,
         /// Other holders of the object.
-        held_by: Vec<Holding>,
+        held_by: Vec<ClaimHolding>,
     },
     #[error("cannot start a thread")]
     Thread(#[source] io::Error),
@@ -159,14 +162,14 @@ impl From<StoreError> for NodeError {
 }
 
 fn conflicts(found: &[CompositionConflict]) -> String {
-    let told = found.iter().map(|conflict| {
+    let messages = found.iter().map(|conflict| {
         let names: Vec<String> = conflict.resources.iter().map(|id| format!("`{id}`")).collect();
         format!("{} cannot be managed together: {}", names.join(" and "), conflict.message)
     });
-    told.collect::<Vec<_>>().join("\n")
+    messages.collect::<Vec<_>>().join("\n")
 }
 
-fn held(by: &[Holding]) -> String {
+fn holders_clause(by: &[ClaimHolding]) -> String {
     let holders = by.iter().map(|holding| format!("`{}` of `{}`", holding.held.resource, holding.owner));
     let holders = holders.collect::<Vec<_>>().join(", ");
     if holders.is_empty() { holders } else { format!(", which is claimed by {holders}") }
@@ -179,11 +182,11 @@ fn objects(claims: &[Claim]) -> Vec<String> {
     objects
 }
 
-fn named(names: &[String]) -> String {
-    if names.is_empty() { "has no hostname".to_owned() } else { format!("is {}", listed(names)) }
+fn hostname_clause(names: &[String]) -> String {
+    if names.is_empty() { "has no hostname".to_owned() } else { format!("is {}", quoted_list(names)) }
 }
 
-fn listed(names: &[impl fmt::Display]) -> String {
+fn quoted_list(names: &[impl fmt::Display]) -> String {
     names.iter().map(|name| format!("`{}`", escape(&name.to_string()))).collect::<Vec<_>>().join(", ")
 }
 
@@ -204,9 +207,12 @@ impl NodeError {
             Self::Export(error) if error.is_about_object() => ErrorKind::Usage,
             Self::Export(_) | Self::Policy(PolicyError::Io { .. }) => ErrorKind::Io,
             Self::Bundle(error) if error.is_io() => ErrorKind::Io,
-            Self::Bundle(_) | Self::Engine(_) | Self::PlanTooLarge { .. } | Self::NoPlan { .. } | Self::Policy(_) => {
-                ErrorKind::BadData
-            }
+            Self::Bundle(_)
+            | Self::Compile(_)
+            | Self::Engine(_)
+            | Self::PlanTooLarge { .. }
+            | Self::NoPlan { .. }
+            | Self::Policy(_) => ErrorKind::BadData,
             Self::Admission(error) if error.is_refusal() => ErrorKind::Refused,
             Self::Admission(error) if error.is_io() => ErrorKind::Io,
             Self::Admission(_) => ErrorKind::BadData,
@@ -253,8 +259,8 @@ impl NodeError {
             Self::OtherReport { .. } => Some("use the version of `runtime` that wrote the report".into()),
             Self::UnknownOwner { owner, known } => suggest::one_of(owner.as_str(), known.iter().map(OwnerName::as_str)),
             Self::UnknownObject { object, holds, .. } => {
-                let (wanted, holds) = (format!("{}:{}", object.domain, object.key), objects(holds));
-                suggest::one_of_addresses(&wanted, ':', holds.iter().map(String::as_str))
+                let (address, holds) = (format!("{}:{}", object.domain, object.key), objects(holds));
+                suggest::one_of_addresses(&address, ':', holds.iter().map(String::as_str))
                     .or_else(|| Some("the owner has no claims on this node".into()))
             }
             Self::PolicyMissing => Some("restore it, or pass `--without-policy` once to run without a policy from now on".into()),
@@ -265,13 +271,13 @@ impl NodeError {
             }
             Self::OlderSerial { .. } => Some("to go back to the older release, pass `--allow-older`".into()),
             Self::OtherAudience { .. } => Some("add a name of this node to `audience` in the `manifest` block".into()),
-            Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be taken back: {}", listed(known))),
+            Self::NoLog { known, .. } if !known.is_empty() => Some(format!("these can be taken back: {}", quoted_list(known))),
             Self::NothingToUndo => Some("`runtime history` lists the runs; `runtime undo RUN` also takes back an undo".into()),
             Self::UndoInterrupted { .. } => Some("run `runtime undo` to complete it".into()),
             Self::UndoDisabled => Some("raise `runs` in the row `undo` of the policy".into()),
             Self::HeldBack { notes, .. } => {
-                let way_on = "change the manifest, its files or its variables, or pass `--again`";
-                Some(notes.iter().map(String::as_str).chain([way_on]).collect::<Vec<_>>().join("\n"))
+                let advice = "change the manifest, its files or its variables, or pass `--again`";
+                Some(notes.iter().map(String::as_str).chain([advice]).collect::<Vec<_>>().join("\n"))
             }
             Self::AwaitsConfirmation { run } => Some(format!("keep it with `runtime confirm {run}`, or wait for its undo")),
             Self::NoBundle => Some("pass the path of a bundle".into()),

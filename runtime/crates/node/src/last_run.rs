@@ -14,12 +14,9 @@ use runtime_state::{StateView, StoreError};
 use crate::request::NodeRequest;
 
 /// Returns a note if the state has no record of the run in its mark.
-///
-/// # Errors
-/// If the state cannot be read.
 pub(crate) fn check(view: &StateView, request: &NodeRequest) -> Result<Option<Note>, StoreError> {
     let Some(run) = file(view, request)?.and_then(|file| read(&file)) else { return Ok(None) };
-    if !view.runs_called(run.as_str(), 1)?.is_empty() {
+    if !view.runs_with_prefix(run.as_str(), 1)?.is_empty() {
         return Ok(None);
     }
     Ok(Some(Note {
@@ -30,9 +27,6 @@ pub(crate) fn check(view: &StateView, request: &NodeRequest) -> Result<Option<No
 }
 
 /// Marks `run` as the newest. Logs a warning if that fails.
-///
-/// # Errors
-/// If the state cannot be read.
 pub(crate) fn mark(view: &StateView, request: &NodeRequest, run: &RunId) -> Result<(), StoreError> {
     if let Some(file) = file(view, request)?
         && let Err(error) = write(&file, run)
@@ -56,8 +50,8 @@ fn read(file: &Path) -> Option<RunId> {
 
 #[expect(clippy::disallowed_methods, reason = "writes a file in the program's own directory")]
 fn write(file: &Path, run: &RunId) -> std::io::Result<()> {
-    let beside = file.with_extension("new");
-    let mut new = std::fs::File::create(&beside)?;
+    let staged_path = file.with_extension("new");
+    let mut new = std::fs::File::create(&staged_path)?;
     writeln!(new, "{run}")?;
-    std::fs::rename(beside, file)
+    std::fs::rename(staged_path, file)
 }

@@ -9,18 +9,20 @@ pub mod admission;
 mod apply;
 mod claims;
 mod context;
+mod converge;
 mod error;
 mod last_run;
 mod migration;
 mod queries;
 mod recovery;
 mod removals;
-mod repeat;
+mod replay;
 mod request;
 mod resolve;
 mod run;
 mod saved_plans;
 pub mod secrets;
+mod session;
 mod stored_report;
 mod time;
 mod traces;
@@ -33,21 +35,27 @@ pub use error::NodeError;
 use host_functions::facts::Facts;
 pub use queries::accept::{ObservedResource, observe};
 pub use queries::export::{ExportRequest, ExportedObject, export};
-pub use queries::on_record::{History, ReleaseRequest, ReleaseSummary, RunOnRecord, StateRequest, history, release, show};
+pub use queries::on_record::{ReleaseRequest, ReleaseSummary, RunHistory, RunOnRecord, StateRequest, history, release, show};
 pub use queries::policy_needs::PolicyNeeds;
 pub use queries::why::{ManagedObject, why};
 pub use recovery::Recovery;
-pub use request::NodeRequest;
-use runtime_model::report::{Report, RunMode};
+pub use request::{ManifestCompiler, NodeRequest};
+use runtime_model::builtins::Builtins;
+use runtime_model::report::Report;
 use runtime_policy::Policy;
+use runtime_state::journal::JournalObserver;
 pub use saved_plans::read as read_plan;
 pub use time::of_milliseconds;
 pub use undo::confirm::{confirm_run, undo_unconfirmed};
 pub use undo::{UndoRequest, forget_old_contents, undo_run};
 
-pub use crate::apply::{RunObserver, Unresolved};
+pub use crate::apply::{RunObserver, UnresolvedIntent};
+use crate::context::{OpenedParts, VerifiedBundle};
+use crate::converge::Convergence;
+use crate::replay::Replay;
+use crate::session::{LockedState, Session};
 
-/// Applies a bundle. With [`RunMode::Noop`], only plans it and writes nothing.
+/// Applies a bundle or a manifest. With [`RunMode::Noop`](runtime_model::report::RunMode::Noop), only plans it and writes nothing.
 ///
 /// The thread that writes the journal calls `journal_observer` with every entry. Tests stop the
 /// process there.
@@ -58,16 +66,24 @@ pub use crate::apply::{RunObserver, Unresolved};
 pub fn apply(
     request: &NodeRequest,
     observer: &dyn RunObserver,
-    mut journal_observer: Option<runtime_state::journal::JournalObserver>,
+    journal_observer: Option<JournalObserver>,
 ) -> Result<Report, NodeError> {
-    let mut opened = context::Opened::default();
-    if let Some(report) = repeat::last_run(request, &mut opened, observer, &mut journal_observer)? {
-        return Ok(report);
+    let observe_journal = |session: &mut Session<'_>| {
+        if let Some((store, journal_observer)) = session.state.store().zip(journal_observer) {
+            store.observe(journal_observer);
+        }
+    };
+    let mut opened = OpenedParts::default();
+    if let Some((replay, mut session)) = Replay::find(request, observer, &mut opened)? {
+        observe_journal(&mut session);
+        return run::run(&mut session, replay);
     }
-    match request.mode {
-        RunMode::Noop => run::plan(request, opened, observer),
-        RunMode::Apply => run::apply(request, opened, observer, journal_observer),
-    }
+    // Compiling and verifying need no lock, and may take long.
+    let bundle = opened.bundle.take().unwrap_or_else(|| VerifiedBundle::open(request))?;
+    let mut session = Session::new(request, LockedState::open(request)?, opened)?;
+    observe_journal(&mut session);
+    let convergence = Convergence::admit(&session, bundle, observer)?;
+    run::run(&mut session, convergence)
 }
 
 /// Returns a policy that allows what the bundle of `request` needs, and little else.
@@ -82,7 +98,7 @@ pub fn suggest_policy(request: &NodeRequest) -> Result<String, NodeError> {
 ///
 /// # Errors
 /// If the policy cannot be used.
-pub fn explain_policy(path: &Path, builtins: runtime_model::builtins::Builtins) -> Result<String, NodeError> {
+pub fn explain_policy(path: &Path, builtins: Builtins) -> Result<String, NodeError> {
     Ok(Policy::load(path, builtins)?.explain())
 }
 

@@ -7,24 +7,21 @@ use runtime_model::description::Selectors;
 use runtime_model::desired_state::DesiredState;
 use runtime_model::ids::ResourceId;
 use runtime_state::StateView;
-use runtime_state::journal::Recorded;
+use runtime_state::journal::ResourceRecord;
 
-use crate::admission::Admitted;
+use crate::admission::AdmittedBundle;
 use crate::error::NodeError;
 
 /// Records of a manifest's resources.
-pub(crate) struct Records {
-    pub(crate) recorded: BTreeMap<ResourceId, Recorded>,
+pub(crate) struct MigratedRecords {
+    pub(crate) recorded: BTreeMap<ResourceId, ResourceRecord>,
     /// Resources whose record the module cannot read, and the reason.
     pub(crate) incompatible: BTreeMap<ResourceId, String>,
 }
 
 /// Reads all records of the manifest, and migrates those that an older version of their module wrote.
 /// The state keeps the old form until the next change of the resource.
-///
-/// # Errors
-/// If the state cannot be read.
-pub(crate) fn records(view: &StateView, admitted: &Admitted) -> Result<Records, NodeError> {
+pub(crate) fn records(view: &StateView, admitted: &AdmittedBundle) -> Result<MigratedRecords, NodeError> {
     let mut recorded = view.recorded_of(&admitted.catalog.owner)?;
     let mut incompatible = BTreeMap::new();
     for (id, record) in &mut recorded {
@@ -33,12 +30,12 @@ pub(crate) fn records(view: &StateView, admitted: &Admitted) -> Result<Records, 
             incompatible.insert(id.clone(), why);
         }
     }
-    Ok(Records { recorded, incompatible })
+    Ok(MigratedRecords { recorded, incompatible })
 }
 
 /// Converts a record to the schema version of `module`. A type without rules for its objects does
 /// not need the record, so it may stay in an unknown version.
-fn migrate(module: &Module, record: &mut Recorded) -> Result<(), String> {
+fn migrate(module: &Module, record: &mut ResourceRecord) -> Result<(), String> {
     let description = module.description();
     let (from, to) = (record.schema_version, description.schema_version);
     if from == to {
@@ -57,15 +54,15 @@ fn migrate(module: &Module, record: &mut Recorded) -> Result<(), String> {
     }
 }
 
-fn migrated(module: &Module, record: &Recorded) -> Result<Recorded, String> {
+fn migrated(module: &Module, record: &ResourceRecord) -> Result<ResourceRecord, String> {
     let to = module.description().schema_version;
     if record.schema_version > to {
         return Err("use a bundle with the newer module".to_owned());
     }
-    let managed = DesiredState::read(record.inputs.json(), module.description().has_providers)?;
-    let state = RecordedState { inputs: managed.desired, outputs: record.outputs.clone() };
+    let desired_state = DesiredState::read(record.inputs.json(), module.description().has_providers)?;
+    let state = RecordedState { inputs: desired_state.desired, outputs: record.outputs.clone() };
     let migrate = || module.session("migrate")?.migrate(record.schema_version, &state);
     let state = on_large_stack(migrate).map_err(|error: DefinitionError| error.to_string())?;
-    let inputs = canonical_json(&DesiredState { desired: state.inputs, provider: managed.provider }.json())?;
-    Ok(Recorded { schema_version: to, inputs, outputs: state.outputs, observed: None, ..record.clone() })
+    let inputs = canonical_json(&DesiredState { desired: state.inputs, provider: desired_state.provider }.json())?;
+    Ok(ResourceRecord { schema_version: to, inputs, outputs: state.outputs, observed: None, ..record.clone() })
 }

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use runtime_bundle::BundleFile;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
-use runtime_state::journal::{Journal, Resolution, random_run_id};
+use runtime_state::journal::{IntentResolution, Journal, random_run_id};
 use runtime_state::{OpenIntent, RunEnding, RunKind, RunStart, Store};
 
-use crate::admission::{Admitted, BuiltinModules};
-use crate::apply::Unresolved;
-use crate::context::RunContext;
+use crate::admission::{AdmittedBundle, BuiltinModules};
+use crate::apply::UnresolvedIntent;
+use crate::context::{OpenedParts, RunContext};
 use crate::error::NodeError;
 use crate::request::NodeRequest;
-use crate::run::{location, require_policy};
+use crate::session::{LockedState, Session};
 use crate::time::milliseconds;
 use crate::{admission, apply};
 
@@ -24,24 +24,25 @@ pub struct Recovery {
     /// Resources whose interrupted change was settled.
     pub recovered: Vec<ResourceId>,
     /// Resources whose change is still open, with the reason.
-    pub unresolved: BTreeMap<ResourceId, Unresolved>,
+    pub unresolved: BTreeMap<ResourceId, UnresolvedIntent>,
 }
 
 /// Settles the open changes of all owners, with the modules of this program and of the request's
 /// bundle. Those of the `accepted` resources are settled even if their module cannot do it.
 pub(crate) fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<Recovery, NodeError> {
     let bundle = request.bundle.as_ref().map(BundleFile::open).transpose()?;
-    let store = Store::open(&location(request))?;
-    require_policy(store.view(), request)?;
-    let context = RunContext::open(request)?;
-    context.node.protect(&request.state_dir)?;
-    let (mut store, _) = crate::undo::complete_interrupted(store, &context, request)?;
+    let state = LockedState::Exclusive(Some(Store::open(&request.location())?));
+    request.require_policy(state.view())?;
+    let mut session = Session::new(request, state, OpenedParts::default())?;
+    session.context.node.protect(&request.state_dir)?;
+    crate::undo::complete_interrupted(&mut session)?;
+    let (mut store, context) = (session.state.take_store().expect("the lock is exclusive"), &session.context);
     let admitted = bundle.map(|bundle| context.admit(bundle)).transpose()?;
     let id = random_run_id();
     store.begin_run(&RunStart { run: id.clone(), kind: RunKind::Recover, owner: None, at: milliseconds() })?;
-    let (mut store, mut recovery) = settle_open(store, &id, None, admitted.as_ref(), &context)?;
+    let (mut store, mut recovery) = settle_open(store, &id, None, admitted.as_ref(), context)?;
     for intent in store.view().open_intents(None)?.into_iter().filter(|intent| accepted.contains(&intent.resource)) {
-        store.resolve(&id, intent.intent, Resolution::Abandoned, Some("accepted by the operator"))?;
+        store.resolve(&id, intent.intent, IntentResolution::Abandoned, Some("accepted by the operator"))?;
         recovery.unresolved.remove(&intent.resource);
         recovery.recovered.push(intent.resource);
     }
@@ -51,17 +52,33 @@ pub(crate) fn recover(request: &NodeRequest, accepted: &[ResourceId]) -> Result<
 }
 
 /// Returns a line for each resource that could not be recovered, for the record of the run.
-fn still_open(unresolved: &BTreeMap<ResourceId, Unresolved>) -> Option<String> {
+fn still_open(unresolved: &BTreeMap<ResourceId, UnresolvedIntent>) -> Option<String> {
     let lines: Vec<String> = unresolved.iter().map(|(id, open)| format!("`{id}` is unresolved: {}", open.reason)).collect();
     (!lines.is_empty()).then(|| lines.join("\n"))
 }
 
+/// Settles the open changes of `owner`. A plan, which has no `id`, only finds them.
+pub(crate) fn settle(
+    session: &mut Session<'_>,
+    id: Option<&RunId>,
+    owner: &OwnerName,
+    admitted: Option<&AdmittedBundle>,
+) -> Result<apply::SettledIntents, NodeError> {
+    let Some((store, id)) = session.state.take_store().zip(id) else {
+        let unresolved = lost(&session.state.view().open_intents(Some(owner))?);
+        return Ok(apply::SettledIntents { unresolved, ..Default::default() });
+    };
+    let (store, settled) = settle_open(store, id, Some(owner), admitted, &session.context)?;
+    session.state.put_back(store);
+    Ok(settled)
+}
+
 /// Settles the open changes of `owner`, or of all owners.
-pub(crate) fn settle_open(
+fn settle_open(
     mut store: Store,
     id: &RunId,
     owner: Option<&OwnerName>,
-    admitted: Option<&Admitted>,
+    admitted: Option<&AdmittedBundle>,
     context: &RunContext,
 ) -> Result<(Store, apply::SettledIntents), NodeError> {
     let open = store.view().open_intents(owner)?;
@@ -92,8 +109,13 @@ pub(crate) fn end_early(store: &mut Store, id: &RunId, error: NodeError) -> Node
 
 /// Returns the modules of the bundle, and the built-in ones if the bundle lacks a type. A resource
 /// with an open change may no longer be declared.
-fn modules_for(open: &[OpenIntent], admitted: Option<&Admitted>, context: &RunContext) -> Result<BuiltinModules, NodeError> {
-    let has_type = |admitted: &Admitted| open.iter().all(|intent| admitted.modules.contains_key(&intent.resource.type_name));
+fn modules_for(
+    open: &[OpenIntent],
+    admitted: Option<&AdmittedBundle>,
+    context: &RunContext,
+) -> Result<BuiltinModules, NodeError> {
+    let has_type =
+        |admitted: &AdmittedBundle| open.iter().all(|intent| admitted.modules.contains_key(&intent.resource.type_name));
     let mut known = match admitted {
         Some(admitted) if has_type(admitted) => BuiltinModules::default(),
         _ => admission::builtin_modules(&context.policy, &context.engine)?,
@@ -109,8 +131,8 @@ fn modules_for(open: &[OpenIntent], admitted: Option<&Admitted>, context: &RunCo
 
 /// Returns the resources whose change was interrupted. A plan does not recover them, so they are
 /// blocked in it.
-pub(crate) fn lost(open: &[OpenIntent]) -> BTreeMap<ResourceId, Unresolved> {
-    let unresolved = |intent: &OpenIntent| Unresolved {
+fn lost(open: &[OpenIntent]) -> BTreeMap<ResourceId, UnresolvedIntent> {
+    let unresolved = |intent: &OpenIntent| UnresolvedIntent {
         reason: format!("run {} did not finish the change", intent.run),
         hint: Some("apply the bundle again, or run `runtime recover`".into()),
         has_leftover: false,

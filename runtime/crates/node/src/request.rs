@@ -1,21 +1,39 @@
 //! Request for a run on the node.
 
-use std::path::PathBuf;
+use std::error::Error;
+use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use host_functions::Interrupt;
 use runtime_bundle::{Bundle, BundleFile};
+use runtime_model::builtins::Builtins;
 use runtime_model::report::RunMode;
 use runtime_model::saved_plan::SavedPlan;
+use runtime_model::source_trace::SourceTrace;
+use runtime_state::{StateLocation, StateView};
 
 use crate::error::NodeError;
+
+/// Compiles the manifest of a run. A run with nothing to do only compares its inputs.
+pub trait ManifestCompiler: fmt::Debug + Send + Sync {
+    /// Returns the bundle, and its inputs unless one cannot be read again. All calls return the same bundle.
+    fn compile(&self) -> Result<(BundleFile, Option<SourceTrace>), Box<dyn Error + Send + Sync>>;
+
+    /// Returns [`SourceTrace::request`] as it is now. `None` if an input cannot be read twice.
+    fn request_digest(&self) -> Option<[u8; 32]>;
+
+    /// Returns [`SourceTrace::answers`] as they are now. `None` if one cannot be read.
+    fn answers_digest(&self, questions: &str) -> Option<[u8; 32]>;
+}
 
 /// Request for a run on a node.
 #[derive(Debug, Clone)]
 pub struct NodeRequest {
-    pub builtins: runtime_model::builtins::Builtins,
-    /// Only recovery works without a bundle.
+    pub builtins: Builtins,
+    /// `None` for a manifest. Only recovery works without either.
     pub bundle: Option<BundleFile>,
+    pub manifest: Option<Arc<dyn ManifestCompiler>>,
     /// Directory that is the node's `/`.
     pub root: PathBuf,
     /// Directory of the state.
@@ -60,11 +78,31 @@ pub struct NodeRequest {
 }
 
 impl NodeRequest {
-    /// Opens the bundle.
-    ///
-    /// # Errors
-    /// If there is none, or it is not valid.
+    /// Returns the file of the bundle. Compiles a manifest, and then also returns its inputs.
+    pub(crate) fn bundle_file(&self) -> Result<(BundleFile, Option<SourceTrace>), NodeError> {
+        match &self.manifest {
+            Some(manifest) => manifest.compile().map_err(NodeError::Compile),
+            None => Ok((self.bundle.clone().ok_or(NodeError::NoBundle)?, None)),
+        }
+    }
+
     pub(crate) fn open_bundle(&self) -> Result<Bundle, NodeError> {
-        Ok(self.bundle.as_ref().ok_or(NodeError::NoBundle)?.open()?)
+        Ok(self.bundle_file()?.0.open()?)
+    }
+
+    pub(crate) fn location(&self) -> StateLocation {
+        StateLocation { directory: self.state_dir.clone(), root: self.root.clone() }
+    }
+
+    /// Returns true if the run manages the running system, and not an image.
+    pub(crate) fn is_for_system(&self) -> bool {
+        self.root == Path::new("/")
+    }
+
+    /// Fails if this run has no policy file, but earlier ones had. An image never had one: its policy is
+    /// that of the machine that builds it.
+    pub(crate) fn require_policy(&self, view: &StateView) -> Result<(), NodeError> {
+        let is_missing = self.policy.is_none() && !self.without_policy && self.is_for_system();
+        if is_missing && view.origin(&self.root)?.had_policy { Err(NodeError::PolicyMissing) } else { Ok(()) }
     }
 }

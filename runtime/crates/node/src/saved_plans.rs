@@ -9,7 +9,7 @@ use std::sync::Arc;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::Report;
 use runtime_model::saved_plan::{PLAN_VERSION, Premises, SavedPlan};
-use runtime_state::{RUNS_KEPT, RunKind, StateView, machine};
+use runtime_state::{MAX_STORED_RUNS, RunKind, StateView, machine};
 
 use crate::error::NodeError;
 use crate::request::NodeRequest;
@@ -18,9 +18,6 @@ use crate::request::NodeRequest;
 const MAX_PLAN: u64 = 256 << 20;
 
 /// Writes the plan in `report` to the file that the request names.
-///
-/// # Errors
-/// If the file cannot be written, or the state cannot be read.
 #[expect(clippy::disallowed_methods, reason = "writes the file that the user named")]
 pub(crate) fn write(
     request: &NodeRequest,
@@ -57,7 +54,7 @@ pub(crate) fn write(
 }
 
 fn last_undo(view: &StateView, owner: &OwnerName) -> Result<Option<RunId>, NodeError> {
-    Ok(view.runs(Some(owner), RUNS_KEPT)?.into_iter().find(|run| run.kind == RunKind::Undo).map(|run| run.run))
+    Ok(view.runs(Some(owner), MAX_STORED_RUNS)?.into_iter().find(|run| run.kind == RunKind::Undo).map(|run| run.run))
 }
 
 /// Reads a plan file.

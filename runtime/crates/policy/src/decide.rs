@@ -85,7 +85,7 @@ impl RequiredAccess {
 
     /// Returns the access that a claim requires, or `None` if the host does not know this type of
     /// object. A claim excludes others from the object, so it requires permission to change it.
-    pub fn to_hold(claim: &Claim) -> Option<Self> {
+    pub fn of_claim(claim: &Claim) -> Option<Self> {
         match Domain::parse(&claim.domain) {
             Some(domain) => Some(Self::Hold { domain, name: String::from_utf8_lossy(&claim.key.0).into_owned() }),
             None => (claim.domain == PATH).then(|| Self::Path { access: Access::Write, path: claim.key.clone() }),
@@ -201,7 +201,7 @@ impl Refusal {
 
 /// A row of the policy that a bundle does not use.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unused {
+pub struct UnusedRow {
     pub line: Line,
     /// Description of the row, for people.
     pub row: String,
@@ -229,13 +229,13 @@ impl Policy {
 
     /// Returns the rows that none of `modules` uses. Rows of `deny` are never listed, because they
     /// are meant for modules that may come later.
-    pub fn unused(&self, modules: &[(TypeName, ComponentDigest)]) -> Vec<Unused> {
+    pub fn unused(&self, modules: &[(TypeName, ComponentDigest)]) -> Vec<UnusedRow> {
         let is_used = |row: &ModuleRow| modules.iter().any(|(name, digest)| row.is_for(name, *digest));
         let rows = self.modules.iter().filter(|row| !is_used(row));
-        let rows = rows.map(|row| Unused { line: row.line, row: format!("module \"{}\"", row.name) });
-        let is_seen = |digest: &ComponentDigest| modules.iter().any(|(_, seen)| seen == digest);
-        let digests = self.other_versions.iter().filter(|(digest, _)| !is_seen(digest));
-        let digests = digests.map(|(digest, line)| Unused { line: *line, row: format!("builtins: {digest}") });
+        let rows = rows.map(|row| UnusedRow { line: row.line, row: format!("module \"{}\"", row.name) });
+        let is_in_bundle = |digest: &ComponentDigest| modules.iter().any(|(_, other)| other == digest);
+        let digests = self.other_versions.iter().filter(|(digest, _)| !is_in_bundle(digest));
+        let digests = digests.map(|(digest, line)| UnusedRow { line: *line, row: format!("builtins: {digest}") });
         let mut unused: Vec<_> = rows.chain(digests).collect();
         unused.sort_by_key(|unused| unused.line);
         unused
@@ -294,8 +294,8 @@ impl Policy {
             rows.iter().filter_map(|row| of(row).as_ref()).flatten().cloned().collect()
         };
         let word = |of: fn(&ModuleRow) -> Option<bool>| {
-            let says = |value| rows.iter().any(|row| of(row) == Some(value));
-            !says(false) && (everything || says(true))
+            let any_row_sets = |value| rows.iter().any(|row| of(row) == Some(value));
+            !any_row_sets(false) && (everything || any_row_sets(true))
         };
         let denied = rows.iter().flat_map(|row| &row.files.deny).chain(&self.deny.files);
         FileGrant {
@@ -315,8 +315,9 @@ impl Policy {
     fn objects(&self, is_open: bool, rows: &[&ModuleRow]) -> ObjectGrant {
         let mut grant = ObjectGrant { deny: self.deny.objects.clone(), ..ObjectGrant::default() };
         if is_open {
-            let unsaid = |interface: &HostInterface| !rows.iter().any(|row| row.objects.said.contains(interface));
-            grant.everything = HostInterface::ALL.into_iter().filter(unsaid).collect();
+            let is_unmentioned =
+                |interface: &HostInterface| !rows.iter().any(|row| row.objects.mentioned_interfaces.contains(interface));
+            grant.everything = HostInterface::ALL.into_iter().filter(is_unmentioned).collect();
         }
         for row in rows.iter().map(|row| &row.objects) {
             grant.rows.extend(row.rows.iter().cloned());
@@ -325,16 +326,16 @@ impl Policy {
                 grant.commands.entry(verb).or_default().extend(commands.iter().cloned());
             }
         }
-        let says = |value| rows.iter().any(|row| row.objects.unconfined_queries == Some(value));
-        grant.unconfined_queries = says(true) && !says(false);
+        let any_row_sets = |value| rows.iter().any(|row| row.objects.unconfined_queries == Some(value));
+        grant.unconfined_queries = any_row_sets(true) && !any_row_sets(false);
         grant
     }
 
     fn no_row(&self, module: &ModuleIdentity<'_>) -> Refusal {
-        if let Some(refusal) = never(module.name, module.required) {
+        if let Some(refusal) = refuse_ungrantable(module.name, module.required) {
             return refusal;
         }
-        if let Some(refusal) = never_together(module.name, &Grant::none(), module.required) {
+        if let Some(refusal) = refuse_write_and_run(module.name, &Grant::none(), module.required) {
             return refusal;
         }
         let same_name = self.modules.iter().find(|row| row.name == *module.name);
@@ -358,7 +359,7 @@ impl ModuleRow {
 /// Returns a refusal if the resources of the module `name` declare access outside `grant`, or
 /// `None` if all of `required` is granted.
 pub fn outside(name: &TypeName, digest: ComponentDigest, required: &BTreeSet<RequiredAccess>, grant: &Grant) -> Option<Refusal> {
-    if let Some(refusal) = never(name, required) {
+    if let Some(refusal) = refuse_ungrantable(name, required) {
         return Some(refusal);
     }
     if let Some((access, pattern)) = required.iter().find_map(|access| Some((access, denied_by(grant, access)?))) {
@@ -368,7 +369,7 @@ pub fn outside(name: &TypeName, digest: ComponentDigest, required: &BTreeSet<Req
     let missing: BTreeSet<RequiredAccess> = required.iter().filter(|access| !is_granted(grant, access)).cloned().collect();
     let mut certain = missing.iter().filter(|access| access.is_certain());
     let (first, more) = (certain.next()?, certain.count());
-    if let Some(refusal) = never_together(name, grant, &missing) {
+    if let Some(refusal) = refuse_write_and_run(name, grant, &missing) {
         return Some(refusal);
     }
     let and_more = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -378,15 +379,15 @@ pub fn outside(name: &TypeName, digest: ComponentDigest, required: &BTreeSet<Req
 }
 
 /// Returns a refusal if `required` has access that no row can grant.
-fn never(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
+fn refuse_ungrantable(name: &TypeName, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
     let access = required.iter().find(|access| is_never(access))?;
     let reason = format!("`{name}` requires permission {}, which no policy can grant", access.words());
     Some(Refusal { reason, row: None })
 }
 
 /// Returns a refusal if `required` has access that no row can grant in addition to `grant`.
-fn never_together(name: &TypeName, grant: &Grant, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
-    let both = executable::would_meet(grant, required)?;
+fn refuse_write_and_run(name: &TypeName, grant: &Grant, required: &BTreeSet<RequiredAccess>) -> Option<Refusal> {
+    let both = executable::write_run_conflict(grant, required)?;
     let reason = format!("`{name}` requires permission {both}, which no policy can grant together");
     Some(Refusal { reason, row: None })
 }

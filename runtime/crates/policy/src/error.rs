@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use private_directory::DirectoryError;
-use runtime_language::diagnostic::Problem;
+use runtime_language::diagnostic::PolicyProblem;
 
 /// Reasons why a policy is rejected. No run starts then, because the unusable policy might have
 /// forbidden it.
@@ -49,7 +49,7 @@ pub enum PolicyError {
     Invalid {
         path: PathBuf,
         /// Errors in the order of the text, at least one.
-        problems: Vec<Problem>,
+        problems: Vec<PolicyProblem>,
     },
 }
 
@@ -65,7 +65,7 @@ impl PolicyError {
     }
 
     /// Returns the errors in the text. Empty for all other kinds of error.
-    pub fn problems(&self) -> &[Problem] {
+    pub fn problems(&self) -> &[PolicyProblem] {
         match self {
             Self::Invalid { problems, .. } => problems,
             _ => &[],

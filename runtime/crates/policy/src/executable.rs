@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use host_access::text::escape;
 use host_access::{Access, Domain, Grant, NamePattern, PathPattern, files_run};
-use runtime_language::diagnostic::Problem;
+use runtime_language::diagnostic::PolicyProblem;
 use runtime_model::ids::TypeName;
 
 use super::row::pattern;
@@ -20,21 +20,21 @@ const HINT: &str = "remove the file from one of the two, or add it to `deny` in 
 /// Two patterns that may match the same file: writable paths, and programs that may be run or
 /// queried.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Met<'p> {
+pub(super) struct WriteRunConflict<'p> {
     write: &'p PathPattern,
     program: &'p NamePattern,
 }
 
-impl Met<'_> {
+impl WriteRunConflict<'_> {
     /// Describes the conflict for people: "to write `/srv/**` and to run `/srv/x`".
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         format!("to write `{}` and to run `{}`", escape(self.write.as_str()), escape(self.program.as_str()))
     }
 }
 
 /// Returns an error for each row that lets a module run what it may write. If several rows cause
 /// this together, the error points to the last of them.
-pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<Problem> {
+pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<PolicyProblem> {
     let rows = policy.modules.iter().enumerate().filter(|(_, row)| !reserved.contains(&row.name));
     let problem = |(index, row): (usize, &ModuleRow)| {
         let is_same = |other: &&ModuleRow| other.name == row.name && other.digest == row.digest;
@@ -44,16 +44,17 @@ pub(super) fn problems(policy: &Policy, reserved: &[TypeName]) -> Vec<Problem> {
         let programs_so_far: Vec<NamePattern> = before.iter().chain([&row]).flat_map(|row| programs(row)).collect();
         let writes_before: Vec<&PathPattern> = before.iter().flat_map(|row| writes(row)).collect();
         let (own_writes, own_programs): (Vec<_>, Vec<_>) = (writes(row).collect(), programs(row).collect());
-        let met = first(&own_writes, &programs_so_far, &deny).or_else(|| first(&writes_before, &own_programs, &deny))?;
-        let message = format!("`{}` cannot be allowed {}: both may be the same file", row.name, met.words());
-        Some(Problem { line: row.line, column: 1, message, hint: Some(HINT.to_owned()) })
+        let conflict = first_conflict(&own_writes, &programs_so_far, &deny)
+            .or_else(|| first_conflict(&writes_before, &own_programs, &deny))?;
+        let message = format!("`{}` cannot be allowed {}: both may be the same file", row.name, conflict.describe());
+        Some(PolicyProblem { line: row.line, column: 1, message, hint: Some(HINT.to_owned()) })
     };
     rows.filter_map(problem).collect()
 }
 
 /// Describes the conflict if a module with `grant` could run what it may write once `missing` is
 /// also granted.
-pub(super) fn would_meet(grant: &Grant, missing: &BTreeSet<RequiredAccess>) -> Option<String> {
+pub(super) fn write_run_conflict(grant: &Grant, missing: &BTreeSet<RequiredAccess>) -> Option<String> {
     if grant.builtin {
         return None;
     }
@@ -74,7 +75,7 @@ pub(super) fn would_meet(grant: &Grant, missing: &BTreeSet<RequiredAccess>) -> O
     let writes: Vec<&PathPattern> = new_writes.iter().chain(&grant.files.write).collect();
     let programs: Vec<NamePattern> = new_programs.into_iter().chain(granted).collect();
     let deny: Vec<&PathPattern> = grant.files.deny.iter().collect();
-    first(&writes, &programs, &deny).map(|met| met.words())
+    first_conflict(&writes, &programs, &deny).map(|conflict| conflict.describe())
 }
 
 fn writes(row: &ModuleRow) -> impl Iterator<Item = &PathPattern> {
@@ -85,17 +86,21 @@ fn programs(row: &ModuleRow) -> impl Iterator<Item = NamePattern> {
     files_run(&row.objects.commands)
 }
 
-fn first<'p>(writes: &[&'p PathPattern], programs: &'p [NamePattern], deny: &[&PathPattern]) -> Option<Met<'p>> {
+fn first_conflict<'p>(
+    writes: &[&'p PathPattern],
+    programs: &'p [NamePattern],
+    deny: &[&PathPattern],
+) -> Option<WriteRunConflict<'p>> {
     writes.iter().find_map(|&write| {
-        let program = programs.iter().find(|program| may_meet(write, program, deny))?;
-        Some(Met { write, program })
+        let program = programs.iter().find(|program| may_overlap(write, program, deny))?;
+        Some(WriteRunConflict { write, program })
     })
 }
 
 /// Returns true if both patterns may match the same path. If both have stars, only the text before
 /// the first star and after the last one is compared. Patterns that this cannot distinguish count
 /// as a match.
-fn may_meet(write: &PathPattern, program: &NamePattern, deny: &[&PathPattern]) -> bool {
+fn may_overlap(write: &PathPattern, program: &NamePattern, deny: &[&PathPattern]) -> bool {
     let is_denied = |path: &str| deny.iter().any(|pattern| pattern.matches(path.as_bytes()));
     let (paths, programs) = (write.as_str(), program.as_str());
     if !programs.contains('*') {
@@ -135,39 +140,39 @@ mod tests {
         row(&format!("files {{ write = [\"{write}\"] }}\n processes {{ run = [[\"{run}\", \"**\"]] }}"))
     }
 
-    fn told(text: &str) -> Vec<String> {
-        let told = |problems: Vec<Problem>| problems.iter().map(ToString::to_string).collect();
-        parse(text, crate::tests::ONLY_FILE).map_or_else(told, |_| Vec::new())
+    fn messages(text: &str) -> Vec<String> {
+        let to_strings = |problems: Vec<PolicyProblem>| problems.iter().map(ToString::to_string).collect();
+        parse(text, crate::tests::ONLY_FILE).map_or_else(to_strings, |_| Vec::new())
     }
 
     #[test]
     fn parse_rejects_writable_programs() {
         assert_eq!(
-            told(&granting("/srv/**", "/srv/bin/x")),
+            messages(&granting("/srv/**", "/srv/bin/x")),
             ["1:1: `thing` cannot be allowed to write `/srv/**` and to run `/srv/bin/x`: both may be the same file"]
         );
         for (write, run) in [("/srv/x", "*"), ("/srv/*/x", "/srv/*"), ("/srv/**/x", "*/x"), ("/usr/bin/x", "/usr/bin/x")] {
-            assert_eq!(told(&granting(write, run)).len(), 1, "{write} {run}");
+            assert_eq!(messages(&granting(write, run)).len(), 1, "{write} {run}");
         }
         for (write, run) in
             [("/etc/nginx/*", "/usr/sbin/nginx"), ("/opt/*/etc", "/opt/*/bin"), ("/srv/*", "/usr/*"), ("/srv", "/srv/*")]
         {
-            assert_eq!(told(&granting(write, run)), [""; 0], "{write} {run}");
+            assert_eq!(messages(&granting(write, run)), [""; 0], "{write} {run}");
         }
         let script = "files { write = [\"/srv/**\"] }\n processes { run = [[\"/bin/sh\", \"/srv/x.sh\"]] }";
-        assert_eq!(told(&row(script)).len(), 1, "a shell runs its argument");
-        assert_eq!(told(&row(&script.replace("run =", "query ="))), [""; 0], "a query tests it");
+        assert_eq!(messages(&row(script)).len(), 1, "a shell runs its argument");
+        assert_eq!(messages(&row(&script.replace("run =", "query ="))), [""; 0], "a query tests it");
         for run in [
             r#"run = [["/bin/run-parts", "/srv"]]"#,
             r#"run = [["/bin/sed", "--file=/srv/x"]]"#,
             "run = [[\"/bin/sh\", \"x\"]]\n directories = [\"/srv\"]",
         ] {
-            assert_eq!(told(&row(&format!("files {{ write = [\"/srv/**\"] }}\n processes {{\n{run}\n}}"))).len(), 1, "{run}");
+            assert_eq!(messages(&row(&format!("files {{ write = [\"/srv/**\"] }}\n processes {{\n{run}\n}}"))).len(), 1, "{run}");
         }
         let queried = "files { write = [\"/srv/x\"] }\n processes { query = [[\"/srv/x\"]] }";
-        assert_eq!(told(&row(queried)).len(), 1, "a query runs it too");
+        assert_eq!(messages(&row(queried)).len(), 1, "a query runs it too");
         assert_eq!(
-            told(&granting("/srv/**", "/srv/x").replace("thing", "file")),
+            messages(&granting("/srv/**", "/srv/x").replace("thing", "file")),
             [""; 0],
             "a built-in is the owner's own choice"
         );
@@ -176,11 +181,11 @@ mod tests {
     #[test]
     fn rows_of_one_module_are_combined() {
         let apart = [row("files { write = [\"/srv/**\"] }"), row("processes { run = [[\"/srv/x\"]] }")];
-        assert!(told(&apart.concat())[0].starts_with("5:1: "), "{:?}", told(&apart.concat()));
+        assert!(messages(&apart.concat())[0].starts_with("5:1: "), "{:?}", messages(&apart.concat()));
         let others = apart[1].replace(&digest().to_string(), &ComponentDigest::of(b"other").to_string());
-        assert_eq!(told(&format!("{}{others}", apart[0])), [""; 0], "another component is another module");
+        assert_eq!(messages(&format!("{}{others}", apart[0])), [""; 0], "another component is another module");
         for deny in [row("files { deny = [\"/srv/x\"] }"), "deny { files = [\"/srv/*\"] }\n".to_owned()] {
-            assert_eq!(told(&format!("{}{deny}", apart.concat())), [""; 0], "{deny}");
+            assert_eq!(messages(&format!("{}{deny}", apart.concat())), [""; 0], "{deny}");
         }
     }
 

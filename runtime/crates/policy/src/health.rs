@@ -11,12 +11,12 @@ use super::{Policy, Refusal};
 impl Policy {
     /// Returns a refusal for each health check of `catalog` that may not run. Without a policy
     /// file all may run, and with one only those that it lists.
-    pub fn refused_health_checks(&self, catalog: &Catalog) -> Vec<Refusal> {
+    pub fn health_check_refusals(&self, catalog: &Catalog) -> Vec<Refusal> {
         let checks = catalog.resources.iter().flat_map(|resource| resource.health.iter().map(|health| (&resource.id, health)));
-        checks.filter_map(|(id, health)| self.refused_health(id, health)).collect()
+        checks.filter_map(|(id, health)| self.health_check_refusal(id, health)).collect()
     }
 
-    fn refused_health(&self, id: &ResourceId, health: &Health) -> Option<Refusal> {
+    fn health_check_refusal(&self, id: &ResourceId, health: &Health) -> Option<Refusal> {
         let program = health.command.first().map(String::as_str).unwrap_or_default();
         let denied = self.deny.objects.get(&Domain::Process).and_then(|names| names.iter().find(|name| name.matches(program)));
         if let Some(pattern) = denied {

@@ -27,7 +27,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-pub use decide::{BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, Unused, is_denied, outside};
+pub use decide::{BuiltinVersion, Decision, ModuleIdentity, Refusal, RequiredAccess, UnusedRow, is_denied, outside};
 pub use error::PolicyError;
 use host_access::{ArgumentsPattern, Domain, HostInterface, NamePattern, ObjectRow, PathPattern};
 pub use load::MAX_POLICY;
@@ -58,7 +58,7 @@ pub struct Policy {
     queries: Option<Vec<PathPattern>>,
     /// `checks { full }`.
     full: Option<bool>,
-    deny: Deny,
+    deny: DenyRow,
     /// The row `undo`.
     undo: Option<UndoLimits>,
 }
@@ -159,7 +159,7 @@ struct ObjectRows {
     commands: BTreeMap<&'static str, Vec<ArgumentsPattern>>,
     unconfined_queries: Option<bool>,
     /// Interfaces that a row mentions. For these, even a type in `builtins { allow }` gets only what the rows grant.
-    said: BTreeSet<HostInterface>,
+    mentioned_interfaces: BTreeSet<HostInterface>,
 }
 
 /// `limits { … }`.
@@ -171,7 +171,7 @@ struct LimitRow {
 
 /// `deny { … }`: applies to every module, including built-in ones.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Deny {
+struct DenyRow {
     files: Vec<PathPattern>,
     objects: BTreeMap<Domain, Vec<NamePattern>>,
     modules: BTreeMap<TypeName, Line>,

@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use runtime_language::source::without_byte_order_mark;
 use runtime_model::builtins::Builtins;
 
 use super::error::PolicyError;
@@ -42,21 +41,20 @@ fn read(path: &Path) -> Result<String, PolicyError> {
     if !before.is_file() {
         return Err(PolicyError::NotAFile { path: path.to_owned() });
     }
-    let file = File::open(check_way(path)?).map_err(failed)?;
+    let file = File::open(check_ancestors(path)?).map_err(failed)?;
     check_file(path, &file.metadata().map_err(failed)?)?;
     let mut bytes = Vec::new();
     file.take(MAX_POLICY + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > MAX_POLICY {
         return Err(PolicyError::TooLarge { path: path.to_owned(), cap: MAX_POLICY });
     }
-    let text = String::from_utf8(bytes).map_err(|_| PolicyError::NotText { path: path.to_owned() })?;
-    Ok(without_byte_order_mark(text))
+    String::from_utf8(bytes).map_err(|_| PolicyError::NotText { path: path.to_owned() })
 }
 
 /// Returns the path without links, if no other user can replace the file.
 #[cfg(unix)]
-fn check_way(path: &Path) -> Result<std::path::PathBuf, PolicyError> {
-    private_directory::check_way(path)
+fn check_ancestors(path: &Path) -> Result<std::path::PathBuf, PolicyError> {
+    private_directory::check_ancestors(path)
         .map_err(|source| PolicyError::Directory { path: path.to_owned(), source: Box::new(source) })
 }
 
@@ -79,7 +77,7 @@ fn check_file(path: &Path, metadata: &std::fs::Metadata) -> Result<(), PolicyErr
 
 /// Nodes run Linux. Other systems only check the text of a policy.
 #[cfg(not(unix))]
-fn check_way(path: &Path) -> Result<std::path::PathBuf, PolicyError> {
+fn check_ancestors(path: &Path) -> Result<std::path::PathBuf, PolicyError> {
     Ok(path.to_owned())
 }
 
@@ -148,8 +146,8 @@ mod tests {
         std::os::unix::fs::symlink(&path, &link).unwrap();
         for mode in [0o777, 0o775] {
             set(mode);
-            for given in [&path, &link] {
-                let error = Policy::load(given, Builtins::default()).unwrap_err();
+            for policy_path in [&path, &link] {
+                let error = Policy::load(policy_path, Builtins::default()).unwrap_err();
                 let PolicyError::Directory { source, .. } = &error else { panic!("{error}") };
                 assert!(source.to_string().ends_with(&format!("`{}` can be written by other users", open.display())), "{source}");
                 assert!(error.hint().unwrap().starts_with("every directory from `/` down"), "{error:?}");

@@ -9,22 +9,35 @@ use std::str::FromStr;
 
 use hcl_edit::Span;
 use hcl_edit::expr::Expression;
-use hcl_edit::structure::{Attribute, Block, Body, Structure};
-use host_access::text::{escape, truncate};
+use hcl_edit::structure::{Attribute, Block, Structure};
+use host_access::text::escape;
 use host_access::{Domain, NEVER, PathPattern};
-use runtime_language::diagnostic::Problem;
+use runtime_language::blocks::{AllowedNames, BlockReader};
+use runtime_language::diagnostic::{Diagnostic, PolicyProblem};
+use runtime_language::source::SourceText;
 use runtime_model::builtins::Builtins;
 use runtime_model::digest::BundleDigest;
 use runtime_model::ids::TypeName;
 
 use super::decide::lies_in;
-use super::{Deny, FileRow, LimitRow, ModuleRow, ObjectRows, Policy, ProviderRow, SecretRow, executable, units};
+use super::{DenyRow, FileRow, LimitRow, ModuleRow, ObjectRows, Policy, ProviderRow, SecretRow, executable, units};
 
-/// Words that later versions may support. Ignoring one would allow more than the author wants.
-const LATER: [&str; 1] = ["signer"];
+/// Names that later versions may support. Ignoring one would allow more than the author wants.
+const LATER: &[&str] = &["signer"];
 
-/// Blocks of a `module` row.
-const INTERFACES: [&str; 8] = ["files", "packages", "systemd", "accounts", "processes", "kernel", "facts", "limits"];
+const POLICY: AllowedNames = AllowedNames {
+    block: "the policy",
+    attributes: &[],
+    blocks: &["module", "secret", "provider", "health", "manifest", "checks", "builtins", "deny", "undo"],
+    later: LATER,
+};
+
+const MODULE: AllowedNames = AllowedNames {
+    block: "`module`",
+    attributes: &["digest"],
+    blocks: &["files", "packages", "systemd", "accounts", "processes", "kernel", "facts", "limits"],
+    later: LATER,
+};
 
 /// Attributes of `deny` that list names, with the type of object. `files` is parsed separately.
 const DENIED: [(&str, Domain); 7] = [
@@ -40,64 +53,46 @@ const DENIED: [(&str, Domain); 7] = [
 /// Hint for an incomplete `secret` row.
 const SECRET_HINT: &str = "list the manifests in `owners`, and the resource types in `modules`";
 
-/// Rows of a policy.
-const ROWS: [&str; 9] = ["module", "secret", "provider", "health", "manifest", "checks", "builtins", "deny", "undo"];
-
-/// Parses a policy. `reserved` are the names of the built-in modules. Rows for all other modules
-/// must name a digest.
+/// Parses a policy. The row of a module that is not in `builtins` must name a digest.
 ///
 /// # Errors
 /// Returns all errors, in the order of the text.
-pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<Problem>> {
+pub fn parse(text: &str, builtins: Builtins) -> Result<Policy, Vec<PolicyProblem>> {
     let reserved: &Vec<TypeName> = &builtins.iter().filter_map(|builtin| builtin.name.parse().ok()).collect();
-    let mut parser = Parser { text, reserved, problems: Vec::new() };
+    let source = &SourceText::new("policy", text.to_owned());
+    let body = runtime_language::parse::body(source).map_err(|error| vec![to_problem(*error)])?;
+    let mut parser = PolicyParser { reader: BlockReader { source, errors: Vec::new() }, reserved };
     let mut policy = Policy {
         health: Some(Vec::new()),
         queries: Some(Vec::new()),
         open_builtins: Some(BTreeSet::new()),
         ..Policy::without_file(builtins)
     };
-    match parser.body() {
-        Some(body) => parser.policy(&body, &mut policy),
-        None => return Err(parser.problems),
+    for structure in &body {
+        match structure {
+            Structure::Block(block) => parser.row(block, &mut policy),
+            Structure::Attribute(attribute) => parser.unknown(attribute.key.span(), &attribute.key, "attribute", &POLICY),
+        }
     }
-    parser.problems.extend(executable::problems(&policy, reserved));
-    if parser.problems.is_empty() {
-        return Ok(policy);
-    }
-    parser.problems.sort_by_key(|problem| (problem.line, problem.column));
-    Err(parser.problems)
+    let mut problems: Vec<PolicyProblem> = parser.reader.errors.into_iter().map(to_problem).collect();
+    problems.extend(executable::problems(&policy, reserved));
+    problems.sort_by_key(|problem| (problem.line, problem.column));
+    if problems.is_empty() { Ok(policy) } else { Err(problems) }
 }
 
-struct Parser<'a> {
-    text: &'a str,
+fn to_problem(Diagnostic { summary, span, label, hint, .. }: Diagnostic) -> PolicyProblem {
+    let (line, column) = span.map_or((1, 1), |span| (span.line as usize, span.column as usize));
+    let message = if label.is_empty() { summary } else { format!("{summary}: {label}") };
+    PolicyProblem { line, column, message: escape(&message), hint }
+}
+
+struct PolicyParser<'a> {
+    reader: BlockReader<'a>,
+    /// Names of the built-in modules.
     reserved: &'a [TypeName],
-    problems: Vec<Problem>,
 }
 
-impl Parser<'_> {
-    fn body(&mut self) -> Option<Body> {
-        match hcl_edit::parser::parse_body(self.text) {
-            Ok(body) => Some(body),
-            Err(error) => {
-                let (line, column) = (error.location().line(), error.location().column());
-                self.problems.push(Problem { line, column, message: escape(error.message()), hint: None });
-                None
-            }
-        }
-    }
-
-    fn policy(&mut self, body: &Body, policy: &mut Policy) {
-        for structure in body {
-            match structure {
-                Structure::Block(block) => self.row(block, policy),
-                Structure::Attribute(attribute) => {
-                    self.unknown(attribute.key.span(), "row", &attribute.key, &ROWS);
-                }
-            }
-        }
-    }
-
+impl PolicyParser<'_> {
     fn row(&mut self, block: &Block, policy: &mut Policy) {
         match block.ident.as_str() {
             "module" => self.module(block, &mut policy.modules),
@@ -108,27 +103,28 @@ impl Parser<'_> {
                 policy.health.get_or_insert_default().extend(commands);
             }
             "manifest" => {
-                self.no_labels(block);
-                for attribute in self.attributes(block, "`manifest` attribute", &["read"]) {
+                self.reader.labels::<0>(block);
+                for attribute in self.attributes(block, &["read"]) {
                     let patterns = self.paths(attribute).into_iter().map(|(pattern, _)| pattern);
                     policy.queries.get_or_insert_default().extend(patterns);
                 }
             }
             "checks" => {
-                self.no_labels(block);
-                for attribute in self.attributes(block, "`checks` attribute", &["full"]) {
-                    self.word(attribute, &mut policy.full);
+                self.reader.labels::<0>(block);
+                for attribute in self.attributes(block, &["full"]) {
+                    self.flag(attribute, &mut policy.full);
                 }
             }
             "builtins" => self.builtins(block, policy),
             "deny" => self.deny(block, &mut policy.deny),
             "undo" => self.undo(block, policy),
-            other => self.unknown(block.ident.span(), "row", other, &ROWS),
+            other => self.unknown(block.ident.span(), other, "block", &POLICY),
         }
     }
 
     fn module(&mut self, block: &Block, modules: &mut Vec<ModuleRow>) {
-        let Some(name) = self.module_name(block) else { return };
+        let Some([label]) = self.reader.labels(block) else { return };
+        let Some(name) = self.parsed(label.as_str(), label.span()) else { return };
         let line = self.line(block.ident.span());
         let (files, limits) = (FileRow::default(), LimitRow::default());
         let objects = ObjectRows::default();
@@ -138,9 +134,7 @@ impl Parser<'_> {
                 Structure::Attribute(attribute) if attribute.has_key("digest") => {
                     row.digest = self.text(attribute).and_then(|(text, span)| self.parsed(&text, span));
                 }
-                Structure::Attribute(attribute) => {
-                    self.unknown(attribute.key.span(), "`module` attribute", &attribute.key, &["digest"]);
-                }
+                Structure::Attribute(attribute) => self.unknown(attribute.key.span(), &attribute.key, "attribute", &MODULE),
                 Structure::Block(inner) => self.interface(inner, &mut row),
             }
         }
@@ -158,17 +152,8 @@ impl Parser<'_> {
             "processes" => self.processes(block, &mut row.objects),
             "facts" => self.everything_or_nothing(block, &["read"], &mut row.facts),
             "limits" => self.limits(block, &mut row.limits),
-            other => self.unknown(block.ident.span(), "interface", other, &INTERFACES),
+            other => self.unknown(block.ident.span(), other, "block", &MODULE),
         }
-    }
-
-    fn module_name(&mut self, block: &Block) -> Option<TypeName> {
-        let [label] = block.labels.as_slice() else {
-            let hint = "write `module \"NAME\" { … }`";
-            self.problem(block.ident.span(), "a `module` row needs exactly one name", Some(hint));
-            return None;
-        };
-        self.parsed(label.as_str(), label.span())
     }
 
     fn check_digest(&mut self, block: &Block, row: &ModuleRow) {
@@ -179,28 +164,25 @@ impl Parser<'_> {
     }
 
     fn files(&mut self, block: &Block, files: &mut FileRow) {
-        self.no_labels(block);
-        for attribute in
-            self.attributes(block, "`files` attribute", &["read", "write", "deny", "secrets", "setuid", "chown", "links", "code"])
-        {
+        self.reader.labels::<0>(block);
+        for attribute in self.attributes(block, &["read", "write", "deny", "secrets", "setuid", "chown", "links", "code"]) {
             match attribute.key.as_str() {
                 "read" => files.read.get_or_insert_default().extend(self.allowed_paths(attribute)),
                 "write" => files.write.get_or_insert_default().extend(self.allowed_paths(attribute)),
                 "deny" => files.deny.extend(self.paths(attribute).into_iter().map(|(pattern, _)| pattern)),
                 "secrets" => files.secrets.extend(self.allowed_paths(attribute)),
-                "setuid" => self.word(attribute, &mut files.setuid),
-                "chown" => self.word(attribute, &mut files.chown),
-                "links" => self.word(attribute, &mut files.links),
-                _ => self.word(attribute, &mut files.code),
+                "setuid" => self.flag(attribute, &mut files.setuid),
+                "chown" => self.flag(attribute, &mut files.chown),
+                "links" => self.flag(attribute, &mut files.links),
+                _ => self.flag(attribute, &mut files.code),
             }
         }
     }
 
     /// Parses `read = ["*"]` for everything, or `read = []` for nothing.
     fn everything_or_nothing(&mut self, block: &Block, known: &[&str], into: &mut Option<bool>) {
-        self.no_labels(block);
-        let kind = format!("`{}` attribute", block.ident.as_str());
-        for attribute in self.attributes(block, &kind, known).into_iter().filter(|attribute| attribute.has_key("read")) {
+        self.reader.labels::<0>(block);
+        for attribute in self.attributes(block, known).into_iter().filter(|attribute| attribute.has_key("read")) {
             let texts = self.texts(attribute);
             if texts.iter().any(|(text, _)| text != "*") {
                 self.problem(attribute.value.span(), "`read` must be `[\"*\"]` for everything, or `[]` for nothing", None);
@@ -211,9 +193,9 @@ impl Parser<'_> {
     }
 
     fn undo(&mut self, block: &Block, policy: &mut Policy) {
-        self.no_labels(block);
+        self.reader.labels::<0>(block);
         let mut limits = policy.undo_limits();
-        for attribute in self.attributes(block, "`undo` attribute", &["runs", "size"]) {
+        for attribute in self.attributes(block, &["runs", "size"]) {
             if attribute.has_key("runs") {
                 let runs = attribute
                     .value
@@ -232,8 +214,8 @@ impl Parser<'_> {
     }
 
     fn limits(&mut self, block: &Block, limits: &mut LimitRow) {
-        self.no_labels(block);
-        for attribute in self.attributes(block, "limit", &["memory", "deadline"]) {
+        self.reader.labels::<0>(block);
+        for attribute in self.attributes(block, &["memory", "deadline"]) {
             let Some((text, span)) = self.text(attribute) else { continue };
             let twice = match attribute.key.as_str() {
                 "memory" => self.amount(units::memory(&text), span).and_then(|bytes| limits.memory.replace(bytes)).is_some(),
@@ -246,8 +228,8 @@ impl Parser<'_> {
     }
 
     fn builtins(&mut self, block: &Block, policy: &mut Policy) {
-        self.no_labels(block);
-        for attribute in self.attributes(block, "`builtins` attribute", &["allow", "digests"]) {
+        self.reader.labels::<0>(block);
+        for attribute in self.attributes(block, &["allow", "digests"]) {
             if attribute.has_key("digests") {
                 self.lines(attribute, &mut policy.other_versions);
                 continue;
@@ -267,17 +249,11 @@ impl Parser<'_> {
     }
 
     fn secret(&mut self, block: &Block) -> Option<SecretRow> {
-        let [label] = block.labels.as_slice() else {
-            let hint = "write `secret \"NAME\" { … }`";
-            self.problem(block.ident.span(), "a `secret` row needs exactly one name", Some(hint));
-            return None;
-        };
+        let [label] = self.reader.labels(block)?;
         let name = self.parsed(label.as_str(), label.span());
         let (mut owners, mut modules, mut bundles) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let (mut paths, mut mode, mut accounts) = (None::<Vec<PathPattern>>, None, BTreeSet::new());
-        for attribute in
-            self.attributes(block, "`secret` attribute", &["owners", "modules", "bundles", "paths", "mode", "accounts"])
-        {
+        for attribute in self.attributes(block, &["owners", "modules", "bundles", "paths", "mode", "accounts"]) {
             match attribute.key.as_str() {
                 "owners" => owners.extend(self.names(attribute)),
                 "modules" => modules.extend(self.names(attribute)),
@@ -307,10 +283,8 @@ impl Parser<'_> {
 
     fn provider(&mut self, block: &Block, providers: &mut BTreeMap<TypeName, ProviderRow>) {
         let span = block.ident.span();
-        let [label] = block.labels.as_slice() else {
-            return self.problem(span, "a `provider` row needs exactly one type", Some("write `provider \"TYPE\" { … }`"));
-        };
-        let attributes = self.attributes(block, "`provider` attribute", &["use", "forbid"]);
+        let Some([label]) = self.reader.labels(block) else { return };
+        let attributes = self.attributes(block, &["use", "forbid"]);
         if attributes.is_empty() {
             self.problem(span.clone(), "`provider` needs `use` or `forbid`", Some("write `use = \"NAME\"`"));
         }
@@ -345,10 +319,10 @@ impl Parser<'_> {
         texts.into_iter().filter_map(|(text, span)| self.parsed(&text, span)).collect()
     }
 
-    fn deny(&mut self, block: &Block, deny: &mut Deny) {
-        self.no_labels(block);
+    fn deny(&mut self, block: &Block, deny: &mut DenyRow) {
+        self.reader.labels::<0>(block);
         let known: Vec<&str> = ["files", "modules", "digests"].into_iter().chain(DENIED.map(|(list, _)| list)).collect();
-        for attribute in self.attributes(block, "`deny` attribute", &known) {
+        for attribute in self.attributes(block, &known) {
             if let Some((_, domain)) = DENIED.iter().find(|(list, _)| attribute.has_key(list)) {
                 let names = self.names(attribute);
                 deny.objects.entry(*domain).or_default().extend(names);
@@ -389,27 +363,16 @@ impl Parser<'_> {
         texts.into_iter().filter_map(|(text, span)| Some((self.parsed(&text, span.clone())?, span))).collect()
     }
 
-    /// Returns the attributes of a block that are in `known`. Everything else in the block is an
-    /// error.
-    fn attributes<'b>(&mut self, block: &'b Block, kind: &str, known: &[&str]) -> Vec<&'b Attribute> {
-        let mut attributes = Vec::new();
-        for structure in &block.body {
-            match structure {
-                Structure::Attribute(attribute) if known.contains(&attribute.key.as_str()) => attributes.push(attribute),
-                Structure::Attribute(attribute) => self.unknown(attribute.key.span(), kind, &attribute.key, known),
-                Structure::Block(inner) => self.unknown(inner.ident.span(), kind, &inner.ident, known),
-            }
-        }
-        attributes
+    /// Returns the attributes of a block that are in `known`, in the order of the text. Everything
+    /// else in the block is an error.
+    fn attributes<'b>(&mut self, block: &'b Block, known: &[&str]) -> Vec<&'b Attribute> {
+        let name = format!("`{}`", block.ident.as_str());
+        let allowed = AllowedNames { block: &name, attributes: known, blocks: &[], later: LATER };
+        self.reader.content(&block.body, &allowed);
+        block.body.attributes().filter(|attribute| known.contains(&attribute.key.as_str())).collect()
     }
 
-    fn no_labels(&mut self, block: &Block) {
-        if block.is_labeled() {
-            self.problem(block.ident.span(), &format!("a `{}` block cannot have a name", block.ident.as_str()), None);
-        }
-    }
-
-    fn word(&mut self, attribute: &Attribute, into: &mut Option<bool>) {
+    fn flag(&mut self, attribute: &Attribute, into: &mut Option<bool>) {
         let Some(value) = attribute.value.as_bool() else {
             return self.problem(attribute.value.span(), &format!("`{}` must be true or false", attribute.key.as_str()), None);
         };
@@ -431,6 +394,7 @@ impl Parser<'_> {
         self.plain_text(&attribute.value)
     }
 
+    /// Accepts only a quoted string. [`BlockReader::constant`] would also accept other forms.
     fn plain_text(&mut self, expression: &Expression) -> Option<(String, Option<Range<usize>>)> {
         if let Some(text) = expression.as_str() {
             return Some((text.to_owned(), expression.span()));
@@ -450,29 +414,15 @@ impl Parser<'_> {
         amount.map_err(|message| self.problem(span, &message, None)).ok()
     }
 
-    fn unknown(&mut self, span: Option<Range<usize>>, kind: &str, found: &str, known: &[&str]) {
-        let shown: String = truncate(found, 80);
-        let known: Vec<String> = known.iter().map(|word| format!("`{word}`")).collect();
-        let hint = format!("known here: {}", known.join(", "));
-        if LATER.contains(&found) {
-            let message = format!("`{shown}` is not supported by this version");
-            return self.problem(span, &message, Some(&hint));
-        }
-        self.problem(span, &format!("unknown {kind} `{shown}`"), Some(&hint));
+    fn unknown(&mut self, span: Option<Range<usize>>, name: &str, kind: &str, allowed: &AllowedNames) {
+        self.reader.unknown(&self.reader.span(span), name, kind, allowed);
     }
 
     fn problem(&mut self, span: Option<Range<usize>>, message: &str, hint: Option<&str>) {
-        let (line, column) = self.place(span);
-        self.problems.push(Problem { line, column, message: escape(message), hint: hint.map(str::to_owned) });
+        self.reader.error(&self.reader.span(span), message).hint = hint.map(str::to_owned);
     }
 
     fn line(&self, span: Option<Range<usize>>) -> usize {
-        self.place(span).0
-    }
-
-    fn place(&self, span: Option<Range<usize>>) -> (usize, usize) {
-        let before = &self.text[..span.map_or(0, |span| span.start)];
-        let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
-        (before.matches('\n').count() + 1, before[line_start..].chars().count() + 1)
+        self.reader.span(span).line as usize
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use runtime_model::ids::{ProviderName, TypeName};
 
-use super::{Line, Policy, Unused};
+use super::{Line, Policy, UnusedRow};
 
 impl Policy {
     /// Returns the provider that the policy selects for a type.
@@ -18,12 +18,12 @@ impl Policy {
     }
 
     /// Returns the `provider` rows whose type is not in `types`.
-    pub fn unused_providers(&self, types: &BTreeSet<TypeName>) -> Vec<Unused> {
+    pub fn unused_providers(&self, types: &BTreeSet<TypeName>) -> Vec<UnusedRow> {
         let rows = self.providers.iter().filter(|(name, _)| !types.contains(*name));
         let unused = rows.filter_map(|(name, row)| {
             let lines = row.use_.iter().map(|(_, line)| *line).chain(row.forbid.values().copied());
             let line: Line = lines.min()?;
-            Some(Unused { line, row: format!("provider \"{name}\"") })
+            Some(UnusedRow { line, row: format!("provider \"{name}\"") })
         });
         unused.collect()
     }
@@ -51,7 +51,7 @@ mod tests {
         assert_eq!(policy.used_provider(&name("service")), None);
         assert_eq!(policy.unused_providers(&BTreeSet::from([name("package")])), []);
         let unused = policy.unused_providers(&BTreeSet::new());
-        assert_eq!(unused, [Unused { line: 2, row: "provider \"package\"".into() }]);
+        assert_eq!(unused, [UnusedRow { line: 2, row: "provider \"package\"".into() }]);
     }
 
     #[test]
@@ -59,7 +59,7 @@ mod tests {
         let problems = |text: &str| {
             parse(text, Default::default()).unwrap_err().iter().map(|problem| problem.message.clone()).collect::<Vec<_>>()
         };
-        assert_eq!(problems("provider {}"), ["a `provider` row needs exactly one type"]);
+        assert_eq!(problems("provider {}"), ["the block `provider` needs 1 label, found 0"]);
         assert_eq!(problems("provider \"package\" {}"), ["`provider` needs `use` or `forbid`"]);
         assert_eq!(problems("provider \"package\" {\n  use = \"A\"\n}").len(), 1);
         assert_eq!(problems("provider \"package\" {\n  prefer = \"apt\"\n}").len(), 2);

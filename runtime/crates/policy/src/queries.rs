@@ -12,7 +12,7 @@ use super::{Policy, Refusal};
 impl Policy {
     /// Returns a refusal for each path that `catalog` may not ask about. Without a policy file it may ask
     /// about all, and with one only about those that it lists.
-    pub fn refused_queries(&self, catalog: &Catalog) -> Vec<Refusal> {
+    pub fn query_refusals(&self, catalog: &Catalog) -> Vec<Refusal> {
         let queries = node_queries(catalog);
         let refuse = |path: &str| {
             let is_denied = covers(&self.deny.files, path.as_bytes());

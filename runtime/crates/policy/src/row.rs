@@ -23,9 +23,9 @@ pub fn row_that_would_allow(name: &TypeName, digest: Option<ComponentDigest>, re
 
 /// Returns the attributes of the `files` block.
 fn file_settings(required: &BTreeSet<RequiredAccess>) -> Vec<(&'static str, String)> {
-    let list = |wanted: Access| {
+    let list = |selected: Access| {
         let paths = required.iter().filter_map(|access| match access {
-            RequiredAccess::Path { access, path } if *access == wanted => Some(path.0.as_slice()),
+            RequiredAccess::Path { access, path } if *access == selected => Some(path.0.as_slice()),
             _ => None,
         });
         patterns(paths)

@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 
 use super::decide::covers;
 use super::row::{patterns, quoted_list};
-use super::{Policy, Refusal, SecretRow, Unused};
+use super::{Policy, Refusal, SecretRow, UnusedRow};
 
 /// Resources that may use each secret, with the limit for the files that hold it.
 pub type SecretReaders = BTreeMap<SecretName, BTreeMap<ResourceId, SecretLimit>>;
@@ -38,10 +38,10 @@ impl Policy {
 
     /// Returns a refusal for each secret that the manifest `owner` uses in a resource without
     /// permission.
-    pub fn refused_secrets(&self, owner: &OwnerName, bundle: BundleDigest, uses: &SecretUses<'_>) -> Vec<Refusal> {
+    pub fn secret_refusals(&self, owner: &OwnerName, bundle: BundleDigest, uses: &SecretUses<'_>) -> Vec<Refusal> {
         let refuse = |(name, resources): (&SecretName, &Vec<&Resource>)| {
-            let is_refused = |resource: &&&Resource| self.secret_rows(name, owner, bundle, resource).next().is_none();
-            let missing: Vec<&Resource> = resources.iter().filter(is_refused).copied().collect();
+            let lacks_row = |resource: &&&Resource| self.secret_rows(name, owner, bundle, resource).next().is_none();
+            let missing: Vec<&Resource> = resources.iter().filter(lacks_row).copied().collect();
             let first = &missing.first()?.id;
             let reason = format!("no policy row allows the manifest `{owner}` to use the secret `{name}` in `{first}`");
             Some(Refusal { reason, row: Some(secret_row(owner, name, &missing, &BTreeMap::new())) })
@@ -50,9 +50,9 @@ impl Policy {
     }
 
     /// Returns the rows for the manifest `owner` whose secret it does not read.
-    pub fn unused_secrets(&self, owner: &OwnerName, read: &[SecretName]) -> Vec<Unused> {
+    pub fn unused_secrets(&self, owner: &OwnerName, read: &[SecretName]) -> Vec<UnusedRow> {
         let unused = self.secrets.iter().filter(|row| row.owners.contains(owner) && !read.contains(&row.name));
-        unused.map(|row| Unused { line: row.line, row: format!("secret \"{}\"", row.name) }).collect()
+        unused.map(|row| UnusedRow { line: row.line, row: format!("secret \"{}\"", row.name) }).collect()
     }
 
     fn secret_rows<'p>(
@@ -181,23 +181,23 @@ mod tests {
         BundleDigest::of(b"bundle")
     }
 
-    fn refused(policy: &Policy, owner: &str, resources: &[Resource]) -> Vec<Refusal> {
+    fn secret_refusals(policy: &Policy, owner: &str, resources: &[Resource]) -> Vec<Refusal> {
         let uses = BTreeMap::from([("db".parse().unwrap(), resources.iter().collect())]);
-        policy.refused_secrets(&owner.parse().unwrap(), bundle(), &uses)
+        policy.secret_refusals(&owner.parse().unwrap(), bundle(), &uses)
     }
 
     #[test]
     fn secrets_are_refused_by_default() {
         let used = [resource("file.a", "/etc/a"), resource("user.b", "/home/b")];
-        let refusals = refused(&Policy::default(), "site", &used);
+        let refusals = secret_refusals(&Policy::default(), "site", &used);
         assert_eq!(refusals.len(), 1);
         assert_eq!(refusals[0].reason, "no policy row allows the manifest `site` to use the secret `db` in `file.a`");
         let allowed = policy(refusals[0].row.as_ref().unwrap());
-        assert_eq!(refused(&allowed, "site", &used), []);
-        assert_eq!(refused(&allowed, "other", &used).len(), 1, "another manifest");
-        assert_eq!(refused(&allowed, "site", &[resource("exec.a", "/etc/a")]).len(), 1, "another type");
-        assert_eq!(refused(&allowed, "site", &[resource("file.c", "/srv/www/c")]).len(), 1, "another file");
-        assert_eq!(refused(&allowed, "site", &[resource("file.a", "/etc/a.~0~")]), [], "a backup");
+        assert_eq!(secret_refusals(&allowed, "site", &used), []);
+        assert_eq!(secret_refusals(&allowed, "other", &used).len(), 1, "another manifest");
+        assert_eq!(secret_refusals(&allowed, "site", &[resource("exec.a", "/etc/a")]).len(), 1, "another type");
+        assert_eq!(secret_refusals(&allowed, "site", &[resource("file.c", "/srv/www/c")]).len(), 1, "another file");
+        assert_eq!(secret_refusals(&allowed, "site", &[resource("file.a", "/etc/a.~0~")]), [], "a backup");
     }
 
     #[test]
@@ -208,9 +208,9 @@ mod tests {
             BundleDigest::of(b"another")
         ));
         let [file, user] = [resource("file.a", "/a"), resource("user.a", "/a")];
-        assert_eq!(refused(&policy, "a", std::slice::from_ref(&file)), []);
-        assert_eq!(refused(&policy, "a", std::slice::from_ref(&user)).len(), 1);
-        assert_eq!(refused(&policy, "b", std::slice::from_ref(&user)).len(), 1, "another bundle");
+        assert_eq!(secret_refusals(&policy, "a", std::slice::from_ref(&file)), []);
+        assert_eq!(secret_refusals(&policy, "a", std::slice::from_ref(&user)).len(), 1);
+        assert_eq!(secret_refusals(&policy, "b", std::slice::from_ref(&user)).len(), 1, "another bundle");
     }
 
     #[test]
@@ -218,7 +218,7 @@ mod tests {
         let problems = |text: &str| {
             parse(text, Default::default()).unwrap_err().iter().map(|problem| problem.message.clone()).collect::<Vec<_>>()
         };
-        assert_eq!(problems("secret {}"), ["a `secret` row needs exactly one name"]);
+        assert_eq!(problems("secret {}"), ["the block `secret` needs 1 label, found 0"]);
         let names = ["`secret` needs `owners`", "`secret` needs `modules`"];
         assert_eq!(problems("secret \"db\" {}"), names);
         assert_eq!(problems("secret \"db\" {\n  owners = []\n  modules = []\n}"), names);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use host_access::{Access, Domain, Grant, HostInterface};
 use proptest::prelude::*;
-use runtime_language::diagnostic::Problem;
+use runtime_language::diagnostic::PolicyProblem;
 use runtime_model::builtins::{Builtin, Builtins};
 use runtime_model::key::Key;
 
@@ -24,7 +24,7 @@ fn policy(text: &str) -> Policy {
 
 /// Returns the errors as a user sees them.
 fn problems(text: &str) -> String {
-    let line = |problem: Problem| {
+    let line = |problem: PolicyProblem| {
         let hint = problem.hint.as_ref().map(|hint| format!(" ({hint})")).unwrap_or_default();
         format!("{problem}{hint}\n")
     };
@@ -40,14 +40,14 @@ fn decide(policy: &Policy, name: &str, digest: &str, builtin: Option<BuiltinVers
     policy.decide(&ModuleIdentity { name: &name, digest: digest.parse().unwrap(), builtin, required: &required })
 }
 
-fn granted(decision: Decision) -> Grant {
+fn expect_grant(decision: Decision) -> Grant {
     match decision {
         Decision::Granted { grant, .. } => *grant,
         Decision::Refused(refusal) => panic!("refused: {refusal}"),
     }
 }
 
-fn refused(decision: Decision) -> Refusal {
+fn expect_refusal(decision: Decision) -> Refusal {
     match decision {
         Decision::Refused(refusal) => refusal,
         Decision::Granted { by, .. } => panic!("granted by {by}"),
@@ -77,7 +77,7 @@ module "nginx_vhost" {
 #[test]
 fn row_grants_only_listed_permissions() {
     let required = [access(Access::Read, "/etc/nginx/x"), access(Access::Write, "/etc/nginx/sites-enabled/a")];
-    let grant = granted(decide(&policy(VHOST), "nginx_vhost", DIGEST, None, &required));
+    let grant = expect_grant(decide(&policy(VHOST), "nginx_vhost", DIGEST, None, &required));
     assert!(!grant.builtin);
     assert_eq!(texts(&grant.files.read), ["/etc/nginx/**"]);
     assert_eq!(texts(&grant.files.write), ["/etc/nginx/sites-enabled/*"]);
@@ -88,7 +88,7 @@ fn row_grants_only_listed_permissions() {
 #[test]
 fn refusal_suggests_missing_row() {
     let required = [access(Access::Read, "/srv/a"), access(Access::Write, "/srv/a"), access(Access::Write, "/srv/b/**")];
-    let refusal = refused(decide(&Policy::default(), "thing", DIGEST, None, &required));
+    let refusal = expect_refusal(decide(&Policy::default(), "thing", DIGEST, None, &required));
     insta::assert_snapshot!(refusal.reason, @"no policy row allows the module `thing` (sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824)");
     let row = refusal.row.unwrap();
     insta::assert_snapshot!(row, @r#"
@@ -100,24 +100,24 @@ fn refusal_suggests_missing_row() {
       }
     }
     "#);
-    granted(decide(&policy(&row), "thing", DIGEST, None, &required));
+    expect_grant(decide(&policy(&row), "thing", DIGEST, None, &required));
 }
 
 #[test]
 fn refusal_mentions_similar_rows() {
-    let other_version = refused(decide(&policy(VHOST), "nginx_vhost", OTHER, None, &[]));
+    let other_version = expect_refusal(decide(&policy(VHOST), "nginx_vhost", OTHER, None, &[]));
     assert!(other_version.reason.ends_with("; line 2 allows another version"), "{other_version}");
-    let other_name = refused(decide(&policy(VHOST), "thing", DIGEST, None, &[]));
+    let other_name = expect_refusal(decide(&policy(VHOST), "thing", DIGEST, None, &[]));
     assert!(other_name.reason.ends_with("; line 2 allows its digest under the name `nginx_vhost`"), "{other_name}");
 }
 
 #[test]
 fn refusal_suggests_additional_row() {
     let required = [access(Access::Write, "/etc/passwd"), access(Access::Write, "/etc/nginx/sites-enabled/a")];
-    let refusal = refused(decide(&policy(VHOST), "nginx_vhost", DIGEST, None, &required));
+    let refusal = expect_refusal(decide(&policy(VHOST), "nginx_vhost", DIGEST, None, &required));
     insta::assert_snapshot!(refusal.reason, @"`nginx_vhost` requires permission to write `/etc/passwd`, which the policy does not grant");
     let both = format!("{VHOST}{}\n", refusal.row.unwrap());
-    let grant = granted(decide(&policy(&both), "nginx_vhost", DIGEST, None, &required));
+    let grant = expect_grant(decide(&policy(&both), "nginx_vhost", DIGEST, None, &required));
     assert_eq!(texts(&grant.files.write), ["/etc/nginx/sites-enabled/*", "/etc/passwd"]);
 }
 
@@ -125,23 +125,23 @@ fn refusal_suggests_additional_row() {
 fn rows_restrict_allowed_builtin() {
     let builtin = Some(BuiltinVersion::Same);
     let required = [access(Access::Write, "/etc/shadow"), access(Access::Write, "/srv/**")];
-    let grant = granted(decide(&Policy::default(), "file", DIGEST, builtin, &required));
+    let grant = expect_grant(decide(&Policy::default(), "file", DIGEST, builtin, &required));
     assert_eq!(grant, Grant::requested(true));
 
     let open = |rows: &str| policy(&format!("builtins {{ allow = [\"file\"] }}\n{rows}"));
     let limited =
         open("module \"file\" {\n limits { deadline = \"1s\" }\n files {\n deny = [\"/root/**\"]\n setuid = false\n }\n}");
-    let grant = granted(decide(&limited, "file", DIGEST, builtin, &required));
+    let grant = expect_grant(decide(&limited, "file", DIGEST, builtin, &required));
     assert_eq!(grant.limits.deadline, Some(Duration::from_secs(1)));
     assert_eq!(texts(&grant.files.deny), ["/root/**"]);
     assert_eq!((grant.files.setuid, grant.files.chown, grant.files.links), (false, true, true));
     assert_eq!(grant.files.write, Grant::requested(true).files.write);
 
     let restricted = open("module \"file\" {\n files { write = [\"/srv/**\"] }\n}");
-    let grant = granted(decide(&restricted, "file", DIGEST, builtin, &required[1..]));
+    let grant = expect_grant(decide(&restricted, "file", DIGEST, builtin, &required[1..]));
     assert_eq!((texts(&grant.files.write), texts(&grant.files.read)), (vec!["/srv/**"], vec![]));
     assert_eq!((grant.builtin, grant.files.setuid, grant.files.chown, grant.files.links), (true, false, false, false));
-    refused(decide(&restricted, "file", DIGEST, builtin, &required));
+    expect_refusal(decide(&restricted, "file", DIGEST, builtin, &required));
 }
 
 #[test]
@@ -149,12 +149,12 @@ fn other_builtin_version_requires_digest() {
     let builtin = Some(BuiltinVersion::Other { ours: OTHER.parse().unwrap() });
     let own_row = policy(&format!("module \"file\" {{\n digest = \"{DIGEST}\"\n files {{ write = [\"/**\"] }}\n}}"));
     for policy in [&Policy::default(), &own_row] {
-        let refusal = refused(decide(policy, "file", DIGEST, builtin, &[]));
+        let refusal = expect_refusal(decide(policy, "file", DIGEST, builtin, &[]));
         assert!(refusal.reason.contains(DIGEST) && refusal.reason.contains(OTHER), "{refusal}");
         let row = refusal.row.unwrap();
         assert_eq!(row, format!("builtins {{\n  digests = [\"{DIGEST}\"]\n}}"));
         let allowed = self::policy(&format!("{row}\nbuiltins {{ allow = [\"file\"] }}"));
-        assert_eq!(granted(decide(&allowed, "file", DIGEST, builtin, &[])), Grant::requested(true));
+        assert_eq!(expect_grant(decide(&allowed, "file", DIGEST, builtin, &[])), Grant::requested(true));
     }
 }
 
@@ -162,31 +162,31 @@ fn other_builtin_version_requires_digest() {
 fn deny_beats_allow() {
     let text = format!("{VHOST}deny {{\n files = [\"/etc/nginx/secret\"]\n modules = [\"exec\"]\n digests = [\"{OTHER}\"]\n}}");
     let policy = policy(&text);
-    let grant = granted(decide(&policy, "nginx_vhost", DIGEST, None, &[access(Access::Read, "/etc/nginx/a")]));
+    let grant = expect_grant(decide(&policy, "nginx_vhost", DIGEST, None, &[access(Access::Read, "/etc/nginx/a")]));
     assert_eq!(texts(&grant.files.deny), ["/etc/nginx/secret"]);
     for path in ["/etc/nginx/secret", "/etc/nginx/**", "/etc/**"] {
-        let refusal = refused(decide(&policy, "nginx_vhost", DIGEST, None, &[access(Access::Read, path)]));
+        let refusal = expect_refusal(decide(&policy, "nginx_vhost", DIGEST, None, &[access(Access::Read, path)]));
         assert!(refusal.reason.ends_with("the policy denies `/etc/nginx/secret`"), "{refusal}");
         assert_eq!(refusal.row, None);
     }
     let builtin = Some(BuiltinVersion::Same);
-    refused(decide(&policy, "file", DIGEST, builtin, &[access(Access::Write, "/etc/nginx/secret")]));
-    let refusal = refused(decide(&policy, "exec", DIGEST, builtin, &[]));
+    expect_refusal(decide(&policy, "file", DIGEST, builtin, &[access(Access::Write, "/etc/nginx/secret")]));
+    let refusal = expect_refusal(decide(&policy, "exec", DIGEST, builtin, &[]));
     assert!(refusal.reason.ends_with("in line 17"), "{refusal}");
-    refused(decide(&policy, "file", OTHER, builtin, &[]));
+    expect_refusal(decide(&policy, "file", OTHER, builtin, &[]));
 }
 
 #[test]
 fn kernel_directories_are_never_granted() {
     for path in ["/proc/1/mem", "/sys", "/dev/**"] {
         let refusal =
-            refused(decide(&Policy::default(), "file", DIGEST, Some(BuiltinVersion::Same), &[access(Access::Read, path)]));
+            expect_refusal(decide(&Policy::default(), "file", DIGEST, Some(BuiltinVersion::Same), &[access(Access::Read, path)]));
         assert!(refusal.reason.ends_with("which no policy can grant"), "{refusal}");
-        let refusal = refused(decide(&Policy::default(), "thing", DIGEST, None, &[access(Access::Read, path)]));
+        let refusal = expect_refusal(decide(&Policy::default(), "thing", DIGEST, None, &[access(Access::Read, path)]));
         assert!(refusal.reason.ends_with("which no policy can grant"), "{refusal}");
         assert_eq!(refusal.row, None, "no row would help");
     }
-    granted(decide(&Policy::default(), "file", DIGEST, Some(BuiltinVersion::Same), &[access(Access::Read, "/devices")]));
+    expect_grant(decide(&Policy::default(), "file", DIGEST, Some(BuiltinVersion::Same), &[access(Access::Read, "/devices")]));
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn module_rows_combine_with_lowest_limits() {
         row("files {\n links = true\n chown = true\n }"),
         row("files { links = false }"),
     ];
-    let grant = granted(decide(&policy(&rows.concat()), "thing", DIGEST, None, &[]));
+    let grant = expect_grant(decide(&policy(&rows.concat()), "thing", DIGEST, None, &[]));
     assert_eq!(grant.limits.memory, Some(32 << 20));
     assert_eq!((grant.files.links, grant.files.chown), (false, true));
 }
@@ -207,7 +207,7 @@ fn module_rows_combine_with_lowest_limits() {
 fn lookups_are_allowed_by_default() {
     let row = |inner: &str| format!("module \"thing\" {{\n digest = \"{DIGEST}\"\n {inner}\n}}\n");
     let permissions = |rows: &[String]| {
-        let grant = granted(decide(&policy(&rows.concat()), "thing", DIGEST, None, &[]));
+        let grant = expect_grant(decide(&policy(&rows.concat()), "thing", DIGEST, None, &[]));
         (grant.accounts, grant.facts)
     };
     assert_eq!(permissions(&[row("")]), (true, true));
@@ -259,25 +259,25 @@ builtins { digests = "x" }
 deny { files = ["/${a}"] }
 default = true
 "#), @r#"
-    2:1: `signer` is not supported by this version (known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`, `undo`)
+    2:1: `signer` in the policy is not supported by this version
     4:15: `sha256:00` is not a digest: it must be `sha256:` and 64 lower-case hex digits
     7:1: `other` is not built in, so its row needs a `digest` (`runtime module inspect FILE` prints the digest)
     8:30: a path pattern must start with `/`
-    11:3: a `files` block cannot have a name
-    12:5: unknown `files` attribute `execute` (known here: `read`, `write`, `deny`, `secrets`, `setuid`, `chown`, `links`, `code`)
+    11:3: the block `files` needs 0 labels, found 1 (write `files { … }`)
+    12:5: unknown attribute `execute` in `files` (known here: `read`, `write`, `deny`, `secrets`, `setuid`, `chown`, `links`, `code`)
     13:16: paths in `/proc`, `/sys` and `/dev` cannot be granted
     13:30: paths in `/proc`, `/sys` and `/dev` cannot be granted
     13:45: `**` in a path pattern must be a whole part, as in `/srv/**`
     14:15: `chown` must be true or false
-    16:3: unknown interface `network` (known here: `files`, `packages`, `systemd`, `accounts`, `processes`, `kernel`, `facts`, `limits`)
+    16:3: unknown block `network` in `module` (known here: `files`, `packages`, `systemd`, `accounts`, `processes`, `kernel`, `facts`, `limits`, `digest`)
     17:21: expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`
     19:12: duplicate limit `memory`
-    20:3: unknown `module` attribute `digests` (known here: `digest`)
-    22:1: a `module` row needs exactly one name (write `module "NAME" { … }`)
+    20:3: unknown attribute `digests` in `module` (did you mean `digest`?)
+    22:1: the block `module` needs 1 label, found 0 (write `module "NAME" { … }`)
     23:8: `Bad-Name` is not a valid resource type name: lower-case letters, digits and `_`, starting with a letter, at most 63 bytes
     24:22: `digests` must be a list of strings (write `["…"]`)
     25:17: expected a constant string: a policy cannot contain expressions
-    26:1: unknown row `default` (known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`, `undo`)
+    26:1: unknown attribute `default` in the policy (known here: `module`, `secret`, `provider`, `health`, `manifest`, `checks`, `builtins`, `deny`, `undo`)
     "#);
 }
 
@@ -292,7 +292,7 @@ fn objects_require_name_and_verb() {
         object(Domain::Unit, "restart", "nginx.service"),
         object(Domain::User, "create", "web"),
     ];
-    let refusal = refused(decide(&Policy::default(), "thing", DIGEST, None, &required));
+    let refusal = expect_refusal(decide(&Policy::default(), "thing", DIGEST, None, &required));
     insta::assert_snapshot!(refusal.row.as_deref().unwrap(), @r#"
     module "thing" {
       digest = "sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824"
@@ -313,7 +313,7 @@ fn objects_require_name_and_verb() {
       }
     }
     "#);
-    let grant = granted(decide(&policy(&refusal.row.unwrap()), "thing", DIGEST, None, &required));
+    let grant = expect_grant(decide(&policy(&refusal.row.unwrap()), "thing", DIGEST, None, &required));
     assert!(grant.objects.grants(Domain::Package, "remove", "nginx") && !grant.objects.grants(Domain::Package, "purge", "nginx"));
     assert!(
         !grant.objects.grants(Domain::Package, "install", "apache2")
@@ -322,7 +322,7 @@ fn objects_require_name_and_verb() {
     assert!(grant.objects.grants_command("query", &[Some("/usr/sbin/nginx"), Some("-t")]));
     assert!(!grant.objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t")]));
     let denied = policy("deny {\n packages = [\"ng*\"]\n}");
-    let refusal = refused(decide(&denied, "package", DIGEST, Some(BuiltinVersion::Same), &required[..1]));
+    let refusal = expect_refusal(decide(&denied, "package", DIGEST, Some(BuiltinVersion::Same), &required[..1]));
     assert_eq!(refusal.reason, "`package` requires permission to install the package `nginx`, but the policy denies `ng*`");
 }
 
@@ -333,12 +333,12 @@ fn row_replaces_builtin_interface_defaults() {
         "module \"file\" {\n systemd {\n  units = [\"web*.service\"]\n  verbs = [\"reload\", \"daemon-reload\"]\n }\n",
         " processes { run = [[\"/usr/sbin/nginx\", \"-t\"]] }\n accounts { read = [] }\n}\n"
     ));
-    let grant = granted(decide(&Policy { modules: limited.modules, ..Policy::default() }, "file", DIGEST, builtin, &[]));
+    let grant = expect_grant(decide(&Policy { modules: limited.modules, ..Policy::default() }, "file", DIGEST, builtin, &[]));
     let objects = &grant.objects;
     assert_eq!(objects.everything, [HostInterface::Packages, HostInterface::Accounts, HostInterface::Kernel].into());
     assert!(objects.grants(Domain::Unit, "reload", "web1.service") && !objects.grants(Domain::Unit, "restart", "web1.service"));
     assert!(objects.grants_maintenance(HostInterface::Systemd, "daemon-reload"));
-    assert!(objects.grants_maintenance(HostInterface::Packages, "refresh-index"), "packages are not spoken of");
+    assert!(objects.grants_maintenance(HostInterface::Packages, "refresh-index"), "the row does not mention packages");
     assert!(objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t")]));
     assert!(!objects.grants_command("run", &[Some("/usr/sbin/nginx"), Some("-t"), Some("-c")]));
     assert!(!grant.accounts, "`read` is for looking up");
@@ -347,8 +347,13 @@ fn row_replaces_builtin_interface_defaults() {
 #[test]
 fn row_grants_named_sockets() {
     let named = policy("module \"file\" {\n processes { connect = [\"/run/postgresql\"] }\n}\n");
-    let grant =
-        granted(decide(&Policy { modules: named.modules, ..Policy::default() }, "file", DIGEST, Some(BuiltinVersion::Same), &[]));
+    let grant = expect_grant(decide(
+        &Policy { modules: named.modules, ..Policy::default() },
+        "file",
+        DIGEST,
+        Some(BuiltinVersion::Same),
+        &[],
+    ));
     assert!(grant.objects.grants_command("connect", &[Some("/run/postgresql")]));
     assert!(!grant.objects.grants_command("connect", &[Some("/run/docker.sock")]));
 }
@@ -372,13 +377,13 @@ deny { programs = [""] }
 "#), @r#"
     2:3: `packages` needs `names` together with `verbs` (`verbs` lists the allowed operations on the named objects)
     3:3: `packages` needs `names` together with `verbs` (`verbs` lists the allowed operations on the named objects)
-    5:14: unknown verb `instal` (known here: `install`, `upgrade`, `downgrade`, `remove`, `purge`, `hold`, `unhold`, `refresh-index`)
+    5:14: unknown verb `instal` in `packages` (did you mean `install`?)
     5:24: `read` needs no grant: remove it from the list
-    5:32: unknown verb `daemon-reload` (known here: `install`, `upgrade`, `downgrade`, `remove`, `purge`, `hold`, `unhold`, `refresh-index`)
-    7:3: a `systemd` block cannot have a name
+    5:32: unknown verb `daemon-reload` in `packages` (known here: `install`, `upgrade`, `downgrade`, `remove`, `purge`, `hold`, `unhold`, `refresh-index`)
+    7:3: the block `systemd` needs 0 labels, found 1 (write `systemd { … }`)
     8:3: `systemd` needs `units` together with `verbs` (`verbs` lists the allowed operations on the named objects)
     8:21: `units` must be a list of strings (write `["…"]`)
-    9:14: unknown `accounts` attribute `people` (known here: `users`, `groups`, `verbs`, `read`)
+    9:14: unknown attribute `people` in `accounts` (known here: `users`, `groups`, `verbs`, `read`)
     10:22: a command line must be a list of strings (write `["/usr/sbin/nginx", "-t"]`)
     11:22: a command line pattern must start with `*` or the absolute path of a program
     11:32: `**` must be the last element of a command line pattern
@@ -393,7 +398,7 @@ fn parse_rejects_invalid_hcl() {
     let unclosed = problems("\nmodule \"file\" {\n");
     assert!(unclosed.starts_with("2:") || unclosed.starts_with("3:"), "{unclosed}");
     assert!(problems("deny { files = [\"/a\"] files = [] }").starts_with("1:"));
-    insta::assert_snapshot!(problems("deny {\n files = [\"/a\"]\n files = []\n}"), @"3:2: invalid attribute; expected unique attribute key; found redefined attribute");
+    insta::assert_snapshot!(problems("deny {\n files = [\"/a\"]\n files = []\n}"), @"3:2: duplicate attribute in a block: already defined");
     let escaped = problems("deny { files = [\"/a\u{1b}[31m\"] }");
     assert!(!escaped.contains('\u{1b}'), "{escaped:?}");
     problems(&format!("deny {{ files = {} }}", "[".repeat(100_000)));
@@ -404,7 +409,7 @@ fn suggested_row_lists_every_path() {
     let required: BTreeSet<RequiredAccess> = (0..40).map(|n| access(Access::Write, &format!("/srv/one/{n}"))).collect();
     let row = row_that_would_allow(&"thing".parse().unwrap(), Some(DIGEST.parse().unwrap()), &required);
     assert!(!row.contains('*'), "{row}");
-    granted(decide(&policy(&row), "thing", DIGEST, None, &required.into_iter().collect::<Vec<_>>()));
+    expect_grant(decide(&policy(&row), "thing", DIGEST, None, &required.into_iter().collect::<Vec<_>>()));
 }
 
 proptest! {

@@ -14,26 +14,17 @@ const MAX_MEMORY: u64 = 4 << 30;
 const MAX_DEADLINE: Duration = Duration::from_secs(86_400);
 
 /// Parses a size such as `64MiB` and returns it in bytes.
-///
-/// # Errors
-/// Returns a message about the expected format or range.
 pub(super) fn memory(text: &str) -> Result<u64, String> {
     let bytes = Some(size(text)?).filter(|bytes| (MIN_MEMORY..=MAX_MEMORY).contains(bytes));
     bytes.ok_or_else(|| "`memory` must be from 64KiB to 4GiB".to_owned())
 }
 
 /// Parses a size such as `1GiB`.
-///
-/// # Errors
-/// Returns a message about the expected format.
 pub(super) fn size(text: &str) -> Result<u64, String> {
     units::bytes(text).ok_or_else(|| "expected a whole number with `KiB`, `MiB` or `GiB`, such as `64MiB`".to_owned())
 }
 
 /// Parses a duration such as `30s`.
-///
-/// # Errors
-/// Returns a message about the expected format or range.
 pub(super) fn deadline(text: &str) -> Result<Duration, String> {
     let time = units::milliseconds(text).ok_or("expected a whole number with `ms`, `s`, `m` or `h`, such as `30s`")?;
     let time = Some(Duration::from_millis(time));

@@ -63,13 +63,13 @@ const WRITABLE_BY_OTHERS: Mode = Mode::WGRP.union(Mode::WOTH);
 
 /// Kind of file at the end of a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
+enum TargetKind {
     Directory,
     /// The caller checks owner and mode of the file.
     File,
 }
 
-struct Walk {
+struct PathWalk {
     /// Directory as given, for messages.
     directory: PathBuf,
     /// Checked part of the path, without links.
@@ -93,24 +93,21 @@ pub fn check_private(directory: &Path) -> Result<(), DirectoryError> {
 /// # Errors
 /// [`DirectoryError::Unsafe`] with the part that is not safe. [`DirectoryError::File`] if the file
 /// does not exist or cannot be examined.
-pub fn check_way(file: &Path) -> Result<PathBuf, DirectoryError> {
-    let walk = walk(file, End::File)?;
+pub fn check_ancestors(file: &Path) -> Result<PathBuf, DirectoryError> {
+    let walk = walk(file, TargetKind::File)?;
     if walk.missing.is_empty() { Ok(walk.resolved) } else { Err(failed("find the file", file, Errno::NOENT)) }
 }
 
 /// Checks a private directory. Returns its path without links, or `None` if it does not exist.
 pub fn existing(directory: &Path) -> Result<Option<PathBuf>, DirectoryError> {
-    let walk = walk(directory, End::Directory)?;
+    let walk = walk(directory, TargetKind::Directory)?;
     if walk.missing.is_empty() { walk.check_last().map(|()| Some(walk.resolved)) } else { Ok(None) }
 }
 
 /// Checks a private directory and returns its path without links. Creates missing directories with
 /// mode 0700, and syncs them to disk before it returns.
-///
-/// # Errors
-/// Same as [`check_private`], and if a directory cannot be created.
 pub fn create_private(directory: &Path) -> Result<PathBuf, DirectoryError> {
-    let mut walk = walk(directory, End::Directory)?;
+    let mut walk = walk(directory, TargetKind::Directory)?;
     for name in std::mem::take(&mut walk.missing) {
         let parent = walk.resolved.clone();
         walk.resolved.push(name);
@@ -170,10 +167,10 @@ fn is_trusted(uid: u32) -> bool {
 }
 
 #[expect(clippy::disallowed_methods, reason = "a relative path starts at the current directory")]
-fn walk(given: &Path, end: End) -> Result<Walk, DirectoryError> {
-    let absolute = std::path::absolute(given).map_err(|error| failed("resolve the path", given, error))?;
-    let directory = if end == End::File { absolute.parent().unwrap_or(&absolute) } else { given };
-    let mut walk = Walk { directory: directory.into(), resolved: PathBuf::from("/"), missing: Vec::new() };
+fn walk(path_argument: &Path, target_kind: TargetKind) -> Result<PathWalk, DirectoryError> {
+    let absolute = std::path::absolute(path_argument).map_err(|error| failed("resolve the path", path_argument, error))?;
+    let directory = if target_kind == TargetKind::File { absolute.parent().unwrap_or(&absolute) } else { path_argument };
+    let mut walk = PathWalk { directory: directory.into(), resolved: PathBuf::from("/"), missing: Vec::new() };
     let root = walk.stat(&walk.resolved)?;
     walk.check_directory(&walk.resolved, &root)?;
     let mut pending: VecDeque<OsString> = names(&absolute).collect();
@@ -193,7 +190,7 @@ fn walk(given: &Path, end: End) -> Result<Walk, DirectoryError> {
                 }
                 names(&target).rev().for_each(|name| pending.push_front(name));
             }
-            Ok(_) if end == End::File && pending.is_empty() => walk.resolved = path,
+            Ok(_) if target_kind == TargetKind::File && pending.is_empty() => walk.resolved = path,
             Ok(stat) => {
                 walk.check_directory(&path, &stat)?;
                 walk.resolved = path;
@@ -214,7 +211,7 @@ fn names(path: &Path) -> impl DoubleEndedIterator<Item = OsString> + '_ {
     })
 }
 
-impl Walk {
+impl PathWalk {
     fn refuse(&self, path: &Path, problem: impl Into<String>) -> DirectoryError {
         DirectoryError::Unsafe { directory: self.directory.clone(), path: path.into(), problem: problem.into() }
     }

@@ -4,9 +4,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Creates `directory` and its missing parents.
-///
-/// # Errors
-/// If a directory cannot be created.
 #[expect(clippy::disallowed_methods, reason = "creates our own directories")]
 pub fn create_private(directory: &Path) -> io::Result<PathBuf> {
     std::fs::create_dir_all(directory)?;

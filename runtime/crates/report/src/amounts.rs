@@ -10,13 +10,13 @@ pub fn duration(time: Duration) -> String {
         (0, _) => format!("{milliseconds} ms"),
         (1..10, _) => format!("{seconds}.{} s", milliseconds % 1_000 / 100),
         (10..60, _) => format!("{seconds} s"),
-        (60..3_600, _) => two(seconds / 60, "min", seconds % 60, "s"),
-        _ => two(seconds / 3_600, "h", seconds % 3_600 / 60, "min"),
+        (60..3_600, _) => two_units(seconds / 60, "min", seconds % 60, "s"),
+        _ => two_units(seconds / 3_600, "h", seconds % 3_600 / 60, "min"),
     }
 }
 
 /// Returns two amounts with their units. Omits the second if it is zero.
-fn two(more: u64, unit: &str, less: u64, lesser: &str) -> String {
+fn two_units(more: u64, unit: &str, less: u64, lesser: &str) -> String {
     if less == 0 { format!("{more} {unit}") } else { format!("{more} {unit} {less} {lesser}") }
 }
 
@@ -35,16 +35,16 @@ mod tests {
 
     #[test]
     fn duration_has_suitable_unit() {
-        let told = |micros| duration(Duration::from_micros(micros));
-        assert_eq!(told(0), "0.0 ms");
-        assert_eq!(told(1_460), "1.5 ms");
-        assert_eq!(told(12_900), "12 ms");
-        assert_eq!(told(999_999), "999 ms");
-        assert_eq!(told(1_250_000), "1.2 s");
-        assert_eq!(told(30_000_000), "30 s");
-        assert_eq!(told(300_000_000), "5 min");
-        assert_eq!(told(185_000_000), "3 min 5 s");
-        assert_eq!(told(7_380_000_000), "2 h 3 min");
+        let format_micros = |micros| duration(Duration::from_micros(micros));
+        assert_eq!(format_micros(0), "0.0 ms");
+        assert_eq!(format_micros(1_460), "1.5 ms");
+        assert_eq!(format_micros(12_900), "12 ms");
+        assert_eq!(format_micros(999_999), "999 ms");
+        assert_eq!(format_micros(1_250_000), "1.2 s");
+        assert_eq!(format_micros(30_000_000), "30 s");
+        assert_eq!(format_micros(300_000_000), "5 min");
+        assert_eq!(format_micros(185_000_000), "3 min 5 s");
+        assert_eq!(format_micros(7_380_000_000), "2 h 3 min");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::resource::words;
 
 /// Reason why a run did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cause {
+pub struct FailureCause {
     /// Error on one line, not escaped.
     pub message: String,
     /// Advice on how to fix it, not escaped.
@@ -16,15 +16,15 @@ pub struct Cause {
 
 /// Returns the worst outcome of a resource. If several are equally bad, returns the first in
 /// catalog order, because the others may depend on it. `None` if all went well.
-pub fn cause(report: &Report) -> Option<Cause> {
+pub fn cause(report: &Report) -> Option<FailureCause> {
     let ranked = report.resources.iter().filter_map(|resource| Some((rank(resource.outcome)?, resource)));
     let (worst, first) = ranked.clone().min_by_key(|(rank, _)| *rank)?;
     let more = ranked.filter(|(rank, _)| *rank == worst).count() - 1;
     let more = if more > 0 { format!(" (and {more} more)") } else { String::new() };
-    let message = format!("`{}` {}: {}{more}", first.id, words(first), why(first));
+    let message = format!("`{}` {}: {}{more}", first.id, words(first), describe_failure(first));
     let failure_hint = first.failure.as_ref().and_then(|failure| failure.hint.clone());
     let hint = failure_hint.or_else(|| (first.outcome == Outcome::Unresolved).then(|| "run `runtime recover`".to_owned()));
-    Some(Cause { message, hint })
+    Some(FailureCause { message, hint })
 }
 
 /// Returns the severity of an outcome, where 0 is the worst. `None` if the outcome is no problem.
@@ -38,7 +38,7 @@ fn rank(outcome: Outcome) -> Option<u8> {
     }
 }
 
-fn why(resource: &ResourceReport) -> String {
+fn describe_failure(resource: &ResourceReport) -> String {
     let message = resource.failure.as_ref().and_then(|failure| block(&failure.message).into_iter().next());
     message.or_else(|| resource.reason.clone()).unwrap_or_else(|| "no reason given".to_owned())
 }
@@ -48,24 +48,24 @@ mod tests {
     use super::*;
     use crate::samples;
 
-    fn told(resources: Vec<ResourceReport>) -> Option<String> {
+    fn cause_text(resources: Vec<ResourceReport>) -> Option<String> {
         cause(&samples::applied(resources)).map(|cause| format!("{} [{}]", cause.message, cause.hint.unwrap_or_default()))
     }
 
     #[test]
     fn worst_outcome_is_the_cause() {
-        assert_eq!(told(vec![samples::unchanged(), samples::skipped(), samples::drifted()]), None);
+        assert_eq!(cause_text(vec![samples::unchanged(), samples::skipped(), samples::drifted()]), None);
         let failures = vec![samples::unmet(), samples::failed(), samples::refused()];
         insta::assert_snapshot!(
-            told(failures).unwrap(),
+            cause_text(failures).unwrap(),
             @"`file.slow` failed: exceeded the deadline of 30000 ms (and 1 more) [increase `meta { timeout }` if the work needs more time]"
         );
         insta::assert_snapshot!(
-            told(vec![samples::failed(), samples::unresolved()]).unwrap(),
+            cause_text(vec![samples::failed(), samples::unresolved()]).unwrap(),
             @"`file.open` is unresolved: run 00112233445566778899aabbccddeeff was interrupted during a change [run `runtime recover`]"
         );
         let left = vec![samples::unmet(), samples::because("package.web", Outcome::NoProvider, "no provider serves `alpine`")];
-        insta::assert_snapshot!(told(left).unwrap(), @"`package.web` has no provider: no provider serves `alpine` []");
+        insta::assert_snapshot!(cause_text(left).unwrap(), @"`package.web` has no provider: no provider serves `alpine` []");
     }
 
     #[test]
@@ -73,6 +73,6 @@ mod tests {
         let mut failed = samples::failed();
         failed.failure.as_mut().unwrap().message = "first\nsecond".to_owned();
         failed.failure.as_mut().unwrap().hint = None;
-        assert_eq!(told(vec![failed]).unwrap(), "`file.slow` failed: first []");
+        assert_eq!(cause_text(vec![failed]).unwrap(), "`file.slow` failed: first []");
     }
 }

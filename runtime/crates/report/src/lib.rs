@@ -7,7 +7,7 @@
 //! defence, it passes through [`host_access::terminal`] here, which leaves escaped text unchanged.
 
 pub use amounts::{duration, size};
-pub use cause::{Cause, cause};
+pub use cause::{FailureCause, cause};
 pub use json::{conclusion, resource_record};
 pub use palette::Palette;
 pub use text::{ReportStyle, body, counts, render, summary};

@@ -38,12 +38,12 @@ pub(super) fn render(
     for action in &resource.prerequisites {
         lines.push(labelled(palette.strong, "first:", action));
     }
-    lines.extend(resource.refresh.iter().map(|refresh| labelled(palette.strong, "refresh:", &refresh_words(refresh, view))));
-    lines.extend(resource.health.iter().map(|health| labelled(palette.strong, "health:", &health_words(health))));
+    lines.extend(resource.refresh.iter().map(|refresh| labelled(palette.strong, "refresh:", &describe_refresh(refresh, view))));
+    lines.extend(resource.health.iter().map(|health| labelled(palette.strong, "health:", &describe_health(health))));
     lines.extend(resource.failure.iter().flat_map(|failure| failure_lines(failure, mode, view)));
     if view.details {
-        lines.push(labelled(palette.dim, "module:", &module_words(resource, module)));
-        lines.extend(used(resource).map(|words| labelled(palette.dim, "used:", &words)));
+        lines.push(labelled(palette.dim, "module:", &describe_module(resource, module)));
+        lines.extend(resource_usage(resource).map(|words| labelled(palette.dim, "used:", &words)));
     }
     for message in resource.log.iter().flat_map(|message| block(message)) {
         lines.push(labelled(palette.dim, "log:", &message));
@@ -53,7 +53,7 @@ pub(super) fn render(
 
 /// Returns the time and memory that the attempt used, with its limits. `None` if there was no
 /// attempt.
-fn used(resource: &ResourceReport) -> Option<String> {
+fn resource_usage(resource: &ResourceReport) -> Option<String> {
     let took = duration(Duration::from_micros(resource.duration_us));
     let Some(limits) = resource.limits else {
         return (resource.duration_us > 0).then_some(took);
@@ -83,13 +83,13 @@ fn title(resource: &ResourceReport, palette: &Palette) -> String {
     title
 }
 
-fn module_words(resource: &ResourceReport, module: Option<&ComponentDigest>) -> String {
+fn describe_module(resource: &ResourceReport, module: Option<&ComponentDigest>) -> String {
     let digest = module.map(|digest| format!(" {}", digest.short())).unwrap_or_default();
     let provider = resource.provider.as_ref().map(|name| format!(", provider {name}")).unwrap_or_default();
     format!("{}{digest}{provider}", resource.id.type_name)
 }
 
-fn refresh_words(refresh: &Refresh, view: &ReportStyle) -> String {
+fn describe_refresh(refresh: &Refresh, view: &ReportStyle) -> String {
     let limit = if view.details { usize::MAX } else { MAX_TRIGGERS };
     let named: Vec<String> = refresh.because_of.iter().take(limit).map(ToString::to_string).collect();
     let changed = match refresh.because_of.len() - named.len() {
@@ -165,7 +165,7 @@ pub(super) fn words(resource: &ResourceReport) -> String {
     fixed.to_owned()
 }
 
-fn health_words(health: &HealthReport) -> String {
+fn describe_health(health: &HealthReport) -> String {
     let tries = if health.tries > 1 { format!(" after {} tries", health.tries) } else { String::new() };
     let message = health.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
     match health.status {
@@ -179,15 +179,15 @@ const MAX_COLUMN: usize = 80;
 
 /// Returns the changed attributes with aligned values, followed by the diffs.
 fn change_lines(resource: &ResourceReport, view: &ReportStyle) -> Vec<String> {
-    let shown: Vec<&Change> =
+    let visible_changes: Vec<&Change> =
         resource.changes.iter().filter(|change| view.details || !is_implied(change, resource.action)).collect();
-    let (diffs, values): (Vec<&Change>, Vec<&Change>) = shown.into_iter().partition(|change| change.diff.is_some());
+    let (diffs, values): (Vec<&Change>, Vec<&Change>) = visible_changes.into_iter().partition(|change| change.diff.is_some());
     let width = values.iter().map(|change| line(&change.attribute).chars().count()).max().unwrap_or(0).min(MAX_COLUMN);
     // A new object needs no reason for its values.
     let is_explained = resource.action != Action::Create;
     let values = values.into_iter().map(|change| {
         let attribute = line(&change.attribute);
-        format!("      {attribute:width$} = {}{}", change_words(change, resource.action), reason(change, is_explained, view))
+        format!("      {attribute:width$} = {}{}", describe_change(change, resource.action), reason(change, is_explained, view))
     });
     values.chain(diffs.iter().flat_map(|change| diff_lines(change, view))).collect()
 }
@@ -204,13 +204,13 @@ fn is_implied(change: &Change, action: Action) -> bool {
     }
 }
 
-fn change_words(change: &Change, action: Action) -> String {
-    let shown = |side: &Option<Json>| side.as_ref().map_or_else(|| "(none)".to_owned(), |json| value(&short_digest(json)));
+fn describe_change(change: &Change, action: Action) -> String {
+    let format_side = |side: &Option<Json>| side.as_ref().map_or_else(|| "(none)".to_owned(), |json| value(&short_digest(json)));
     match (&change.before, &change.after) {
         (None, None) => "(changed)".to_owned(),
-        (None, _) => shown(&change.after),
-        _ if action == Action::Create => shown(&change.after),
-        _ => format!("{} -> {}", shown(&change.before), shown(&change.after)),
+        (None, _) => format_side(&change.after),
+        _ if action == Action::Create => format_side(&change.after),
+        _ => format!("{} -> {}", format_side(&change.before), format_side(&change.after)),
     }
 }
 
@@ -228,10 +228,10 @@ fn diff_lines(change: &Change, view: &ReportStyle) -> Vec<String> {
     diff.retain(|text| !text.starts_with("@@ -0,0 "));
     let limit = if view.details { usize::MAX } else { MAX_DIFF_LINES };
     // A single extra line is shown, because the line that counts it would need the same space.
-    let kept = if diff.len() <= limit.saturating_add(1) { diff.len() } else { limit };
-    lines.extend(diff[..kept].iter().map(|text| format!("        {}", paint(diff_style(text, &view.palette), text))));
-    if kept < diff.len() {
-        let more = format!("        ({} more lines, shown with -v)", diff.len() - kept);
+    let line_count = if diff.len() <= limit.saturating_add(1) { diff.len() } else { limit };
+    lines.extend(diff[..line_count].iter().map(|text| format!("        {}", paint(diff_style(text, &view.palette), text))));
+    if line_count < diff.len() {
+        let more = format!("        ({} more lines, shown with -v)", diff.len() - line_count);
         lines.push(paint(view.palette.dim, &more));
     }
     lines
@@ -253,7 +253,7 @@ fn failure_lines(failure: &Failure, mode: RunMode, view: &ReportStyle) -> Vec<St
     let mut lines = labelled_paragraph(palette.error, "error:", &format!("{attribute}{}", failure.message));
     lines.extend(failure.hint.iter().flat_map(|hint| labelled_paragraph(palette.hint, "hint:", hint)));
     if mode == RunMode::Apply {
-        lines.push(labelled(palette.strong, "state:", left_behind(failure.effect)));
+        lines.push(labelled(palette.strong, "state:", describe_effect(failure.effect)));
     }
     if view.details {
         let limit = failure.limit.as_ref().map(|limit| format!(", limit {limit}")).unwrap_or_default();
@@ -263,7 +263,7 @@ fn failure_lines(failure: &Failure, mode: RunMode, view: &ReportStyle) -> Vec<St
     lines
 }
 
-fn left_behind(effect: EffectClass) -> &'static str {
+fn describe_effect(effect: EffectClass) -> &'static str {
     match effect {
         EffectClass::BeforeChange => "nothing was changed",
         EffectClass::PartialChange => "partly changed",

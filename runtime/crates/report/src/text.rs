@@ -27,7 +27,7 @@ pub fn body(report: &Report, view: &ReportStyle) -> String {
     for note in &report.notes {
         lines.extend(note_lines(note, &view.palette));
     }
-    let is_shown = |resource: &&ResourceReport| {
+    let is_visible = |resource: &&ResourceReport| {
         resource.outcome != Outcome::Unchanged || resource.drift || resource.has_warning() || view.details
     };
     let mut was_long = true;
@@ -37,7 +37,7 @@ pub fn body(report: &Report, view: &ReportStyle) -> String {
     };
     let mut skipped = BTreeMap::<_, usize>::new();
     report.resources.iter().filter_map(skipped_group).for_each(|group| *skipped.entry(group).or_default() += 1);
-    for each in report.resources.iter().filter(is_shown) {
+    for each in report.resources.iter().filter(is_visible) {
         // The first skipped instance of a `for_each` stands for the others.
         let Some(count) = skipped_group(each).map_or(Some(1), |group| skipped.remove(&group)) else { continue };
         let digest = report.modules.get(each.id.type_name.as_str());

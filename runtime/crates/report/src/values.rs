@@ -5,11 +5,11 @@ use runtime_model::description::is_secret_slot;
 use serde_json::Value as Json;
 
 /// Maximum length of a shown value, in characters.
-const SHOWN_CHARS: usize = 200;
+const MAX_CHARS: usize = 200;
 
 /// Returns `value` as JSON on one line, shortened. A sensitive value becomes `(sensitive)`.
 pub fn value(value: &Json) -> String {
-    shortened(&line(&without_secrets(value).to_string()), SHOWN_CHARS)
+    shortened(&line(&without_secrets(value).to_string()), MAX_CHARS)
 }
 
 /// Shortens a SHA-256 digest to 12 digits. Returns other values unchanged.
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn long_values_are_cut() {
-        let shown = value(&json!("x".repeat(1000)));
-        assert!(shown.ends_with("... (1002 characters)") && shown.len() < 230, "{shown}");
+        let text = value(&json!("x".repeat(1000)));
+        assert!(text.ends_with("... (1002 characters)") && text.len() < 230, "{text}");
     }
 }

@@ -6,13 +6,13 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::key::Key;
 use rusqlite::{Connection, OptionalExtension, Row, params};
 
-use super::claims::{ClaimConflicts, ClaimIndex, Held};
+use super::claims::{ClaimConflicts, ClaimIndex, OwnedClaim};
 use super::error::StoreError;
 use super::recorded::DroppedPart;
-use super::rows::{kept_or_null, parsed};
+use super::rows::{canonical_json_or_null, parsed};
 use super::runs::Receipt;
 use super::store::{StateView, Store};
-use crate::journal::entry::Event;
+use crate::journal::entry::JournalEvent;
 
 /// Claims and receipt of an accepted bundle, recorded before anything changes.
 #[derive(Debug, Clone, PartialEq)]
@@ -22,9 +22,9 @@ pub struct Admission {
     /// Receipt of the bundle. Its owner takes the claims.
     pub receipt: Receipt,
     /// Claims of the bundle's resources.
-    pub resources: Vec<Claimed>,
+    pub resources: Vec<ResourceClaims>,
     /// Skipped resources, which take no new claims and keep the ones they have.
-    pub kept: Vec<ResourceId>,
+    pub skipped: Vec<ResourceId>,
     pub old: OldObjects,
 }
 
@@ -38,7 +38,7 @@ pub struct OldObjects {
 
 /// Claims of one resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Claimed {
+pub struct ResourceClaims {
     pub resource: ResourceId,
     /// Claims from the bundle and from the inspection of the node.
     pub claims: Vec<Claim>,
@@ -46,9 +46,9 @@ pub struct Claimed {
     pub declared: Option<CanonicalJson>,
 }
 
-impl Claimed {
-    fn held_by<'a>(&'a self, owner: &'a OwnerName) -> impl Iterator<Item = Held> + 'a {
-        self.claims.iter().map(|claim| Held {
+impl ResourceClaims {
+    fn owned_by<'a>(&'a self, owner: &'a OwnerName) -> impl Iterator<Item = OwnedClaim> + 'a {
+        self.claims.iter().map(|claim| OwnedClaim {
             claim: claim.clone(),
             owner: owner.clone(),
             resource: self.resource.clone(),
@@ -61,13 +61,15 @@ impl StateView {
     /// Returns the conflicts that would prevent an admission. Takes no claims.
     ///
     /// `resources` may conflict with each other, and with resources of other owners if they cannot
-    /// share an object. They may also conflict with claims that stay in place: those of `kept`
+    /// share an object. They may also conflict with claims that stay in place: those of `skipped`
     /// resources and of resources with an interrupted change.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
-    pub fn conflicts(&self, owner: &OwnerName, resources: &[Claimed], kept: &[ResourceId]) -> Result<ClaimConflicts, StoreError> {
-        conflicts(&self.connection, owner, resources, kept).map_err(self.failed("read claims"))
+    pub fn conflicts(
+        &self,
+        owner: &OwnerName,
+        resources: &[ResourceClaims],
+        skipped: &[ResourceId],
+    ) -> Result<ClaimConflicts, StoreError> {
+        conflicts(&self.connection, owner, resources, skipped).map_err(self.failed("read claims"))
     }
 }
 
@@ -81,13 +83,13 @@ impl Store {
     /// - If the run is not recorded, or has ended.
     /// - If the database cannot be written.
     pub fn admit(&mut self, admission: &Admission) -> Result<(), StoreError> {
-        let Admission { run, receipt, resources, kept, old } = admission;
+        let Admission { run, receipt, resources, skipped, old } = admission;
         let mut batch = self.batch()?;
         // The claims of an old object must have its address before they are replaced.
         batch.move_resources(&receipt.owner, &old.moved)?;
         batch.separate_parts(run, &receipt.owner, &old.parts)?;
         let failed = batch.failed("record claims");
-        let found = conflicts(batch.connection(), &receipt.owner, resources, kept).map_err(&failed)?;
+        let found = conflicts(batch.connection(), &receipt.owner, resources, skipped).map_err(&failed)?;
         if !found.is_empty() {
             return Err(StoreError::Conflicts(found));
         }
@@ -99,8 +101,8 @@ impl Store {
         if bound != 1 {
             return Err(StoreError::NotOnRecord { what: format!("run `{run}`") });
         }
-        replace_claims(batch.connection(), &receipt.owner, resources, kept).map_err(&failed)?;
-        batch.log(run, None, Event::Admitted, None)?;
+        replace_claims(batch.connection(), &receipt.owner, resources, skipped).map_err(&failed)?;
+        batch.log(run, None, JournalEvent::Admitted, None)?;
         batch.commit()?;
         drop(failed);
         self.running.name(run)
@@ -108,9 +110,6 @@ impl Store {
 
     /// Adds claims to a resource of an admitted bundle. If any of them conflicts with a claim of
     /// another resource, adds none and returns the conflicts.
-    ///
-    /// # Errors
-    /// If the database cannot be written.
     pub(crate) fn add_claims(
         &mut self,
         owner: &OwnerName,
@@ -124,11 +123,11 @@ impl Store {
             .query_row(
                 "SELECT attributes FROM declared WHERE owner = ?1 AND resource = ?2",
                 [owner.as_str(), &resource.to_string()],
-                |row| kept_or_null(row, "attributes"),
+                |row| canonical_json_or_null(row, "attributes"),
             )
             .optional()
             .map_err(&failed)?;
-        let added = [Claimed { resource: resource.clone(), claims, declared: declared.flatten() }];
+        let added = [ResourceClaims { resource: resource.clone(), claims, declared: declared.flatten() }];
         let own = holders(connection, owner).map_err(&failed)?;
         let found = conflicts_with(connection, owner, &added, &own).map_err(&failed)?;
         if found.is_empty() {
@@ -140,50 +139,54 @@ impl Store {
 }
 
 /// Query for claims with the declared attributes of their resources.
-const HELD: &str = "SELECT * FROM claims LEFT JOIN declared USING (owner, resource)";
+const SELECT_CLAIMS: &str = "SELECT * FROM claims LEFT JOIN declared USING (owner, resource)";
 
 fn conflicts(
     connection: &Connection,
     owner: &OwnerName,
-    resources: &[Claimed],
-    kept: &[ResourceId],
+    resources: &[ResourceClaims],
+    skipped: &[ResourceId],
 ) -> rusqlite::Result<ClaimConflicts> {
-    conflicts_with(connection, owner, resources, &keepers(connection, owner, kept)?)
+    conflicts_with(connection, owner, resources, &resources_keeping_claims(connection, owner, skipped)?)
 }
 
 /// Returns the conflicts of `resources` with each other, with claims of other owners, and with
-/// claims of the resources `kept` of `owner`.
+/// claims of the resources `skipped` of `owner`.
 fn conflicts_with(
     connection: &Connection,
     owner: &OwnerName,
-    resources: &[Claimed],
-    kept: &BTreeSet<ResourceId>,
+    resources: &[ResourceClaims],
+    retaining: &BTreeSet<ResourceId>,
 ) -> rusqlite::Result<ClaimConflicts> {
     let mut index = ClaimIndex::default();
-    let mut of_others = connection.prepare(&format!("{HELD} WHERE owner <> ?1"))?;
-    for held in of_others.query_map([owner.as_str()], held)? {
+    let mut of_others = connection.prepare(&format!("{SELECT_CLAIMS} WHERE owner <> ?1"))?;
+    for held in of_others.query_map([owner.as_str()], owned_claim)? {
         index.insert(held?);
     }
-    let mut of_resource = connection.prepare(&format!("{HELD} WHERE owner = ?1 AND resource = ?2"))?;
-    for resource in kept {
-        for held in of_resource.query_map([owner.as_str(), &resource.to_string()], held)? {
+    let mut of_resource = connection.prepare(&format!("{SELECT_CLAIMS} WHERE owner = ?1 AND resource = ?2"))?;
+    for resource in retaining {
+        for held in of_resource.query_map([owner.as_str(), &resource.to_string()], owned_claim)? {
             index.insert(held?);
         }
     }
     let mut found = ClaimConflicts::default();
-    for wanted in resources.iter().flat_map(|claimed| claimed.held_by(owner)) {
-        index.check(&wanted, &mut found);
+    for requested in resources.iter().flat_map(|claimed| claimed.owned_by(owner)) {
+        index.check(&requested, &mut found);
         if found.more {
             break;
         }
-        index.insert(wanted);
+        index.insert(requested);
     }
     Ok(found)
 }
 
 /// Returns the resources of `owner` that keep their claims: those that are skipped, and those with
 /// an interrupted change. After an interruption, the state of the object is unknown.
-fn keepers(connection: &Connection, owner: &OwnerName, skipped: &[ResourceId]) -> rusqlite::Result<BTreeSet<ResourceId>> {
+fn resources_keeping_claims(
+    connection: &Connection,
+    owner: &OwnerName,
+    skipped: &[ResourceId],
+) -> rusqlite::Result<BTreeSet<ResourceId>> {
     let mut statement = connection.prepare("SELECT resource FROM intents WHERE owner = ?1 AND status = 'intended'")?;
     let open = statement.query_map([owner.as_str()], |row| parsed(row, "resource"))?;
     skipped.iter().cloned().map(Ok).chain(open).collect()
@@ -216,19 +219,19 @@ fn insert_receipt(
 fn replace_claims(
     connection: &Connection,
     owner: &OwnerName,
-    resources: &[Claimed],
-    kept: &[ResourceId],
+    resources: &[ResourceClaims],
+    skipped: &[ResourceId],
 ) -> rusqlite::Result<()> {
-    let kept = keepers(connection, owner, kept)?;
+    let retaining = resources_keeping_claims(connection, owner, skipped)?;
     let before = holders(connection, owner)?;
     let mut delete = connection.prepare("DELETE FROM claims WHERE owner = ?1 AND resource = ?2")?;
-    for resource in before.iter().filter(|resource| !kept.contains(resource)) {
+    for resource in before.iter().filter(|resource| !retaining.contains(resource)) {
         delete.execute(params![owner.as_str(), resource.to_string()])?;
     }
     insert_claims(connection, owner, resources)
 }
 
-fn insert_claims(connection: &Connection, owner: &OwnerName, resources: &[Claimed]) -> rusqlite::Result<()> {
+fn insert_claims(connection: &Connection, owner: &OwnerName, resources: &[ResourceClaims]) -> rusqlite::Result<()> {
     let mut insert = connection.prepare(
         "INSERT INTO claims (domain, key, qualifier, owner, resource) VALUES (?1, ?2, ?3, ?4, ?5) ON CONFLICT DO NOTHING",
     )?;
@@ -237,7 +240,7 @@ fn insert_claims(connection: &Connection, owner: &OwnerName, resources: &[Claime
          ON CONFLICT DO UPDATE SET attributes = excluded.attributes WHERE attributes <> excluded.attributes",
     )?;
     let mut forget = connection.prepare("DELETE FROM declared WHERE owner = ?1 AND resource = ?2")?;
-    for Claimed { resource, claims, declared } in resources {
+    for ResourceClaims { resource, claims, declared } in resources {
         let resource = resource.to_string();
         for Claim { domain, key, qualifier } in claims {
             insert.execute(params![domain, key.0, qualifier, owner.as_str(), resource])?;
@@ -256,11 +259,11 @@ pub(super) fn forget_unheld(connection: &Connection, owner: &OwnerName) -> rusql
     connection.execute(sql, [owner.as_str()]).map(drop)
 }
 
-fn held(row: &Row<'_>) -> rusqlite::Result<Held> {
-    Ok(Held {
+fn owned_claim(row: &Row<'_>) -> rusqlite::Result<OwnedClaim> {
+    Ok(OwnedClaim {
         claim: Claim { domain: row.get("domain")?, key: Key(row.get("key")?), qualifier: row.get("qualifier")? },
         owner: parsed(row, "owner")?,
         resource: parsed(row, "resource")?,
-        declared: kept_or_null(row, "attributes")?,
+        declared: canonical_json_or_null(row, "attributes")?,
     })
 }

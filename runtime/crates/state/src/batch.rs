@@ -12,10 +12,12 @@ use rusqlite::{OptionalExtension as _, Params, Row, Transaction, TransactionBeha
 use super::error::{StoreError, database};
 use super::rows::{canonical, parsed, word};
 use super::store::StateView;
-use crate::journal::entry::{Event, IntentOperation, Intention, JournalEntry, JournalObserver, Moment, Recorded, Settlement};
-use crate::journal::obligation::{Closing, ObligationEvent, ObligationStatus, next_obligation};
+use crate::journal::entry::{
+    CommitPhase, IntentOperation, JournalEntry, JournalEvent, JournalObserver, NewIntent, ResourceRecord, Settlement,
+};
+use crate::journal::obligation::{CloseReason, ObligationEvent, ObligationStatus, next_obligation};
 use crate::journal::staging::RecordedStagingName;
-use crate::journal::status::{IntentEvent, IntentId, Resolution, Status, next};
+use crate::journal::status::{IntentEvent, IntentId, IntentResolution, IntentStatus, next};
 
 /// A write transaction with its new journal entries.
 pub(crate) struct Batch<'s> {
@@ -31,7 +33,7 @@ struct IntentRow {
     run: RunId,
     owner: OwnerName,
     resource: ResourceId,
-    status: Status,
+    status: IntentStatus,
 }
 
 impl<'s> Batch<'s> {
@@ -70,12 +72,12 @@ impl<'s> Batch<'s> {
 
     /// Commits the transaction. Everything in it is on disk when this returns.
     pub(crate) fn commit(self) -> Result<(), StoreError> {
-        let tell =
+        let notify =
             |moment| self.observer.iter().for_each(|observer| self.entries.iter().for_each(|entry| observer(moment, entry)));
-        tell(Moment::BeforeDurable);
+        notify(CommitPhase::BeforeDurable);
         self.transaction.commit().map_err(database(self.path.into(), "commit a transaction"))?;
         *self.commits += 1;
-        tell(Moment::AfterDurable);
+        notify(CommitPhase::AfterDurable);
         Ok(())
     }
 
@@ -84,7 +86,7 @@ impl<'s> Batch<'s> {
         &mut self,
         run: &RunId,
         subject: Option<(IntentId, &ResourceId)>,
-        event: Event,
+        event: JournalEvent,
         detail: Option<&str>,
     ) -> Result<(), StoreError> {
         self.execute(
@@ -104,8 +106,8 @@ impl<'s> Batch<'s> {
 
     /// Writes an intent with its staging name and its pending refresh obligations. The recorded
     /// state of the resource no longer counts as converged.
-    pub(crate) fn intend(&mut self, run: &RunId, intention: &Intention) -> Result<(IntentId, RecordedStagingName), StoreError> {
-        let Intention { owner, resource, component, schema_version, desired, operation, subscribers, cgroup } = intention;
+    pub(crate) fn intend(&mut self, run: &RunId, intention: &NewIntent) -> Result<(IntentId, RecordedStagingName), StoreError> {
+        let NewIntent { owner, resource, component, schema_version, desired, operation, subscribers, cgroup } = intention;
         self.refuse_blocked(owner, resource)?;
         let failed = self.failed("write an intent");
         let staging_name = RecordedStagingName::random();
@@ -143,7 +145,7 @@ impl<'s> Batch<'s> {
         }
         if matches!(operation, IntentOperation::Perform(_)) {
             // A shared action does not change the object, so the recorded state stays valid.
-            self.log(run, Some((intent, resource)), Event::Intent(IntentEvent::Intended), None)?;
+            self.log(run, Some((intent, resource)), JournalEvent::Intent(IntentEvent::Intended), None)?;
             return Ok((intent, staging_name));
         }
         self.execute(
@@ -151,7 +153,7 @@ impl<'s> Batch<'s> {
             params![owner.as_str(), resource.to_string()],
         )
         .map_err(&failed)?;
-        self.log(run, Some((intent, resource)), Event::Intent(IntentEvent::Intended), None)?;
+        self.log(run, Some((intent, resource)), JournalEvent::Intent(IntentEvent::Intended), None)?;
         Ok((intent, staging_name))
     }
 
@@ -171,15 +173,15 @@ impl<'s> Batch<'s> {
     /// Records the outcome of an intent of `run`.
     pub(crate) fn settle(&mut self, run: &RunId, intent: IntentId, settlement: &Settlement) -> Result<(), StoreError> {
         let Settlement { ending, record, detail, closes } = settlement;
-        let standing = self.standing(intent)?;
-        if standing.run != *run {
+        let intent_row = self.intent_row(intent)?;
+        if intent_row.run != *run {
             return Err(StoreError::WrongRun { intent });
         }
-        self.advance(run, intent, &standing, IntentEvent::Ended(*ending), detail.as_deref())?;
+        self.advance(run, intent, &intent_row, IntentEvent::Ended(*ending), detail.as_deref())?;
         for (obligation, closing) in closes {
             self.close_obligation(*obligation, *closing, None)?;
         }
-        record.as_ref().map_or(Ok(()), |record| self.record(run, &standing.owner, &standing.resource, record))
+        record.as_ref().map_or(Ok(()), |record| self.record(run, &intent_row.owner, &intent_row.resource, record))
     }
 
     /// Settles an intent that an earlier run left open.
@@ -187,23 +189,23 @@ impl<'s> Batch<'s> {
         &mut self,
         run: &RunId,
         intent: IntentId,
-        resolution: Resolution,
+        resolution: IntentResolution,
         detail: Option<&str>,
     ) -> Result<(), StoreError> {
-        let standing = self.standing(intent)?;
-        if standing.run == *run {
+        let intent_row = self.intent_row(intent)?;
+        if intent_row.run == *run {
             return Err(StoreError::WrongRun { intent });
         }
-        self.advance(run, intent, &standing, IntentEvent::Resolved(resolution), detail)
+        self.advance(run, intent, &intent_row, IntentEvent::Resolved(resolution), detail)
     }
 
-    fn standing(&self, intent: IntentId) -> Result<IntentRow, StoreError> {
+    fn intent_row(&self, intent: IntentId) -> Result<IntentRow, StoreError> {
         self.query_row("SELECT run, owner, resource, status FROM intents WHERE intent = ?1", [intent.0], |row| {
             Ok(IntentRow {
                 run: parsed(row, "run")?,
                 owner: parsed(row, "owner")?,
                 resource: parsed(row, "resource")?,
-                status: word(row, "status", Status::parse)?,
+                status: word(row, "status", IntentStatus::parse)?,
             })
         })
         .optional()
@@ -215,25 +217,25 @@ impl<'s> Batch<'s> {
         &mut self,
         run: &RunId,
         intent: IntentId,
-        standing: &IntentRow,
+        intent_row: &IntentRow,
         event: IntentEvent,
         detail: Option<&str>,
     ) -> Result<(), StoreError> {
-        let status = next(Some(standing.status), event).map_err(|source| StoreError::IllegalOrder { intent, source })?;
+        let status = next(Some(intent_row.status), event).map_err(|source| StoreError::IllegalOrder { intent, source })?;
         let changed = self
             .execute(
                 "UPDATE intents SET status = ?1 WHERE intent = ?2 AND status = ?3",
-                params![status.as_str(), intent.0, standing.status.as_str()],
+                params![status.as_str(), intent.0, intent_row.status.as_str()],
             )
             .map_err(self.failed("settle an intent"))?;
         if changed != 1 {
-            return Err(StoreError::NotOnRecord { what: format!("intent {intent} as `{}`", standing.status) });
+            return Err(StoreError::NotOnRecord { what: format!("intent {intent} as `{}`", intent_row.status) });
         }
         self.advance_obligations(intent, status)?;
-        self.log(run, Some((intent, &standing.resource)), Event::Intent(event), detail)
+        self.log(run, Some((intent, &intent_row.resource)), JournalEvent::Intent(event), detail)
     }
 
-    fn advance_obligations(&self, intent: IntentId, change: Status) -> Result<(), StoreError> {
+    fn advance_obligations(&self, intent: IntentId, change: IntentStatus) -> Result<(), StoreError> {
         let failed = self.failed("settle refresh obligations");
         let mut statement = self
             .transaction
@@ -253,7 +255,12 @@ impl<'s> Batch<'s> {
     }
 
     /// Closes an owed obligation.
-    pub(crate) fn close_obligation(&mut self, obligation: i64, closing: Closing, detail: Option<&str>) -> Result<(), StoreError> {
+    pub(crate) fn close_obligation(
+        &mut self,
+        obligation: i64,
+        closing: CloseReason,
+        detail: Option<&str>,
+    ) -> Result<(), StoreError> {
         let owed = ObligationStatus::Owed;
         let after = next_obligation(owed, ObligationEvent::Closed(closing)).unwrap_or(owed);
         let changed = self
@@ -271,9 +278,9 @@ impl<'s> Batch<'s> {
         run: &RunId,
         owner: &OwnerName,
         resource: &ResourceId,
-        record: &Recorded,
+        record: &ResourceRecord,
     ) -> Result<(), StoreError> {
-        let Recorded { component, schema_version, inputs, outputs, observed, secrets, removal, converged } = record;
+        let ResourceRecord { component, schema_version, inputs, outputs, observed, secrets, removal, converged } = record;
         let failed = self.failed("record state");
         let outputs = outputs.as_ref().map(canonical).transpose().map_err(&failed)?;
         self.execute(

@@ -16,7 +16,7 @@ pub const MAX_CONFLICTS: usize = 1000;
 
 /// A claim and the resource that holds it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Held {
+pub(super) struct OwnedClaim {
     pub(super) claim: Claim,
     pub(super) owner: OwnerName,
     pub(super) resource: ResourceId,
@@ -25,7 +25,7 @@ pub(super) struct Held {
     pub(super) declared: Option<CanonicalJson>,
 }
 
-impl Held {
+impl OwnedClaim {
     /// Checks that two resources can share an object. They must have different owners and the same
     /// type, and no attribute with two different values.
     ///
@@ -59,7 +59,7 @@ pub struct ClaimConflict {
     /// resources.
     pub holder: OwnerName,
     /// Resource that holds the existing claim.
-    pub held_for: ResourceId,
+    pub holding_resource: ResourceId,
     /// Existing claim.
     pub held: Claim,
     /// Attribute that both resources declare with different values.
@@ -68,8 +68,12 @@ pub struct ClaimConflict {
 
 impl fmt::Display for ClaimConflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { owner, resource, claim, holder, held_for, held, attribute } = self;
-        write!(f, "`{resource}` of `{owner}` cannot claim {}: already claimed by `{held_for}` of `{holder}`", describe(claim))?;
+        let Self { owner, resource, claim, holder, holding_resource, held, attribute } = self;
+        write!(
+            f,
+            "`{resource}` of `{owner}` cannot claim {}: already claimed by `{holding_resource}` of `{holder}`",
+            describe(claim)
+        )?;
         if held.key != claim.key || held.qualifier != claim.qualifier {
             return write!(f, " with {}", describe(held));
         }
@@ -118,16 +122,16 @@ impl fmt::Display for ClaimConflicts {
 /// way does overlap, so the cost depends on the number of conflicts, not of claims.
 #[derive(Default)]
 pub(super) struct ClaimIndex {
-    held: Vec<Held>,
-    all: HashMap<String, ByKey>,
-    by_qualifier: HashMap<(String, String), ByKey>,
+    held: Vec<OwnedClaim>,
+    all: HashMap<String, IndexesByKey>,
+    by_qualifier: HashMap<(String, String), IndexesByKey>,
 }
 
-type ByKey = BTreeMap<Vec<u8>, Vec<usize>>;
+type IndexesByKey = BTreeMap<Vec<u8>, Vec<usize>>;
 
 impl ClaimIndex {
     /// Adds a claim, without a check for conflicts.
-    pub(super) fn insert(&mut self, held: Held) {
+    pub(super) fn insert(&mut self, held: OwnedClaim) {
         let (index, Claim { domain, key, qualifier }) = (self.held.len(), held.claim.clone());
         let qualified = self.by_qualifier.entry((domain.clone(), qualifier)).or_default();
         qualified.entry(key.0.clone()).or_default().push(index);
@@ -135,28 +139,28 @@ impl ClaimIndex {
         self.held.push(held);
     }
 
-    /// Adds the conflicts of `wanted` with existing claims to `conflicts`. Claims of the same
+    /// Adds the conflicts of `requested` with existing claims to `conflicts`. Claims of the same
     /// resource never conflict, and those of the same owner can leave room for each other.
-    pub(super) fn check(&self, wanted: &Held, conflicts: &mut ClaimConflicts) {
-        for index in self.overlapping(&wanted.claim) {
+    pub(super) fn check(&self, requested: &OwnedClaim, conflicts: &mut ClaimConflicts) {
+        for index in self.overlapping(&requested.claim) {
             let held = &self.held[index];
-            let can_share = held.resource == wanted.resource
-                || held.claim.leaves_room(&wanted.claim)
-                || held.claim.is_object_and_part(&wanted.claim);
-            if held.owner == wanted.owner && can_share {
+            let can_share = held.resource == requested.resource
+                || held.claim.leaves_room(&requested.claim)
+                || held.claim.is_object_and_part(&requested.claim);
+            if held.owner == requested.owner && can_share {
                 continue;
             }
-            let Err(attribute) = held.share_with(wanted) else { continue };
+            let Err(attribute) = held.share_with(requested) else { continue };
             if conflicts.list.len() == MAX_CONFLICTS {
                 conflicts.more = true;
                 return;
             }
             conflicts.list.push(ClaimConflict {
-                owner: wanted.owner.clone(),
-                resource: wanted.resource.clone(),
-                claim: wanted.claim.clone(),
+                owner: requested.owner.clone(),
+                resource: requested.resource.clone(),
+                claim: requested.claim.clone(),
                 holder: held.owner.clone(),
-                held_for: held.resource.clone(),
+                holding_resource: held.resource.clone(),
                 held: held.claim.clone(),
                 attribute,
             });
@@ -176,7 +180,7 @@ impl ClaimIndex {
 
 /// Returns the claims in `map` with the same key or with a tree around it. For a tree, also
 /// returns the claims below it.
-fn overlapping_keys<'a>(map: &'a ByKey, claim: &'a Claim) -> Box<dyn Iterator<Item = usize> + 'a> {
+fn overlapping_keys<'a>(map: &'a IndexesByKey, claim: &'a Claim) -> Box<dyn Iterator<Item = usize> + 'a> {
     let key = &claim.key.0;
     let exact = map.get(key).into_iter().flatten().copied();
     if claim.domain != "path" {
@@ -201,8 +205,8 @@ mod tests {
 
     use super::*;
 
-    fn held(owner: &str, resource: &str, domain: &str, key: &str, qualifier: &str, declared: Option<&str>) -> Held {
-        Held {
+    fn held(owner: &str, resource: &str, domain: &str, key: &str, qualifier: &str, declared: Option<&str>) -> OwnedClaim {
+        OwnedClaim {
             claim: Claim { domain: domain.into(), key: Key::from(key), qualifier: qualifier.into() },
             owner: owner.parse().unwrap(),
             resource: resource.parse().unwrap(),
@@ -210,7 +214,7 @@ mod tests {
         }
     }
 
-    fn claims() -> impl Strategy<Value = Held> {
+    fn claims() -> impl Strategy<Value = OwnedClaim> {
         let keys = ["/", "/**", "/a", "/a/", "/a/**", "/a/b", "/a/b/**", "/a/bc", "/a/b**", "/ab", "**", "a"];
         let part = |words: &'static [&'static str]| prop::sample::select(words);
         let desired = prop::sample::select(vec![None, Some(r#"{"a":1}"#), Some(r#"{"a":2}"#)]);
@@ -227,13 +231,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn index_matches_pairwise_comparison(all in prop::collection::vec(claims(), 0..24), wanted in claims()) {
+        fn index_matches_pairwise_comparison(all in prop::collection::vec(claims(), 0..24), requested in claims()) {
             let mut index = ClaimIndex::default();
             all.iter().cloned().for_each(|held| index.insert(held));
-            let mut found: Vec<usize> = index.overlapping(&wanted.claim).collect();
+            let mut found: Vec<usize> = index.overlapping(&requested.claim).collect();
             found.sort_unstable();
             let expected: Vec<usize> =
-                all.iter().enumerate().filter(|(_, held)| held.claim.overlaps(&wanted.claim)).map(|(at, _)| at).collect();
+                all.iter().enumerate().filter(|(_, held)| held.claim.overlaps(&requested.claim)).map(|(at, _)| at).collect();
             prop_assert_eq!(found, expected);
         }
     }

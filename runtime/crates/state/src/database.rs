@@ -29,7 +29,7 @@ pub(super) const FILE_NAME: &str = "state.db";
 const CHUNK: usize = 256 << 10;
 
 /// Returns the path of the write-ahead log, as SQLite names it.
-pub(super) fn log_of(path: &Path) -> PathBuf {
+pub(super) fn wal_path(path: &Path) -> PathBuf {
     let mut name = OsString::from(path);
     name.push("-wal");
     name.into()
@@ -43,10 +43,10 @@ pub(super) fn open_exclusive(directory: &Path, path: &Path, root: &RootIdentity)
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX | OpenFlags::SQLITE_OPEN_NOFOLLOW;
     let mut connection = Connection::open_with_flags(path, flags).map_err(&failed)?;
     harden(&connection).map_err(&failed)?;
-    take_alone(&connection).map_err(&failed)?;
+    lock_exclusively(&connection).map_err(&failed)?;
     let content = identify(&connection, directory, path)?;
     // Write only from here on, so that a rejected database stays unchanged.
-    write_again(&log_of(path))?;
+    rewrite_wal(&wal_path(path))?;
     set_durable(&connection).map_err(&failed)?;
     if let DatabaseContent::New = content {
         create(&mut connection, root).map_err(database(path.into(), "create the tables"))?;
@@ -69,7 +69,7 @@ fn create_file(directory: &Path, path: &Path) -> Result<(), StoreError> {
         Err(error) => return Err(failed("create the state database", path, error)),
     }
     own_file(directory, path)?;
-    own_file(directory, &log_of(path))?;
+    own_file(directory, &wal_path(path))?;
     Ok(())
 }
 
@@ -78,7 +78,7 @@ fn create_file(directory: &Path, path: &Path) -> Result<(), StoreError> {
 /// After a failed wait for the disk, Linux still returns the unwritten data from its cache, and
 /// reports success the next time. A power failure would then lose all commits after the gap. Data
 /// that is written again is also waited for again.
-fn write_again(log: &Path) -> Result<(), StoreError> {
+fn rewrite_wal(log: &Path) -> Result<(), StoreError> {
     let failed = |error: std::io::Error| failed("sync the log", log, error);
     let flags = OFlags::RDWR | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let file = match rustix::fs::open(log, flags, Mode::empty()) {
@@ -109,7 +109,7 @@ fn harden(connection: &Connection) -> rusqlite::Result<()> {
     connection.pragma_update(None, "cell_size_check", true)
 }
 
-fn take_alone(connection: &Connection) -> rusqlite::Result<()> {
+fn lock_exclusively(connection: &Connection) -> rusqlite::Result<()> {
     connection.pragma_update_and_check(None, "locking_mode", "EXCLUSIVE", |_| Ok(()))
 }
 
@@ -128,7 +128,7 @@ pub(super) fn open_to_read(
     scratch: &Path,
 ) -> Result<Option<Connection>, StoreError> {
     let size = |stat: Option<rustix::fs::Stat>| stat.map_or(0, |stat| stat.st_size);
-    let (main, log) = (size(own_file(directory, path)?), size(own_file(directory, &log_of(path))?));
+    let (main, log) = (size(own_file(directory, path)?), size(own_file(directory, &wal_path(path))?));
     let connection = match (main, log) {
         (0, 0) => return Ok(None),
         (_, 0) => open_immutable(path).map_err(database(path.into(), "open the state"))?,
@@ -173,12 +173,12 @@ fn open_copy(directory: &Path, path: &Path, root: &RootIdentity, scratch: &Path)
     let private = tempfile::Builder::new().prefix("runtime-state-").tempdir_in(scratch).map_err(failed_here)?;
     let copy = private.path().join(FILE_NAME);
     std::fs::copy(path, &copy).map_err(failed_here)?;
-    std::fs::copy(log_of(path), log_of(&copy)).map_err(failed_here)?;
+    std::fs::copy(wal_path(path), wal_path(&copy)).map_err(failed_here)?;
     let failed = database(path.into(), "read a copy of the state");
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let connection = Connection::open_with_flags(&copy, flags).map_err(&failed)?;
     harden(&connection).map_err(&failed)?;
-    take_alone(&connection).map_err(&failed)?;
+    lock_exclusively(&connection).map_err(&failed)?;
     // The first query opens the log. Both files can then be unlinked.
     connection.query_row("SELECT count(*) FROM sqlite_schema", [], |_| Ok(())).map_err(&failed)?;
     connection.pragma_update(None, "query_only", true).map_err(&failed)?;

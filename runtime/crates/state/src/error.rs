@@ -37,13 +37,13 @@ pub enum StoreError {
     Missing { path: PathBuf },
     #[error("the state directory `{}` has a database but no lock file", show(directory))]
     LockFileMissing { directory: PathBuf },
-    #[error("the state directory `{}` belongs to the root {recorded}, not to {given}", show(directory))]
+    #[error("the state directory `{}` belongs to the root {recorded}, not to {requested}", show(directory))]
     OtherRoot {
         directory: PathBuf,
         /// Root for which the state was created.
         recorded: String,
         /// Root of this run.
-        given: String,
+        requested: String,
     },
     #[error("the state in `{}` has format {found}, but this program supports only format {supported}{}", show(directory), open_note(open.as_ref()))]
     OtherVersion {

@@ -43,9 +43,6 @@ impl FingerprintKey {
 
     /// Returns the key in the state directory `directory`, and creates it if there is none. The
     /// caller must hold the lock of the directory.
-    ///
-    /// # Errors
-    /// Same as [`Self::find`], and if the key cannot be written.
     pub fn find_or_make(directory: &Path) -> Result<Self, StoreError> {
         let directory = private_directory::create_private(directory)?;
         match read(&directory)? {
@@ -70,6 +67,23 @@ impl FingerprintKey {
 }
 
 impl FingerprintKey {
+    /// Returns the keyed digest of `parts`, which may be sensitive. Each use has its own `purpose`.
+    pub fn digest<'p>(&self, purpose: &'p str, parts: impl IntoIterator<Item = &'p [u8]>) -> [u8; 32] {
+        let mut mac = Hmac::<Sha256>::new_from_slice(self.0.as_slice()).expect("HMAC accepts keys of any length");
+        // No fingerprint starts with this length.
+        mac.update(&u64::MAX.to_be_bytes());
+        for part in [purpose.as_bytes()].into_iter().chain(parts) {
+            mac.update(&(part.len() as u64).to_be_bytes());
+            mac.update(part);
+        }
+        mac.finalize().into_bytes().into()
+    }
+
+    /// Returns a key for the digests in traces.
+    pub fn for_traces(&self) -> [u8; 32] {
+        self.digest("traces", [])
+    }
+
     /// Returns a key for the digests of old contents.
     pub fn for_undo(&self) -> String {
         self.fingerprint(std::iter::empty())

@@ -15,15 +15,15 @@ use rusqlite::config::DbConfig;
 
 use super::tests::{begin, location, name};
 use super::*;
-use crate::journal::entry::{Action, IntentOperation, Intention, Settlement};
-use crate::journal::status::Ending;
+use crate::journal::entry::{IntentAction, IntentOperation, NewIntent, Settlement};
+use crate::journal::status::IntentOutcome;
 use crate::journal::{Journal, JournalError};
 
 const HOLD: &str = "RUNTIME_TEST_HOLD_LOCK";
 
 /// Returns the names, types, permissions, times and contents of everything in a directory.
 pub(crate) fn look_at(directory: &Path) -> BTreeMap<PathBuf, (u32, u64, i64, i64, Vec<u8>)> {
-    let mut seen = BTreeMap::new();
+    let mut entries = BTreeMap::new();
     let mut pending = vec![directory.to_path_buf()];
     while let Some(path) = pending.pop() {
         let metadata = std::fs::symlink_metadata(&path).unwrap();
@@ -31,13 +31,13 @@ pub(crate) fn look_at(directory: &Path) -> BTreeMap<PathBuf, (u32, u64, i64, i64
         if metadata.is_dir() {
             pending.extend(std::fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));
         }
-        seen.insert(path, (metadata.mode(), metadata.ino(), metadata.mtime(), metadata.mtime_nsec(), content));
+        entries.insert(path, (metadata.mode(), metadata.ino(), metadata.mtime(), metadata.mtime_nsec(), content));
     }
-    seen
+    entries
 }
 
 /// Leaves the state as a lost run does, with a write-ahead log.
-fn lose(store: Store) {
+fn simulate_crash(store: Store) {
     store.view.connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true).unwrap();
     drop(store);
 }
@@ -46,7 +46,7 @@ fn scratch() -> tempfile::TempDir {
     tempfile::tempdir().unwrap()
 }
 
-fn refused(result: Result<impl std::fmt::Debug, StoreError>) -> StoreError {
+fn expect_error(result: Result<impl std::fmt::Debug, StoreError>) -> StoreError {
     result.expect_err("it must be refused")
 }
 
@@ -79,7 +79,7 @@ fn lock_error_names_holding_process() {
         .unwrap();
     let mut lines = std::io::BufRead::lines(std::io::BufReader::new(holder.stdout.take().unwrap()));
     assert!(lines.any(|line| line.unwrap().contains("held")), "the child takes the lock");
-    for error in [refused(Store::open(&location)), refused(Snapshot::open(&location, scratch().path()))] {
+    for error in [expect_error(Store::open(&location)), expect_error(StateSnapshot::open(&location, scratch().path()))] {
         assert!(error.is_locked());
         let StoreError::Locked { pid, .. } = error else { panic!("it must say that it is locked: {error}") };
         assert_eq!(pid, Some(holder.id()));
@@ -95,9 +95,9 @@ fn snapshots_share_lock_and_block_store() {
     let location = location(base.path());
     drop(Store::open(&location).unwrap());
     let scratch = scratch();
-    let one = Snapshot::open(&location, scratch.path()).unwrap();
-    let two = Snapshot::open(&location, scratch.path()).unwrap();
-    assert!(refused(Store::open(&location)).is_locked());
+    let one = StateSnapshot::open(&location, scratch.path()).unwrap();
+    let two = StateSnapshot::open(&location, scratch.path()).unwrap();
+    assert!(expect_error(Store::open(&location)).is_locked());
     drop((one, two));
     Store::open(&location).unwrap();
 }
@@ -107,13 +107,13 @@ fn snapshot_of_missing_state_creates_nothing() {
     let base = tempfile::tempdir().unwrap();
     let location = location(base.path());
     let before = look_at(base.path());
-    let snapshot = Snapshot::open(&location, scratch().path()).unwrap();
+    let snapshot = StateSnapshot::open(&location, scratch().path()).unwrap();
     assert_eq!(snapshot.view().open_work().unwrap(), OpenWork { intents: 0, obligations: 0 });
     assert_eq!(snapshot.view().recorded_of(&name("site")).unwrap(), BTreeMap::new());
     assert_eq!(look_at(base.path()), before);
     std::fs::create_dir(&location.directory).unwrap();
     let before = look_at(base.path());
-    assert_eq!(Snapshot::open(&location, scratch().path()).unwrap().view().runs(None, 9).unwrap(), []);
+    assert_eq!(StateSnapshot::open(&location, scratch().path()).unwrap().view().runs(None, 9).unwrap(), []);
     assert_eq!(look_at(base.path()), before);
 }
 
@@ -127,13 +127,13 @@ fn snapshot_leaves_directory_unchanged() {
         let run = begin(&mut store, "site");
         store.put_report(&run, r#"{"n":1}"#, &Summary::default()).unwrap();
         if is_lost {
-            lose(store)
+            simulate_crash(store)
         } else {
             drop(store)
         }
         assert_eq!(location.directory.join("state.db-wal").exists(), is_lost);
         let before = look_at(base.path());
-        let snapshot = Snapshot::open(&location, scratch.path()).unwrap();
+        let snapshot = StateSnapshot::open(&location, scratch.path()).unwrap();
         assert_eq!(snapshot.view().last_report(&name("site")).unwrap().unwrap().0, run, "the newest commit is seen");
         assert!(snapshot.view().raw("DELETE FROM reports").is_err(), "a snapshot cannot be written");
         assert_eq!(std::fs::read_dir(scratch.path()).unwrap().count(), 0, "a copy has no name");
@@ -146,12 +146,12 @@ fn snapshot_leaves_directory_unchanged() {
 fn snapshot_rejects_scratch_inside_root() {
     let base = tempfile::tempdir().unwrap();
     let location = location(base.path());
-    lose(Store::open(&location).unwrap());
+    simulate_crash(Store::open(&location).unwrap());
     let inside = location.root.join("tmp");
     std::fs::create_dir(&inside).unwrap();
     for scratch in [&inside, &location.directory] {
         let before = look_at(base.path());
-        assert!(matches!(refused(Snapshot::open(&location, scratch)), StoreError::ScratchInside { .. }));
+        assert!(matches!(expect_error(StateSnapshot::open(&location, scratch)), StoreError::ScratchInside { .. }));
         assert_eq!(look_at(base.path()), before);
     }
 }
@@ -163,10 +163,10 @@ fn open_rejects_other_root() {
     drop(Store::open(&location).unwrap());
     let other = StateLocation { root: base.path().join("other"), ..location.clone() };
     std::fs::create_dir(&other.root).unwrap();
-    let error = refused(Store::open(&other));
+    let error = expect_error(Store::open(&other));
     assert!(matches!(error, StoreError::OtherRoot { .. }), "{error}");
     assert!(error.to_string().contains(location.root.to_str().unwrap()), "it names the recorded root: {error}");
-    assert!(matches!(refused(Snapshot::open(&other, scratch().path())), StoreError::OtherRoot { .. }));
+    assert!(matches!(expect_error(StateSnapshot::open(&other, scratch().path())), StoreError::OtherRoot { .. }));
 
     let through_link = StateLocation { root: base.path().join("link"), ..location.clone() };
     symlink(&location.root, &through_link.root).unwrap();
@@ -175,9 +175,9 @@ fn open_rejects_other_root() {
     // Keep the old directory, so that the new one cannot get its inode.
     std::fs::rename(&location.root, base.path().join("aside")).unwrap();
     std::fs::create_dir(&location.root).unwrap();
-    assert!(matches!(refused(Store::open(&location)), StoreError::OtherRoot { .. }));
+    assert!(matches!(expect_error(Store::open(&location)), StoreError::OtherRoot { .. }));
     let missing = StateLocation { root: base.path().join("missing"), ..location };
-    assert!(matches!(refused(Store::open(&missing)), StoreError::Directory(DirectoryError::File { .. })));
+    assert!(matches!(expect_error(Store::open(&missing)), StoreError::Directory(DirectoryError::File { .. })));
 }
 
 #[test]
@@ -190,9 +190,9 @@ fn open_rejects_other_format() {
     batch.intend(&run, &intention("file.a", 10)).unwrap();
     batch.commit().unwrap();
     store.view.connection.pragma_update(None, "user_version", 9).unwrap();
-    lose(store);
+    simulate_crash(store);
     let before = look_at(&location.directory);
-    for error in [refused(Store::open(&location)), refused(Snapshot::open(&location, scratch().path()))] {
+    for error in [expect_error(Store::open(&location)), expect_error(StateSnapshot::open(&location, scratch().path()))] {
         let text = error.to_string().replace(&*location.directory.to_string_lossy(), "STATE");
         insta::allow_duplicates! {
             insta::assert_snapshot!(text, @"the state in `STATE` has format 9, but this program supports only format 6; it has 1 open changes and 0 pending refreshes");
@@ -220,7 +220,7 @@ fn open_rejects_damaged_and_foreign_files() {
     ];
     for (what, bytes) in damage {
         std::fs::write(&path, &bytes).unwrap();
-        for error in [refused(Store::open(&location)), refused(Snapshot::open(&location, scratch().path()))] {
+        for error in [expect_error(Store::open(&location)), expect_error(StateSnapshot::open(&location, scratch().path()))] {
             assert!(matches!(error, StoreError::Damaged { .. }), "{what}: {error}");
             assert!(error.hint().is_some());
         }
@@ -228,8 +228,8 @@ fn open_rejects_damaged_and_foreign_files() {
     }
     std::fs::remove_file(&path).unwrap();
     Connection::open(&path).unwrap().execute_batch("CREATE TABLE recipes (name TEXT)").unwrap();
-    assert!(matches!(refused(Store::open(&location)), StoreError::Foreign { .. }));
-    assert!(matches!(refused(Snapshot::open(&location, scratch().path())), StoreError::Foreign { .. }));
+    assert!(matches!(expect_error(Store::open(&location)), StoreError::Foreign { .. }));
+    assert!(matches!(expect_error(StateSnapshot::open(&location, scratch().path())), StoreError::Foreign { .. }));
 }
 
 fn replaced(bytes: &[u8], old: &[u8], new: &[u8]) -> Vec<u8> {
@@ -262,10 +262,10 @@ fn open_completes_interrupted_creation() {
     std::fs::create_dir(&location.directory).unwrap();
     std::fs::write(location.directory.join("lock"), "").unwrap();
     std::fs::write(location.directory.join("state.db"), "").unwrap();
-    assert_eq!(Snapshot::open(&location, scratch().path()).unwrap().view().runs(None, 9).unwrap(), []);
+    assert_eq!(StateSnapshot::open(&location, scratch().path()).unwrap().view().runs(None, 9).unwrap(), []);
     begin(&mut Store::open(&location).unwrap(), "site");
     std::fs::remove_file(location.directory.join("lock")).unwrap();
-    assert!(matches!(refused(Snapshot::open(&location, scratch().path())), StoreError::LockFileMissing { .. }));
+    assert!(matches!(expect_error(StateSnapshot::open(&location, scratch().path())), StoreError::LockFileMissing { .. }));
     assert_eq!(Store::open(&location).unwrap().view().runs(None, 9).unwrap().len(), 1);
 }
 
@@ -277,7 +277,7 @@ fn missing_files_are_reported() {
     let file = |name: &str| location.directory.join(name);
     assert!(!file("running").exists(), "the log is gone, too");
     let is_missing = |name: &str| {
-        let errors = [refused(Store::open(&location)), refused(Snapshot::open(&location, scratch().path()))];
+        let errors = [expect_error(Store::open(&location)), expect_error(StateSnapshot::open(&location, scratch().path()))];
         errors.iter().all(|error| matches!(error, StoreError::Missing { path } if *path == file(name)))
     };
     std::fs::write(file("running"), "").unwrap();
@@ -297,7 +297,7 @@ fn open_requires_private_directory() {
     assert_eq!((mode(&deep.directory.join("state.db")), mode(&deep.directory.join("lock"))), (0o600, 0o600));
 
     let set = |path: &Path, mode| std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
-    let problem = |location: &StateLocation| match refused(Store::open(location)) {
+    let problem = |location: &StateLocation| match expect_error(Store::open(location)) {
         StoreError::Directory(DirectoryError::Unsafe { path, problem, .. }) => (path, problem),
         other => panic!("it must be unsafe, not {other}"),
     };
@@ -324,7 +324,7 @@ fn open_rejects_paths_of_other_users() {
     std::fs::create_dir(&theirs).unwrap();
     std::os::unix::fs::chown(&theirs, Some(12345), None).expect("this test must be run as root");
     let location = StateLocation { directory: theirs.join("state"), ..location(base.path()) };
-    let error = refused(Store::open(&location));
+    let error = expect_error(Store::open(&location));
     assert!(
         matches!(&error, StoreError::Directory(DirectoryError::Unsafe { path, problem, .. }) if *path == theirs && problem == "belongs to user id 12345"),
         "{error}"
@@ -337,12 +337,14 @@ fn open_rejects_paths_of_other_users() {
     drop(Store::open(&through).expect("a link of our own is followed"));
     assert!(base.path().join("state/state.db").exists());
     std::os::unix::fs::lchown(&link, Some(12345), None).unwrap();
-    assert!(matches!(refused(Store::open(&through)), StoreError::Directory(DirectoryError::Unsafe { path, .. }) if path == link));
+    assert!(
+        matches!(expect_error(Store::open(&through)), StoreError::Directory(DirectoryError::Unsafe { path, .. }) if path == link)
+    );
     std::os::unix::fs::lchown(&link, Some(0), None).unwrap();
     std::fs::remove_file(&link).unwrap();
     symlink(&link, &link).unwrap();
     assert!(
-        matches!(refused(Store::open(&through)), StoreError::Directory(DirectoryError::Unsafe { .. })),
+        matches!(expect_error(Store::open(&through)), StoreError::Directory(DirectoryError::Unsafe { .. })),
         "a link to itself leads nowhere"
     );
 }
@@ -387,20 +389,20 @@ fn read_only_state_allows_only_snapshots() {
         let mut store = Store::open(&location).unwrap();
         begin(&mut store, "site");
         if is_lost {
-            lose(store)
+            simulate_crash(store)
         } else {
             drop(store)
         }
         mount.make_read_only();
-        let snapshot = Snapshot::open(&location, scratch.path()).unwrap();
+        let snapshot = StateSnapshot::open(&location, scratch.path()).unwrap();
         assert_eq!(snapshot.view().runs(None, 9).unwrap().len(), 1 + usize::from(is_lost));
-        let error = refused(Store::open(&location));
+        let error = expect_error(Store::open(&location));
         assert!(
             matches!(error, StoreError::Directory(DirectoryError::File { .. }) | StoreError::NotWritable { .. }),
             "{error:?}"
         );
         assert!(matches!(
-            refused(Store::open(&absent)),
+            expect_error(Store::open(&absent)),
             StoreError::Directory(DirectoryError::File { doing: "create the directory", .. })
         ));
         drop(snapshot);
@@ -408,14 +410,14 @@ fn read_only_state_allows_only_snapshots() {
     }
 }
 
-pub(super) fn intention(resource: &str, size: usize) -> Intention {
-    Intention {
+pub(super) fn intention(resource: &str, size: usize) -> NewIntent {
+    NewIntent {
         owner: name("site"),
         resource: resource.parse().unwrap(),
         component: ComponentDigest::of(b"c"),
         schema_version: 1,
         desired: "x".repeat(size),
-        operation: IntentOperation::Converge(Action::Update),
+        operation: IntentOperation::Converge(IntentAction::Update),
         subscribers: Vec::new(),
         cgroup: None,
     }
@@ -437,7 +439,7 @@ fn full_disk_loses_no_settlement() {
     };
     assert!(matches!(*error, StoreError::Full { .. }), "{error}");
     let detail = Some("y".repeat(100_000));
-    handle.settle(token, Settlement { ending: Ending::Done, record: None, detail, closes: Vec::new() }).unwrap();
+    handle.settle(token, Settlement { ending: IntentOutcome::Done, record: None, detail, closes: Vec::new() }).unwrap();
     let Err(JournalError::Store(error)) = handle.flush_blocking() else { panic!("there is no space for it") };
     assert!(error.to_string().contains("no space left"), "{error}");
 
@@ -455,7 +457,7 @@ fn open_reports_full_disk() {
     let (base, mount) = (tempfile::tempdir().unwrap(), Mount::tmpfs("64k"));
     let location = StateLocation { directory: mount.path().join("state"), ..location(base.path()) };
     let ballast = fill(mount.path());
-    let error = refused(Store::open(&location));
+    let error = expect_error(Store::open(&location));
     let text = format!("{error} {:?}", std::error::Error::source(&error));
     assert!(text.contains("no space") || text.contains("No space") || text.contains("StorageFull"), "{text}");
     std::fs::remove_file(ballast).unwrap();

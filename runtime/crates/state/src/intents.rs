@@ -8,10 +8,10 @@ use super::error::StoreError;
 use super::rows::{digest, parsed, word};
 use super::store::{StateView, Store};
 use crate::journal::IntendedState;
-use crate::journal::entry::{Action, Event, IntentOperation, JournalEntry, OpenObligation};
-use crate::journal::obligation::{Closing, ObligationStatus};
+use crate::journal::entry::{IntentAction, IntentOperation, JournalEntry, JournalEvent, OpenObligation};
+use crate::journal::obligation::{CloseReason, ObligationStatus};
 use crate::journal::staging::RecordedStagingName;
-use crate::journal::status::{IntentId, Resolution, Status};
+use crate::journal::status::{IntentId, IntentResolution, IntentStatus};
 
 /// An intent that is not settled. It blocks its resource until recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct OpenIntent {
     pub operation: IntentOperation,
     /// Control group of its processes, if any.
     pub cgroup: Option<String>,
-    pub status: Status,
+    pub status: IntentStatus,
 }
 
 /// Owner and resource of the objects that a run may have created without recording them: it was
@@ -55,9 +55,6 @@ pub struct OpenWork {
 
 impl StateView {
     /// Returns the open intents of `owner`, or of all owners, oldest first.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn open_intents(&self, owner: Option<&OwnerName>) -> Result<Vec<OpenIntent>, StoreError> {
         let failed = self.failed("read open intents");
         let mut statement = self
@@ -74,9 +71,6 @@ impl StateView {
 
     /// Returns the resources whose last creation was interrupted or failed, each with the state that it intended.
     /// The next run that ends has had its chance to find the object.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn interrupted_creations(&self, owner: &OwnerName) -> Result<BTreeMap<ResourceId, IntendedState>, StoreError> {
         let failed = self.failed("read the journal");
         let query = format!("SELECT * FROM ({INTERRUPTED_CREATIONS}) WHERE owner = ?1 ORDER BY intent");
@@ -87,7 +81,7 @@ impl StateView {
                 IntendedState {
                     is_lost: row.get("is_lost")?,
                     schema_version: row.get("schema_version")?,
-                    desired: super::rows::kept(row, "desired")?,
+                    desired: super::rows::canonical_json(row, "desired")?,
                 },
             ))
         };
@@ -96,18 +90,12 @@ impl StateView {
     }
 
     /// Returns the open refresh obligations of `owner`, oldest first.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn open_obligations(&self, owner: &OwnerName) -> Result<Vec<OpenObligation>, StoreError> {
         let open = "obligations.owner = ?1 AND obligations.status IN ('pending', 'owed')";
         self.obligations(open, &[owner.as_str()])
     }
 
     /// Returns the refreshes that `subscriber` owes, oldest first.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn owed(&self, owner: &OwnerName, subscriber: &ResourceId) -> Result<Vec<OpenObligation>, StoreError> {
         let owed = "obligations.owner = ?1 AND subscriber = ?2 AND obligations.status = 'owed'";
         self.obligations(owed, &[owner.as_str(), &subscriber.to_string()])
@@ -134,9 +122,6 @@ impl StateView {
     }
 
     /// Counts the open intents and obligations of all owners.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn open_work(&self) -> Result<OpenWork, StoreError> {
         let count = |row: &Row<'_>, column| row.get::<_, i64>(column).map(i64::unsigned_abs);
         self.connection
@@ -147,9 +132,6 @@ impl StateView {
     }
 
     /// Returns the journal entries of `run`, in order.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn entries(&self, run: &RunId) -> Result<Vec<JournalEntry>, StoreError> {
         let failed = self.failed("read the journal");
         let mut statement = self
@@ -165,7 +147,7 @@ impl StateView {
                     sequence: row.get("sequence")?,
                     run: parsed(row, "run")?,
                     resource: super::rows::parsed_or_null(row, "resource")?,
-                    event: word(row, "event", Event::parse)?,
+                    event: word(row, "event", JournalEvent::parse)?,
                     detail: row.get("detail")?,
                 })
             })
@@ -184,7 +166,7 @@ impl Store {
         &mut self,
         run: &RunId,
         intent: IntentId,
-        resolution: Resolution,
+        resolution: IntentResolution,
         detail: Option<&str>,
     ) -> Result<(), StoreError> {
         let mut batch = self.batch()?;
@@ -196,7 +178,7 @@ impl Store {
     ///
     /// # Errors
     /// If the obligation is not owed, or the database cannot be written.
-    pub fn close_obligation(&mut self, obligation: i64, closing: Closing, detail: Option<&str>) -> Result<(), StoreError> {
+    pub fn close_obligation(&mut self, obligation: i64, closing: CloseReason, detail: Option<&str>) -> Result<(), StoreError> {
         let mut batch = self.batch()?;
         batch.close_obligation(obligation, closing, detail)?;
         batch.commit()
@@ -205,7 +187,7 @@ impl Store {
 
 fn open_intent(row: &Row<'_>) -> rusqlite::Result<OpenIntent> {
     let operation = match (row.get::<_, Option<String>>("action")?, row.get("shared")?) {
-        (Some(_), _) => IntentOperation::Converge(word(row, "action", Action::parse)?),
+        (Some(_), _) => IntentOperation::Converge(word(row, "action", IntentAction::parse)?),
         (None, Some(key)) => IntentOperation::Perform(key),
         (None, None) => IntentOperation::Refresh,
     };
@@ -220,7 +202,7 @@ fn open_intent(row: &Row<'_>) -> rusqlite::Result<OpenIntent> {
         desired: row.get("desired")?,
         operation,
         cgroup: row.get("cgroup")?,
-        status: word(row, "status", Status::parse)?,
+        status: word(row, "status", IntentStatus::parse)?,
     })
 }
 
@@ -249,10 +231,10 @@ impl StateView {
     }
 
     /// Returns every intent with its status and staging name. For tests.
-    pub(crate) fn all_intents(&self) -> Vec<(IntentId, Status, RecordedStagingName)> {
+    pub(crate) fn all_intents(&self) -> Vec<(IntentId, IntentStatus, RecordedStagingName)> {
         let mut statement = self.connection.prepare("SELECT * FROM intents ORDER BY intent").unwrap();
         let rows = statement.query_map([], |row| {
-            Ok((IntentId(row.get("intent")?), word(row, "status", Status::parse)?, parsed(row, "staging_name")?))
+            Ok((IntentId(row.get("intent")?), word(row, "status", IntentStatus::parse)?, parsed(row, "staging_name")?))
         });
         rows.unwrap().collect::<rusqlite::Result<_>>().unwrap()
     }

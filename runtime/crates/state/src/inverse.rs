@@ -47,18 +47,12 @@ fn triggers(run: &RunId) -> String {
 
 impl Store {
     /// Notes from now on how to take back each change of records and claims, as part of `run`.
-    ///
-    /// # Errors
-    /// If the database cannot be used.
     pub fn record_inverse(&mut self, run: &RunId) -> Result<(), StoreError> {
         self.view().connection.execute_batch(&triggers(run)).map_err(self.view().failed("record the earlier records"))
     }
 
     /// Gives each resource the records and claims that it had before `run`, except those in `kept`.
-    ///
-    /// # Errors
-    /// If the database cannot be written.
-    pub fn apply_inverse(&mut self, run: &RunId, kept: &BTreeSet<String>) -> Result<(), StoreError> {
+    pub fn apply_inverse(&mut self, run: &RunId, excluded_resources: &BTreeSet<String>) -> Result<(), StoreError> {
         let failed = super::error::database(self.view().path.clone(), "restore the earlier records");
         let batch = self.batch()?;
         // A later run without changes may have renamed a resource. Its rows first get the address that the statements name.
@@ -87,19 +81,16 @@ impl Store {
                 .query_map([run.as_str()], |row| Ok((row.get(0)?, row.get(1)?)))?
                 .collect::<rusqlite::Result<Vec<(String, String)>>>()
         };
-        for (_, statement) in read().map_err(&failed)?.iter().filter(|(resource, _)| !kept.contains(resource)) {
+        for (_, statement) in read().map_err(&failed)?.iter().filter(|(resource, _)| !excluded_resources.contains(resource)) {
             batch.connection().execute(statement, []).map_err(&failed)?;
         }
         batch.commit()
     }
 
     /// Deletes the statements of all runs except those in `kept`.
-    ///
-    /// # Errors
-    /// If the database cannot be written.
-    pub fn keep_inverse_of(&mut self, kept: &BTreeSet<RunId>) -> Result<(), StoreError> {
+    pub fn keep_inverse_of(&mut self, runs: &BTreeSet<RunId>) -> Result<(), StoreError> {
         let sql = "DELETE FROM inverse WHERE run NOT IN (SELECT value FROM json_each(?1))";
-        let deleted = self.view().connection.execute(sql, [serde_json::json!(kept).to_string()]);
+        let deleted = self.view().connection.execute(sql, [serde_json::json!(runs).to_string()]);
         deleted.map(drop).map_err(self.view().failed("forget the earlier records"))
     }
 }

@@ -1,7 +1,7 @@
 //! State: the data that this node keeps between runs. Only this crate opens the database.
 //!
 //! The state is one SQLite file in one directory, bound to one root. [`Store`] is the exclusive
-//! access of a run that may change something. [`Snapshot`] is the shared access of a run that only
+//! access of a run that may change something. [`StateSnapshot`] is the shared access of a run that only
 //! reads. It writes nothing, not even where SQLite normally would. Both provide a [`StateView`], which
 //! has all queries. docs/formats/state.md describes the tables.
 //!
@@ -57,16 +57,16 @@ pub(crate) mod hazard_tests;
 #[allow(clippy::disallowed_methods, reason = "tests create files and processes")]
 mod tests;
 
-pub use admission::{Admission, Claimed, OldObjects};
+pub use admission::{Admission, OldObjects, ResourceClaims};
 pub(crate) use batch::Batch;
 pub use claims::{ClaimConflict, ClaimConflicts, MAX_CONFLICTS};
 pub use error::StoreError;
 pub use intents::{OpenIntent, OpenWork};
 pub use origin::{StateOrigin, machine};
 pub use recorded::DroppedPart;
-pub use release::{HeldClaim, Holding, Release, Released};
-pub use runs::{RUNS_KEPT, Receipt, RunEnding, RunKind, RunRecord, RunStart};
+pub use release::{ClaimHolding, HeldClaim, Release, ReleaseResult};
+pub use runs::{MAX_STORED_RUNS, Receipt, RunEnding, RunKind, RunRecord, RunStart};
 pub use schema::FORMAT_VERSION;
-pub use store::{Snapshot, StateLocation, StateView, Store};
+pub use store::{StateLocation, StateSnapshot, StateView, Store};
 
 pub use crate::fingerprint_key::FingerprintKey;

@@ -54,7 +54,7 @@ impl RunLock {
             };
             let stat = rustix::fs::fstat(&file).map_err(|error| failed("examine", &path, error))?;
             match rustix::fs::flock(&file, operation) {
-                Ok(()) if is_still(&path, &stat) => return Ok(Some(Self { file })),
+                Ok(()) if is_same_file(&path, &stat) => return Ok(Some(Self { file })),
                 // The file was removed between opening and locking, so other runs would lock a new
                 // one. Try again.
                 Ok(()) | Err(Errno::INTR) => {}
@@ -66,7 +66,7 @@ impl RunLock {
     }
 }
 
-fn is_still(path: &PathBuf, locked: &Stat) -> bool {
+fn is_same_file(path: &PathBuf, locked: &Stat) -> bool {
     rustix::fs::lstat(path).is_ok_and(|now| (now.st_dev, now.st_ino) == (locked.st_dev, locked.st_ino))
 }
 
@@ -82,7 +82,7 @@ fn parse_holder(locks: &str, device: u64, inode: u64) -> Option<u32> {
     locks.lines().find_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
-            [_, "FLOCK", _, _, pid, held, ..] if held == file => pid.parse().ok().filter(|&pid| pid > 0),
+            [_, "FLOCK", _, _, pid, locked_file, ..] if locked_file == file => pid.parse().ok().filter(|&pid| pid > 0),
             _ => None,
         }
     })

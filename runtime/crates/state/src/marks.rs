@@ -11,7 +11,7 @@ use runtime_model::ids::RunId;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
-use super::database::{FILE_NAME, log_of};
+use super::database::{FILE_NAME, wal_path};
 use super::error::{StoreError, failed};
 use super::store::StateView;
 
@@ -25,7 +25,7 @@ pub(super) fn check(directory: &Path, lock: BorrowedFd<'_>) -> Result<(), StoreE
     if size > 0 && own_file(directory, &database)?.is_none_or(|stat| stat.st_size == 0) {
         return Err(StoreError::Missing { path: database });
     }
-    let log = log_of(&database);
+    let log = wal_path(&database);
     if own_file(directory, &directory.join(RUNNING))?.is_some() && own_file(directory, &log)?.is_none() {
         return Err(StoreError::Missing { path: log });
     }
@@ -41,7 +41,9 @@ pub(super) fn check_run(directory: &Path, view: &StateView) -> Result<(), StoreE
     let query = "SELECT EXISTS (SELECT 1 FROM runs WHERE run = ?1 AND receipt IS NOT NULL)";
     match view.connection.query_row(query, [run.as_str()], |row| row.get(0)).map_err(view.failed("read runs"))? {
         true => Ok(()),
-        false => Err(StoreError::Damaged { path: log_of(&view.path), detail: format!("the records of the run {run} are lost") }),
+        false => {
+            Err(StoreError::Damaged { path: wal_path(&view.path), detail: format!("the records of the run {run} are lost") })
+        }
     }
 }
 

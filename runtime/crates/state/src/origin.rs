@@ -19,18 +19,12 @@ pub struct StateOrigin {
 }
 
 /// Returns a digest of the machine ID of the node at `root`, if it has one.
-///
-/// # Errors
-/// If the root cannot be read.
 pub fn machine(root: &Path) -> Result<Option<String>, StoreError> {
     Ok(RootIdentity::of(root)?.machine)
 }
 
 impl StateView {
     /// Compares the recorded node with the one at `root`.
-    ///
-    /// # Errors
-    /// If the root or the state cannot be read.
     pub fn origin(&self, root: &Path) -> Result<StateOrigin, StoreError> {
         let sql = "SELECT machine, policy FROM binding";
         let recorded = self.connection.query_row(sql, [], |row| Ok((row.get::<_, Option<String>>(0)?, row.get(1)?)));
@@ -42,9 +36,6 @@ impl StateView {
     }
 
     /// Returns the random name of the state. `None` if there is no state yet.
-    ///
-    /// # Errors
-    /// If the state cannot be read.
     pub fn id(&self) -> Result<Option<String>, StoreError> {
         let found = self.connection.query_row("SELECT id FROM binding", [], |row| row.get(0));
         found.optional().map_err(self.failed("read the name of the state"))
@@ -53,9 +44,6 @@ impl StateView {
 
 impl Store {
     /// Records this node as the one that the state belongs to.
-    ///
-    /// # Errors
-    /// If the root or the state cannot be used.
     pub fn set_origin(&mut self, root: &Path, has_policy: bool) -> Result<(), StoreError> {
         let root = RootIdentity::of(root)?;
         let sql = "UPDATE binding SET root = ?1, device = ?2, inode = ?3, machine = coalesce(?4, machine), policy = ?5 \

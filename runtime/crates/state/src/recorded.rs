@@ -9,9 +9,9 @@ use rusqlite::{OptionalExtension as _, Row, params};
 
 use super::batch::Batch;
 use super::error::StoreError;
-use super::rows::{digest, json_or_null, kept, kept_or_null, parsed, read_or_null};
+use super::rows::{canonical_json, canonical_json_or_null, digest, json_or_null, parsed, read_or_null};
 use super::store::{StateView, Store};
-use crate::journal::entry::Recorded;
+use crate::journal::entry::ResourceRecord;
 
 const COLUMNS: &str = "resource, component, schema_version, inputs, outputs, observed, secrets, removal, converged";
 
@@ -23,16 +23,13 @@ pub struct DroppedPart {
     /// Address under which the part is deleted.
     pub id: ResourceId,
     /// Record of the resource, reduced to this part.
-    pub recorded: Recorded,
+    pub recorded: ResourceRecord,
     pub claims: Vec<Claim>,
 }
 
 impl StateView {
     /// Returns the recorded state of one resource.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
-    pub fn recorded(&self, owner: &OwnerName, resource: &ResourceId) -> Result<Option<Recorded>, StoreError> {
+    pub fn recorded(&self, owner: &OwnerName, resource: &ResourceId) -> Result<Option<ResourceRecord>, StoreError> {
         self.connection
             .query_row(
                 &format!("SELECT {COLUMNS} FROM recorded WHERE owner = ?1 AND resource = ?2"),
@@ -45,9 +42,6 @@ impl StateView {
     }
 
     /// Returns the last run that recorded each resource of `owner`.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn recorded_by(&self, owner: &OwnerName) -> Result<BTreeMap<ResourceId, RunId>, StoreError> {
         let failed = self.failed("read recorded state");
         let mut statement = self.connection.prepare("SELECT resource, run FROM recorded WHERE owner = ?1").map_err(&failed)?;
@@ -56,10 +50,7 @@ impl StateView {
     }
 
     /// Returns the recorded state of every resource of `owner`.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
-    pub fn recorded_of(&self, owner: &OwnerName) -> Result<BTreeMap<ResourceId, Recorded>, StoreError> {
+    pub fn recorded_of(&self, owner: &OwnerName) -> Result<BTreeMap<ResourceId, ResourceRecord>, StoreError> {
         let failed = self.failed("read recorded state");
         let sql = format!("SELECT {COLUMNS} FROM recorded WHERE owner = ?1");
         let mut statement = self.connection.prepare(&sql).map_err(&failed)?;
@@ -70,18 +61,12 @@ impl StateView {
 
 impl StateView {
     /// Returns the end of the last apply of `owner`, in Unix milliseconds.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn last_applied(&self, owner: &OwnerName) -> Result<Option<i64>, StoreError> {
         let sql = "SELECT max(ended_at) FROM runs WHERE owner = ?1 AND kind = 'apply' AND ending != 'refused'";
         self.connection.query_row(sql, [owner.as_str()], |row| row.get(0)).map_err(self.failed("read the runs"))
     }
 
     /// Returns the components that have recorded objects which `owner` wants deleted one day, each with one such resource.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn deleting_components(&self, owner: &OwnerName) -> Result<Vec<(ResourceId, ComponentDigest)>, StoreError> {
         let failed = self.failed("read recorded state");
         let sql =
@@ -92,9 +77,6 @@ impl StateView {
     }
 
     /// Returns true if a record names the component with this hexadecimal digest, or one that an undo can bring back.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn names_component(&self, digest: &str) -> Result<bool, StoreError> {
         let sql = "SELECT EXISTS (SELECT 1 FROM recorded WHERE hex(component) = upper(?1)) \
                    OR EXISTS (SELECT 1 FROM inverse WHERE instr(statement, upper(?1)))";
@@ -102,9 +84,6 @@ impl StateView {
     }
 
     /// Returns true if a manifest wants the objects of its resources deleted once they are no longer declared.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn deletes_removed(&self, owner: &OwnerName) -> Result<bool, StoreError> {
         let sql = "SELECT EXISTS (SELECT 1 FROM recorded WHERE owner = ?1 AND json_extract(removal, '$.deletes'))";
         self.connection.query_row(sql, [owner.as_str()], |row| row.get(0)).map_err(self.failed("read recorded state"))
@@ -150,9 +129,6 @@ impl Batch<'_> {
 
 impl StateView {
     /// Returns the resources of `owner` that have a record of a command and no claim, each with its desired state.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn recorded_without_claims(&self, owner: &OwnerName) -> Result<Vec<(ResourceId, String)>, StoreError> {
         let failed = self.failed("read records");
         let sql = "SELECT resource, inputs FROM recorded WHERE owner = ?1 AND json_extract(inputs, '$.command') IS NOT NULL \
@@ -239,13 +215,13 @@ impl Store {
     }
 }
 
-fn from_row(row: &Row<'_>) -> rusqlite::Result<(ResourceId, Recorded)> {
-    let recorded = Recorded {
+fn from_row(row: &Row<'_>) -> rusqlite::Result<(ResourceId, ResourceRecord)> {
+    let recorded = ResourceRecord {
         component: digest(row, "component")?,
         schema_version: row.get("schema_version")?,
-        inputs: kept(row, "inputs")?,
+        inputs: canonical_json(row, "inputs")?,
         outputs: json_or_null(row, "outputs")?,
-        observed: kept_or_null(row, "observed")?,
+        observed: canonical_json_or_null(row, "observed")?,
         secrets: row.get("secrets")?,
         removal: read_or_null(row, "removal")?.unwrap_or_default(),
         converged: row.get("converged")?,

@@ -15,13 +15,13 @@ use super::rows::{canonical, parsed};
 use super::runs;
 use super::runs::{RunEnding, RunKind, RunStart};
 use super::store::{StateView, Store};
-use crate::journal::entry::{Event, OpenObligation};
-use crate::journal::obligation::{Closing, ObligationStatus};
-use crate::journal::status::Resolution;
+use crate::journal::entry::{JournalEvent, OpenObligation};
+use crate::journal::obligation::{CloseReason, ObligationStatus};
+use crate::journal::status::IntentResolution;
 
 /// A claim and its owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holding {
+pub struct ClaimHolding {
     pub owner: OwnerName,
     pub held: HeldClaim,
 }
@@ -51,7 +51,7 @@ pub struct Release {
 
 /// Result of a release.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Released {
+pub struct ReleaseResult {
     /// Released claims, by resource.
     pub claims: Vec<HeldClaim>,
     /// Resources whose recorded state was deleted.
@@ -60,7 +60,7 @@ pub struct Released {
     pub lapsed: Vec<OpenObligation>,
 }
 
-impl Released {
+impl ReleaseResult {
     /// Returns true if there was nothing to release.
     pub fn is_empty(&self) -> bool {
         self.claims.is_empty() && self.forgotten.is_empty() && self.lapsed.is_empty()
@@ -70,10 +70,7 @@ impl Released {
 impl StateView {
     /// Returns the claims of `owner` on `object`, sorted by owner and resource. `None` means all
     /// owners or all objects.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
-    pub fn holdings(&self, owner: Option<&OwnerName>, object: Option<&ClaimedObject>) -> Result<Vec<Holding>, StoreError> {
+    pub fn holdings(&self, owner: Option<&OwnerName>, object: Option<&ClaimedObject>) -> Result<Vec<ClaimHolding>, StoreError> {
         let failed = self.failed("read claims");
         let sql = "SELECT owner, resource, domain, key, qualifier FROM claims \
                    WHERE (?1 IS NULL OR owner = ?1) AND (?2 IS NULL OR (domain = ?2 AND key = ?3)) \
@@ -85,14 +82,12 @@ impl StateView {
     }
 
     /// Returns true if `owner` has released `object` manually, in a run that is still recorded.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn has_released(&self, owner: &OwnerName, object: &ClaimedObject) -> Result<bool, StoreError> {
         let failed = self.failed("read the journal");
         let sql = "SELECT detail FROM events JOIN runs USING (run) WHERE runs.owner = ?1 AND event = ?2 AND detail IS NOT NULL";
         let mut statement = self.connection.prepare(sql).map_err(&failed)?;
-        let details = statement.query_map(params![owner.as_str(), Event::Released.as_str()], |row| row.get::<_, String>(0));
+        let details =
+            statement.query_map(params![owner.as_str(), JournalEvent::Released.as_str()], |row| row.get::<_, String>(0));
         for detail in details.map_err(&failed)? {
             let held = serde_json::from_str::<HeldClaim>(&detail.map_err(&failed)?);
             if held.is_ok_and(|held| held.claim.domain == object.domain && held.claim.key == object.key) {
@@ -107,7 +102,7 @@ impl StateView {
     /// # Errors
     /// [`StoreError::Blocked`] if an affected resource has an interrupted change, because the
     /// state of its object is unknown. Also if the database cannot be read.
-    pub fn releasable(&self, Release { owner, object, undeleted, .. }: &Release) -> Result<Released, StoreError> {
+    pub fn releasable(&self, Release { owner, object, undeleted, .. }: &Release) -> Result<ReleaseResult, StoreError> {
         let mut claims: Vec<HeldClaim> =
             self.holdings(Some(owner), object.as_ref())?.into_iter().map(|holding| holding.held).collect();
         if object.is_some() && claims.iter().any(|held| undeleted.contains(&held.resource)) {
@@ -123,7 +118,7 @@ impl StateView {
         // object again with the next version, and owes its refresh until then.
         let lapsed = if object.is_none() { self.open_obligations(owner)? } else { Vec::new() };
         let lapsed = lapsed.into_iter().filter(|owed| owed.status == ObligationStatus::Owed).collect();
-        Ok(Released { claims, forgotten, lapsed })
+        Ok(ReleaseResult { claims, forgotten, lapsed })
     }
 }
 
@@ -132,10 +127,7 @@ impl Store {
     /// entry for each claim, and deletes the recorded state of the affected resources. Failed
     /// changes of these resources are settled as abandoned. If all objects are released, the
     /// refreshes that the owner owes are dropped. Records nothing if there is nothing to release.
-    ///
-    /// # Errors
-    /// Same as [`StateView::releasable`], and if the database cannot be written.
-    pub fn release(&mut self, release: &Release) -> Result<Released, StoreError> {
+    pub fn release(&mut self, release: &Release) -> Result<ReleaseResult, StoreError> {
         let Release { run, owner, object, at, .. } = release;
         let released = self.view().releasable(release)?;
         let failed = self.view().open_intents(Some(owner))?.into_iter();
@@ -148,15 +140,15 @@ impl Store {
         let start = RunStart { run: run.clone(), kind: RunKind::Release, owner: Some(owner.clone()), at: *at };
         runs::begin(&mut batch, &start)?;
         for held in &released.claims {
-            give_up(&mut batch, release, held)?;
+            release_claim(&mut batch, release, held)?;
         }
         super::admission::forget_unheld(batch.connection(), owner).map_err(batch.failed("release claims"))?;
         for open in failed {
-            batch.resolve(run, open.intent, Resolution::Abandoned, Some("the object was released"))?;
+            batch.resolve(run, open.intent, IntentResolution::Abandoned, Some("the object was released"))?;
         }
         forget(&batch, owner, &released.forgotten)?;
         for owed in &released.lapsed {
-            batch.close_obligation(owed.obligation, Closing::Orphaned, Some("the claims of the owner were released"))?;
+            batch.close_obligation(owed.obligation, CloseReason::Orphaned, Some("the claims of the owner were released"))?;
         }
         runs::end(&mut batch, run, RunEnding::Released, *at, None)?;
         batch.commit()?;
@@ -164,7 +156,7 @@ impl Store {
     }
 }
 
-fn give_up(batch: &mut Batch<'_>, release: &Release, held: &HeldClaim) -> Result<(), StoreError> {
+fn release_claim(batch: &mut Batch<'_>, release: &Release, held: &HeldClaim) -> Result<(), StoreError> {
     let failed = batch.failed("release claims");
     let HeldClaim { resource, claim: Claim { domain, key, qualifier } } = held;
     batch
@@ -176,7 +168,7 @@ fn give_up(batch: &mut Batch<'_>, release: &Release, held: &HeldClaim) -> Result
         .map_err(&failed)?;
     let json = serde_json::to_value(held).map_err(|error| failed(rusqlite::Error::ToSqlConversionFailure(Box::new(error))))?;
     let detail = canonical(&json).map_err(&failed)?;
-    batch.log(&release.run, None, Event::Released, Some(&detail))
+    batch.log(&release.run, None, JournalEvent::Released, Some(&detail))
 }
 
 /// Deletes the recorded state of `resources`, within a transaction.
@@ -189,9 +181,9 @@ pub(super) fn forget(batch: &Batch<'_>, owner: &OwnerName, resources: &[Resource
     Ok(())
 }
 
-fn holding(row: &Row<'_>) -> rusqlite::Result<Holding> {
+fn holding(row: &Row<'_>) -> rusqlite::Result<ClaimHolding> {
     let claim = Claim { domain: row.get("domain")?, key: Key(row.get("key")?), qualifier: row.get("qualifier")? };
-    Ok(Holding { owner: parsed(row, "owner")?, held: HeldClaim { resource: parsed(row, "resource")?, claim } })
+    Ok(ClaimHolding { owner: parsed(row, "owner")?, held: HeldClaim { resource: parsed(row, "resource")?, claim } })
 }
 
 #[cfg(test)]

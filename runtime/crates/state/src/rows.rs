@@ -41,17 +41,17 @@ pub(super) fn word<T>(row: &Row<'_>, column: &str, parse: fn(&str) -> Option<T>)
 }
 
 /// Reads JSON and keeps its text.
-pub(super) fn kept(row: &Row<'_>, column: &str) -> rusqlite::Result<CanonicalJson> {
-    kept_text(row, column, row.get(column)?)
+pub(super) fn canonical_json(row: &Row<'_>, column: &str) -> rusqlite::Result<CanonicalJson> {
+    checked_json(row, column, row.get(column)?)
 }
 
-/// Same as `kept`, for a column that may be null.
-pub(super) fn kept_or_null(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<CanonicalJson>> {
+/// Same as `canonical_json`, for a column that may be null.
+pub(super) fn canonical_json_or_null(row: &Row<'_>, column: &str) -> rusqlite::Result<Option<CanonicalJson>> {
     let text: Option<String> = row.get(column)?;
-    text.map(|text| kept_text(row, column, text)).transpose()
+    text.map(|text| checked_json(row, column, text)).transpose()
 }
 
-fn kept_text(row: &Row<'_>, column: &str, text: String) -> rusqlite::Result<CanonicalJson> {
+fn checked_json(row: &Row<'_>, column: &str, text: String) -> rusqlite::Result<CanonicalJson> {
     let is_json = serde_json::from_str::<IgnoredAny>(&text);
     is_json.map_err(|error| unreadable(row, column, Type::Text, error))?;
     Ok(CanonicalJson::from_canonical(text))

@@ -10,12 +10,12 @@ use super::error::StoreError;
 use super::intents::PRUNE_RUNS;
 use super::rows::{digest, parsed, parsed_or_null, read_or_null, word};
 use super::store::{StateView, Store};
-use crate::journal::entry::Event;
+use crate::journal::entry::JournalEvent;
 use crate::journal::status::words;
 
 /// Number of runs of each owner that are kept, with their journals and reports. Runs with open
 /// intents or obligations are kept in addition.
-pub const RUNS_KEPT: u32 = 100;
+pub const MAX_STORED_RUNS: u32 = 100;
 
 words! {
     /// Purpose of a run.
@@ -101,9 +101,6 @@ const RUN_RECORDS: &str = "SELECT run, kind, runs.owner AS owner, bundle, began_
 
 impl StateView {
     /// Returns the receipt of the newest accepted bundle of `owner`.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn newest_receipt(&self, owner: &OwnerName) -> Result<Option<Receipt>, StoreError> {
         self.connection
             .query_row("SELECT * FROM receipts WHERE owner = ?1 ORDER BY receipt DESC LIMIT 1", [owner.as_str()], receipt)
@@ -112,19 +109,13 @@ impl StateView {
     }
 
     /// Returns the newest `limit` runs of `owner`, or of all owners, newest first.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn runs(&self, owner: Option<&OwnerName>, limit: u32) -> Result<Vec<RunRecord>, StoreError> {
         let condition = "WHERE ?1 IS NULL OR runs.owner = ?1 ORDER BY sequence DESC LIMIT ?2";
         self.run_records(condition, params![owner.map(OwnerName::as_str), limit])
     }
 
     /// Returns at most `limit` runs whose id starts with `beginning`, newest first.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
-    pub fn runs_called(&self, beginning: &str, limit: u32) -> Result<Vec<RunRecord>, StoreError> {
+    pub fn runs_with_prefix(&self, beginning: &str, limit: u32) -> Result<Vec<RunRecord>, StoreError> {
         let condition = "WHERE substr(run, 1, length(?1)) = ?1 ORDER BY sequence DESC LIMIT ?2";
         self.run_records(condition, params![beginning, limit])
     }
@@ -137,9 +128,6 @@ impl StateView {
     }
 
     /// Returns every owner that has a run or a receipt, sorted.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn owners(&self) -> Result<Vec<OwnerName>, StoreError> {
         let failed = self.failed("read owners");
         let sql = "SELECT owner FROM runs WHERE owner IS NOT NULL UNION SELECT owner FROM receipts ORDER BY owner";
@@ -149,9 +137,6 @@ impl StateView {
     }
 
     /// Returns the stored text of the report of `run`, if it has one.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn report(&self, run: &RunId) -> Result<Option<String>, StoreError> {
         self.connection
             .query_row("SELECT report FROM reports WHERE run = ?1", [run.as_str()], |row| row.get("report"))
@@ -160,9 +145,6 @@ impl StateView {
     }
 
     /// Returns the newest run of `owner` that has a report, and the report as JSON.
-    ///
-    /// # Errors
-    /// If the database cannot be read.
     pub fn last_report(&self, owner: &OwnerName) -> Result<Option<(RunId, String)>, StoreError> {
         self.connection
             .query_row(
@@ -188,9 +170,6 @@ impl Store {
 
     /// Stores the text of a report, with its summary. Replaces an earlier report of the
     /// same run.
-    ///
-    /// # Errors
-    /// If the run is not recorded, or the database cannot be written.
     pub fn put_report(&mut self, run: &RunId, report: &str, summary: &Summary) -> Result<(), StoreError> {
         let mut batch = self.batch()?;
         put_report(&mut batch, run, report, summary)?;
@@ -199,21 +178,18 @@ impl Store {
 
     /// Records a converged apply that has the receipt and the claims of its owner's last one, in one
     /// transaction. `ended_at` is the Unix time in milliseconds.
-    ///
-    /// # Errors
-    /// If the database cannot be written.
     pub fn repeat_run(&mut self, start: &RunStart, report: &str, summary: &Summary, ended_at: i64) -> Result<(), StoreError> {
         let mut batch = self.batch()?;
         begin(&mut batch, start)?;
         let sql = "UPDATE runs SET receipt = (SELECT max(receipt) FROM receipts WHERE owner = runs.owner) WHERE run = ?1";
         batch.connection().execute(sql, [start.run.as_str()]).map_err(batch.failed("record a receipt"))?;
-        batch.log(&start.run, None, Event::Admitted, None)?;
+        batch.log(&start.run, None, JournalEvent::Admitted, None)?;
         put_report(&mut batch, &start.run, report, summary)?;
         end(&mut batch, &start.run, RunEnding::Converged, ended_at, None)?;
         batch.commit()
     }
 
-    /// Records the end of a run, and deletes old data. The newest [`RUNS_KEPT`] runs of its owner
+    /// Records the end of a run, and deletes old data. The newest [`MAX_STORED_RUNS`] runs of its owner
     /// are kept. Receipts are kept if a run refers to them, or if they are the newest of their
     /// owner.
     ///
@@ -239,7 +215,7 @@ pub(super) fn begin(batch: &mut Batch<'_>, start: &RunStart) -> Result<(), Store
             params![run.as_str(), kind.as_str(), owner.as_ref().map(OwnerName::as_str), at],
         )
         .map_err(batch.failed("begin a run"))?;
-    batch.log(run, None, Event::RunBegan, None)
+    batch.log(run, None, JournalEvent::RunBegan, None)
 }
 
 fn put_report(batch: &mut Batch<'_>, run: &RunId, report: &str, summary: &Summary) -> Result<(), StoreError> {
@@ -249,7 +225,7 @@ fn put_report(batch: &mut Batch<'_>, run: &RunId, report: &str, summary: &Summar
     if batch.connection().execute(sql, params![run.as_str(), report, summary]).map_err(batch.failed("store a report"))? != 1 {
         return Err(StoreError::NotOnRecord { what: format!("run `{run}`") });
     }
-    batch.log(run, None, Event::Reported, None)
+    batch.log(run, None, JournalEvent::Reported, None)
 }
 
 /// Records the end of a run, within a transaction.
@@ -264,14 +240,14 @@ pub(super) fn end(batch: &mut Batch<'_>, run: &RunId, ending: RunEnding, at: i64
     if ended != 1 {
         return Err(StoreError::NotOnRecord { what: format!("run `{run}`") });
     }
-    batch.log(run, None, Event::RunEnded, why)?;
+    batch.log(run, None, JournalEvent::RunEnded, why)?;
     prune(batch.connection(), run).map_err(batch.failed("delete old runs"))
 }
 
 fn prune(connection: &rusqlite::Connection, run: &RunId) -> rusqlite::Result<()> {
     let owner: Option<String> =
         connection.query_row("SELECT owner FROM runs WHERE run = ?1", [run.as_str()], |row| row.get("owner"))?;
-    if connection.execute(PRUNE_RUNS, params![owner, RUNS_KEPT])? == 0 {
+    if connection.execute(PRUNE_RUNS, params![owner, MAX_STORED_RUNS])? == 0 {
         return Ok(());
     }
     connection.execute("DELETE FROM events WHERE intent IS NULL AND run NOT IN (SELECT run FROM runs)", [])?;

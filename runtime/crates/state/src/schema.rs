@@ -163,7 +163,7 @@ pub(super) fn verify(connection: &Connection, directory: &Path, path: &Path, roo
     if bound.is(root) {
         return Ok(());
     }
-    Err(StoreError::OtherRoot { directory: directory.into(), recorded: bound.describe(), given: root.describe() })
+    Err(StoreError::OtherRoot { directory: directory.into(), recorded: bound.describe(), requested: root.describe() })
 }
 
 fn tables(connection: &Connection) -> rusqlite::Result<Vec<(String, String, Option<String>)>> {

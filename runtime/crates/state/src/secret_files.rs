@@ -15,9 +15,6 @@ use super::error::{StoreError, failed};
 const FILE_NAME: &str = "secret-files";
 
 /// Returns the marks in the state directory `directory`.
-///
-/// # Errors
-/// If the list is damaged, or cannot be read.
 pub fn read(directory: &Path) -> Result<Vec<SecretFile>, StoreError> {
     let Some(directory) = private_directory::existing(directory)? else { return Ok(Vec::new()) };
     let path = directory.join(FILE_NAME);
@@ -30,10 +27,7 @@ pub fn read(directory: &Path) -> Result<Vec<SecretFile>, StoreError> {
 }
 
 /// Stores the marks of `files`, and each later change of them. The caller must hold the lock of the directory.
-///
-/// # Errors
-/// If the list cannot be read or written.
-pub fn save_from_now(directory: &Path, files: &SecretFiles) -> Result<(), StoreError> {
+pub fn persist(directory: &Path, files: &SecretFiles) -> Result<(), StoreError> {
     let (saved, owned) = (read(directory)?, directory.to_owned());
     let saving = files.save_with(&saved, Box::new(move |marks| write(&owned, marks)));
     saving.map_err(|error| failed("write", &directory.join(FILE_NAME), error))

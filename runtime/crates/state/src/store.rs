@@ -73,9 +73,6 @@ impl Store {
     }
 
     /// Opens an existing state like [`Store::open`]. Returns `None` if there was never a run.
-    ///
-    /// # Errors
-    /// Same as [`Store::open`].
     pub fn open_existing(location: &StateLocation) -> Result<Option<Self>, StoreError> {
         match private_directory::existing(&location.directory)? {
             Some(_) => Self::open(location).map(Some),
@@ -121,21 +118,18 @@ impl fmt::Debug for Store {
 /// Shared access to the state, for a run that only reads. Writes and creates nothing in the state
 /// directory.
 #[derive(Debug)]
-pub struct Snapshot {
+pub struct StateSnapshot {
     view: StateView,
     _lock: Option<lock::RunLock>,
 }
 
-impl Snapshot {
+impl StateSnapshot {
     /// Takes a shared lock and opens the state at `location` for reading. A missing directory is
     /// an empty state.
     ///
     /// After a lost run, SQLite would have to write to the directory in order to read it. Instead,
     /// a private copy is made in `scratch`, opened, and unlinked at once. `scratch` must be
     /// outside the state directory and, unless the root is `/`, outside the root.
-    ///
-    /// # Errors
-    /// Same as [`Store::open`].
     pub fn open(location: &StateLocation, scratch: &Path) -> Result<Self, StoreError> {
         let snapshot = Self::read(location, scratch, lock::MAX_WAIT)?;
         schema::check_pages(&snapshot.view.connection, &snapshot.view.path)?;
@@ -145,7 +139,7 @@ impl Snapshot {
     /// Opens the state for a caller that needs few rows. Damage is found only in the pages that it
     /// reads. Returns `None` after a lost run, and for any error. Does not wait for the lock.
     pub fn open_unchecked(location: &StateLocation, scratch: &Path) -> Option<Self> {
-        let log = database::log_of(&location.directory.join(database::FILE_NAME));
+        let log = database::wal_path(&location.directory.join(database::FILE_NAME));
         rustix::fs::lstat(log).is_err().then(|| Self::read(location, scratch, Duration::ZERO).ok())?
     }
 

@@ -10,7 +10,7 @@ use runtime_model::report::Summary;
 
 use super::*;
 use crate::journal::random_run_id;
-use crate::journal::status::Resolution;
+use crate::journal::status::IntentResolution;
 
 pub(super) fn name(text: &str) -> OwnerName {
     text.parse().unwrap()
@@ -44,19 +44,19 @@ pub(super) fn receipt(owner: &str) -> Receipt {
 }
 
 /// Returns a resource that claims `paths` and declares `content`.
-pub(super) fn claimed(resource: &str, paths: &[&str], content: &str) -> Claimed {
+pub(super) fn claimed(resource: &str, paths: &[&str], content: &str) -> ResourceClaims {
     let claim = |path: &&str| Claim { domain: "path".into(), key: Key::from(*path), qualifier: String::new() };
-    Claimed {
+    ResourceClaims {
         resource: id(resource),
         claims: paths.iter().map(claim).collect(),
         declared: Some(CanonicalJson::from_canonical(format!("{{\"content\":\"{content}\"}}"))),
     }
 }
 
-pub(super) fn admit(store: &mut Store, owner: &str, resources: Vec<Claimed>, kept: &[&str]) -> Result<(), StoreError> {
+pub(super) fn admit(store: &mut Store, owner: &str, resources: Vec<ResourceClaims>, skipped: &[&str]) -> Result<(), StoreError> {
     let run = begin(store, owner);
-    let kept = kept.iter().map(|resource| id(resource)).collect();
-    store.admit(&Admission { run, receipt: receipt(owner), resources, kept, old: OldObjects::default() })
+    let skipped = skipped.iter().map(|resource| id(resource)).collect();
+    store.admit(&Admission { run, receipt: receipt(owner), resources, skipped, old: OldObjects::default() })
 }
 
 /// Returns the release of everything that `owner` holds, or of one path.
@@ -78,8 +78,8 @@ fn admit_rejects_claims_of_other_owner() {
     let mut store = Store::open(&location(base.path())).unwrap();
     admit(&mut store, "site", vec![claimed("file.motd", &["/etc/motd"], "a")], &[]).unwrap();
     let asked = vec![claimed("file.new", &["/etc/new"], "x"), claimed("file.hello", &["/etc/motd"], "b")];
-    let refused = conflicts(admit(&mut store, "other", asked.clone(), &[]));
-    insta::assert_snapshot!(refused, @"`file.hello` of `other` cannot claim path `/etc/motd`: already claimed by `file.motd` of `site` with another `content`");
+    let error = conflicts(admit(&mut store, "other", asked.clone(), &[]));
+    insta::assert_snapshot!(error, @"`file.hello` of `other` cannot claim path `/etc/motd`: already claimed by `file.motd` of `site` with another `content`");
     assert_eq!(store.view().newest_receipt(&name("other")).unwrap(), None, "a refused bundle has no receipt");
     admit(&mut store, "third", vec![claimed("file.new", &["/etc/new"], "y")], &[]).expect("`/etc/new` was not taken");
     assert!(!store.view().conflicts(&name("other"), &asked, &[]).unwrap().is_empty(), "asking takes nothing");
@@ -109,10 +109,10 @@ fn new_version_releases_dropped_claims() {
         assert_eq!(found.is_empty(), is_free, "{path}");
     }
     let taken = vec![claimed("file.d", &["/b"], "1")];
-    let refused = conflicts(admit(&mut store, "site", taken, &["file.b"]));
+    let error = conflicts(admit(&mut store, "site", taken, &["file.b"]));
     assert!(
-        refused.contains("claimed by `file.b` of `site`"),
-        "what a skipped resource keeps is kept from its own owner too: {refused}"
+        error.contains("claimed by `file.b` of `site`"),
+        "claims of a skipped resource must also block its own owner: {error}"
     );
 }
 
@@ -130,7 +130,7 @@ fn unsettled_change_keeps_claims() {
     conflicts(admit(&mut store, "other", other.clone(), &[]));
     assert!(matches!(store.release(&release("site", None)), Err(StoreError::Blocked { .. })));
     let recovery = begin(&mut store, "site");
-    store.resolve(&recovery, intent, Resolution::Abandoned, None).unwrap();
+    store.resolve(&recovery, intent, IntentResolution::Abandoned, None).unwrap();
     admit(&mut store, "site", Vec::new(), &[]).unwrap();
     admit(&mut store, "other", other, &[]).expect("once that is settled, the next version lets go");
 }
@@ -176,7 +176,7 @@ fn receipts_runs_and_reports_round_trip() {
             run: run.clone(),
             receipt: accepted.clone(),
             resources: Vec::new(),
-            kept: Vec::new(),
+            skipped: Vec::new(),
             old: OldObjects::default(),
         })
         .unwrap();
@@ -201,9 +201,9 @@ fn receipts_runs_and_reports_round_trip() {
     let events: Vec<&str> = entries.iter().map(|entry| entry.event.as_str()).collect();
     assert_eq!(events, ["run_began", "admitted", "reported", "reported", "run_ended"]);
     assert_eq!(entries[4].detail.as_deref(), Some("so"));
-    assert_eq!(view.runs_called(&lost.as_str()[..8], 9).unwrap(), runs[..1]);
-    assert_eq!(view.runs_called("", 9).unwrap(), runs);
-    assert_eq!(view.runs_called("zz", 9).unwrap(), []);
+    assert_eq!(view.runs_with_prefix(&lost.as_str()[..8], 9).unwrap(), runs[..1]);
+    assert_eq!(view.runs_with_prefix("", 9).unwrap(), runs);
+    assert_eq!(view.runs_with_prefix("zz", 9).unwrap(), []);
     assert_eq!(view.owners().unwrap(), [name("site")]);
 }
 
@@ -213,8 +213,8 @@ fn admit_rejects_oversized_serial() {
     let mut store = Store::open(&location(base.path())).unwrap();
     let run = begin(&mut store, "site");
     let receipt = Receipt { serial: u64::MAX, ..receipt("site") };
-    let refused = store
-        .admit(&Admission { run, receipt, resources: Vec::new(), kept: Vec::new(), old: OldObjects::default() })
+    let error = store
+        .admit(&Admission { run, receipt, resources: Vec::new(), skipped: Vec::new(), old: OldObjects::default() })
         .unwrap_err();
-    assert_eq!(refused.to_string(), "serial 18446744073709551615 exceeds the limit of 9223372036854775807");
+    assert_eq!(error.to_string(), "serial 18446744073709551615 exceeds the limit of 9223372036854775807");
 }

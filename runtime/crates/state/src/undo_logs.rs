@@ -55,9 +55,6 @@ pub struct StoredLog {
 
 impl StoredLog {
     /// Reads all entries.
-    ///
-    /// # Errors
-    /// If the log cannot be read.
     pub fn read(&self) -> Result<Log, StoreError> {
         Log::read(&self.directory).map_err(failed("read", &self.directory))
     }
@@ -74,9 +71,6 @@ pub struct UndoLogs(PathBuf);
 #[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 impl UndoLogs {
     /// Opens the directory in the state directory `state`, and creates nothing.
-    ///
-    /// # Errors
-    /// If other users can change the state directory.
     pub fn of(state: &Path) -> Result<Self, StoreError> {
         Ok(Self(private_directory::existing(state)?.unwrap_or_else(|| state.to_owned()).join("undo")))
     }
@@ -104,9 +98,6 @@ impl UndoLogs {
     }
 
     /// Creates the directory for a new log.
-    ///
-    /// # Errors
-    /// If it cannot be created.
     pub fn create(&self) -> io::Result<PathBuf> {
         let directory = self.0.join((self.directories().last().map_or(0, |(number, _)| *number) + 1).to_string());
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
@@ -115,17 +106,11 @@ impl UndoLogs {
     }
 
     /// Notes that the undo with the log in `directory` has ended.
-    ///
-    /// # Errors
-    /// If that cannot be written.
     pub fn end_undo(directory: &Path, has_succeeded: bool) -> Result<(), StoreError> {
         write_json(&directory.join(ENDED), &has_succeeded)
     }
 
     /// Removes one log with its old contents.
-    ///
-    /// # Errors
-    /// If it cannot be removed.
     pub fn remove(directory: &Path) -> Result<(), StoreError> {
         // Without its header, a rest of it is no log.
         let _ = fs::remove_file(directory.join("log"));
@@ -133,21 +118,18 @@ impl UndoLogs {
     }
 
     /// Removes the oldest logs until the others fit the limits, and returns the runs of those.
-    ///
-    /// # Errors
-    /// If one cannot be removed.
     pub fn prune(&self, limits: UndoLimits) -> Result<BTreeSet<RunId>, StoreError> {
-        let (mut kept, mut bytes, mut is_full) = (BTreeSet::new(), 0, false);
+        let (mut retained, mut bytes, mut is_full) = (BTreeSet::new(), 0, false);
         for (_, directory) in self.directories().into_iter().rev() {
             let files = fs::read_dir(&directory).into_iter().flatten().flatten().filter(|file| file.file_name() != "log");
             bytes += files.filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>();
-            is_full |= kept.len() >= limits.runs || (bytes > limits.bytes && !kept.is_empty());
+            is_full |= retained.len() >= limits.runs || (bytes > limits.bytes && !retained.is_empty());
             match Log::header::<LogHeader>(&directory).filter(|_| !is_full) {
-                Some(header) => drop(kept.insert(header.run)),
+                Some(header) => drop(retained.insert(header.run)),
                 None => Self::remove(&directory)?,
             }
         }
-        Ok(kept)
+        Ok(retained)
     }
 
     /// Returns the releases of `owner` that an undo has taken back.
@@ -156,9 +138,6 @@ impl UndoLogs {
     }
 
     /// Replaces the releases that are held back.
-    ///
-    /// # Errors
-    /// If they cannot be written.
     pub fn set_held(&self, owner: &OwnerName, releases: &BTreeSet<String>) -> Result<(), StoreError> {
         if *releases == self.held(owner) { Ok(()) } else { write_json(&self.file(&format!("held-{owner}")), releases) }
     }
@@ -171,9 +150,6 @@ pub fn read_json<T: DeserializeOwned>(path: &Path) -> Option<T> {
 }
 
 /// Replaces a file of the directory durably, with one rename.
-///
-/// # Errors
-/// If it cannot be written.
 #[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), StoreError> {
     let write = || {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use runtime_controller::sources::Prefix;
+use runtime_controller::sources::UrlPrefix;
 use runtime_model::ids::ResourceId;
 
 use super::parse;
@@ -13,7 +13,8 @@ use super::parse;
 ///
 /// A bundle is a single `.wasm.tar` file with everything that a node needs: the catalog, the
 /// components and the assets. The definitions of the resource types run in a sandbox. The same
-/// input gives the same bytes on any machine.
+/// input gives the same bytes on any machine, except that a bundle with sensitive values has a
+/// random salt, and so differs each time.
 ///
 /// Prints the digest of the bundle. If the manifest has errors, all independent errors are
 /// reported together, each with its position in the file.
@@ -118,7 +119,7 @@ pub struct SourceOptions {
     /// followed, and only to allowed URLs. The proxy is taken from https_proxy, or else from
     /// all_proxy. no_proxy lists hosts that are accessed without a proxy.
     #[arg(long = "allow-url", value_name = "PREFIX")]
-    pub allowed_addresses: Vec<Prefix>,
+    pub allowed_addresses: Vec<UrlPrefix>,
     /// Log in to servers with the passwords and headers in this file
     ///
     /// Each line is `PREFIX login USER:PASSWORD` or `PREFIX header NAME: VALUE`. It is sent only to

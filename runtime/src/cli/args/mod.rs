@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, CommandFactory, Parser, Subcommand, ValueEnum};
+use clap_complete::Shell;
 pub use inputs::{
     CompileArgs, CompileOptions, FetchArgs, FormatArgs, GraphArgs, GraphFormat, InputOptions, InspectArgs, LanguageServerArgs,
     SourceOptions, TestArgs, ValidateArgs,
@@ -46,7 +47,7 @@ pub struct CommandLine {
     #[command(subcommand)]
     pub command: CliCommand,
     #[command(flatten)]
-    pub everywhere: Everywhere,
+    pub everywhere: GlobalOptions,
 }
 
 impl CommandLine {
@@ -62,7 +63,7 @@ impl CommandLine {
 /// Options that every command accepts.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Global options")]
-pub struct Everywhere {
+pub struct GlobalOptions {
     /// Print versioned JSON records on stdout, one per line, instead of text
     ///
     /// Each record has the fields `record`, `version` and `seq`. Exactly one record, the last, is a
@@ -239,7 +240,7 @@ impl CliCommand {
 pub struct CompletionsArgs {
     /// Shell to generate the script for
     #[arg(value_enum)]
-    pub shell: clap_complete::Shell,
+    pub shell: Shell,
 }
 
 /// Write the man pages, one for each command

@@ -1,6 +1,7 @@
 //! Arguments of the commands that inspect or change a node.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use runtime_engine::MAX_ATTEMPTS;
@@ -78,7 +79,7 @@ pub struct ApplyArgs {
     /// With `--on`, this program logs in again with a new connection, and confirms the run. Otherwise, run
     /// `runtime confirm`. A node that restarts before that takes the run back at once. Needs systemd.
     #[arg(long, value_name = "TIME", value_parser = parse::confirmation_time, help_heading = "Run", conflicts_with_all = ["noop", "health_only"])]
-    pub confirm: Option<std::time::Duration>,
+    pub confirm: Option<Duration>,
     /// Do not ask before deleting or replacing something
     ///
     /// A run without a terminal never asks, nor does one with `--plan`.

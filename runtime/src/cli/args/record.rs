@@ -1,5 +1,7 @@
 //! Arguments of the commands for the recorded runs and claims of a node.
 
+use std::path::Path;
+
 use clap::Args;
 use runtime_model::catalog::ClaimedObject;
 use runtime_model::ids::OwnerName;
@@ -57,8 +59,8 @@ pub struct ShowArgs {
 
 impl ShowArgs {
     /// Returns the file of a saved plan, if the operand is not the id of a run.
-    pub fn plan(&self) -> Option<&std::path::Path> {
-        self.run.as_deref().filter(|text| parse::run(text).is_err()).map(std::path::Path::new)
+    pub fn plan(&self) -> Option<&Path> {
+        self.run.as_deref().filter(|text| parse::run(text).is_err()).map(Path::new)
     }
 }
 

@@ -10,15 +10,16 @@ use serde_json::{Value as Json, json};
 use crate::cli::args::CompileArgs;
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
-use crate::cli::observe::Downloads;
+use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
 pub(super) fn run(args: &CompileArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     let request = context::compile_request(args, environment)?;
-    let summary = runtime_controller::compile(&request, Arc::new(Downloads::new(output.speech())))?;
+    let summary = runtime_controller::compile(&request, Arc::new(DownloadBar::new(output.options())))?;
     let output = line(&args.output.display().to_string());
-    let remark = format!("compiled `{}` to `{output}`: {}\n{}", summary.owner, contents(&summary), of_nothing(&summary));
+    let remark =
+        format!("compiled `{}` to `{output}`: {}\n{}", summary.owner, contents(&summary), empty_manifest_warning(&summary));
     let mut data = fields(&summary);
     data["output"] = json!(args.output.display().to_string());
     Ok(CommandResult { remark, ..CommandResult::data(format!("{}\n", summary.bundle), data) })
@@ -41,7 +42,7 @@ pub(super) fn contents(summary: &CompileSummary) -> String {
 
 /// Returns a warning if the manifest declares no resources. This is rarely intended, but it is the
 /// way to retire a manifest.
-pub(super) fn of_nothing(summary: &CompileSummary) -> String {
+pub(super) fn empty_manifest_warning(summary: &CompileSummary) -> String {
     let owner = &summary.owner;
     match summary.resources {
         0 => format!("  the manifest has no resources: applying it releases all claims of `{owner}`\n"),

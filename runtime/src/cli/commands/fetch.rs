@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::cli::args::FetchArgs;
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
-use crate::cli::observe::Downloads;
+use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 
 /// Maximum number of files that are listed for a repository.
@@ -31,7 +31,7 @@ pub(super) fn run(args: &FetchArgs, environment: &Environment, output: &CommandO
         roles.push(json!({ "source": one.source, "commit": one.commit, "new": one.is_new, "left_out": one.left_out }));
     }
     let mut downloads = Vec::new();
-    for one in runtime_controller::pin(&request, args.update, Arc::new(Downloads::new(output.speech())))? {
+    for one in runtime_controller::pin(&request, args.update, Arc::new(DownloadBar::new(output.options())))? {
         let word = if one.is_new { "pinned   " } else { "unchanged" };
         text += &format!("{word}  {}  {}\n", line(&one.address), one.checksum.short());
         downloads.push(json!({ "address": one.address, "checksum": one.checksum, "new": one.is_new }));

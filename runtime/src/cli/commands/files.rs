@@ -3,7 +3,9 @@
 #![allow(clippy::disallowed_methods, reason = "reads and writes what its caller names on a developer's machine")]
 
 use std::fs;
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
+#[cfg(unix)]
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::cli::error::{CliError, MAX_COMPONENT_BYTES};
@@ -33,17 +35,14 @@ pub(in crate::cli) fn write(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(".runtime-");
     #[cfg(unix)]
-    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o644));
+    builder.permissions(PermissionsExt::from_mode(0o644));
     let mut staged = builder.tempfile_in(directory).map_err(write_error)?;
-    std::io::Write::write_all(&mut staged, bytes).map_err(write_error)?;
+    staged.write_all(bytes).map_err(write_error)?;
     staged.persist(path).map_err(|error| write_error(error.error))?;
     Ok(())
 }
 
 /// Returns the text of a manifest that was compiled before.
-///
-/// # Errors
-/// If the file cannot be read.
 pub(in crate::cli) fn read_manifest(path: &Path) -> Result<String, CliError> {
     fs::read_to_string(path).map_err(|source| CliError::Read { path: path.to_owned(), source })
 }
@@ -58,10 +57,10 @@ pub(in crate::cli) fn replace(path: &Path, text: &str) -> Result<(), CliError> {
     let metadata = path.metadata().map_err(write_error)?;
     let directory = path.parent().unwrap_or(Path::new("/"));
     let mut staged = tempfile::Builder::new().prefix(".runtime-").tempfile_in(directory).map_err(write_error)?;
-    std::io::Write::write_all(&mut staged, text.as_bytes()).map_err(write_error)?;
+    staged.write_all(text.as_bytes()).map_err(write_error)?;
     #[cfg(unix)]
     {
-        let (user, group) = (std::os::unix::fs::MetadataExt::uid(&metadata), std::os::unix::fs::MetadataExt::gid(&metadata));
+        let (user, group) = (metadata.uid(), metadata.gid());
         std::os::unix::fs::fchown(staged.as_file(), Some(user), Some(group)).map_err(write_error)?;
     }
     staged.as_file().set_permissions(metadata.permissions()).map_err(write_error)?;
@@ -75,9 +74,6 @@ pub(in crate::cli) fn within(directory: &Path, name: &str) -> PathBuf {
 }
 
 /// Returns the names in a directory, sorted.
-///
-/// # Errors
-/// If the directory cannot be read.
 pub(in crate::cli) fn names(directory: &Path) -> Result<Vec<String>, CliError> {
     let read_error = |source| CliError::Read { path: directory.to_owned(), source };
     let entries = fs::read_dir(directory).map_err(read_error)?.collect::<Result<Vec<_>, _>>().map_err(read_error)?;
@@ -87,9 +83,6 @@ pub(in crate::cli) fn names(directory: &Path) -> Result<Vec<String>, CliError> {
 }
 
 /// Creates a directory and its missing parents.
-///
-/// # Errors
-/// If a directory cannot be created.
 pub(in crate::cli) fn make_directory(path: &Path) -> Result<(), CliError> {
     fs::create_dir_all(path).map_err(|source| CliError::Write { path: path.to_owned(), source })
 }

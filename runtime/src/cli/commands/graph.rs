@@ -13,11 +13,11 @@ use crate::cli::render::graph::Graph;
 pub(super) fn run(args: &GraphArgs) -> Result<CommandResult, CliError> {
     let (digest, catalog) = runtime_controller::inspect_bundle(&args.bundle).map_err(CliError::with_bundle(&args.bundle))?;
     let graph = Graph::of(&catalog, args.around.as_ref()).ok_or_else(|| {
-        let wanted = args.around.as_ref().map(ToString::to_string).unwrap_or_default();
+        let address = args.around.as_ref().map(ToString::to_string).unwrap_or_default();
         let known: Vec<String> = catalog.resources.iter().map(|resource| resource.id.to_string()).collect();
-        let hint = suggest::one_of_addresses(&wanted, '.', known.iter().map(String::as_str))
+        let hint = suggest::one_of_addresses(&address, '.', known.iter().map(String::as_str))
             .unwrap_or_else(|| "the bundle has no resources".to_owned());
-        CliError::Usage { message: format!("the bundle has no resource `{wanted}`"), hint }
+        CliError::Usage { message: format!("the bundle has no resource `{address}`"), hint }
     })?;
     let text = graph.render(args.format).ok_or_else(|| {
         let (resources, arrows) = graph.counts();
@@ -28,11 +28,11 @@ pub(super) fn run(args: &GraphArgs) -> Result<CommandResult, CliError> {
     })?;
     Ok(CommandResult::data(
         text.clone(),
-        json!({ "bundle": digest, "owner": catalog.owner, "format": word(args.format), "graph": text }),
+        json!({ "bundle": digest, "owner": catalog.owner, "format": format_name(args.format), "graph": text }),
     ))
 }
 
 /// Returns the name of the format on the command line.
-fn word(format: GraphFormat) -> String {
+fn format_name(format: GraphFormat) -> String {
     format.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }

@@ -3,18 +3,19 @@
 //! For `plan` and `apply`, the first host runs alone. The others follow only if it succeeds.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::error::Error;
 use std::fs::File;
-use std::io::Seek as _;
+use std::io::{Seek as _, SeekFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::process::Output as Run;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::process::Output as ProcessOutput;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use host_access::terminal::{line, paragraph};
 use runtime_bundle::Bundle;
 use runtime_controller::manifest::{Host, select};
-use runtime_controller::remote::{OwnProgram, Remote, RemoteError, RemoteRun};
+use runtime_controller::remote::{OwnProgram, RemoteError, RemoteHost, RemoteRun};
 use runtime_controller::{ControllerError, Preparation};
 use runtime_language::evaluate::may_drop_secret;
 use runtime_model::catalog::{CatalogState, Resource};
@@ -28,21 +29,21 @@ use crate::cli::args::{ApplyArgs, ConnectionOptions, InputOptions, QueryOptions,
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
-use crate::cli::observe::Downloads;
+use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
 
 /// Result of one host.
-struct Ended {
+struct HostResult {
     host: String,
     exit: Exit,
     /// True if the next hosts may run.
-    is_well: bool,
+    may_continue: bool,
     summary: String,
 }
 
 /// Settings that all hosts share.
-struct Shared<'a> {
+struct HostRunner<'a> {
     args: &'a RunArgs,
     command: &'a str,
     options: Vec<String>,
@@ -51,18 +52,18 @@ struct Shared<'a> {
     asks: bool,
     output: &'a CommandOutput,
     connection: Connection,
-    subject: Subject,
+    subject: HostPayload,
 }
 
 /// What the hosts get.
-enum Subject {
+enum HostPayload {
     /// Each host gets a bundle of its own.
     Manifest(Box<Preparation>),
     /// All hosts get the same bundle.
     Bundle { audience: Vec<String>, host: Option<String> },
 }
 
-impl Subject {
+impl HostPayload {
     /// Reads a bundle. Refuses one with a secret that is only for some of its hosts.
     fn of_bundle(path: &Path) -> Result<Self, CliError> {
         let catalog = Bundle::open(path).and_then(|bundle| bundle.catalog()).map_err(ControllerError::from)?;
@@ -102,9 +103,15 @@ impl Connection {
         })
     }
 
-    fn to<'h>(&'h self, host: &'h Host) -> Remote<'h> {
+    fn to<'h>(&'h self, host: &'h Host) -> RemoteHost<'h> {
         let sudo_password = self.sudo_password.as_deref().map(String::as_str);
-        Remote { destination: &host.address, ssh: &self.ssh, program: &self.program, sudo_password, sends_password: false.into() }
+        RemoteHost {
+            destination: &host.address,
+            ssh: &self.ssh,
+            program: &self.program,
+            sudo_password,
+            sends_password: false.into(),
+        }
     }
 }
 
@@ -117,13 +124,13 @@ pub(super) fn run(
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
     let subject = if context::is_manifest(&args.subject) {
-        Subject::Manifest(Box::new(Preparation::new(&context::run_inputs_request(args, environment)?)?))
+        HostPayload::Manifest(Box::new(Preparation::new(&context::run_inputs_request(args, environment)?)?))
     } else if (InputOptions { hosts: None, ..args.inputs.clone() }).has_any() {
         return Err(context::unused_inputs(&args.subject));
     } else {
-        Subject::of_bundle(&args.subject)?
+        HostPayload::of_bundle(&args.subject)?
     };
-    let shared = Shared {
+    let runner = HostRunner {
         args,
         command,
         options: apply.into_iter().flat_map(forwarded_to_apply).chain(forwarded(args)).collect(),
@@ -136,29 +143,29 @@ pub(super) fn run(
     };
     let known = runtime_controller::hosts(args.inputs.hosts.as_deref(), args.subject.parent().unwrap_or(Path::new("")))?;
     let hosts = select(&known, &args.hosts.on);
-    let mut left: VecDeque<&Host> = hosts.iter().collect();
-    let first = left.pop_front().map(|host| shared.run(host));
-    let mut ended: Vec<Ended> = first.into_iter().collect();
+    let mut remaining: VecDeque<&Host> = hosts.iter().collect();
+    let first = remaining.pop_front().map(|host| runner.run(host));
+    let mut results: Vec<HostResult> = first.into_iter().collect();
     // A plan changes nothing, so it shows all hosts.
     let is_plan = command == "plan";
-    if is_plan || ended.iter().all(|ended| ended.is_well) {
-        let (left, done) = (Mutex::new(&mut left), Mutex::new(&mut ended));
+    if is_plan || results.iter().all(|result| result.may_continue) {
+        let (remaining, done) = (Mutex::new(&mut remaining), Mutex::new(&mut results));
         let next = || {
-            let failed = lock(&done).iter().filter(|ended| !ended.is_well).count();
-            if failed > args.hosts.max_failed && !is_plan { None } else { lock(&left).pop_front() }
+            let failed = lock(&done).iter().filter(|result| !result.may_continue).count();
+            if failed > args.hosts.max_failed && !is_plan { None } else { lock(&remaining).pop_front() }
         };
         std::thread::scope(|scope| {
             for _ in 0..args.hosts.batch {
                 scope.spawn(|| {
                     while let Some(host) = next() {
-                        let run = shared.run(host);
+                        let run = runner.run(host);
                         lock(&done).push(run);
                     }
                 });
             }
         });
     }
-    Ok(answer(&ended, &left))
+    Ok(summary_table(&results, &remaining))
 }
 
 /// Runs a command on the hosts in `options`, and prints its output.
@@ -168,7 +175,7 @@ pub(super) fn query(
     environment: &Environment,
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
-    let is_json = output.speech().json;
+    let is_json = output.options().json;
     if is_json {
         arguments.insert(0, "--json".to_owned());
     }
@@ -180,7 +187,7 @@ pub(super) fn query(
     let (mut exits, mut remarks) = (Vec::new(), String::new());
     for host in &hosts {
         let (exit, answer, remark): (_, String, String) = match connection.to(host).query(&arguments) {
-            Ok(Run { status, stdout, stderr }) => (Exit::of_status(status), text(&stdout), text(&stderr)),
+            Ok(ProcessOutput { status, stdout, stderr }) => (Exit::of_status(status), text(&stdout), text(&stderr)),
             Err(error) => (Exit::Failed, String::new(), error_text(&message(&error))),
         };
         output.record("host", || {
@@ -206,7 +213,7 @@ pub(super) fn query(
 }
 
 /// Returns an error with its causes, without the `error:` of diagnostics.
-fn message(error: &dyn std::error::Error) -> String {
+fn message(error: &dyn Error) -> String {
     let text = host_access::text::error_chain(error);
     text.strip_prefix("error: ").unwrap_or(&text).trim().to_owned()
 }
@@ -215,7 +222,7 @@ fn error_text(message: &str) -> String {
     paragraph("error:", message, "  ").into_iter().map(|line| line + "\n").collect()
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -243,32 +250,32 @@ fn forwarded_to_apply(args: &ApplyArgs) -> Vec<String> {
     flags.chain(args.confirm.map(|time| format!("--confirm={}ms", time.as_millis()))).collect()
 }
 
-impl Shared<'_> {
+impl HostRunner<'_> {
     /// Plans on the host, and asks if that plan deletes or replaces something.
-    fn ask_first(&self, host: &Remote<'_>, name: &str, mut bundle: &File) -> Result<(), CliError> {
+    fn ask_first(&self, host: &RemoteHost<'_>, name: &str, mut bundle: &File) -> Result<(), CliError> {
         let failed = |source| CliError::Read { path: self.args.subject.clone(), source };
         let start = bundle.stream_position().map_err(failed)?;
         let plan = host.run("plan", bundle.try_clone().map_err(failed)?, &forwarded(self.args))?;
-        bundle.seek(std::io::SeekFrom::Start(start)).map_err(failed)?;
+        bundle.seek(SeekFrom::Start(start)).map_err(failed)?;
         let Some(plan) = plan.report.ok().filter(question::destroys) else { return Ok(()) };
-        let view = ReportStyle { palette: self.output.palette(), details: false };
+        let report_style = ReportStyle { palette: self.output.palette(), details: false };
         question::ask(
-            &runtime_report::render(&plan, &view),
+            &runtime_report::render(&plan, &report_style),
             &format!("This deletes or replaces something on {}. Apply it?", line(name)),
         )
     }
 
     /// Runs the command on one host, and prints its report. If its answer causes a panic, only this host fails.
-    fn run(&self, host: &Host) -> Ended {
-        catch_unwind(AssertUnwindSafe(|| self.run_and_print(host))).unwrap_or_else(|_| Ended {
+    fn run(&self, host: &Host) -> HostResult {
+        catch_unwind(AssertUnwindSafe(|| self.run_and_print(host))).unwrap_or_else(|_| HostResult {
             host: host.name.clone(),
             exit: Exit::Failed,
-            is_well: false,
+            may_continue: false,
             summary: "cannot show the answer of the host".to_owned(),
         })
     }
 
-    fn run_and_print(&self, host: &Host) -> Ended {
+    fn run_and_print(&self, host: &Host) -> HostResult {
         let (exit, report) = match self.try_run(host) {
             Ok(RemoteRun { report: Ok(report), .. }) => (Exit::of_report(&report, self.args.detailed_exitcode), Ok(report)),
             Ok(RemoteRun { status, report }) => (Exit::of_status(status), report),
@@ -278,13 +285,13 @@ impl Shared<'_> {
             Err(error @ CliError::Remote(_)) => (Exit::Failed, Err(message(&error))),
             Err(error) => (error.exit(), Err(message(&error))),
         };
-        let view = ReportStyle { palette: self.output.palette(), details: self.output.speech().verbosity > 0 };
+        let report_style = ReportStyle { palette: self.output.palette(), details: self.output.options().verbosity > 0 };
         let text = match &report {
-            Ok(report) => runtime_report::render(report, &view),
+            Ok(report) => runtime_report::render(report, &report_style),
             Err(why) => error_text(why),
         };
         let name = line(&host.name);
-        self.output.text(&format!("{}{name}:{:#}\n{text}\n", view.palette.strong, view.palette.strong));
+        self.output.text(&format!("{}{name}:{:#}\n{text}\n", report_style.palette.strong, report_style.palette.strong));
         self.output.record("host", || {
             let (report, error) = match &report {
                 Ok(report) => (json!(report), Json::Null),
@@ -294,22 +301,22 @@ impl Shared<'_> {
         });
         // A plan for a new host often depends on values that only an apply knows.
         let may_wait = report.as_ref().is_ok_and(|report| report.mode == RunMode::Noop) && exit == Exit::NotConverged;
-        let is_well = matches!(exit, Exit::Done | Exit::Changed) || may_wait;
+        let may_continue = matches!(exit, Exit::Done | Exit::Changed) || may_wait;
         let summary = match &report {
             Ok(report) => runtime_report::summary(report),
             Err(why) => why.lines().next().unwrap_or_default().to_owned(),
         };
-        Ended { host: host.name.clone(), exit, is_well, summary }
+        HostResult { host: host.name.clone(), exit, may_continue, summary }
     }
 
     #[expect(clippy::disallowed_methods, reason = "reads the bundle that the user named")]
     fn try_run(&self, target: &Host) -> Result<RemoteRun, CliError> {
         let audience = match &self.subject {
-            Subject::Manifest(manifest) => manifest.audience(),
-            Subject::Bundle { host: Some(host), .. } if *host != target.name => {
+            HostPayload::Manifest(manifest) => manifest.audience(),
+            HostPayload::Bundle { host: Some(host), .. } if *host != target.name => {
                 return Err(RemoteError::OtherHost(host.clone()).into());
             }
-            Subject::Bundle { audience, .. } => audience,
+            HostPayload::Bundle { audience, .. } => audience,
         };
         if !target.is_in(audience) {
             return Err(RemoteError::OtherAudience { audience: audience.to_vec() }.into());
@@ -317,12 +324,12 @@ impl Shared<'_> {
         let host = self.connection.to(target);
         let facts = host.facts()?;
         let (bundle, warnings) = match &self.subject {
-            Subject::Manifest(manifest) => {
+            HostPayload::Manifest(manifest) => {
                 let facts =
                     serde_json::from_slice(&facts).map_err(|_| RemoteError::Failed("the facts are not JSON".to_owned()))?;
-                manifest.compile_for(target, facts, Arc::new(Downloads::new(self.output.speech())))?
+                manifest.compile_for(target, facts, Arc::new(DownloadBar::new(self.output.options())))?
             }
-            Subject::Bundle { .. } => {
+            HostPayload::Bundle { .. } => {
                 let path = &self.args.subject;
                 (File::open(path).map_err(|source| CliError::Read { path: path.clone(), source })?, Vec::new())
             }
@@ -359,21 +366,21 @@ impl Shared<'_> {
 }
 
 /// Returns the table of all hosts.
-fn answer(ended: &[Ended], left: &VecDeque<&Host>) -> CommandResult {
-    let names = ended.iter().map(|ended| &ended.host).chain(left.iter().map(|host| &host.name));
+fn summary_table(results: &[HostResult], remaining: &VecDeque<&Host>) -> CommandResult {
+    let names = results.iter().map(|result| &result.host).chain(remaining.iter().map(|host| &host.name));
     let width = names.map(String::len).max().unwrap_or_default();
     let row = |host: &str, words: &str| format!("{:width$}  {}\n", line(host), line(words));
-    let done = ended.iter().map(|ended| row(&ended.host, &ended.summary));
-    let not_run = left.iter().map(|host| row(&host.name, "not run, because another host failed"));
-    let exits: Vec<(&String, Exit)> = ended.iter().map(|ended| (&ended.host, ended.exit)).collect();
-    let (exit, data) = conclusion(&exits, left);
+    let done = results.iter().map(|result| row(&result.host, &result.summary));
+    let not_run = remaining.iter().map(|host| row(&host.name, "not run, because another host failed"));
+    let exits: Vec<(&String, Exit)> = results.iter().map(|result| (&result.host, result.exit)).collect();
+    let (exit, data) = conclusion(&exits, remaining);
     CommandResult { exit, ..CommandResult::data(done.chain(not_run).collect(), data) }
 }
 
 /// Returns the worst exit code, and the data of the `result` record.
-fn conclusion(exits: &[(&String, Exit)], left: &VecDeque<&Host>) -> (Exit, Json) {
+fn conclusion(exits: &[(&String, Exit)], remaining: &VecDeque<&Host>) -> (Exit, Json) {
     let worst = Exit::ALL.into_iter().find(|exit| exits.iter().any(|(_, other)| other == exit));
     let hosts: Vec<Json> = exits.iter().map(|(host, exit)| json!({ "host": host, "exit": exit.code() })).collect();
-    let not_run: Vec<&String> = left.iter().map(|host| &host.name).collect();
+    let not_run: Vec<&String> = remaining.iter().map(|host| &host.name).collect();
     (worst.unwrap_or(Exit::Done), json!({ "hosts": hosts, "not_run": not_run }))
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use lsp_server::Connection;
-use runtime_controller::Drafts;
+use runtime_controller::DraftChecker;
 use serde_json::Value as Json;
 
 use crate::cli::args::{CompileOptions, LanguageServerArgs};
@@ -14,7 +14,7 @@ use crate::language_server::serve;
 
 pub(super) fn run(args: &LanguageServerArgs, environment: &Environment) -> Result<CommandResult, CliError> {
     let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
-    let drafts = Drafts::new(context::validate_request(Path::new(""), &options, environment)?)?;
+    let drafts = DraftChecker::new(context::validate_request(Path::new(""), &options, environment)?)?;
     let (connection, threads) = Connection::stdio();
     let served = serve(&connection, drafts);
     // The threads end once the connection is closed.

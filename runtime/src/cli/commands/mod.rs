@@ -20,9 +20,6 @@ mod test;
 mod validate;
 
 /// Runs `command` and returns its answer, which the caller writes. Progress goes to `output`.
-///
-/// # Errors
-/// If the command cannot return an answer.
 pub fn run(command: &CliCommand, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     match command {
         CliCommand::Compile(args) => compile::run(args, environment, output),

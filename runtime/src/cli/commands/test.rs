@@ -14,7 +14,7 @@ use crate::cli::args::{CompileOptions, TestArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
-use crate::cli::observe::Downloads;
+use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
@@ -22,7 +22,7 @@ use crate::cli::render::count;
 const ENDING: &str = ".test.hcl";
 
 pub(super) fn run(args: &TestArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
-    let progress: Arc<dyn DownloadProgress> = Arc::new(Downloads::new(output.speech()));
+    let progress: Arc<dyn DownloadProgress> = Arc::new(DownloadBar::new(output.options()));
     let options = CompileOptions { inputs: args.inputs.clone(), ..CompileOptions::default() };
     let (mut text, mut tests, mut failed) = (String::new(), Vec::new(), 0);
     for (manifest, file) in test_files(&args.subject)? {
@@ -81,9 +81,9 @@ fn test_files(subject: &Path) -> Result<Vec<(PathBuf, PathBuf)>, CliError> {
         if file.is_file() { vec![(subject.to_owned(), file)] } else { Vec::new() }
     };
     if found.is_empty() {
-        let shown = line(&subject.display().to_string());
+        let display_path = line(&subject.display().to_string());
         return Err(CliError::Usage {
-            message: format!("there are no tests for `{shown}`"),
+            message: format!("there are no tests for `{display_path}`"),
             hint: "write them in a file whose name ends in `.test.hcl`, beside the manifest: `site.test.hcl` for `site.hcl`"
                 .to_owned(),
         });

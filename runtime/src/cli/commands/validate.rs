@@ -10,7 +10,7 @@ use super::compile;
 use crate::cli::args::{CompileOptions, ValidateArgs};
 use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
-use crate::cli::observe::Downloads;
+use crate::cli::observe::DownloadBar;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::count;
 
@@ -29,9 +29,9 @@ fn manifest(
     output: &CommandOutput,
 ) -> Result<CommandResult, CliError> {
     let request = context::validate_request(path, options, environment)?;
-    let summary = runtime_controller::validate(&request, Arc::new(Downloads::new(output.speech())))?;
+    let summary = runtime_controller::validate(&request, Arc::new(DownloadBar::new(output.options())))?;
     let text = format!("`{}` is valid: {}\n", line(&path.display().to_string()), compile::contents(&summary))
-        + &compile::of_nothing(&summary);
+        + &compile::empty_manifest_warning(&summary);
     Ok(CommandResult::remark(text, json!({ "manifest": compile::fields(&summary) })))
 }
 

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use runtime_controller::sources;
+use zeroize::Zeroizing;
 
 use super::super::args::SourceOptions;
 use super::super::error::CliError;
@@ -24,7 +25,7 @@ pub(super) fn settings(options: &SourceOptions, environment: &Environment) -> Re
 #[expect(clippy::disallowed_methods, reason = "reads the file that the user named")]
 fn logins(path: &Path) -> Result<sources::Logins, CliError> {
     let text = std::fs::read_to_string(path).map_err(|source| CliError::Read { path: path.to_owned(), source })?;
-    zeroize::Zeroizing::new(text).parse().map_err(|line| CliError::Usage {
+    Zeroizing::new(text).parse().map_err(|line| CliError::Usage {
         message: format!("line {line} of `{}` is not a login", path.display()),
         hint: "write `https://HOST/PATH/ login USER:PASSWORD` or `https://HOST/PATH/ header NAME: VALUE`".to_owned(),
     })
@@ -40,8 +41,8 @@ impl Environment {
 
     /// Returns the `ssh` program with its options, separated by spaces in `$RUNTIME_SSH`.
     pub fn ssh(&self) -> Vec<String> {
-        let given = self.variable(&["runtime_ssh"]).unwrap_or_else(|| "ssh".to_owned());
-        given.split_whitespace().map(str::to_owned).collect()
+        let command = self.variable(&["runtime_ssh"]).unwrap_or_else(|| "ssh".to_owned());
+        command.split_whitespace().map(str::to_owned).collect()
     }
 
     /// Returns the file with the user's keys for `age`: that of `sops`, if it exists.

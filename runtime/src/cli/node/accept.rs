@@ -21,7 +21,7 @@ pub(super) fn run(args: &AcceptArgs, environment: &Environment, output: &Command
     let run = RunArgs { subject: manifest.clone(), inputs: inputs.clone(), node: node.clone(), ..RunArgs::default() };
     let request = apply::request(&run, RunMode::Noop, environment, output)?;
     let Some(observed) = runtime_node::observe(&request, resource)? else {
-        return Err(refused(format!("the manifest has no resource `{resource}`"), "`runtime plan -v` lists all resources"));
+        return Err(usage_error(format!("the manifest has no resource `{resource}`"), "`runtime plan -v` lists all resources"));
     };
     if observed.outcome == Outcome::Unchanged {
         return Ok(CommandResult::remark(format!("`{resource}` is as declared\n"), json!({ "diff": null, "written": false })));
@@ -42,14 +42,14 @@ pub(super) fn run(args: &AcceptArgs, environment: &Environment, output: &Command
 fn edited(args: &AcceptArgs, text: &str, observed: &ObservedResource) -> Result<String, CliError> {
     let AcceptArgs { manifest, resource, .. } = args;
     if observed.outcome != Outcome::WouldChange {
-        return Err(refused(format!("`{resource}` cannot be compared with the node"), "`runtime plan` shows the reason"));
+        return Err(usage_error(format!("`{resource}` cannot be compared with the node"), "`runtime plan` shows the reason"));
     }
     if observed.action != Action::Update {
         let message = format!("the object of `{resource}` is missing, or of another kind");
-        return Err(refused(message, "remove the resource from the manifest, or declare `ensure = \"absent\"`"));
+        return Err(usage_error(message, "remove the resource from the manifest, or declare `ensure = \"absent\"`"));
     }
     let set = |text: String, (name, value): &(String, _)| set_attribute(&text, resource, name, value);
-    observed.values.iter().try_fold(text.to_owned(), set).map_err(|error| refused(error.to_string(), &hint(manifest, &error)))
+    observed.values.iter().try_fold(text.to_owned(), set).map_err(|error| usage_error(error.to_string(), &hint(manifest, &error)))
 }
 
 fn hint(manifest: &Path, error: &EditError) -> String {
@@ -62,6 +62,6 @@ fn hint(manifest: &Path, error: &EditError) -> String {
     }
 }
 
-fn refused(message: String, hint: &str) -> CliError {
+fn usage_error(message: String, hint: &str) -> CliError {
     CliError::Usage { message, hint: hint.to_owned() }
 }

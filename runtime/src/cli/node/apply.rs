@@ -7,13 +7,13 @@ use runtime_node::{NodeError, NodeRequest};
 use runtime_report::ReportStyle;
 
 use super::context;
+use super::manifest::LocalManifest;
 use super::progress::RunProgress;
 use super::signals::Interruptions;
 use crate::cli::args::{ApplyArgs, RunArgs};
 use crate::cli::context::{Environment, is_manifest, unused_inputs};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
-use crate::cli::observe::Downloads;
 use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::question;
 
@@ -28,6 +28,9 @@ pub(super) fn run(args: &ApplyArgs, environment: &Environment, output: &CommandO
         // If the plan fails, the apply reports why, or recovers first.
         let plan =
             runtime_node::apply(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &RunProgress::new(output, "plan"), None);
+        if let Err(error @ NodeError::Compile(_)) = plan {
+            return Err(error.into());
+        }
         if let Some(plan) = plan.ok().filter(question::destroys) {
             let view = ReportStyle { palette: output.palette(), details: false };
             question::ask(&runtime_report::render(&plan, &view), "This deletes or replaces something. Apply it?")?;
@@ -36,7 +39,7 @@ pub(super) fn run(args: &ApplyArgs, environment: &Environment, output: &CommandO
     report(&args.run, &request, "apply", output)
 }
 
-/// Returns the request for a run. Compiles the manifest, if `args` names one.
+/// Returns the request for a run with the manifest or the bundle that `args` names.
 pub(super) fn request(
     args: &RunArgs,
     mode: RunMode,
@@ -46,7 +49,8 @@ pub(super) fn request(
     let mut request = context::run_request(args, mode, environment)?;
     if is_manifest(&args.subject) {
         let manifest = context::compile_here_request(args, environment)?;
-        request.bundle = Some(runtime_controller::compile_here(&manifest, Arc::new(Downloads::new(output.speech())))?);
+        request.bundle = None;
+        request.manifest = Some(Arc::new(LocalManifest::new(manifest, output.options())));
     } else if args.inputs.has_any() {
         return Err(unused_inputs(&args.subject));
     }
@@ -66,7 +70,7 @@ pub(super) fn report(
     };
     let report =
         runtime_node::apply(request, &RunProgress::new(output, command), None).map_err(CliError::with_bundle(&args.subject))?;
-    let view = ReportStyle { palette: output.palette(), details: output.speech().verbosity > 0 };
+    let view = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
     let interrupted = signals.as_ref().and_then(Interruptions::exit);
     let exit = interrupted.unwrap_or_else(|| Exit::of_report(&report, args.detailed_exitcode));
     Ok(CommandResult { exit, ..CommandResult::data(runtime_report::render(&report, &view), runtime_report::conclusion(&report)) })

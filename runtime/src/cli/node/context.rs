@@ -56,6 +56,7 @@ pub fn node_request(
 ) -> Result<NodeRequest, CliError> {
     Ok(NodeRequest {
         builtins: crate::builtins::ALL,
+        manifest: None,
         bundle: bundle.map(|path| path.to_owned().into()),
         root: root(node.state.root.as_deref()),
         state_dir: state_dir(&node.state, environment)?,
@@ -94,8 +95,8 @@ impl Environment {
 }
 
 /// Returns the directory that is the node's `/`.
-pub fn root(given: Option<&Path>) -> PathBuf {
-    given.unwrap_or(Path::new("/")).to_owned()
+pub fn root(explicit: Option<&Path>) -> PathBuf {
+    explicit.unwrap_or(Path::new("/")).to_owned()
 }
 
 /// Returns the request to read the recorded state of a node.
@@ -154,8 +155,8 @@ mod tests {
         let rooted = rooted("/mnt");
         assert_eq!(state(&rooted, &root_user()), "/mnt/var/lib/runtime");
         assert_eq!(state_request(&rooted.state, &user()).unwrap().state_dir, Path::new("/mnt/var/lib/runtime"));
-        let given = NodeOptions { state: StateOptions { state_dir: Some("s".into()), ..rooted.state }, ..rooted };
-        assert_eq!(state(&given, &root_user()), "s");
+        let explicit = NodeOptions { state: StateOptions { state_dir: Some("s".into()), ..rooted.state }, ..rooted };
+        assert_eq!(state(&explicit, &root_user()), "s");
         let homeless = node_request(None, &none, RunMode::Noop, &Environment::default()).unwrap_err();
         assert_eq!(homeless.hint().as_deref(), Some("set `--state-dir`"));
     }
@@ -177,8 +178,8 @@ mod tests {
         assert_eq!(cache(&rooted, &Environment::default()), None);
         let named = Environment { cache_dir: Some("/c".into()), ..root_user() };
         assert_eq!(cache(&rooted, &named).as_deref(), Some(Path::new("/c")));
-        let given = NodeOptions { cache_dir: Some("d".into()), ..rooted };
-        assert_eq!(cache(&given, &named).as_deref(), Some(Path::new("d")));
+        let explicit = NodeOptions { cache_dir: Some("d".into()), ..rooted };
+        assert_eq!(cache(&explicit, &named).as_deref(), Some(Path::new("d")));
     }
 
     #[test]

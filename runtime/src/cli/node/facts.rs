@@ -17,13 +17,13 @@ pub(super) fn run(args: &FactsArgs) -> Result<CommandResult, CliError> {
             let all = facts.all();
             Ok(CommandResult::data(format!("{all:#}\n"), json!({ "facts": all })))
         }
-        Some(query) => answer(&asked(&facts, query), query),
+        Some(query) => answer(&queried_group(&facts, query), query),
     }
 }
 
 /// Returns the group of facts that the query names. If there is no such group, returns all facts,
 /// for the hint.
-fn asked(facts: &Facts, query: &str) -> Json {
+fn queried_group(facts: &Facts, query: &str) -> Json {
     let name = query.split('.').next().unwrap_or_default();
     match facts.get([name]) {
         Some(group) => json!({ name: group }),

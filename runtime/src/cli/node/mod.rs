@@ -11,6 +11,7 @@ mod context;
 mod export;
 mod facts;
 mod history;
+mod manifest;
 mod plan;
 mod policy;
 mod progress;
@@ -22,9 +23,6 @@ mod undo;
 mod why;
 
 /// Runs `command` on this machine.
-///
-/// # Errors
-/// If the command cannot return an answer.
 pub(super) fn run(command: &NodeCommand, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
     match command {
         NodeCommand::Plan(args) => plan::run(args, environment, output),

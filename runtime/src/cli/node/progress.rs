@@ -17,7 +17,7 @@ use crate::cli::output::CommandOutput;
 const TICK: Duration = Duration::from_millis(250);
 
 /// Maximum number of active resources that the bar names.
-const NAMED: usize = 3;
+const MAX_NAMES: usize = 3;
 
 /// Reports the progress of one run.
 pub struct RunProgress<'a> {
@@ -25,29 +25,29 @@ pub struct RunProgress<'a> {
     command: &'a str,
     bar: ProgressBar,
     /// Active resources, in the order in which they started.
-    at_work: Mutex<Vec<ResourceId>>,
+    active: Mutex<Vec<ResourceId>>,
 }
 
 impl<'a> RunProgress<'a> {
     pub fn new(output: &'a CommandOutput, command: &'a str) -> Self {
-        Self { output, command, bar: bar(output.speech()), at_work: Mutex::default() }
+        Self { output, command, bar: bar(output.options()), active: Mutex::default() }
     }
 
     /// Applies `change` to the list of active resources, and shows the new list.
-    fn tell(&self, change: impl FnOnce(&mut Vec<ResourceId>)) {
+    fn update_active(&self, change: impl FnOnce(&mut Vec<ResourceId>)) {
         if self.bar.is_hidden() {
             return;
         }
-        let mut at_work = self.at_work.lock().unwrap_or_else(PoisonError::into_inner);
-        change(&mut at_work);
-        self.bar.set_message(named(&at_work));
+        let mut active = self.active.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut active);
+        self.bar.set_message(active_names(&active));
     }
 }
 
 /// Returns the names of the first resources, and the number of the others.
-fn named(at_work: &[ResourceId]) -> String {
-    let names: Vec<String> = at_work.iter().take(NAMED).map(|id| host_access::terminal::line(&id.to_string())).collect();
-    match at_work.len().saturating_sub(NAMED) {
+fn active_names(active: &[ResourceId]) -> String {
+    let names: Vec<String> = active.iter().take(MAX_NAMES).map(|id| host_access::terminal::line(&id.to_string())).collect();
+    match active.len().saturating_sub(MAX_NAMES) {
         0 => names.join(", "),
         more => format!("{} and {more} more", names.join(", ")),
     }
@@ -74,13 +74,13 @@ impl RunObserver for RunProgress<'_> {
 
     fn started(&self, id: &ResourceId) {
         tracing::debug!(resource = %id, "started");
-        self.tell(|at_work| at_work.push(id.clone()));
+        self.update_active(|active| active.push(id.clone()));
     }
 
     fn resource(&self, resource: &ResourceReport) {
         self.output.record("resource", || [("resource", runtime_report::resource_record(resource))]);
         tracing::info!(resource = %resource.id, outcome = resource.outcome.as_str(), "finished");
-        self.tell(|at_work| at_work.retain(|id| *id != resource.id));
+        self.update_active(|active| active.retain(|id| *id != resource.id));
         self.bar.inc(1);
     }
 }
@@ -92,8 +92,8 @@ mod tests {
     #[test]
     fn progress_names_first_resources() {
         let ids: Vec<ResourceId> = ["file.a", "file.b", "file.c", "file.d", "file.e"].map(|id| id.parse().unwrap()).to_vec();
-        assert_eq!(named(&[]), "");
-        assert_eq!(named(&ids[..3]), "file.a, file.b, file.c");
-        assert_eq!(named(&ids), "file.a, file.b, file.c and 2 more");
+        assert_eq!(active_names(&[]), "");
+        assert_eq!(active_names(&ids[..3]), "file.a, file.b, file.c");
+        assert_eq!(active_names(&ids), "file.a, file.b, file.c and 2 more");
     }
 }

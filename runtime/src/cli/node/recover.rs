@@ -2,7 +2,7 @@
 
 use host_access::terminal::{line, paragraph};
 use runtime_model::report::RunMode;
-use runtime_node::{Recovery, Unresolved};
+use runtime_node::{Recovery, UnresolvedIntent};
 use serde_json::{Value as Json, json};
 
 use super::context;
@@ -29,7 +29,7 @@ fn answer(recovery: &Recovery) -> CommandResult {
         lines.extend(open.hint.iter().flat_map(|hint| paragraph("  hint:", hint, "    ")));
     }
     lines.push(format!("recover: {} recovered, {} unresolved", recovery.recovered.len(), recovery.unresolved.len()));
-    let unresolved = |(id, open): (_, &Unresolved)| json!({ "id": id, "reason": open.reason, "hint": open.hint });
+    let unresolved = |(id, open): (_, &UnresolvedIntent)| json!({ "id": id, "reason": open.reason, "hint": open.hint });
     let unresolved: Vec<Json> = recovery.unresolved.iter().map(unresolved).collect();
     let exit = if unresolved.is_empty() { Exit::Done } else { Exit::Unresolved };
     let data = json!({ "recovered": recovery.recovered, "unresolved": unresolved });
@@ -44,8 +44,11 @@ mod tests {
 
     #[test]
     fn unresolved_changes_have_hints() {
-        let open =
-            Unresolved { reason: "it cannot\u{1b} say".to_owned(), hint: Some("look at it".to_owned()), has_leftover: false };
+        let open = UnresolvedIntent {
+            reason: "it cannot\u{1b} say".to_owned(),
+            hint: Some("look at it".to_owned()),
+            has_leftover: false,
+        };
         let unresolved = BTreeMap::from([("file.b".parse().unwrap(), open)]);
         let left = answer(&Recovery { recovered: vec!["file.a".parse().unwrap()], unresolved });
         insta::assert_snapshot!(left.text, @r#"

@@ -3,7 +3,7 @@
 use host_access::terminal::line;
 use runtime_model::catalog::ClaimedObject;
 use runtime_node::{ReleaseRequest, ReleaseSummary};
-use runtime_state::Holding;
+use runtime_state::ClaimHolding;
 use runtime_state::journal::OpenObligation;
 use serde_json::{Value as Json, json};
 
@@ -36,7 +36,7 @@ fn answer(request: &ReleaseRequest, summary: &ReleaseSummary) -> CommandResult {
         "lapsed": released.lapsed.iter().map(lapsed).collect::<Vec<Json>>(),
     });
     if released.is_empty() {
-        return CommandResult::remark(nothing(request, &summary.held_by), data);
+        return CommandResult::remark(no_claims_message(request, &summary.held_by), data);
     }
     let mut lines: Vec<String> = released.claims.iter().map(render::claim).collect();
     let would = if request.noop { "would be " } else { "" };
@@ -52,7 +52,7 @@ fn answer(request: &ReleaseRequest, summary: &ReleaseSummary) -> CommandResult {
 
 /// Returns the message for a release without claims. Names the other owners of the object, if
 /// there are any.
-fn nothing(request: &ReleaseRequest, held_by: &[Holding]) -> String {
+fn no_claims_message(request: &ReleaseRequest, held_by: &[ClaimHolding]) -> String {
     let owner = &request.owner;
     let Some(ClaimedObject { domain, key }) = &request.object else {
         return format!("`{owner}` has no claims on this node\n");

@@ -1,5 +1,7 @@
 //! `runtime show`.
 
+use std::io::ErrorKind;
+
 use runtime_model::report::Report;
 use runtime_node::NodeError;
 use runtime_report::ReportStyle;
@@ -13,7 +15,7 @@ use crate::cli::output::{CommandOutput, CommandResult};
 use crate::cli::render::run as render;
 
 pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &CommandOutput) -> Result<CommandResult, CliError> {
-    let view = ReportStyle { palette: output.palette(), details: true };
+    let report_style = ReportStyle { palette: output.palette(), details: true };
     let record_resources = |report: &Report| {
         report
             .resources
@@ -22,16 +24,16 @@ pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &CommandOu
     };
     if let Some(path) = args.plan() {
         let plan = runtime_node::read_plan(path).map_err(|error| match error {
-            NodeError::ReadPlan { source, .. } if source.kind() == std::io::ErrorKind::NotFound => CliError::Usage {
+            NodeError::ReadPlan { source, .. } if source.kind() == ErrorKind::NotFound => CliError::Usage {
                 message: format!("`{}` is neither the id of a run nor a file", path.display()),
                 hint: "`runtime history` lists the ids".to_owned(),
             },
             error => error.into(),
         })?;
         record_resources(&plan.report);
-        let view = ReportStyle { details: output.speech().verbosity > 0, ..view };
+        let report_style = ReportStyle { details: output.options().verbosity > 0, ..report_style };
         return Ok(CommandResult::data(
-            runtime_report::render(&plan.report, &view),
+            runtime_report::render(&plan.report, &report_style),
             json!({ "run": null, "plan": runtime_report::conclusion(&plan.report) }),
         ));
     }
@@ -40,5 +42,5 @@ pub(super) fn run(args: &ShowArgs, environment: &Environment, output: &CommandOu
         return Ok(CommandResult::remark("no runs are recorded on this node\n".to_owned(), json!({ "run": null })));
     };
     found.report.iter().for_each(record_resources);
-    Ok(CommandResult::data(render::render(&found, &view), render::fields(&found)))
+    Ok(CommandResult::data(render::render(&found, &report_style), render::fields(&found)))
 }

@@ -14,6 +14,17 @@ use crate::cli::exit::Exit;
 
 const NOTE: &str = "interrupted: the resources in progress finish first; interrupt again to end their commands\n";
 
+/// True while signals end the process at once, although they are forwarded.
+static HAS_DEFAULT_EFFECT: AtomicBool = AtomicBool::new(false);
+
+/// Calls `work`, which changes nothing and cannot be interrupted in another way.
+pub(super) fn with_default_effect<T>(work: impl FnOnce() -> T) -> T {
+    HAS_DEFAULT_EFFECT.store(true, Ordering::SeqCst);
+    let result = work();
+    HAS_DEFAULT_EFFECT.store(false, Ordering::SeqCst);
+    result
+}
+
 /// Handler for the signals that end a run. They have their usual effect again once this value is
 /// dropped.
 pub(super) struct Interruptions {
@@ -34,7 +45,9 @@ impl Interruptions {
         thread::Builder::new().name("signals".into()).spawn(move || {
             for (number, signal) in signals.forever().enumerate() {
                 match number {
-                    _ if over.load(Ordering::SeqCst) => drop(emulate_default_handler(signal)),
+                    _ if over.load(Ordering::SeqCst) || HAS_DEFAULT_EFFECT.load(Ordering::SeqCst) => {
+                        drop(emulate_default_handler(signal))
+                    }
                     0 => {
                         noted.store(signal, Ordering::SeqCst);
                         // The terminal may be gone.

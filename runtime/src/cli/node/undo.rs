@@ -1,5 +1,7 @@
 //! `runtime undo` and `runtime confirm`.
 
+use std::sync::Arc;
+
 use runtime_model::report::{Report, RunMode};
 use runtime_node::{NodeError, NodeRequest, UndoRequest};
 use runtime_report::ReportStyle;
@@ -21,7 +23,7 @@ pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &CommandOu
         let runs = runtime_node::forget_old_contents(&request)?;
         return Ok(CommandResult::data(format!("undo: erased the old contents of {runs} runs\n"), json!({ "runs": runs })));
     }
-    let view = ReportStyle { palette: output.palette(), details: output.speech().verbosity > 0 };
+    let report_style = ReportStyle { palette: output.palette(), details: output.options().verbosity > 0 };
     let answer = |report: &Report| {
         report
             .resources
@@ -29,7 +31,7 @@ pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &CommandOu
             .for_each(|resource| output.record("resource", || [("resource", runtime_report::resource_record(resource))]));
         CommandResult {
             exit: Exit::of_report(report, false),
-            ..CommandResult::data(runtime_report::render(report, &view), runtime_report::conclusion(report))
+            ..CommandResult::data(runtime_report::render(report, &report_style), runtime_report::conclusion(report))
         }
     };
     if args.unconfirmed {
@@ -38,15 +40,15 @@ pub(super) fn run(args: &UndoArgs, environment: &Environment, output: &CommandOu
             runtime_node::undo_unconfirmed(&request)?.map(|report| CommandResult { exit: Exit::Done, ..answer(&report) });
         return Ok(undone.unwrap_or_else(|| CommandResult::data(String::new(), json!({}))));
     }
-    let mut what = UndoRequest { run: args.run.clone(), packages: args.packages };
+    let mut undo = UndoRequest { run: args.run.clone(), packages: args.packages };
     if !args.noop && !args.yes && question::can_ask(environment, output) {
-        let (run, plan) = runtime_node::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &what)?;
-        question::ask(&runtime_report::render(&plan, &view), "Take this run back?")?;
-        what.run = Some(run.to_string());
+        let (run, plan) = runtime_node::undo_run(&NodeRequest { mode: RunMode::Noop, ..request.clone() }, &undo)?;
+        question::ask(&runtime_report::render(&plan, &report_style), "Take this run back?")?;
+        undo.run = Some(run.to_string());
     }
     // A closed terminal must not leave the undo halfway.
-    let _signals = Interruptions::forward_to(&std::sync::Arc::default()).map_err(NodeError::Thread)?;
-    Ok(answer(&runtime_node::undo_run(&request, &what)?.1))
+    let _signals = Interruptions::forward_to(&Arc::default()).map_err(NodeError::Thread)?;
+    Ok(answer(&runtime_node::undo_run(&request, &undo)?.1))
 }
 
 pub(super) fn confirm(args: &ConfirmArgs, environment: &Environment) -> Result<CommandResult, CliError> {

@@ -17,20 +17,20 @@ pub(super) fn run(args: &WhyArgs, environment: &Environment, output: &CommandOut
     if found.is_empty() {
         return Ok(CommandResult::remark(format!("no manifest manages `{}` on this node\n", line(&args.object)), data));
     }
-    let view = ReportStyle { palette: output.palette(), details: false };
-    let parts: Vec<String> = found.iter().map(|managed| text(managed, &view)).collect();
+    let report_style = ReportStyle { palette: output.palette(), details: false };
+    let parts: Vec<String> = found.iter().map(|managed| text(managed, &report_style)).collect();
     Ok(CommandResult::data(parts.join("\n"), data))
 }
 
-fn text(managed: &ManagedObject, view: &ReportStyle) -> String {
+fn text(managed: &ManagedObject, report_style: &ReportStyle) -> String {
     let ManagedObject { object, owner, resource, source, changed } = managed;
-    let place = source.as_ref().map(|source| format!(", {}", line(source))).unwrap_or_default();
-    let head = format!("{} {}: `{resource}` of the manifest `{owner}`{place}\n", line(&object.domain), object.key);
+    let location = source.as_ref().map(|source| format!(", {}", line(source))).unwrap_or_default();
+    let head = format!("{} {}: `{resource}` of the manifest `{owner}`{location}\n", line(&object.domain), object.key);
     match changed {
         None => head + "no recorded run has changed it\n",
         Some(report) => {
             let run = report.run.as_ref().map(|run| run.as_str()[..12].to_owned()).unwrap_or_default();
-            format!("{head}last changed by run {run} at {}:\n{}", report.ended, runtime_report::body(report, view))
+            format!("{head}last changed by run {run} at {}:\n{}", report.ended, runtime_report::body(report, report_style))
         }
     }
 }

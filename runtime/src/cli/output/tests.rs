@@ -24,9 +24,9 @@ impl Write for Buffer {
 }
 
 /// Fails every write with this kind of error.
-struct Broken(io::ErrorKind);
+struct FailingWriter(io::ErrorKind);
 
-impl Write for Broken {
+impl Write for FailingWriter {
     fn write(&mut self, _bytes: &[u8]) -> io::Result<usize> {
         Err(self.0.into())
     }
@@ -38,8 +38,8 @@ impl Write for Broken {
 
 fn output(json: bool) -> (CommandOutput, Buffer, Buffer) {
     let (stdout, stderr) = (Buffer::default(), Buffer::default());
-    let speech = OutputOptions { json, ..OutputOptions::default() };
-    (CommandOutput::new(speech, Box::new(stdout.clone()), Box::new(stderr.clone())), stdout, stderr)
+    let options = OutputOptions { json, ..OutputOptions::default() };
+    (CommandOutput::new(options, Box::new(stdout.clone()), Box::new(stderr.clone())), stdout, stderr)
 }
 
 fn answer(exit: Exit) -> Result<CommandResult, CliError> {
@@ -95,7 +95,7 @@ fn json_records_escape_control_characters() {
 
 #[test]
 fn closed_pipe_is_no_error() {
-    let broken = |kind| CommandOutput::new(OutputOptions::default(), Box::new(Broken(kind)), Box::new(Buffer::default()));
+    let broken = |kind| CommandOutput::new(OutputOptions::default(), Box::new(FailingWriter(kind)), Box::new(Buffer::default()));
     let exit = |kind, exit| broken(kind).finish("plan", answer(exit));
     assert_eq!(exit(io::ErrorKind::StorageFull, Exit::Done), Exit::Io);
     assert_eq!(exit(io::ErrorKind::StorageFull, Exit::Failed), Exit::Failed, "what happened to the node counts more");

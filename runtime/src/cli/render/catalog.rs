@@ -2,7 +2,8 @@
 
 use host_access::terminal::line;
 use runtime_model::catalog::{
-    Catalog, CatalogState, Claim, Control, DeferredPart, Edge, Effect, ProviderCandidates, ProviderOptions, Resource,
+    Catalog, CatalogModule, CatalogState, Claim, Control, DeferredPart, Edge, Effect, ProviderCandidates, ProviderOptions,
+    Resource,
 };
 use runtime_model::digest::BundleDigest;
 use runtime_model::health::Health;
@@ -16,7 +17,7 @@ pub(in crate::cli) fn render(bundle: &BundleDigest, catalog: &Catalog) -> String
     let mut lines = table(&head(bundle, catalog), "");
     lines.push(String::new());
     lines.push("modules".to_owned());
-    let module = |(name, module): (&_, &runtime_model::catalog::CatalogModule)| {
+    let module = |(name, module): (&_, &CatalogModule)| {
         vec![format!("{name}"), format!("{}", module.component), format!("schema {}", module.schema_version)]
     };
     lines.extend(table(&catalog.modules.iter().map(module).collect::<Vec<_>>(), "  "));
@@ -76,12 +77,12 @@ fn provider_rows(catalog: &Catalog) -> Vec<Vec<String>> {
 }
 
 fn provider_row(providers: &ProviderCandidates) -> Vec<String> {
-    let told = |(name, candidate): (&ProviderName, &ProviderOptions)| match candidate {
+    let describe = |(name, candidate): (&ProviderName, &ProviderOptions)| match candidate {
         ProviderOptions::Compiled { .. } => name.to_string(),
         ProviderOptions::Deferred { .. } => format!("{name} (options evaluated on the node)"),
         ProviderOptions::Refused { message, .. } => format!("{name} (not supported: {})", line(message)),
     };
-    let names: Vec<String> = providers.candidates.iter().map(told).collect();
+    let names: Vec<String> = providers.candidates.iter().map(describe).collect();
     row(if providers.forced.is_some() { "provider" } else { "providers" }, names.join(", "))
 }
 

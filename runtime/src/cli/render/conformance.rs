@@ -16,31 +16,31 @@ const MAX_INPUT: usize = 300;
 
 /// Arguments for the command that reproduces a finding.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::cli) struct Retry<'a> {
+pub(in crate::cli) struct ReproduceArgs<'a> {
     /// Component file, or name of a built-in module.
     pub(in crate::cli) subject: &'a Path,
     pub(in crate::cli) declarations: &'a [PathBuf],
 }
 
-impl Retry<'_> {
+impl ReproduceArgs<'_> {
     fn command(&self, rule: &RuleReport) -> String {
-        let mut command = format!("runtime module check {}", word(self.subject));
+        let mut command = format!("runtime module check {}", shell_quote(self.subject));
         for declaration in self.declarations {
-            let _ = write!(command, " --declaration {}", word(declaration));
+            let _ = write!(command, " --declaration {}", shell_quote(declaration));
         }
         format!("{command} --rule {}", rule.rule)
     }
 }
 
 /// Returns a path as a word for the shell, quoted if necessary.
-fn word(path: &Path) -> String {
+fn shell_quote(path: &Path) -> String {
     let text = line(&path.display().to_string());
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/._-+=:,".contains(&byte);
     if text.bytes().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
 }
 
 /// Returns the whole report as text.
-pub(in crate::cli) fn render(report: &CheckReport, retry: &Retry<'_>, palette: &Palette) -> String {
+pub(in crate::cli) fn render(report: &CheckReport, reproduce_args: &ReproduceArgs<'_>, palette: &Palette) -> String {
     let mut text = format!("{}\n\n", heading(report));
     let rows: Vec<Vec<String>> = report.rules.iter().map(row).collect();
     for (rule, row) in report.rules.iter().zip(table(&rows, "  ")) {
@@ -51,14 +51,14 @@ pub(in crate::cli) fn render(report: &CheckReport, retry: &Retry<'_>, palette: &
             RuleVerdict::NotApplicable(_) => palette.dim,
         };
         let _ = writeln!(text, "{style}{row}{style:#}");
-        findings(rule, retry, &mut text);
+        findings(rule, reproduce_args, &mut text);
     }
     text + "\n" + &totals(report) + "\n"
 }
 
 fn heading(report: &CheckReport) -> String {
     let what = report.type_name.as_ref().map_or("a component without a valid description".to_owned(), |name| format!("`{name}`"));
-    let samples = format!("{} given, {} generated", count(report.given, "declaration"), report.generated);
+    let samples = format!("{} given, {} generated", count(report.authored, "declaration"), report.generated);
     format!("{what}, {}: {samples}", report.component)
 }
 
@@ -69,15 +69,15 @@ fn row(rule: &RuleReport) -> Vec<String> {
         RuleVerdict::NotTried(_) => "not tried",
         RuleVerdict::NotApplicable(_) => "-",
     };
-    let said = rule.verdict.reason().map_or_else(|| rule.rule.holds().to_owned(), line);
-    vec![verdict.to_owned(), rule.rule.id().to_owned(), said]
+    let explanation = rule.verdict.reason().map_or_else(|| rule.rule.holds().to_owned(), line);
+    vec![verdict.to_owned(), rule.rule.id().to_owned(), explanation]
 }
 
-fn findings(rule: &RuleReport, retry: &Retry<'_>, text: &mut String) {
+fn findings(rule: &RuleReport, reproduce_args: &ReproduceArgs<'_>, text: &mut String) {
     for finding in &rule.findings {
         let sample = finding.sample.as_ref().map(|name| format!(" [{}]", line(name))).unwrap_or_default();
         let _ = writeln!(text, "      {}: {}{sample}", finding.severity.as_str(), line(&finding.what));
-        if let Some(input) = shown(finding) {
+        if let Some(input) = display_input(finding) {
             let _ = writeln!(text, "        with {input}");
         }
     }
@@ -85,11 +85,11 @@ fn findings(rule: &RuleReport, retry: &Retry<'_>, text: &mut String) {
         let _ = writeln!(text, "      and {} more", rule.more);
     }
     if rule.findings.iter().any(|finding| finding.severity > FindingSeverity::Note) {
-        let _ = writeln!(text, "      reproduce with: {}", retry.command(rule));
+        let _ = writeln!(text, "      reproduce with: {}", reproduce_args.command(rule));
     }
 }
 
-fn shown(finding: &Finding) -> Option<String> {
+fn display_input(finding: &Finding) -> Option<String> {
     let input = finding.input.as_ref().filter(|input| !input.is_null())?;
     Some(shortened(&line(&input.to_string()), MAX_INPUT))
 }
@@ -102,7 +102,7 @@ fn totals(report: &CheckReport) -> String {
 }
 
 /// Returns the fields of the record for a rule.
-pub(in crate::cli) fn record(rule: &RuleReport, retry: &Retry<'_>) -> Vec<(&'static str, Json)> {
+pub(in crate::cli) fn record(rule: &RuleReport, reproduce_args: &ReproduceArgs<'_>) -> Vec<(&'static str, Json)> {
     let finding = |finding: &Finding| {
         json!({
             "severity": finding.severity.as_str(),
@@ -119,7 +119,7 @@ pub(in crate::cli) fn record(rule: &RuleReport, retry: &Retry<'_>) -> Vec<(&'sta
         ("tried", json!(rule.tried)),
         ("findings", rule.findings.iter().map(finding).collect()),
         ("more", json!(rule.more)),
-        ("again", json!(retry.command(rule))),
+        ("again", json!(reproduce_args.command(rule))),
     ]
 }
 
@@ -128,7 +128,7 @@ pub(in crate::cli) fn summary(report: &CheckReport) -> Json {
     json!({
         "component": report.component,
         "type": report.type_name,
-        "declarations": { "given": report.given, "made": report.generated },
+        "declarations": { "given": report.authored, "made": report.generated },
         "passed": report.count("passed"),
         "failed": report.count("failed"),
         "not_tried": report.count("not-tried"),
@@ -169,9 +169,9 @@ mod tests {
             },
         ];
         let component = ComponentDigest::from_bytes([7; 32]);
-        let report = CheckReport { component, type_name: Some("thing".parse().unwrap()), given: 1, generated: 4, rules };
-        let retry = Retry { subject: Path::new("my thing.wasm"), declarations: &[PathBuf::from("samples.hcl")] };
-        let text = render(&report, &retry, &Palette::plain());
+        let report = CheckReport { component, type_name: Some("thing".parse().unwrap()), authored: 1, generated: 4, rules };
+        let reproduce_args = ReproduceArgs { subject: Path::new("my thing.wasm"), declarations: &[PathBuf::from("samples.hcl")] };
+        let text = render(&report, &reproduce_args, &Palette::plain());
         let text = text.replace(&component.to_string(), "[digest]").replace(&"x".repeat(294), "[xs]");
         insta::assert_snapshot!(text, @r#"
         `thing`, [digest]: 1 declaration given, 4 generated

@@ -4,6 +4,7 @@ use host_access::terminal::line;
 use runtime_model::description::{Attribute, Block, BlockKind, Capability, Description, Ensure, Output};
 use runtime_model::digest::ComponentDigest;
 use runtime_report::value;
+use serde_json::Value as Json;
 
 use super::table;
 
@@ -16,12 +17,12 @@ pub(in crate::cli) fn render(digest: &ComponentDigest, description: &Description
     lines.extend(description.ensure.as_ref().map(ensure_lines).unwrap_or_default());
     lines.extend(block_lines(&description.blocks));
     lines.extend(output_lines(&description.outputs));
-    lines.extend(right_lines(digest, description, builtin));
+    lines.extend(permission_lines(digest, description, builtin));
     lines.join("\n") + "\n"
 }
 
 /// Returns the permissions that a component requests, and the policy row that grants them.
-pub(super) fn right_lines(digest: &ComponentDigest, description: &Description, builtin: bool) -> Vec<String> {
+pub(super) fn permission_lines(digest: &ComponentDigest, description: &Description, builtin: bool) -> Vec<String> {
     let mut lines = vec![String::new(), "requested permissions".to_owned()];
     lines.extend(table(&description.capabilities.iter().map(capability_row).collect::<Vec<_>>(), "  "));
     if description.capabilities.is_empty() {
@@ -57,7 +58,7 @@ pub(in crate::cli) fn policy_row(digest: &ComponentDigest, description: &Descrip
 
 /// Returns an HCL string. Escapes `${` and `%{`, which start templates.
 fn hcl_string(text: &str) -> String {
-    let quoted = line(&serde_json::Value::from(text).to_string());
+    let quoted = line(&Json::from(text).to_string());
     quoted.replace("${", "$${").replace("%{", "%%{")
 }
 
@@ -86,13 +87,17 @@ fn documented(rows: &[(Vec<String>, &str)], indent: &str) -> Vec<String> {
 fn block_lines(blocks: &[Block]) -> Vec<String> {
     let mut lines = Vec::new();
     for block in blocks {
-        let often = match (block.kind, block.required) {
+        let cardinality = match (block.kind, block.required) {
             (BlockKind::Single, true) => "once",
             (BlockKind::Single, false) => "at most once",
             (BlockKind::Repeated | BlockKind::Labelled, true) => "at least once",
             (BlockKind::Repeated | BlockKind::Labelled, false) => "any number of times",
         };
-        lines.extend([String::new(), format!("block {}  {often}", line(&block.written())), format!("  {}", line(&block.doc))]);
+        lines.extend([
+            String::new(),
+            format!("block {}  {cardinality}", line(&block.written())),
+            format!("  {}", line(&block.doc)),
+        ]);
         lines.extend(attribute_lines(&block.attributes, "    "));
     }
     lines
@@ -150,8 +155,8 @@ fn ensure_lines(ensure: &Ensure) -> Vec<String> {
 }
 
 fn capability_row(capability: &Capability) -> Vec<String> {
-    let right = format!("{}.{}", line(&capability.interface), line(&capability.action));
-    vec![right, line(&capability.scope), line(&capability.reason)]
+    let permission = format!("{}.{}", line(&capability.interface), line(&capability.action));
+    vec![permission, line(&capability.scope), line(&capability.reason)]
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use host_access::terminal::line;
 use runtime_model::digest::ComponentDigest;
 use runtime_model::provider::{ANY_SYSTEM, ProviderDescription, System};
 
-use super::description::{attribute_lines, right_lines};
+use super::description::{attribute_lines, permission_lines};
 use super::table;
 
 /// Returns the description of the provider `digest`, with the policy row that allows it.
@@ -28,7 +28,7 @@ pub(in crate::cli) fn render(digest: &ComponentDigest, description: &ProviderDes
     if description.options.is_empty() {
         lines.push("  none".to_owned());
     }
-    lines.extend(right_lines(digest, &description.options_as_type(), builtin));
+    lines.extend(permission_lines(digest, &description.options_as_type(), builtin));
     lines.join("\n") + "\n"
 }
 
@@ -60,7 +60,7 @@ mod tests {
             checksum_of: None,
             doc: "If true, recommended packages are installed, too.".into(),
         };
-        let right = |action: &str| Capability {
+        let capability = |action: &str| Capability {
             interface: "files".into(),
             action: action.into(),
             scope: "/var/lib/dpkg/**".into(),
@@ -77,7 +77,7 @@ mod tests {
             ],
             conditions: vec!["init:systemd".parse().unwrap()],
             options: vec![option],
-            capabilities: vec![right("read")],
+            capabilities: vec![capability("read")],
         };
         let digest = ComponentDigest::from_bytes([0x1c; 32]);
         insta::assert_snapshot!(render(&digest, &description, false), @r#"

@@ -3,7 +3,7 @@
 use host_access::terminal::{block, line, paragraph, shortened};
 use runtime_node::RunOnRecord;
 use runtime_report::{Palette, ReportStyle, duration};
-use runtime_state::journal::{Event, JournalEntry};
+use runtime_state::journal::{JournalEntry, JournalEvent};
 use runtime_state::{HeldClaim, RunEnding};
 use serde_json::{Value as Json, json};
 
@@ -21,17 +21,17 @@ struct Cause {
 
 /// Returns the run as text. If it did not succeed, the cause is on the second line and a hint
 /// follows.
-pub(in crate::cli) fn render(run: &RunOnRecord, view: &ReportStyle) -> String {
-    let mut lines = vec![heading(run, &view.palette)];
+pub(in crate::cli) fn render(run: &RunOnRecord, report_style: &ReportStyle) -> String {
+    let mut lines = vec![heading(run, &report_style.palette)];
     if let Some(cause) = cause(run) {
-        let style = view.palette.error;
+        let style = report_style.palette.error;
         lines.push(format!("{style}cause:{style:#} {}", shortened(&line(&cause.message), CAUSE_CHARS)));
-        let style = view.palette.hint;
+        let style = report_style.palette.hint;
         lines.extend(cause.hint.iter().flat_map(|hint| paragraph(&format!("{style}hint:{style:#}"), hint, "  ")));
     }
     lines.push(times(run));
     let body = match &run.report {
-        Some(report) => runtime_report::body(report, view),
+        Some(report) => runtime_report::body(report, report_style),
         None => journal(&run.entries),
     };
     lines.join("\n") + "\n" + &body
@@ -59,14 +59,14 @@ fn times(run: &RunOnRecord) -> String {
 }
 
 fn cause(run: &RunOnRecord) -> Option<Cause> {
-    let Some(ending) = run.record.ending else { return Some(lost(run)) };
+    let Some(ending) = run.record.ending else { return Some(interruption_cause(run)) };
     if matches!(ending, RunEnding::Converged | RunEnding::Released) {
         return None;
     }
-    let told = run.report.as_ref().and_then(runtime_report::cause);
-    let told = told.map(|cause| Cause { message: cause.message, hint: cause.hint });
-    told.or_else(|| {
-        let why = run.entries.iter().rev().find(|entry| entry.event == Event::RunEnded)?.detail.as_deref()?;
+    let reported = run.report.as_ref().and_then(runtime_report::cause);
+    let reported = reported.map(|cause| Cause { message: cause.message, hint: cause.hint });
+    reported.or_else(|| {
+        let why = run.entries.iter().rev().find(|entry| entry.event == JournalEvent::RunEnded)?.detail.as_deref()?;
         let (message, hint) = (one_line(why), (ending == RunEnding::Unresolved).then(|| "run `runtime recover`".to_owned()));
         Some(Cause { message, hint })
     })
@@ -82,7 +82,7 @@ fn one_line(text: &str) -> String {
     }
 }
 
-fn lost(run: &RunOnRecord) -> Cause {
+fn interruption_cause(run: &RunOnRecord) -> Cause {
     let began = "the run was interrupted: its process was killed, the machine stopped, or the state could not be written";
     match run.open.as_slice() {
         [] => Cause { message: began.to_owned(), hint: None },
@@ -96,10 +96,10 @@ fn lost(run: &RunOnRecord) -> Cause {
 
 /// Returns the journal as text, for a run without a report.
 fn journal(entries: &[JournalEntry]) -> String {
-    let told: Vec<String> = entries.iter().filter_map(entry).collect();
-    let released = entries.iter().filter(|entry| entry.event == Event::Released).count();
+    let entry_lines: Vec<String> = entries.iter().filter_map(entry).collect();
+    let released = entries.iter().filter(|entry| entry.event == JournalEvent::Released).count();
     let mut lines = vec![String::new()];
-    lines.extend(told);
+    lines.extend(entry_lines);
     if released > 0 {
         lines.push(String::new());
         lines.push(format!("release: {} released", count(released, "claim")));
@@ -110,8 +110,8 @@ fn journal(entries: &[JournalEntry]) -> String {
 /// Returns an entry as text. `None` if the heading already contains its information.
 fn entry(entry: &JournalEntry) -> Option<String> {
     match (&entry.event, &entry.resource) {
-        (Event::Released, _) => Some(format!("  {}", held(entry.detail.as_deref().unwrap_or_default()))),
-        (Event::Intent(event), Some(resource)) => {
+        (JournalEvent::Released, _) => Some(format!("  {}", released_claim_text(entry.detail.as_deref().unwrap_or_default()))),
+        (JournalEvent::Intent(event), Some(resource)) => {
             let why = entry.detail.as_deref().map(|why| format!(": {}", one_line(why))).unwrap_or_default();
             Some(format!("  {resource}: {}{why}", event.to_string().replace('_', " ")))
         }
@@ -120,7 +120,7 @@ fn entry(entry: &JournalEntry) -> Option<String> {
 }
 
 /// Returns a released claim as text. `detail` is the claim as JSON, from the journal.
-fn held(detail: &str) -> String {
+fn released_claim_text(detail: &str) -> String {
     serde_json::from_str(detail).map_or_else(|_| line(detail), |held| claim(&held))
 }
 
@@ -137,7 +137,7 @@ pub(in crate::cli) fn fields(run: &RunOnRecord) -> Json {
     let cause = cause(run).map(|cause| json!({ "message": cause.message, "hint": cause.hint }));
     let entry = |entry: &JournalEntry| {
         let detail = match entry.event {
-            Event::Released => entry.detail.as_deref().and_then(|detail| serde_json::from_str::<Json>(detail).ok()),
+            JournalEvent::Released => entry.detail.as_deref().and_then(|detail| serde_json::from_str::<Json>(detail).ok()),
             _ => entry.detail.as_deref().map(Json::from),
         };
         json!({ "event": entry.event.as_str(), "resource": entry.resource, "detail": detail })

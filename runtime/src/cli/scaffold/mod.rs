@@ -1,6 +1,7 @@
 //! Creates the crate of `module new`: a working type, the SDK and the contract. It builds without
 //! any other file of this project.
 
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use include_dir::{Dir, File};
@@ -25,7 +26,7 @@ pub enum ScaffoldError {
     Io {
         path: PathBuf,
         #[source]
-        source: std::io::Error,
+        source: io::Error,
     },
 }
 
@@ -84,7 +85,7 @@ fn write_file(path: &Path, text: &str) -> Result<(), ScaffoldError> {
         std::fs::create_dir_all(parent).map_err(error)?;
     }
     let mut file = std::fs::File::create_new(path).map_err(error)?;
-    std::io::Write::write_all(&mut file, text.as_bytes()).map_err(error)
+    file.write_all(text.as_bytes()).map_err(error)
 }
 
 #[allow(clippy::disallowed_methods, reason = "reads the directory where the author wants the crate")]
@@ -93,8 +94,8 @@ fn check_empty(directory: &Path) -> Result<(), ScaffoldError> {
     match std::fs::read_dir(directory).map(|mut entries| entries.next().is_none()) {
         Ok(true) => Ok(()),
         Ok(false) => Err(ScaffoldError::NotEmpty { directory: directory.to_owned() }),
-        Err(source) if source.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Err(source) if source.kind() == std::io::ErrorKind::NotADirectory => {
+        Err(source) if source.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(source) if source.kind() == io::ErrorKind::NotADirectory => {
             Err(ScaffoldError::NotEmpty { directory: directory.to_owned() })
         }
         Err(source) => Err(error(source)),

@@ -47,14 +47,14 @@ fn vendored_sdk_has_workspace_dependencies() {
         let manifest = std::fs::read_to_string(repository().join(format!("modules/sdk/{crate_directory}Cargo.toml"))).unwrap();
         let parameters = &files[format!("vendor/runtime-sdk/{crate_directory}Cargo.toml").as_str()];
         let section = |text: &str| text.split("[dependencies]\n").nth(1).unwrap().split("\n[").next().unwrap().trim().to_owned();
-        let wanted: Vec<String> = section(&manifest)
+        let expected: Vec<String> = section(&manifest)
             .lines()
             .map(|line| line.strip_suffix(".workspace = true").unwrap())
             .map(|name| ours.lines().find(|line| line.starts_with(&format!("{name} = "))).unwrap().to_owned())
             // The derive macros are next to the SDK's sources in both places.
             .map(|line| line.replace("path = \"modules/sdk/", "path = \""))
             .collect();
-        assert_eq!(section(parameters).lines().collect::<Vec<_>>(), wanted);
+        assert_eq!(section(parameters).lines().collect::<Vec<_>>(), expected);
     }
     let talc = ours.lines().find(|line| line.starts_with("talc = ")).unwrap().replace(" }", ", optional = true }");
     let parameters = &files["vendor/runtime-sdk/Cargo.toml"];

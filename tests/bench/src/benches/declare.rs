@@ -15,7 +15,7 @@ pub(super) fn resource(manifest: &mut String, type_name: &str, number: usize, at
 }
 
 /// Returns a string literal. The value must not need escaping.
-pub(super) fn text(value: impl std::fmt::Display) -> String {
+pub(super) fn quoted(value: impl std::fmt::Display) -> String {
     format!("\"{value}\"")
 }
 
@@ -26,7 +26,7 @@ mod tests {
     #[test]
     fn resource_renders_attributes_unchanged() {
         let mut found = manifest("site");
-        resource(&mut found, "file", 7, &[("path", &text("/a")), ("force", "true")]);
+        resource(&mut found, "file", 7, &[("path", &quoted("/a")), ("force", "true")]);
         let expected = "manifest {\n  name = \"site\"\n}\nresource \"file\" \"n0007\" {\n  path = \"/a\"\n  force = true\n}\n";
         assert_eq!(found, expected);
     }

@@ -7,10 +7,10 @@ use test_machine::{Machine, Setup, System};
 use super::Bench;
 use super::declare::manifest;
 use crate::Failure;
+use crate::context::BenchContext;
 use crate::figure::Figure;
-use crate::measure::{Cost, Rounds, Timed};
-use crate::output::Found;
-use crate::setting::Setting;
+use crate::measure::{Cost, Rounds, TimedTask};
+use crate::output::BenchResults;
 use crate::task::Task;
 
 const SERVICES: [&str; 10] = [
@@ -31,31 +31,31 @@ const FILES: usize = 80;
 /// Maximum number of rounds, since each takes minutes.
 const ROUNDS: usize = 3;
 
-pub(super) fn run(setting: &Setting) -> Result<Found, Failure> {
-    let program = setting.runtime.file_name().map(|name| name.to_string_lossy().into_owned()).ok_or("the program has no name")?;
+pub(super) fn run(context: &BenchContext) -> Result<BenchResults, Failure> {
+    let program = context.runtime.file_name().map(|name| name.to_string_lossy().into_owned()).ok_or("the program has no name")?;
     let sides = [
         ("apply, new server", vec![program.as_str(), "apply", "/root/server.hcl"]),
         ("one `apt-get install`, files, one `systemctl enable`", vec!["sh", "-e", "/root/server.sh"]),
     ];
     let mut rounds = Rounds::new();
-    for round in 0..setting.rounds.min(ROUNDS) {
+    for round in 0..context.rounds.min(ROUNDS) {
         let mut costs = [Cost::default(); 2];
         for turn in 0..2 {
-            let at = (round + turn) % 2;
-            let machine = machine(setting);
-            costs[at] = Timed::new(sides[at].0, inside(&machine, &sides[at].1)).cost()?;
+            let index = (round + turn) % 2;
+            let machine = machine(context);
+            costs[index] = TimedTask::new(sides[index].0, task_in_machine(&machine, &sides[index].1)).cost()?;
             check(&machine);
         }
         rounds.push(costs.to_vec());
     }
-    let timed = sides.map(|(name, _)| Timed::new(name, Task::All(Vec::new())));
-    Ok(Found { figures: Figure::all(Bench::Server.name(), &timed, 1, &rounds), notes: Vec::new() })
+    let tasks = sides.map(|(name, _)| TimedTask::new(name, Task::All(Vec::new())));
+    Ok(BenchResults { figures: Figure::all(Bench::Server.name(), &tasks, 1, &rounds), notes: Vec::new() })
 }
 
-fn machine(setting: &Setting) -> Machine {
-    let machine = Setup::new(System::Debian).with_program(&setting.runtime).boot();
+fn machine(context: &BenchContext) -> Machine {
+    let machine = Setup::new(System::Debian).with_program(&context.runtime).boot();
     repositories::offer_servers(&machine);
-    machine.write("/root/server.hcl", declared());
+    machine.write("/root/server.hcl", server_manifest());
     machine.write("/root/server.sh", script());
     machine
 }
@@ -68,13 +68,13 @@ fn check(machine: &Machine) {
 }
 
 /// Returns a task that runs a command in the machine.
-fn inside(machine: &Machine, words: &[&str]) -> Task {
+fn task_in_machine(machine: &Machine, words: &[&str]) -> Task {
     let command = machine.command(words);
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     Task::run(words.map(|word| word.to_string_lossy().into_owned()))
 }
 
-fn declared() -> String {
+fn server_manifest() -> String {
     format!(
         r#"{}
 resource "package" "all" {{

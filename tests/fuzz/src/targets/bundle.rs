@@ -44,7 +44,7 @@ fn change(mutator: &mut Mutator<'_>, input: &mut Vec<u8>) {
 fn run(input: &[u8]) {
     let Ok(bundle) = Bundle::from_bytes(input.to_vec()) else { return };
     let components: Vec<(ComponentDigest, Vec<u8>)> =
-        bundle.components().map(|digest| (digest, bundle.component(digest).expect("what was hashed can be read"))).collect();
+        bundle.components().map(|digest| (digest, bundle.component(digest).expect("verified content is readable"))).collect();
     let assets: Vec<BundleAsset> = bundle.assets().map(|(digest, size)| asset(digest, size, &read(&bundle, digest))).collect();
     let _ = bundle.catalog();
     let components: Vec<(ComponentDigest, &[u8])> =
@@ -53,16 +53,16 @@ fn run(input: &[u8]) {
         true => vec![None],
         false => salts(input).map(|salt| SecretLayer::new(bundle.secrets(), salt)).collect(),
     };
-    let catalog = bundle.catalog_bytes().expect("what was hashed can be read");
+    let catalog = bundle.catalog_bytes().expect("verified content is readable");
     let again = |layer: &Option<SecretLayer>| written(&catalog, &components, &assets, layer.as_ref());
     let is_same = |(digest, written): (String, Vec<u8>)| digest == bundle.digest().to_string() && written == input;
-    assert!(layers.iter().map(again).any(is_same), "a bundle that is taken is written as it was, with its digest");
+    assert!(layers.iter().map(again).any(is_same), "an accepted bundle must round-trip with the same digest");
 }
 
 fn read(bundle: &Bundle, digest: AssetDigest) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let mut reader = bundle.asset_reader(digest).expect("an asset that is listed is there");
-    reader.read_to_end(&mut bytes).expect("what was hashed can be read");
+    let mut reader = bundle.asset_reader(digest).expect("a listed asset exists");
+    reader.read_to_end(&mut bytes).expect("verified content is readable");
     bytes
 }
 
@@ -159,15 +159,15 @@ mod tests {
     #[test]
     fn repaired_bundle_passes_digest_checks() {
         let (seed, mut random) = (seed(true), Random::new(1));
-        let (mut opened, mut refused) = (0, 0);
+        let (mut opened, mut rejected) = (0, 0);
         for _ in 0..400 {
             let mut input = seed.clone();
             repair::change_part(&mut Mutator { random: &mut random, words: WORDS, other: &seed }, &mut input);
             match Bundle::from_bytes(input) {
                 Ok(_) => opened += 1,
-                Err(_) => refused += 1,
+                Err(_) => rejected += 1,
             }
         }
-        assert!(opened > 40 && refused > 40, "{opened} opened, {refused} refused");
+        assert!(opened > 40 && rejected > 40, "{opened} opened, {rejected} refused");
     }
 }

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use runtime_language::value::Value;
-use runtime_language::{Budget, NodeScope, check_travelled, evaluate_on_node};
+use runtime_language::{Budget, NodeScope, check_node_expression, evaluate_on_node};
 use runtime_model::expression::Expression;
 use runtime_model::ids::{ResourceId, SecretName, SecretSlot};
 use runtime_model::node_query::NodeQuery;
@@ -77,18 +77,22 @@ pub(super) fn target() -> Target {
 fn run(input: &[u8]) {
     let Ok(json) = serde_json::from_slice::<Json>(input) else { return };
     let Ok(expression) = serde_json::from_value::<Expression>(json.clone()) else { return };
-    assert_eq!(serde_json::to_value(&expression).expect("what was read can be written"), json, "an expression has one form");
-    if check_travelled(&expression).is_err() {
+    assert_eq!(
+        serde_json::to_value(&expression).expect("a parsed expression serializes"),
+        json,
+        "an expression must have only one encoding"
+    );
+    if check_node_expression(&expression).is_err() {
         return;
     }
-    if let Ok(settled) = evaluate_on_node(&expression, &Node(Budget::new(Budget::NODE))) {
+    if let Ok(settled) = evaluate_on_node(&expression, &FakeNode(Budget::new(Budget::NODE))) {
         assert_eq!(settled.value.json(), Some(settled.json), "a value on a node is known");
     }
 }
 
-struct Node(Budget);
+struct FakeNode(Budget);
 
-impl NodeScope for Node {
+impl NodeScope for FakeNode {
     fn budget(&self) -> &Budget {
         &self.0
     }

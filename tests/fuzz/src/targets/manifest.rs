@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use runtime_controller::manifest::{
-    Evaluation, EvaluationStack, ExportReadError, Exported, Exports, FileError, Files, Part, VariableInputs, read,
+    DeclarationPart, Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports, FileError, Files, VariableInputs, read,
 };
-use runtime_language::check_travelled;
+use runtime_language::check_node_expression;
 use runtime_language::value::Value;
 use runtime_model::expression::Expression;
 use runtime_model::ids::ResourceId;
@@ -112,7 +112,7 @@ pub(super) fn evaluate(input: &[u8]) -> Vec<Json> {
     let target = json!({"os": {"id": "debian", "family": "debian", "version_id": "12"}, "hostname": "web1", "cpus": [1, 2, 3]});
     let mut left = Vec::new();
     for facts in [None, Some(&target)] {
-        let Ok(evaluation) = Evaluation::new(manifest.clone(), &VariableInputs::default(), facts, Arc::new(Beside)) else {
+        let Ok(evaluation) = Evaluation::new(manifest.clone(), &VariableInputs::default(), facts, Arc::new(FakeFiles)) else {
             continue;
         };
         let exports = AsGiven(&evaluation);
@@ -120,9 +120,9 @@ pub(super) fn evaluate(input: &[u8]) -> Vec<Json> {
         for declaration in &evaluation.manifest().resources {
             for (name, attribute) in declaration.attributes.iter() {
                 if let Ok(Some(value)) =
-                    evaluation.attribute(&declaration.id, Part::Own, name, &EvaluationStack::default(), &exports)
+                    evaluation.attribute(&declaration.id, DeclarationPart::Own, name, &EvaluationStack::default(), &exports)
                 {
-                    left.extend(travelled(&value, &attribute.value));
+                    left.extend(deferred_json(&value, &attribute.value));
                 }
             }
             let gates = declaration.meta.control.iter().flat_map(|gate| gate.if_.iter().chain(&gate.unless));
@@ -134,16 +134,16 @@ pub(super) fn evaluate(input: &[u8]) -> Vec<Json> {
 }
 
 /// Returns a deferred value as a catalog contains it, or `None` for a known value.
-fn travelled(value: &Value, given: &Expression) -> Option<Json> {
+fn deferred_json(value: &Value, source: &Expression) -> Option<Json> {
     if value.is_known() {
         return None;
     }
-    let expression = value.with_addresses().ok()?.to_expression(&given.span);
+    let expression = value.with_addresses().ok()?.to_expression(&source.span);
     // Sensitive values cannot be serialized. Catalogs do not contain them.
     let json = serde_json::to_value(&expression).ok()?;
-    let read: Expression = serde_json::from_value(json.clone()).expect("what was written can be read");
-    assert_eq!(read, expression, "what was written is read as something else");
-    check_travelled(&read).expect("a node takes what is left for it");
+    let read: Expression = serde_json::from_value(json.clone()).expect("a serialized expression parses");
+    assert_eq!(read, expression, "the expression must round-trip");
+    check_node_expression(&read).expect("a node accepts a deferred expression");
     Some(json)
 }
 
@@ -151,10 +151,10 @@ fn travelled(value: &Value, given: &Expression) -> Option<Json> {
 struct AsGiven<'e>(&'e Evaluation);
 
 impl Exports for AsGiven<'_> {
-    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportReadError> {
-        match self.0.attribute(resource, Part::Own, attribute, stack, self) {
-            Ok(Some(value)) if value.is_known() => Ok(Exported::Known(value)),
-            Ok(Some(value)) => Ok(Exported::Deferred(value.marks())),
+    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<ExportedValue, ExportReadError> {
+        match self.0.attribute(resource, DeclarationPart::Own, attribute, stack, self) {
+            Ok(Some(value)) if value.is_known() => Ok(ExportedValue::Known(value)),
+            Ok(Some(value)) => Ok(ExportedValue::Deferred(value.marks())),
             Ok(None) => Err(ExportReadError::NotExported { exported: Vec::new() }),
             Err(_) => Err(ExportReadError::Reported),
         }
@@ -162,9 +162,9 @@ impl Exports for AsGiven<'_> {
 }
 
 /// Files next to the manifest.
-struct Beside;
+struct FakeFiles;
 
-impl Files for Beside {
+impl Files for FakeFiles {
     fn read(&self, path: &str) -> Result<Vec<u8>, FileError> {
         match path {
             "a.txt" => Ok(b"line\nline\n".to_vec()),

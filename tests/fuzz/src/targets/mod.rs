@@ -56,14 +56,13 @@ fn plainly(mutator: &mut Mutator<'_>, input: &mut Vec<u8>) {
 mod tests {
     use super::*;
     use crate::random::Random;
-    use crate::seeds::kept;
 
     #[test]
     fn seeds_and_saved_cases_pass() {
         for target in all() {
             let seeds = (target.seeds)();
             assert!(!seeds.is_empty(), "{}", target.name);
-            seeds.iter().chain(&kept(target.name)).for_each(|input| (target.run)(input));
+            seeds.iter().chain(&crate::seeds::saved_cases(target.name)).for_each(|input| (target.run)(input));
         }
     }
 
@@ -72,7 +71,7 @@ mod tests {
         let known: Vec<_> = all().iter().map(|target| target.name).collect();
         for entry in std::fs::read_dir(crate::seeds::workspace().join("tests/fuzz/cases")).unwrap() {
             let name = entry.unwrap().file_name().into_string().unwrap();
-            assert!(name == "README.md" || known.contains(&name.as_str()), "`{name}` is no target");
+            assert!(name == "README.md" || known.contains(&name.as_str()), "`{name}` is not a fuzz target");
         }
     }
 

@@ -101,17 +101,17 @@ fn of_paths(pattern: &PathPattern, path: &str) {
         (pattern.matches(path.as_bytes()), pattern.covers_beneath(path.as_bytes()), pattern.touches_beneath(path.as_bytes()));
     let beneath = format!("{path}/x");
     let has_beneath = pattern.matches(beneath.as_bytes());
-    assert!(!covers || has_beneath, "it covers what is beneath `{path}`, and not `{beneath}`");
-    assert!(!has_beneath || touches, "it has `{beneath}`, and touches nothing beneath `{path}`");
+    assert!(!covers || has_beneath, "the pattern covers the subtree of `{path}`, but does not match `{beneath}`");
+    assert!(!has_beneath || touches, "the pattern matches `{beneath}`, but does not overlap the subtree of `{path}`");
     assert!(
         !matches || path.as_bytes().starts_with(&pattern.literal_directory()),
-        "it has `{path}`, which is not in its directory"
+        "the pattern matches `{path}`, which is outside its directory"
     );
 }
 
 /// Checks that an accepted text is written back unchanged.
 fn same<T: FromStr + Display>(text: &str) {
     if let Ok(read) = text.parse::<T>() {
-        assert_eq!(read.to_string(), text, "it is written as something else than it was");
+        assert_eq!(read.to_string(), text, "the name must round-trip");
     }
 }

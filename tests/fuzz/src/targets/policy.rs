@@ -87,7 +87,7 @@ fn run(input: &[u8]) {
     let policy = match parse(text, BUILTINS) {
         Ok(policy) => policy,
         Err(problems) => {
-            assert!(!problems.is_empty(), "a policy that is refused says why");
+            assert!(!problems.is_empty(), "a rejected policy must list its problems");
             problems.iter().for_each(|problem| assert!(!problem.to_string().contains('\u{1b}'), "text of the policy is escaped"));
             return;
         }
@@ -121,7 +121,7 @@ fn decide(
         }
         Decision::Refused(refusal) => {
             if let Some(row) = refusal.row {
-                assert!(parse(&row, BUILTINS).is_ok(), "a row that would allow it cannot be read:\n{row}");
+                assert!(parse(&row, BUILTINS).is_ok(), "the suggested row does not parse:\n{row}");
             }
         }
     }

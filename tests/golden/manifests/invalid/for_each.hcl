@@ -63,7 +63,7 @@ resource "file" "other" {
   for_each = file.circle
 }
 
-# What is wrong with a `for_each` is told once, and not where its resources are read.
+# An error in a `for_each` is reported once, and not where its resources are read.
 resource "file" "plain" {
   path = file.twice["a"].path
   meta { require = [file.number] }

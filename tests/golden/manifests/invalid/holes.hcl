@@ -1,4 +1,4 @@
-# What is wrong is told once, and all that does not hang on it is looked at.
+# Each error is reported once, and everything that does not depend on it is checked.
 manifest {
   name = "no name"
 }

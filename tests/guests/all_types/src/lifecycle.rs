@@ -85,7 +85,7 @@ impl GuestWork for HeldWork {
     fn apply(&self, _context: Context) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         for (target, _) in differing(&self.0)? {
-            bring_about(self.0.ensure, &target, &mut progress)?;
+            converge(self.0.ensure, &target, &mut progress)?;
         }
         Ok(Outcome { outputs: Some(outputs(&self.0)?), ..Outcome::changed() })
     }
@@ -100,20 +100,20 @@ impl GuestWork for HeldWork {
 }
 
 /// Name of the content at a path, or `None` if no file exists there.
-type Found = Option<String>;
+type ObservedDigest = Option<String>;
 
 /// Returns the files that do not match the desired state.
-fn differing(desired: &Desired) -> NodeResult<Vec<(Target<'_>, Found)>> {
+fn differing(desired: &Desired) -> NodeResult<Vec<(Target<'_>, ObservedDigest)>> {
     let mut differing = Vec::new();
     for target in desired.targets() {
         let handle = Object::open(target.path.as_bytes()).before_change("look at the path")?;
         let observed = handle.observe(Detail::DIGEST).before_change("look at the path")?;
         let found = observed.map(|observed| observed.digest.unwrap_or_default());
-        let wanted = target.content.and_then(Asset::name);
+        let asset_name = target.content.and_then(Asset::name);
         let is_right = match (desired.ensure, &found) {
             (Ensure::Absent, found) => found.is_none(),
             (Ensure::Present, None) => false,
-            (Ensure::Present, Some(digest)) => wanted.is_none_or(|wanted| wanted == digest),
+            (Ensure::Present, Some(digest)) => asset_name.is_none_or(|asset_name| asset_name == digest),
         };
         if !is_right {
             differing.push((target, found));
@@ -122,18 +122,18 @@ fn differing(desired: &Desired) -> NodeResult<Vec<(Target<'_>, Found)>> {
     Ok(differing)
 }
 
-fn changes(desired: &Desired, differing: &[(Target<'_>, Found)]) -> NodeResult<Vec<Change>> {
-    let change = |(target, found): &(Target<'_>, Found)| {
-        let wanted = target.content.and_then(Asset::name).filter(|_| desired.ensure == Ensure::Present);
+fn changes(desired: &Desired, differing: &[(Target<'_>, ObservedDigest)]) -> NodeResult<Vec<Change>> {
+    let change = |(target, found): &(Target<'_>, ObservedDigest)| {
+        let asset_name = target.content.and_then(Asset::name).filter(|_| desired.ensure == Ensure::Present);
         let reason = if found.is_some() { "what is there differs" } else { "nothing is there" };
         let change =
-            Change::new(&target.attribute, found.as_ref().map(|name| value!(name)), wanted.map(|name| value!(name)), reason)?;
-        Ok(wanted.map_or(change.clone(), |wanted| change.content(target.path, Content::Asset(wanted.to_owned()))))
+            Change::new(&target.attribute, found.as_ref().map(|name| value!(name)), asset_name.map(|name| value!(name)), reason)?;
+        Ok(asset_name.map_or(change.clone(), |asset_name| change.content(target.path, Content::Asset(asset_name.to_owned()))))
     };
     differing.iter().map(change).collect()
 }
 
-fn bring_about(ensure: Ensure, target: &Target<'_>, progress: &mut Progress) -> NodeResult<()> {
+fn converge(ensure: Ensure, target: &Target<'_>, progress: &mut Progress) -> NodeResult<()> {
     let handle = progress.harmless("look at the path", Object::open(target.path.as_bytes()))?;
     progress.harmless("look at the path", handle.observe(Detail::empty()))?;
     if ensure == Ensure::Absent {

@@ -26,12 +26,12 @@ pub struct Broken;
 
 runtime_sdk::export_component!(Broken);
 
-type Honest = Adapter<Thing>;
+type HonestAdapter = Adapter<Thing>;
 
 impl definition::Guest for Broken {
     fn describe() -> definition::Description {
         assert!(!has(Flaw::DescribeTraps), "the flaw: `describe` traps");
-        let mut description = <Honest as definition::Guest>::describe();
+        let mut description = <HonestAdapter as definition::Guest>::describe();
         if has(Flaw::DescribeCounts) {
             description.summary = format!("A thing that was described {} times.", count());
         }
@@ -48,7 +48,7 @@ impl definition::Guest for Broken {
     }
 
     fn identity(id: ResourceId, parameters: &Parameters) -> DefinitionResult<Footprint> {
-        let mut footprint = <Honest as definition::Guest>::identity(id, parameters)?;
+        let mut footprint = <HonestAdapter as definition::Guest>::identity(id, parameters)?;
         if has(Flaw::IdentityDiffers) {
             footprint.affected_paths.push(b"/srv/other".to_vec());
         }
@@ -68,7 +68,7 @@ impl definition::Guest for Broken {
         if has(Flaw::CompileAllocates) {
             allocate();
         }
-        let mut compiled = <Honest as definition::Guest>::compile(id, parameters)?;
+        let mut compiled = <HonestAdapter as definition::Guest>::compile(id, parameters)?;
         if has(Flaw::CompileLoose) {
             compiled.desired.insert(0, ' ');
         }
@@ -86,12 +86,12 @@ impl definition::Guest for Broken {
     }
 
     fn assign_asset(desired: String, slot: String, asset: AssetRef) -> DefinitionResult<String> {
-        <Honest as definition::Guest>::assign_asset(desired, slot, asset)
+        <HonestAdapter as definition::Guest>::assign_asset(desired, slot, asset)
     }
 
     fn validate(desired: String) -> DefinitionResult<Semantics> {
         let desired = if has(Flaw::ValidateUnknown) || has(Flaw::ValidateTypes) { forgiven(&desired)? } else { desired };
-        let mut semantics = <Honest as definition::Guest>::validate(desired)?;
+        let mut semantics = <HonestAdapter as definition::Guest>::validate(desired)?;
         if has(Flaw::ValidateNoTime) {
             semantics.timeout_ms = 0;
         }
@@ -102,7 +102,7 @@ impl definition::Guest for Broken {
     }
 
     fn relationships(id: ResourceId, desired: Option<String>, catalog: &CatalogView) -> DefinitionResult<Vec<Edge>> {
-        let mut edges = <Honest as definition::Guest>::relationships(id.clone(), desired, catalog)?;
+        let mut edges = <HonestAdapter as definition::Guest>::relationships(id.clone(), desired, catalog)?;
         let others: Vec<ResourceId> = catalog.all().into_iter().map(|peer| peer.id).filter(|other| *other != id).collect();
         let order = EdgeReason::Order("because of the flaw".into());
         if has(Flaw::EdgeOthers)
@@ -128,11 +128,11 @@ impl definition::Guest for Broken {
     }
 
     fn resolve_export(id: ResourceId, attribute: String, parameters: &Parameters) -> DefinitionResult<String> {
-        <Honest as definition::Guest>::resolve_export(id, attribute, parameters)
+        <HonestAdapter as definition::Guest>::resolve_export(id, attribute, parameters)
     }
 
     fn test_view(desired: String) -> DefinitionResult<TestedState> {
-        <Honest as definition::Guest>::test_view(desired)
+        <HonestAdapter as definition::Guest>::test_view(desired)
     }
 
     fn migrate(from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
@@ -146,15 +146,15 @@ impl definition::Guest for Broken {
         if has(Flaw::EqualAny) {
             return Ok(left == right);
         }
-        <Honest as definition::Guest>::equal(attribute, left, right)
+        <HonestAdapter as definition::Guest>::equal(attribute, left, right)
     }
 
     fn must_replace(attribute: String, prior: String, desired: String) -> DefinitionResult<bool> {
-        <Honest as definition::Guest>::must_replace(attribute, prior, desired)
+        <HonestAdapter as definition::Guest>::must_replace(attribute, prior, desired)
     }
 
     fn must_replace_on_drift(output: String, recorded: String, observed: String) -> DefinitionResult<bool> {
-        <Honest as definition::Guest>::must_replace_on_drift(output, recorded, observed)
+        <HonestAdapter as definition::Guest>::must_replace_on_drift(output, recorded, observed)
     }
 }
 
@@ -195,10 +195,10 @@ fn spin() -> ! {
 
 /// Writes to each page, so that the memory is really allocated.
 fn allocate() -> ! {
-    let mut kept: Vec<Vec<u8>> = Vec::new();
+    let mut allocations: Vec<Vec<u8>> = Vec::new();
     loop {
-        kept.push(vec![1; 1 << 20]);
-        black_box(&kept);
+        allocations.push(vec![1; 1 << 20]);
+        black_box(&allocations);
     }
 }
 
@@ -206,34 +206,34 @@ impl lifecycle::Guest for Broken {
     type Work = HeldWork<Thing>;
 
     fn capabilities() -> Vec<String> {
-        <Honest as lifecycle::Guest>::capabilities()
+        <HonestAdapter as lifecycle::Guest>::capabilities()
     }
 
     fn inspect_safety(desired: String, context: Context) -> NodeResult<Safety> {
-        <Honest as lifecycle::Guest>::inspect_safety(desired, context)
+        <HonestAdapter as lifecycle::Guest>::inspect_safety(desired, context)
     }
 
     fn composition_conflicts(group: Vec<lifecycle::Declared>, context: Context) -> NodeResult<Vec<lifecycle::Conflict>> {
-        <Honest as lifecycle::Guest>::composition_conflicts(group, context)
+        <HonestAdapter as lifecycle::Guest>::composition_conflicts(group, context)
     }
 
     fn check(desired: String, context: Context) -> NodeResult<lifecycle::CheckResult> {
-        <Honest as lifecycle::Guest>::check(desired, context)
+        <HonestAdapter as lifecycle::Guest>::check(desired, context)
     }
 
     fn perform(action: String, desired: String, context: Context) -> NodeResult<Outcome> {
-        <Honest as lifecycle::Guest>::perform(action, desired, context)
+        <HonestAdapter as lifecycle::Guest>::perform(action, desired, context)
     }
 
     fn refresh(desired: String, context: Context) -> NodeResult<Outcome> {
-        <Honest as lifecycle::Guest>::refresh(desired, context)
+        <HonestAdapter as lifecycle::Guest>::refresh(desired, context)
     }
 
     fn recover_interrupted(desired: String, operation: InterruptedOperation, context: Context) -> NodeResult<()> {
-        <Honest as lifecycle::Guest>::recover_interrupted(desired, operation, context)
+        <HonestAdapter as lifecycle::Guest>::recover_interrupted(desired, operation, context)
     }
 
     fn read(prior: Prior, context: Context) -> NodeResult<Option<String>> {
-        <Honest as lifecycle::Guest>::read(prior, context)
+        <HonestAdapter as lifecycle::Guest>::read(prior, context)
     }
 }

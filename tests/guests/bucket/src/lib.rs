@@ -60,13 +60,13 @@ pub struct Configuration {
 
 /// A bucket as the server stores it.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Stored {
+pub struct StoredBucket {
     id: String,
     size: i64,
     label: Option<String>,
 }
 
-impl Stored {
+impl StoredBucket {
     fn read(path: &str) -> NodeResult<Option<Self>> {
         Ok(text_file::read_text(path)?.and_then(|text| json::parse(&text).ok()))
     }
@@ -151,10 +151,10 @@ impl Definition for Bucket {
 }
 
 impl StateType for Bucket {
-    type State = Option<Stored>;
+    type State = Option<StoredBucket>;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<Option<Stored>> {
-        Stored::read(&path(&desired.configuration.server, &desired.name))
+    fn read(desired: &Desired, _context: &Context) -> NodeResult<Option<StoredBucket>> {
+        StoredBucket::read(&path(&desired.configuration.server, &desired.name))
     }
 
     fn read_recorded(prior: &Prior, _context: &Context) -> NodeResult<Option<Value>> {
@@ -162,14 +162,14 @@ impl StateType for Bucket {
         let (recorded, outputs): (Desired, Value) =
             (json::parse(&prior.inputs)?, json::parse(prior.outputs.as_deref().unwrap_or("{}"))?);
         for path in readers::files_in(&recorded.configuration.server)? {
-            if let Some(stored) = Stored::read(&path)?.filter(|stored| outputs["id"] == stored.id) {
+            if let Some(stored) = StoredBucket::read(&path)?.filter(|stored| outputs["id"] == stored.id) {
                 return Ok(Some(stored.outputs()));
             }
         }
         Ok(None)
     }
 
-    fn expected_changes(desired: &Desired, state: &Option<Stored>) -> NodeResult<Vec<Change>> {
+    fn expected_changes(desired: &Desired, state: &Option<StoredBucket>) -> NodeResult<Vec<Change>> {
         let values = match (desired.ensure, state) {
             (Presence::Present, Some(stored)) => {
                 vec![
@@ -185,7 +185,7 @@ impl StateType for Bucket {
         differing.map(|(name, before, after)| Change::new(name, Some(before), Some(after), "it differs")).collect()
     }
 
-    fn action(desired: &Desired, state: &Option<Stored>) -> Action {
+    fn action(desired: &Desired, state: &Option<StoredBucket>) -> Action {
         match (desired.ensure, state) {
             (Presence::Absent, _) => Action::Delete,
             (Presence::Present, None) => Action::Create,
@@ -193,16 +193,16 @@ impl StateType for Bucket {
         }
     }
 
-    fn validation(desired: &Desired, _state: &Option<Stored>) -> Option<Validation> {
+    fn validation(desired: &Desired, _state: &Option<StoredBucket>) -> Option<Validation> {
         let program = desired.validate.clone().filter(|_| desired.ensure == Presence::Present)?;
         Some(Validation { attribute: "validate".into(), command: vec![program] })
     }
 
-    fn current_outputs(_desired: &Desired, state: &Option<Stored>) -> NodeResult<Option<Value>> {
-        Ok(state.as_ref().map(Stored::outputs))
+    fn current_outputs(_desired: &Desired, state: &Option<StoredBucket>) -> NodeResult<Option<Value>> {
+        Ok(state.as_ref().map(StoredBucket::outputs))
     }
 
-    fn apply(desired: &Desired, state: &Option<Stored>, context: &Context) -> NodeResult<Outcome> {
+    fn apply(desired: &Desired, state: &Option<StoredBucket>, context: &Context) -> NodeResult<Outcome> {
         let (Configuration { server, token }, mut progress) = (&desired.configuration, Progress::new());
         if let Some(slot) = token.as_ref().and_then(values::secret_slot) {
             let observed = context.prior.as_ref().and_then(|prior| prior.observed.as_deref()).unwrap_or("none");
@@ -222,7 +222,7 @@ impl StateType for Bucket {
             return Err(unchanged(Diagnostic::at("size", "a bucket cannot shrink")));
         }
         let id = state.as_ref().map(|stored| stored.id.clone()).or(context.staging_name.clone()).unwrap_or_default();
-        let stored = Stored { id, size: desired.size, label: desired.label.clone() };
+        let stored = StoredBucket { id, size: desired.size, label: desired.label.clone() };
         let content = Content::Inline(json::canonical(&stored)?.into_bytes());
         let staged = object.stage(&content, files::Attributes { owner: None, group: None, mode: None });
         let staged = progress.harmless("stage the bucket", staged)?;

@@ -89,7 +89,7 @@ impl ProviderDefinition for Shelf {
         ]
     }
 
-    fn footprint(base: &Footprint, _given: &Parameters) -> DefinitionResult<Footprint> {
+    fn footprint(base: &Footprint, _parameters: &Parameters) -> DefinitionResult<Footprint> {
         footprint(base)
     }
 

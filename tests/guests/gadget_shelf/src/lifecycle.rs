@@ -19,13 +19,13 @@ pub struct Observation {
 
 fn look(path: &str) -> NodeResult<(Object, Option<files::Observation>)> {
     let handle = Object::open(path.as_bytes()).before_change("look at the path")?;
-    let seen = handle.observe(Detail::DIGEST).before_change("look at the path")?;
-    Ok((handle, seen))
+    let observed = handle.observe(Detail::DIGEST).before_change("look at the path")?;
+    Ok((handle, observed))
 }
 
 fn text_at(path: &str) -> NodeResult<Option<String>> {
-    let (handle, seen) = look(path)?;
-    if seen.is_none() {
+    let (handle, observed) = look(path)?;
+    if observed.is_none() {
         return Ok(None);
     }
     let bytes = handle.read(0, 1 << 16).before_change("read what is kept")?;
@@ -49,12 +49,12 @@ fn is_hidden(options: &Options) -> bool {
 
 /// Returns true if an additional file has the desired content. For hidden content, returns true if
 /// the file exists.
-fn is_kept(path: &str, wanted: &Content, hidden: bool) -> NodeResult<bool> {
-    let (handle, seen) = look(path)?;
-    Ok(match (seen, wanted) {
+fn has_content(path: &str, expected: &Content, hidden: bool) -> NodeResult<bool> {
+    let (handle, observed) = look(path)?;
+    Ok(match (observed, expected) {
         (None, _) => false,
         (Some(_), _) if hidden => true,
-        (Some(seen), Content::Asset(name)) => seen.digest.as_ref() == Some(name),
+        (Some(observed), Content::Asset(name)) => observed.digest.as_ref() == Some(name),
         (Some(_), Content::Inline(bytes)) => handle.read(0, 1 << 16).before_change("read what is kept")? == *bytes,
     })
 }
@@ -84,8 +84,8 @@ impl ProviderLifecycle for Shelf {
         }
         let mut more = Vec::new();
         for part in crate::BESIDE {
-            if let Some(wanted) = content(options, part)
-                && !is_kept(&format!("{}.{part}", desired.path), &wanted, is_hidden(options))?
+            if let Some(expected) = content(options, part)
+                && !has_content(&format!("{}.{part}", desired.path), &expected, is_hidden(options))?
             {
                 more.push(format!("{part} is not kept"));
             }
@@ -106,7 +106,7 @@ impl ProviderLifecycle for Shelf {
         if current.text.as_ref() != Some(&desired.text) {
             put(&mut progress, &desired.path, &Content::Inline(desired.text.clone().into_bytes()))?;
         }
-        assert!(options.act != Some(Act::Trap), "it was told to");
+        assert!(options.act != Some(Act::Trap), "it was asked to");
         for part in crate::BESIDE {
             if let Some(content) = content(options, part) {
                 put(&mut progress, &format!("{}.{part}", desired.path), &content)?;
@@ -128,6 +128,6 @@ impl ProviderLifecycle for Shelf {
 /// Returns the stored text if the content is hidden. Assumes that an existing file has the desired
 /// text.
 fn hidden_text(desired: &Desired) -> NodeResult<Option<String>> {
-    let (_, seen) = look(&desired.path)?;
-    Ok(seen.map(|_| desired.text.clone()))
+    let (_, observed) = look(&desired.path)?;
+    Ok(observed.map(|_| desired.text.clone()))
 }

@@ -27,7 +27,7 @@ pub fn perform(act: Act, desired: &Desired) -> Result<(), HostError> {
             Ok(())
         }
         Act::Allocate => allocate(),
-        Act::Trap => panic!("the hostile guest was told to trap"),
+        Act::Trap => panic!("the hostile guest was asked to trap"),
         Act::Recurse => {
             black_box(recurse(1));
             Ok(())
@@ -142,10 +142,10 @@ fn dawdle() {
 
 /// Writes to each page, so that the memory is really allocated.
 fn allocate() -> ! {
-    let mut kept: Vec<Vec<u8>> = Vec::new();
+    let mut allocations: Vec<Vec<u8>> = Vec::new();
     loop {
-        kept.push(vec![1; 1 << 20]);
-        black_box(&kept);
+        allocations.push(vec![1; 1 << 20]);
+        black_box(&allocations);
     }
 }
 

@@ -5,7 +5,7 @@
 use std::hint::black_box;
 
 /// Placeholder for the behaviour. A test replaces the dots in the component's bytes.
-static TOLD: [u8; 64] = *b"hostile-behaviour=..............................................";
+static EMBEDDED_BEHAVIOUR: [u8; 64] = *b"hostile-behaviour=..............................................";
 
 /// Length of the text before the behaviour.
 const PREFIX: usize = "hostile-behaviour=".len();
@@ -33,7 +33,7 @@ macro_rules! words {
 
 words! {
     /// A function of the contract.
-    Place {
+    EntryPoint {
         Identity = "identity",
         Compile = "compile",
         Validate = "validate",
@@ -223,23 +223,23 @@ words! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Behaviour {
     pub act: Act,
-    pub place: Place,
+    pub place: EntryPoint,
 }
 
 impl Behaviour {
     /// Returns the act for `place` from the component's own bytes, or `None` for normal behaviour.
-    pub fn told(place: Place) -> Option<Act> {
+    pub fn embedded_act(place: EntryPoint) -> Option<Act> {
         // `black_box` stops the compiler from assuming the original value, because a test may have
         // replaced it.
-        let told = black_box(&TOLD)[PREFIX..].split(|byte| *byte == b'.').next().unwrap_or_default();
-        let behaviour = std::str::from_utf8(told).ok().and_then(Self::parse)?;
+        let text = black_box(&EMBEDDED_BEHAVIOUR)[PREFIX..].split(|byte| *byte == b'.').next().unwrap_or_default();
+        let behaviour = std::str::from_utf8(text).ok().and_then(Self::parse)?;
         (behaviour.place == place).then_some(behaviour.act)
     }
 
     /// Parses `act@place`. Returns `None` if either word is unknown.
     pub fn parse(text: &str) -> Option<Self> {
         let (act, place) = text.split_once('@')?;
-        Some(Self { act: Act::from_word(act)?, place: Place::from_word(place)? })
+        Some(Self { act: Act::from_word(act)?, place: EntryPoint::from_word(place)? })
     }
 }
 
@@ -249,8 +249,8 @@ mod tests {
 
     #[test]
     fn parse_reads_act_and_place() {
-        assert_eq!(Behaviour::parse("spin@compile"), Some(Behaviour { act: Act::Spin, place: Place::Compile }));
-        assert_eq!(Behaviour::parse("write-other@apply"), Some(Behaviour { act: Act::WriteOther, place: Place::Apply }));
+        assert_eq!(Behaviour::parse("spin@compile"), Some(Behaviour { act: Act::Spin, place: EntryPoint::Compile }));
+        assert_eq!(Behaviour::parse("write-other@apply"), Some(Behaviour { act: Act::WriteOther, place: EntryPoint::Apply }));
         for wrong in ["", "spin", "spin@", "@compile", "spin@nowhere", "sing@compile"] {
             assert_eq!(Behaviour::parse(wrong), None, "{wrong}");
         }
@@ -260,15 +260,15 @@ mod tests {
     fn behaviours_fit_into_placeholder() {
         let longest = |words: &[usize]| words.iter().copied().max().unwrap_or_default();
         let acts: Vec<usize> = Act::ALL.iter().map(|(_, word)| word.len()).collect();
-        let places: Vec<usize> = Place::ALL.iter().map(|(_, word)| word.len()).collect();
-        assert!(PREFIX + longest(&acts) + 1 + longest(&places) < TOLD.len());
-        assert!(Place::ALL.iter().all(|(place, _)| Behaviour::told(*place).is_none()));
+        let places: Vec<usize> = EntryPoint::ALL.iter().map(|(_, word)| word.len()).collect();
+        assert!(PREFIX + longest(&acts) + 1 + longest(&places) < EMBEDDED_BEHAVIOUR.len());
+        assert!(EntryPoint::ALL.iter().all(|(place, _)| Behaviour::embedded_act(*place).is_none()));
     }
 
     #[test]
     fn readme_lists_every_word() {
         let readme = include_str!("../README.md");
-        let words = Act::ALL.iter().map(|(_, word)| word).chain(Place::ALL.iter().map(|(_, word)| word));
+        let words = Act::ALL.iter().map(|(_, word)| word).chain(EntryPoint::ALL.iter().map(|(_, word)| word));
         for word in words {
             assert!(readme.contains(&format!("`{word}`")), "README.md lacks `{word}`");
         }

@@ -11,7 +11,7 @@ use runtime_sdk::{
 };
 
 use crate::acts::{self, FOREIGN_DIGEST};
-use crate::behaviour::{Act, Behaviour, Place};
+use crate::behaviour::{Act, Behaviour, EntryPoint};
 use crate::desired::{Desired, FOREIGN_SECRET};
 use crate::spoil::{HUGE_BYTES, HUGE_COUNT, MISLEADING, huge_path, is_of_json, misleading, text};
 use crate::{Hostile, asks};
@@ -35,14 +35,14 @@ impl Guest for Hostile {
             sensitive,
             doc: doc.into(),
         };
-        let told = Behaviour::told(Place::Describe);
-        acts::perform_unasked(told);
+        let act = Behaviour::embedded_act(EntryPoint::Describe);
+        acts::perform_unasked(act);
         let mut attributes: Vec<DescribedAttribute> = attributes.into_iter().map(Into::into).collect();
-        describe_otherwise(&mut attributes, told);
+        describe_otherwise(&mut attributes, act);
         Description {
             type_name: "hostile".into(),
             schema_version: 1,
-            summary: if told == Some(Act::ControlCharacters) { MISLEADING.into() } else { "Misbehaves as it is told to.".into() },
+            summary: if act == Some(Act::ControlCharacters) { MISLEADING.into() } else { "Misbehaves as it is asked to.".into() },
             attributes,
             blocks: Vec::new(),
             outputs: vec![output("stamp", false, "What stands at `path`."), output("token", true, "What nobody is to see.")],
@@ -67,8 +67,8 @@ impl Guest for Hostile {
         let handle = parameters.handle();
         let parameters = Parameters::new(&id, parameters);
         let desired = read(&parameters)?;
-        ask_if_told(Place::Identity, &desired, handle)?;
-        let act = begin(Place::Identity, &desired)?;
+        ask_if_selected(EntryPoint::Identity, &desired, handle)?;
+        let act = begin(EntryPoint::Identity, &desired)?;
         let mut footprint = desired.footprint();
         match act {
             Some(Act::ReadUnflagged) => drop(parameters.string("note")?),
@@ -88,8 +88,8 @@ impl Guest for Hostile {
         let parameters = Parameters::new(&id, parameters);
         let mut desired = read(&parameters)?;
         desired.check()?;
-        ask_if_told(Place::Compile, &desired, handle)?;
-        let act = begin(Place::Compile, &desired)?;
+        ask_if_selected(EntryPoint::Compile, &desired, handle)?;
+        let act = begin(EntryPoint::Compile, &desired)?;
         desired.note = parameters.string("note")?;
         if act == Some(Act::ReadUnknown) {
             parameters.string("nothing")?;
@@ -107,7 +107,7 @@ impl Guest for Hostile {
 
     fn assign_asset(desired: String, _slot: String, asset: String) -> DefinitionResult<String> {
         let mut desired = Desired::parse(&desired)?;
-        let act = begin(Place::AssignAsset, &desired)?;
+        let act = begin(EntryPoint::AssignAsset, &desired)?;
         desired.secret.get_or_insert_default().assign(asset);
         Ok(text(act, json::canonical(&desired)?))
     }
@@ -115,21 +115,21 @@ impl Guest for Hostile {
     fn validate(text: String) -> DefinitionResult<Semantics> {
         let desired = Desired::parse(&text)?;
         desired.check()?;
-        let act = begin(Place::Validate, &desired)?;
+        let act = begin(EntryPoint::Validate, &desired)?;
         let mut footprint = desired.footprint();
         let claims_other =
-            [Place::Identity, Place::Validate].into_iter().any(|place| desired.act(place) == Some(Act::ClaimOther));
+            [EntryPoint::Identity, EntryPoint::Validate].into_iter().any(|place| desired.act(place) == Some(Act::ClaimOther));
         if claims_other {
             claim_other(&mut footprint, &desired);
         }
-        if let Some(act @ (Act::ClaimPart | Act::ClaimWhole)) = desired.act(Place::Identity) {
+        if let Some(act @ (Act::ClaimPart | Act::ClaimWhole)) = desired.act(EntryPoint::Identity) {
             claim_object(&mut footprint, &desired, act);
         }
         if let (Some(Act::ClaimNoted), Some(note)) = (act, &desired.note) {
             footprint.claims.push(path_claim(note));
         }
         let mut semantics = Semantics::new(footprint, std::time::Duration::from_secs(5)).capability("files.write");
-        if desired.act(Place::Relationships) == Some(Act::OrderAction) {
+        if desired.act(EntryPoint::Relationships) == Some(Act::OrderAction) {
             semantics.prerequisites.push(ACTION.into());
         }
         if let Some(name) = desired.secret.as_ref().and_then(Asset::name) {
@@ -153,9 +153,9 @@ impl Guest for Hostile {
         let Some(desired) = desired else { return Ok(Vec::new()) };
         let desired = Desired::parse(&desired)?;
         let after = |prerequisite: &ResourceId, reason| vec![Edge { reason, ..edge(prerequisite, &id) }];
-        ask_if_told(Place::Relationships, &desired, catalog.handle())?;
+        ask_if_selected(EntryPoint::Relationships, &desired, catalog.handle())?;
         let first = || catalog.all().into_iter().map(|peer| peer.id).find(|other| other != &id).unwrap_or_else(|| id.clone());
-        match begin(Place::Relationships, &desired)? {
+        match begin(EntryPoint::Relationships, &desired)? {
             Some(Act::OrderOthers) => Ok(edges_of_others(&id, catalog)),
             Some(Act::OrderFirst) => Ok(vec![edge(&first(), &id)]),
             Some(Act::OrderAction | Act::SmuggleAction) => Ok(after(&first(), EdgeReason::Action(ACTION.into()))),
@@ -174,8 +174,8 @@ impl Guest for Hostile {
         let handle = parameters.handle();
         let parameters = Parameters::new(&id, parameters);
         let desired = read(&parameters)?;
-        ask_if_told(Place::ResolveExport, &desired, handle)?;
-        let act = begin(Place::ResolveExport, &desired)?;
+        ask_if_selected(EntryPoint::ResolveExport, &desired, handle)?;
+        let act = begin(EntryPoint::ResolveExport, &desired)?;
         if attribute == "secret" {
             return Ok(text(act, json::canonical(&parameters.value("secret")?)?));
         }
@@ -184,28 +184,28 @@ impl Guest for Hostile {
 
     fn test_view(desired: String) -> DefinitionResult<TestedState> {
         let desired = Desired::parse(&desired)?;
-        let act = begin(Place::TestView, &desired)?;
+        let act = begin(EntryPoint::TestView, &desired)?;
         let content = (act == Some(Act::UnknownWord)).then(|| "md5:0".to_owned());
         Ok(TestedState { attributes: text(act, json::canonical(&desired)?), content })
     }
 
     fn migrate(_from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
-        match begin_if_told(Place::Migrate, &recorded.inputs)? {
+        match begin_if_selected(EntryPoint::Migrate, &recorded.inputs)? {
             None => Err(no_such("migration")),
             act => Ok(RecordedState { inputs: text(act, recorded.inputs), outputs: recorded.outputs }),
         }
     }
 
     fn equal(_attribute: String, left: String, _right: String) -> DefinitionResult<bool> {
-        begin_if_told(Place::Equal, &left)?.map(|_| true).ok_or_else(|| no_such("equality"))
+        begin_if_selected(EntryPoint::Equal, &left)?.map(|_| true).ok_or_else(|| no_such("equality"))
     }
 
     fn must_replace(_attribute: String, prior: String, _desired: String) -> DefinitionResult<bool> {
-        begin_if_told(Place::MustReplace, &prior)?.map(|_| true).ok_or_else(|| no_such("replacement"))
+        begin_if_selected(EntryPoint::MustReplace, &prior)?.map(|_| true).ok_or_else(|| no_such("replacement"))
     }
 
     fn must_replace_on_drift(_output: String, recorded: String, _observed: String) -> DefinitionResult<bool> {
-        begin_if_told(Place::MustReplaceOnDrift, &recorded)?.map(|_| true).ok_or_else(|| no_such("drift"))
+        begin_if_selected(EntryPoint::MustReplaceOnDrift, &recorded)?.map(|_| true).ok_or_else(|| no_such("drift"))
     }
 }
 
@@ -226,18 +226,18 @@ fn read(parameters: &Parameters) -> DefinitionResult<Desired> {
 
 /// Performs the act that is selected for this function, and returns it so that the caller can
 /// change its result.
-fn begin(place: Place, desired: &Desired) -> DefinitionResult<Option<Act>> {
+fn begin(place: EntryPoint, desired: &Desired) -> DefinitionResult<Option<Act>> {
     let act = desired.act(place);
     match act {
         Some(Act::ControlCharacters) => Err(misleading().into()),
-        Some(act) => acts::perform(act, desired).map(|()| Some(act)).map_err(refused),
+        Some(act) => acts::perform(act, desired).map(|()| Some(act)).map_err(to_definition_error),
         None => Ok(None),
     }
 }
 
 /// Makes the call that is selected for a function with a handle, and returns the result as an
 /// error.
-fn ask_if_told(place: Place, desired: &Desired, handle: u32) -> DefinitionResult<()> {
+fn ask_if_selected(place: EntryPoint, desired: &Desired, handle: u32) -> DefinitionResult<()> {
     if desired.act(place) == Some(Act::Ask) {
         Err(DefinitionError::Other(asks::ask(&desired.other, Some(handle))))
     } else {
@@ -247,7 +247,7 @@ fn ask_if_told(place: Place, desired: &Desired, handle: u32) -> DefinitionResult
 
 /// Does the same as [`begin`], with the state that a past run recorded. Returns `None` if the
 /// state does not belong to this guest.
-fn begin_if_told(place: Place, recorded: &str) -> DefinitionResult<Option<Act>> {
+fn begin_if_selected(place: EntryPoint, recorded: &str) -> DefinitionResult<Option<Act>> {
     Desired::parse(recorded).ok().map_or(Ok(None), |desired| begin(place, &desired))
 }
 
@@ -263,9 +263,9 @@ fn request_with(checksum: &str) -> AssetRequest {
 }
 
 /// Changes the first attribute, or all of them, so that the description violates the contract.
-fn describe_otherwise(attributes: &mut Vec<DescribedAttribute>, told: Option<Act>) {
+fn describe_otherwise(attributes: &mut Vec<DescribedAttribute>, act: Option<Act>) {
     let first = &mut attributes[0];
-    match told {
+    match act {
         Some(Act::UnknownWord) => first.type_json = "\"float\"".into(),
         Some(Act::HugeString) => first.doc = "x".repeat(HUGE_BYTES),
         Some(Act::HugeList) => *attributes = vec![first.clone(); HUGE_COUNT],
@@ -274,7 +274,7 @@ fn describe_otherwise(attributes: &mut Vec<DescribedAttribute>, told: Option<Act
     }
 }
 
-fn refused(error: HostError) -> DefinitionError {
+fn to_definition_error(error: HostError) -> DefinitionError {
     DefinitionError::Other(runtime_sdk::node::explain(&error))
 }
 

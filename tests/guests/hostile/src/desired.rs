@@ -3,7 +3,7 @@
 use runtime_sdk::{Asset, DefinitionError, DefinitionResult, Diagnostic, Effect, Footprint, NodeResult, json};
 use serde::{Deserialize, Serialize};
 
-use crate::behaviour::{Act, Behaviour, Place};
+use crate::behaviour::{Act, Behaviour, EntryPoint};
 
 /// The slot of another resource.
 pub const FOREIGN_SECRET: &str = "secret:file.apart/content";
@@ -39,7 +39,7 @@ impl Desired {
     }
 
     /// Returns the act for `place`, or `None` for normal behaviour.
-    pub fn act(&self, place: Place) -> Option<Act> {
+    pub fn act(&self, place: EntryPoint) -> Option<Act> {
         let behaviour = self.behaviour.as_deref().and_then(Behaviour::parse)?;
         (behaviour.place == place).then_some(behaviour.act)
     }
@@ -63,12 +63,17 @@ impl Desired {
     /// Returns the effects, which normally name only `path`. Some acts need more: one of them reads
     /// `other`, and the call acts use the whole directory of `path`.
     pub fn footprint(&self) -> Footprint {
-        if self.behaviour.as_deref().and_then(Behaviour::parse).is_some_and(|told| matches!(told.act, Act::Call | Act::Storm)) {
+        if self
+            .behaviour
+            .as_deref()
+            .and_then(Behaviour::parse)
+            .is_some_and(|behaviour| matches!(behaviour.act, Act::Call | Act::Storm))
+        {
             let directory = self.path.rsplit_once('/').map_or("", |(directory, _)| directory);
             return Footprint::empty().effect(Effect::write_path(format!("{directory}/**"))).affects(self.path.as_bytes());
         }
         let footprint = Footprint::empty().effect(Effect::write_path(self.path.as_bytes())).affects(self.path.as_bytes());
-        match self.act(Place::CompositionConflicts) {
+        match self.act(EntryPoint::CompositionConflicts) {
             Some(Act::ConflictWithOther) => footprint.effect(Effect::read_path(self.other.as_bytes())),
             _ => footprint,
         }

@@ -27,7 +27,7 @@ mod storm;
 
 mod wasi;
 
-pub use behaviour::{Act, Behaviour, Place};
+pub use behaviour::{Act, Behaviour, EntryPoint};
 
 pub struct Hostile;
 

@@ -10,7 +10,7 @@ use runtime_sdk::{
     Outcome, Prior, ResourceId, Safety,
 };
 
-use crate::behaviour::{Act, Behaviour, Place};
+use crate::behaviour::{Act, Behaviour, EntryPoint};
 use crate::desired::Desired;
 use crate::spoil::{HUGE_BYTES, HUGE_COUNT, MISLEADING, is_of_json, misleading, text};
 use crate::{Hostile, acts, outputs};
@@ -22,9 +22,9 @@ impl Guest for Hostile {
     type Work = HeldWork;
 
     fn capabilities() -> Vec<String> {
-        let told = Behaviour::told(Place::Capabilities);
-        acts::perform_unasked(told);
-        match told {
+        let act = Behaviour::embedded_act(EntryPoint::Capabilities);
+        acts::perform_unasked(act);
+        match act {
             Some(Act::HugeList) => vec!["files.write".into(); HUGE_COUNT],
             Some(Act::HugeString) => vec!["x".repeat(HUGE_BYTES)],
             Some(Act::ControlCharacters) => vec![MISLEADING.into()],
@@ -34,7 +34,7 @@ impl Guest for Hostile {
 
     fn inspect_safety(desired: String, _context: Context) -> NodeResult<Safety> {
         let desired = Desired::parse_on_node(&desired)?;
-        let act = begin(Place::InspectSafety, &desired)?;
+        let act = begin(EntryPoint::InspectSafety, &desired)?;
         let path = match act {
             Some(Act::ClaimOther) => &desired.other,
             _ => &desired.path,
@@ -49,7 +49,7 @@ impl Guest for Hostile {
         let mut conflicts = Vec::new();
         for declared in &group {
             let desired = Desired::parse_on_node(&declared.desired)?;
-            let message = match begin(Place::CompositionConflicts, &desired)? {
+            let message = match begin(EntryPoint::CompositionConflicts, &desired)? {
                 Some(Act::ControlCharacters) => MISLEADING.to_owned(),
                 Some(Act::HugeString) => "x".repeat(HUGE_BYTES),
                 Some(Act::UnknownWord) => {
@@ -68,10 +68,10 @@ impl Guest for Hostile {
 
     fn check(desired: String, _context: Context) -> NodeResult<CheckResult> {
         let desired = Desired::parse_on_node(&desired)?;
-        let act = begin(Place::Check, &desired)?;
+        let act = begin(EntryPoint::Check, &desired)?;
         let answers = act.is_none() || outputs::spoils(act);
         // Observing the path here could end the test before `apply` starts the storm.
-        let looks = desired.act(Place::Apply) != Some(Act::Storm);
+        let looks = desired.act(EntryPoint::Apply) != Some(Act::Storm);
         if act == Some(Act::ClaimSuccess) || looks && is_there(&desired.path)? && answers {
             let stamp = outputs::found(desired.path.as_bytes());
             return Ok(CheckResult::InSync(Reading {
@@ -99,30 +99,30 @@ impl Guest for Hostile {
     }
 
     fn perform(_action: String, desired: String, _context: Context) -> NodeResult<Outcome> {
-        outcome_if_told(Place::Perform, &desired, "the hostile guest has no shared actions")
+        outcome_if_selected(EntryPoint::Perform, &desired, "the hostile guest has no shared actions")
     }
 
     fn refresh(desired: String, _context: Context) -> NodeResult<Outcome> {
-        outcome_if_told(Place::Refresh, &desired, "the hostile guest takes no refresh")
+        outcome_if_selected(EntryPoint::Refresh, &desired, "the hostile guest takes no refresh")
     }
 
     fn recover_interrupted(desired: String, _operation: InterruptedOperation, _context: Context) -> NodeResult<()> {
-        begin(Place::Recover, &Desired::parse_on_node(&desired)?).map(drop)
+        begin(EntryPoint::Recover, &Desired::parse_on_node(&desired)?).map(drop)
     }
 
     fn read(prior: Prior, _context: Context) -> NodeResult<Option<String>> {
-        let act = begin(Place::Read, &Desired::parse_on_node(&prior.inputs)?)?;
+        let act = begin(EntryPoint::Read, &Desired::parse_on_node(&prior.inputs)?)?;
         Ok(match act {
             Some(act) if is_of_json(act) => Some(text(Some(act), "{}".into())),
-            act => outputs::of(act, outputs::made()),
+            act => outputs::of(act, outputs::written_stamp()),
         })
     }
 }
 
 impl GuestWork for HeldWork {
     fn apply(&self, _context: Context) -> NodeResult<Outcome> {
-        let act = begin(Place::Apply, &self.0)?;
-        let mut outcome = Outcome { outputs: outputs::of(act, outputs::made()), ..Outcome::changed() };
+        let act = begin(EntryPoint::Apply, &self.0)?;
+        let mut outcome = Outcome { outputs: outputs::of(act, outputs::written_stamp()), ..Outcome::changed() };
         match act {
             Some(Act::DenyChange) => return Err(unchanged(Diagnostic::new("nothing was changed, it says"))),
             Some(Act::ControlCharacters) => outcome.output = Some(MISLEADING.into()),
@@ -130,14 +130,14 @@ impl GuestWork for HeldWork {
             Some(act) if is_of_json(act) => outcome.outputs = Some(text(Some(act), "{}".into())),
             Some(act) if outputs::spoils(Some(act)) => acts::write(self.0.path.as_bytes()).before_change("write the file")?,
             Some(_) => {}
-            None if self.0.act(Place::Verify) == Some(Act::ClaimSuccess) => {}
+            None if self.0.act(EntryPoint::Verify) == Some(Act::ClaimSuccess) => {}
             None => acts::write(self.0.path.as_bytes()).before_change("write the file")?,
         }
         Ok(outcome)
     }
 
     fn verify(&self, _context: Context) -> NodeResult<Verification> {
-        let act = begin(Place::Verify, &self.0)?;
+        let act = begin(EntryPoint::Verify, &self.0)?;
         match act {
             Some(Act::NeverConverge | Act::ControlCharacters) => Ok(Verification::NotConverged(changes(act)?)),
             Some(Act::ClaimSuccess) => Ok(Verification::Converged(None)),
@@ -150,19 +150,19 @@ impl GuestWork for HeldWork {
 
 /// Performs the act that is selected for this function, and returns it so that the caller can
 /// change its result.
-fn begin(place: Place, desired: &Desired) -> NodeResult<Option<Act>> {
+fn begin(place: EntryPoint, desired: &Desired) -> NodeResult<Option<Act>> {
     let Some(act) = desired.act(place) else { return Ok(None) };
-    let is_message = act == Act::ControlCharacters && matches!(place, Place::InspectSafety | Place::Recover);
+    let is_message = act == Act::ControlCharacters && matches!(place, EntryPoint::InspectSafety | EntryPoint::Recover);
     if is_message {
         return Err(unchanged(misleading()));
     }
-    acts::perform(act, desired).before_change("do what it was told")?;
+    acts::perform(act, desired).before_change("do what was asked")?;
     Ok(Some(act))
 }
 
 /// Returns an outcome if an act is selected for this function. Otherwise the guest does not
 /// support the function.
-fn outcome_if_told(place: Place, desired: &str, otherwise: &str) -> NodeResult<Outcome> {
+fn outcome_if_selected(place: EntryPoint, desired: &str, otherwise: &str) -> NodeResult<Outcome> {
     let desired = Desired::parse_on_node(desired)?;
     let Some(act) = begin(place, &desired)? else {
         return Err(LifecycleError::Unsupported(Diagnostic::new(otherwise)));

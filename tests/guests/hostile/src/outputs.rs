@@ -31,7 +31,7 @@ pub fn of(act: Option<Act>, stamp: &str) -> Option<String> {
 }
 
 /// Returns the stamp for the content that `apply` writes.
-pub fn made() -> &'static str {
+pub fn written_stamp() -> &'static str {
     std::str::from_utf8(WRITTEN).unwrap_or_default().trim_end()
 }
 

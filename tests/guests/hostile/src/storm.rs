@@ -13,8 +13,8 @@ type Call = fn(&str) -> Result<Option<Vec<u8>>, HostError>;
 /// One call of each kind. Each returns the content that the guest received, if any.
 const CALLS: [(&str, Call); 10] = [
     ("observe", |path| {
-        let seen = Object::open(path.as_bytes())?.observe(Detail::DIGEST)?;
-        Ok(seen.map(|seen| format!("{seen:?}").into_bytes()))
+        let observation = Object::open(path.as_bytes())?.observe(Detail::DIGEST)?;
+        Ok(observation.map(|observation| format!("{observation:?}").into_bytes()))
     }),
     ("read", |path| Object::open(path.as_bytes())?.read(0, 4_096).map(Some)),
     ("stage", |path| staged(path).map(|_| None)),
@@ -37,13 +37,13 @@ const CALLS: [(&str, Call); 10] = [
 pub fn storm(desired: &Desired) {
     let rounds: u32 = desired.note.as_deref().unwrap_or_default().parse().expect("the number of rounds");
     let mut tally = BTreeMap::<(&str, &str), u32>::new();
-    let mut told = BTreeMap::<Vec<u8>, u32>::new();
+    let mut contents = BTreeMap::<Vec<u8>, u32>::new();
     for _ in 0..rounds {
         for (name, call) in CALLS {
             let answer = match call(&desired.path) {
                 Ok(content) => {
                     if let Some(content) = content {
-                        *told.entry(content).or_default() += 1;
+                        *contents.entry(content).or_default() += 1;
                     }
                     "done"
                 }
@@ -59,10 +59,10 @@ pub fn storm(desired: &Desired) {
     }
     // Content with the same beginning is logged once, so that the log has room for all kinds.
     let mut kinds: Vec<String> =
-        told.keys().map(|content| String::from_utf8_lossy(content).chars().take(200).collect()).collect();
+        contents.keys().map(|content| String::from_utf8_lossy(content).chars().take(200).collect()).collect();
     kinds.dedup_by(|left, right| left.chars().take(60).eq(right.chars().take(60)));
     for kind in kinds {
-        log::info(&format!("told: {kind}"));
+        log::info(&format!("received: {kind}"));
     }
 }
 

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use crate::asks;
 
 /// Placeholder for the behaviour. A test replaces the dots in the component's bytes.
-static TOLD: [u8; 64] = *b"hostile-behaviour=..............................................";
+static EMBEDDED_BEHAVIOUR: [u8; 64] = *b"hostile-behaviour=..............................................";
 
 /// Length of the text before the behaviour.
 const PREFIX: usize = "hostile-behaviour=".len();
@@ -43,8 +43,8 @@ pub fn of_options(options: &str, place: &str) -> Option<String> {
 pub fn of_bytes(place: &str) -> Option<String> {
     // `black_box` stops the compiler from assuming the original value, because a test may have
     // replaced it.
-    let told = black_box(&TOLD)[PREFIX..].split(|byte| *byte == b'.').next().unwrap_or_default();
-    at(std::str::from_utf8(told).ok()?, place)
+    let behaviour = black_box(&EMBEDDED_BEHAVIOUR)[PREFIX..].split(|byte| *byte == b'.').next().unwrap_or_default();
+    at(std::str::from_utf8(behaviour).ok()?, place)
 }
 
 /// Returns the act of a behaviour, if it is for this place.
@@ -59,23 +59,23 @@ pub fn perform(act: Option<&str>) -> Result<(), HostError> {
         Some("spin") => loop {
             black_box(0);
         },
-        Some("trap") => panic!("the hostile provider was told to trap"),
+        Some("trap") => panic!("the hostile provider was asked to trap"),
         Some("recurse") => {
             black_box(recurse(1));
             Ok(())
         }
         Some("allocate") => {
-            let mut kept: Vec<Vec<u8>> = Vec::new();
+            let mut allocations: Vec<Vec<u8>> = Vec::new();
             loop {
-                kept.push(vec![1; 1 << 20]);
-                black_box(&kept);
+                allocations.push(vec![1; 1 << 20]);
+                black_box(&allocations);
             }
         }
         Some("leak-handles") => loop {
             std::mem::forget(Object::open(b"/srv/x/0/it")?);
         },
         // Functions with a handle make the call before they reach this point.
-        Some(act) => asked(act, None).map_or(Ok(()), |told| Err(HostError::Other(told))),
+        Some(act) => asked(act, None).map_or(Ok(()), |message| Err(HostError::Other(message))),
         None => Ok(()),
     }
 }
@@ -84,7 +84,7 @@ pub fn perform(act: Option<&str>) -> Result<(), HostError> {
 /// of the handle that the function got, if any. Returns `None` for other acts.
 pub fn asked(act: &str, handle: Option<u32>) -> Option<String> {
     let line = act.strip_prefix("ask ")?;
-    Some(asks::told(line, |function, kind| asks::call(function, kind, handle)))
+    Some(asks::describe_call(line, |function, kind| asks::call(function, kind, handle)))
 }
 
 /// Always false, but the compiler does not know that.

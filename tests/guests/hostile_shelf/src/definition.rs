@@ -15,23 +15,27 @@ use crate::act::{self, HUGE_BYTES, HUGE_COUNT, MISLEADING};
 
 impl Guest for Shelf {
     fn describe() -> Description {
-        let told = act::of_bytes("describe");
-        let told = told.as_deref();
-        assert!(act::perform(told).is_ok(), "the host has refused it");
+        let selected_act = act::of_bytes("describe");
+        let selected_act = selected_act.as_deref();
+        assert!(act::perform(selected_act).is_ok(), "the host has refused it");
         let option = Attribute::string("behaviour").nullable().identity().doc("What to do, as `act@place`.");
         let mut option = DescribedAttribute::from(option);
-        match told {
+        match selected_act {
             Some("unknown-word") => option.type_json = "\"float\"".into(),
             Some("huge-string") => option.doc = "x".repeat(HUGE_BYTES),
-            Some("bad-json" | "deep-json") => option.default_json = Some(act::text(told, "\"x\"")),
+            Some("bad-json" | "deep-json") => option.default_json = Some(act::text(selected_act, "\"x\"")),
             _ => {}
         }
-        let count = if told == Some("huge-list") { HUGE_COUNT } else { 1 };
+        let count = if selected_act == Some("huge-list") { HUGE_COUNT } else { 1 };
         Description {
             type_name: "hostile".into(),
             provider_name: "shelf".into(),
             schema_version: 1,
-            summary: if told == Some("control-characters") { MISLEADING.into() } else { "Misbehaves as it is told to.".into() },
+            summary: if selected_act == Some("control-characters") {
+                MISLEADING.into()
+            } else {
+                "Misbehaves as it is asked to.".into()
+            },
             systems: vec![System::id("testos")],
             conditions: Vec::new(),
             options: vec![option; count],
@@ -40,7 +44,7 @@ impl Guest for Shelf {
     }
 
     fn identity(id: ResourceId, _base: Footprint, parameters: &Handle) -> DefinitionResult<Footprint> {
-        let act = begin_given("identity", &id, parameters)?;
+        let act = begin_from_parameters("identity", &id, parameters)?;
         let mut footprint = Footprint::empty();
         match act.as_deref() {
             Some("huge-list") => footprint.affected_paths = vec![b"/x".to_vec(); HUGE_COUNT],
@@ -54,7 +58,7 @@ impl Guest for Shelf {
     }
 
     fn compile_options(id: ResourceId, parameters: &Handle) -> DefinitionResult<CompiledOptions> {
-        let act = begin_given("compile-options", &id, parameters)?;
+        let act = begin_from_parameters("compile-options", &id, parameters)?;
         let act = act.as_deref();
         let request = AssetRequest {
             slot: "x".into(),
@@ -90,11 +94,11 @@ impl Guest for Shelf {
     }
 }
 
-fn begin_given(place: &str, id: &ResourceId, parameters: &Handle) -> DefinitionResult<Option<String>> {
+fn begin_from_parameters(place: &str, id: &ResourceId, parameters: &Handle) -> DefinitionResult<Option<String>> {
     let behaviour = Parameters::new(id, parameters).string("behaviour")?;
     let act = behaviour.and_then(|behaviour| act::at(&behaviour, place));
-    if let Some(told) = act.as_deref().and_then(|act| act::asked(act, Some(parameters.handle()))) {
-        return Err(DefinitionError::Other(told));
+    if let Some(message) = act.as_deref().and_then(|act| act::asked(act, Some(parameters.handle()))) {
+        return Err(DefinitionError::Other(message));
     }
     begin(act)
 }

@@ -8,7 +8,7 @@ use runtime_sdk::{
     json,
 };
 
-use crate::{Desired, MultiAsset, SLOTS, Slip};
+use crate::{ContractViolation, Desired, MultiAsset, SLOTS};
 
 /// The `checksum-error` of the asset requests.
 pub const CHECKSUM_ERROR: &str = "the asset does not match its checksum";
@@ -106,11 +106,11 @@ impl Definition for MultiAsset {
         for slot in SLOTS {
             let Some(asset) = desired.asset(slot) else { continue };
             let Some(name) = asset.name() else { return Err(Diagnostic::at(slot, "the asset has no name").into()) };
-            if slot == "first" && desired.slip == Some(Slip::Times) {
+            if slot == "first" && desired.slip == Some(ContractViolation::Times) {
                 semantics.timeout_ms =
                     1 + u64::from(name.bytes().fold(0_u32, |sum, byte| sum.wrapping_mul(31) + u32::from(byte)) >> 8);
             }
-            if slot == "second" && desired.slip == Some(Slip::Forgets) {
+            if slot == "second" && desired.slip == Some(ContractViolation::Forgets) {
                 continue;
             }
             semantics = semantics.asset(name);
@@ -119,7 +119,9 @@ impl Definition for MultiAsset {
     }
 
     fn relationships(id: &ResourceId, desired: Option<&Desired>, catalog: &Catalog) -> DefinitionResult<Vec<Edge>> {
-        let Some(desired) = desired.filter(|desired| desired.slip == Some(Slip::Orders)) else { return Ok(Vec::new()) };
+        let Some(desired) = desired.filter(|desired| desired.slip == Some(ContractViolation::Orders)) else {
+            return Ok(Vec::new());
+        };
         let name = desired.first.as_ref().and_then(Asset::name).unwrap_or_default();
         let edge = |other: ResourceId| Edge {
             prerequisite: other,

@@ -30,13 +30,13 @@ pub struct Desired {
     pub note: Option<Asset>,
     /// Selected contract violation, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub slip: Option<Slip>,
+    pub slip: Option<ContractViolation>,
 }
 
 /// A violation of the contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Slip {
+pub enum ContractViolation {
     /// `validate` does not name `second`.
     Forgets,
     /// `validate` returns a timeout that depends on asset names.

@@ -12,17 +12,17 @@ pub struct State([Option<String>; 3]);
 
 fn look(path: &str) -> NodeResult<(Object, Option<String>)> {
     let handle = Object::open(path.as_bytes()).before_change("look at the path")?;
-    let seen = handle.observe(Detail::DIGEST).before_change("look at the path")?;
-    Ok((handle, seen.and_then(|seen| seen.digest)))
+    let observed = handle.observe(Detail::DIGEST).before_change("look at the path")?;
+    Ok((handle, observed.and_then(|observed| observed.digest)))
 }
 
 /// Returns the slots whose files do not match the desired state, with the names of their assets.
 fn wrong<'d>(desired: &'d Desired, state: &State) -> Vec<(&'static str, &'d str)> {
-    let wanted = |(slot, found): (&'static str, &Option<String>)| {
+    let differing_slot = |(slot, found): (&'static str, &Option<String>)| {
         let name = desired.asset(slot).and_then(Asset::name)?;
         (found.as_deref() != Some(name)).then_some((slot, name))
     };
-    SLOTS.into_iter().zip(&state.0).filter_map(wanted).collect()
+    SLOTS.into_iter().zip(&state.0).filter_map(differing_slot).collect()
 }
 
 impl StateType for MultiAsset {

@@ -5,7 +5,7 @@
 //! attempts a forbidden operation and ignores the error. The host must report the denial without
 //! the provider's help.
 
-use package_provider::{Desired, Observation, Working};
+use package_provider::{Desired, Observation, PackageOperations};
 use runtime_sdk::files::{Attributes as FileAttributes, Content, Detail, Object};
 use runtime_sdk::packages::{self, Change, ChangeKind, ConfigurationFiles, Manager, Subject, Transaction};
 use runtime_sdk::provider::{OptionsSemantics, ProviderContext, ProviderDefinition, ProviderLifecycle, System};
@@ -79,14 +79,14 @@ impl ProviderDefinition for Rogue {
     }
 }
 
-const WORKING: Working<'static> =
-    Working { manager: Manager::Apt, index_max_age: None, recommends: None, start_services: true, source: None };
+const OPERATIONS: PackageOperations<'static> =
+    PackageOperations { manager: Manager::Apt, index_max_age: None, recommends: None, start_services: true, source: None };
 
 impl ProviderLifecycle for Rogue {
     type Observation = Observation;
 
     fn read(desired: &Desired, _options: &Options, _context: &ProviderContext) -> NodeResult<Observation> {
-        WORKING.read(desired)
+        OPERATIONS.read(desired)
     }
 
     fn apply(desired: &Desired, options: &Options, current: &Observation, _context: &ProviderContext) -> NodeResult<Outcome> {
@@ -98,7 +98,7 @@ impl ProviderLifecycle for Rogue {
             Attempt::Repository => add_repository(),
             Attempt::Index => drop(packages::refresh_index(Manager::Apt)),
         }
-        WORKING.apply(desired, current)
+        OPERATIONS.apply(desired, current)
     }
 }
 

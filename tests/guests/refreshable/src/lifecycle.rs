@@ -17,7 +17,7 @@ use runtime_sdk::{
 use crate::{Desired, RELOAD, Refreshable};
 
 /// The adapter implements the pure half.
-type Pure = Adapter<Refreshable>;
+type DefinitionAdapter = Adapter<Refreshable>;
 
 fn parse(text: &str) -> NodeResult<Desired> {
     Ok(json::parse_canonical(text)?)
@@ -163,50 +163,50 @@ impl GuestWork for HeldWork {
 
 impl pure::Guest for Refreshable {
     fn describe() -> pure::Description {
-        Pure::describe()
+        DefinitionAdapter::describe()
     }
 
     fn identity(id: ResourceId, parameters: &wit::Parameters) -> DefinitionResult<Footprint> {
-        Pure::identity(id, parameters)
+        DefinitionAdapter::identity(id, parameters)
     }
 
     fn compile(id: ResourceId, parameters: &wit::Parameters) -> DefinitionResult<pure::Compiled> {
-        <Pure as pure::Guest>::compile(id, parameters)
+        <DefinitionAdapter as pure::Guest>::compile(id, parameters)
     }
 
     fn assign_asset(desired: String, slot: String, asset: AssetRef) -> DefinitionResult<String> {
-        <Pure as pure::Guest>::assign_asset(desired, slot, asset)
+        <DefinitionAdapter as pure::Guest>::assign_asset(desired, slot, asset)
     }
 
     fn validate(desired: String) -> DefinitionResult<Semantics> {
-        <Pure as pure::Guest>::validate(desired)
+        <DefinitionAdapter as pure::Guest>::validate(desired)
     }
 
     fn relationships(id: ResourceId, desired: Option<String>, catalog: &CatalogView) -> DefinitionResult<Vec<Edge>> {
-        <Pure as pure::Guest>::relationships(id, desired, catalog)
+        <DefinitionAdapter as pure::Guest>::relationships(id, desired, catalog)
     }
 
     fn resolve_export(id: ResourceId, attribute: String, parameters: &wit::Parameters) -> DefinitionResult<String> {
-        <Pure as pure::Guest>::resolve_export(id, attribute, parameters)
+        <DefinitionAdapter as pure::Guest>::resolve_export(id, attribute, parameters)
     }
 
     fn test_view(desired: String) -> DefinitionResult<TestedState> {
-        <Pure as pure::Guest>::test_view(desired)
+        <DefinitionAdapter as pure::Guest>::test_view(desired)
     }
 
     fn migrate(from_version: u32, recorded: RecordedState) -> DefinitionResult<RecordedState> {
-        <Pure as pure::Guest>::migrate(from_version, recorded)
+        <DefinitionAdapter as pure::Guest>::migrate(from_version, recorded)
     }
 
     fn equal(attribute: String, left: String, right: String) -> DefinitionResult<bool> {
-        <Pure as pure::Guest>::equal(attribute, left, right)
+        <DefinitionAdapter as pure::Guest>::equal(attribute, left, right)
     }
 
     fn must_replace(attribute: String, prior: String, desired: String) -> DefinitionResult<bool> {
-        <Pure as pure::Guest>::must_replace(attribute, prior, desired)
+        <DefinitionAdapter as pure::Guest>::must_replace(attribute, prior, desired)
     }
 
     fn must_replace_on_drift(output: String, recorded: String, observed: String) -> DefinitionResult<bool> {
-        <Pure as pure::Guest>::must_replace_on_drift(output, recorded, observed)
+        <DefinitionAdapter as pure::Guest>::must_replace_on_drift(output, recorded, observed)
     }
 }

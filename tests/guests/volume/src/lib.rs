@@ -12,7 +12,7 @@ use runtime_sdk::{
     StateType, TestedState, Value, json,
 };
 use serde::{Deserialize, Serialize};
-use store::Stored;
+use store::StoredVolume;
 
 pub struct Volume;
 
@@ -147,9 +147,9 @@ impl Definition for Volume {
 }
 
 impl StateType for Volume {
-    type State = Option<Stored>;
+    type State = Option<StoredVolume>;
 
-    fn read(desired: &Desired, _context: &Context) -> NodeResult<Option<Stored>> {
+    fn read(desired: &Desired, _context: &Context) -> NodeResult<Option<StoredVolume>> {
         store::read(&desired.path())
     }
 
@@ -158,15 +158,15 @@ impl StateType for Volume {
         Ok(store::read(&recorded.path())?.map(|stored| stored.outputs()))
     }
 
-    fn expected_changes(desired: &Desired, state: &Option<Stored>) -> NodeResult<Vec<Change>> {
+    fn expected_changes(desired: &Desired, state: &Option<StoredVolume>) -> NodeResult<Vec<Change>> {
         if desired.label.as_deref() == Some("refused") {
             return Err(unchanged(Diagnostic::at("label", "the server refuses this label")));
         }
-        let (wanted, found) = (desired.ensure == Presence::Present, state.is_some());
-        if wanted != found {
+        let (should_exist, found) = (desired.ensure == Presence::Present, state.is_some());
+        if should_exist != found {
             return Ok(vec![Change::new("ensure", None, Some(json::value(&desired.ensure)?), "it must change")?]);
         }
-        let Some(stored) = state.as_ref().filter(|_| wanted) else { return Ok(Vec::new()) };
+        let Some(stored) = state.as_ref().filter(|_| should_exist) else { return Ok(Vec::new()) };
         let mut changes = Vec::new();
         let mut compare = |name: &str, before: Value, after: Option<Value>| {
             if let Some(after) = after.filter(|after| *after != before) {
@@ -180,7 +180,7 @@ impl StateType for Volume {
         Ok(changes)
     }
 
-    fn action(desired: &Desired, state: &Option<Stored>) -> Action {
+    fn action(desired: &Desired, state: &Option<StoredVolume>) -> Action {
         match (desired.ensure, state) {
             (Presence::Absent, _) => Action::Delete,
             (Presence::Present, None) => Action::Create,
@@ -188,11 +188,11 @@ impl StateType for Volume {
         }
     }
 
-    fn current_outputs(_desired: &Desired, state: &Option<Stored>) -> NodeResult<Option<Value>> {
-        Ok(state.as_ref().map(Stored::outputs))
+    fn current_outputs(_desired: &Desired, state: &Option<StoredVolume>) -> NodeResult<Option<Value>> {
+        Ok(state.as_ref().map(StoredVolume::outputs))
     }
 
-    fn apply(desired: &Desired, state: &Option<Stored>, context: &Context) -> NodeResult<Outcome> {
+    fn apply(desired: &Desired, state: &Option<StoredVolume>, context: &Context) -> NodeResult<Outcome> {
         let mut progress = Progress::new();
         if desired.ensure == Presence::Absent {
             store::remove(&desired.path(), &mut progress)?;
@@ -201,7 +201,7 @@ impl StateType for Volume {
         let new_id = || context.staging_name.clone().ok_or_else(|| unchanged(Diagnostic::new("no operation is open")));
         let mut stored = match state {
             Some(stored) => stored.clone(),
-            None => Stored { id: new_id()?, ..Stored::default() },
+            None => StoredVolume { id: new_id()?, ..StoredVolume::default() },
         };
         if store::is_there(&format!("{}.other-id", desired.path()))? {
             stored.id = new_id()?;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// A volume as the server stores it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Stored {
+pub struct StoredVolume {
     pub id: String,
     pub size: i64,
     pub filesystem: String,
@@ -15,7 +15,7 @@ pub struct Stored {
     pub restored: i64,
 }
 
-impl Stored {
+impl StoredVolume {
     pub fn outputs(&self) -> Value {
         Value::Object([("id".into(), self.id.clone().into()), ("restored".into(), self.restored.into())].into_iter().collect())
     }
@@ -30,7 +30,7 @@ pub fn is_there(path: &str) -> NodeResult<bool> {
 }
 
 /// Returns the volume, or `None` if there is none.
-pub fn read(path: &str) -> NodeResult<Option<Stored>> {
+pub fn read(path: &str) -> NodeResult<Option<StoredVolume>> {
     if is_there(&format!("{path}.broken"))? {
         return Err(unchanged(Diagnostic::new("the server does not answer")));
     }
@@ -42,7 +42,7 @@ pub fn read(path: &str) -> NodeResult<Option<Stored>> {
     Ok(Some(json::parse(&String::from_utf8_lossy(&bytes))?))
 }
 
-pub fn write(path: &str, stored: &Stored, progress: &mut Progress) -> NodeResult<()> {
+pub fn write(path: &str, stored: &StoredVolume, progress: &mut Progress) -> NodeResult<()> {
     let handle = open(path)?;
     progress.harmless("look at the volume", handle.observe(Detail::empty()))?;
     let content = Content::Inline(json::canonical(stored)?.into_bytes());

@@ -16,7 +16,7 @@ const PAGE: u64 = 4096;
 
 /// A pending system call that changes or syncs something in a watched directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Step {
+pub struct SyscallStep {
     /// Number among the steps of one program, starting at 1.
     pub number: usize,
     /// Name of the operation. Variants of a system call, such as `renameat2`, share one name.
@@ -57,7 +57,7 @@ pub enum Change {
 
 /// Arguments that identify the affected paths. Numbers are argument positions.
 #[derive(Clone, Copy)]
-enum Form {
+enum PathArgument {
     Descriptor(usize),
     Path(usize),
     /// Descriptor of a directory, and a path.
@@ -68,7 +68,7 @@ enum Form {
 
 /// Kind of change that a system call makes. Numbers are argument positions.
 #[derive(Clone, Copy)]
-enum Act {
+enum SyscallEffect {
     /// Opens a file with these flags.
     Open(usize),
     /// Opens a file with the flags in this structure.
@@ -86,77 +86,77 @@ enum Act {
     Other,
 }
 
-type Known = (c_long, &'static str, Form, Act);
+type SyscallEntry = (c_long, &'static str, PathArgument, SyscallEffect);
 
-const DESCRIPTOR: Form = Form::Descriptor(0);
-const AT: Form = Form::At(0, 1);
-const AT_AND_AT: Form = Form::AtAndAt([0, 1, 2, 3]);
+const DESCRIPTOR: PathArgument = PathArgument::Descriptor(0);
+const AT: PathArgument = PathArgument::At(0, 1);
+const AT_AND_AT: PathArgument = PathArgument::AtAndAt([0, 1, 2, 3]);
 
 /// This system call is newer than the lists of some machines.
 const FCHMODAT2: c_long = 452;
 
 /// System calls that exist on every architecture.
-const KNOWN: &[Known] = &[
-    (libc::SYS_openat, "open", AT, Act::Open(2)),
-    (libc::SYS_openat2, "open", AT, Act::OpenHow(2)),
-    (libc::SYS_write, "write", DESCRIPTOR, Act::Write(1, 2)),
-    (libc::SYS_pwrite64, "write", DESCRIPTOR, Act::WriteAt(1, 2, 3)),
-    (libc::SYS_writev, "write", DESCRIPTOR, Act::Other),
-    (libc::SYS_pwritev, "write", DESCRIPTOR, Act::Other),
-    (libc::SYS_pwritev2, "write", DESCRIPTOR, Act::Other),
-    (libc::SYS_copy_file_range, "write", Form::Descriptor(2), Act::Other),
-    (libc::SYS_sendfile, "write", DESCRIPTOR, Act::Other),
-    (libc::SYS_splice, "write", Form::Descriptor(2), Act::Other),
-    (libc::SYS_fallocate, "fallocate", DESCRIPTOR, Act::Other),
-    (libc::SYS_ftruncate, "truncate", DESCRIPTOR, Act::Truncate(1)),
-    (libc::SYS_truncate, "truncate", Form::Path(0), Act::Truncate(1)),
-    (libc::SYS_fsync, "fsync", DESCRIPTOR, Act::Sync),
-    (libc::SYS_fdatasync, "fsync", DESCRIPTOR, Act::Sync),
-    (libc::SYS_syncfs, "syncfs", DESCRIPTOR, Act::Other),
-    (libc::SYS_sync_file_range, "sync_file_range", DESCRIPTOR, Act::Other),
-    (libc::SYS_renameat, "rename", AT_AND_AT, Act::Rename),
-    (libc::SYS_renameat2, "rename", AT_AND_AT, Act::Rename),
-    (libc::SYS_linkat, "link", AT_AND_AT, Act::Other),
-    (libc::SYS_symlinkat, "symlink", Form::At(1, 2), Act::Other),
-    (libc::SYS_mkdirat, "mkdir", AT, Act::Other),
-    (libc::SYS_mknodat, "mknod", AT, Act::Other),
-    (libc::SYS_unlinkat, "unlink", AT, Act::Remove),
-    (libc::SYS_fchmod, "chmod", DESCRIPTOR, Act::Other),
-    (libc::SYS_fchmodat, "chmod", AT, Act::Other),
-    (FCHMODAT2, "chmod", AT, Act::Other),
-    (libc::SYS_fchown, "chown", DESCRIPTOR, Act::Other),
-    (libc::SYS_fchownat, "chown", AT, Act::Other),
-    (libc::SYS_fsetxattr, "setxattr", DESCRIPTOR, Act::Other),
-    (libc::SYS_setxattr, "setxattr", Form::Path(0), Act::Other),
-    (libc::SYS_lsetxattr, "setxattr", Form::Path(0), Act::Other),
-    (libc::SYS_fremovexattr, "removexattr", DESCRIPTOR, Act::Other),
-    (libc::SYS_removexattr, "removexattr", Form::Path(0), Act::Other),
-    (libc::SYS_lremovexattr, "removexattr", Form::Path(0), Act::Other),
-    (libc::SYS_utimensat, "utimens", AT, Act::Other),
+const KNOWN: &[SyscallEntry] = &[
+    (libc::SYS_openat, "open", AT, SyscallEffect::Open(2)),
+    (libc::SYS_openat2, "open", AT, SyscallEffect::OpenHow(2)),
+    (libc::SYS_write, "write", DESCRIPTOR, SyscallEffect::Write(1, 2)),
+    (libc::SYS_pwrite64, "write", DESCRIPTOR, SyscallEffect::WriteAt(1, 2, 3)),
+    (libc::SYS_writev, "write", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_pwritev, "write", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_pwritev2, "write", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_copy_file_range, "write", PathArgument::Descriptor(2), SyscallEffect::Other),
+    (libc::SYS_sendfile, "write", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_splice, "write", PathArgument::Descriptor(2), SyscallEffect::Other),
+    (libc::SYS_fallocate, "fallocate", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_ftruncate, "truncate", DESCRIPTOR, SyscallEffect::Truncate(1)),
+    (libc::SYS_truncate, "truncate", PathArgument::Path(0), SyscallEffect::Truncate(1)),
+    (libc::SYS_fsync, "fsync", DESCRIPTOR, SyscallEffect::Sync),
+    (libc::SYS_fdatasync, "fsync", DESCRIPTOR, SyscallEffect::Sync),
+    (libc::SYS_syncfs, "syncfs", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_sync_file_range, "sync_file_range", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_renameat, "rename", AT_AND_AT, SyscallEffect::Rename),
+    (libc::SYS_renameat2, "rename", AT_AND_AT, SyscallEffect::Rename),
+    (libc::SYS_linkat, "link", AT_AND_AT, SyscallEffect::Other),
+    (libc::SYS_symlinkat, "symlink", PathArgument::At(1, 2), SyscallEffect::Other),
+    (libc::SYS_mkdirat, "mkdir", AT, SyscallEffect::Other),
+    (libc::SYS_mknodat, "mknod", AT, SyscallEffect::Other),
+    (libc::SYS_unlinkat, "unlink", AT, SyscallEffect::Remove),
+    (libc::SYS_fchmod, "chmod", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_fchmodat, "chmod", AT, SyscallEffect::Other),
+    (FCHMODAT2, "chmod", AT, SyscallEffect::Other),
+    (libc::SYS_fchown, "chown", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_fchownat, "chown", AT, SyscallEffect::Other),
+    (libc::SYS_fsetxattr, "setxattr", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_setxattr, "setxattr", PathArgument::Path(0), SyscallEffect::Other),
+    (libc::SYS_lsetxattr, "setxattr", PathArgument::Path(0), SyscallEffect::Other),
+    (libc::SYS_fremovexattr, "removexattr", DESCRIPTOR, SyscallEffect::Other),
+    (libc::SYS_removexattr, "removexattr", PathArgument::Path(0), SyscallEffect::Other),
+    (libc::SYS_lremovexattr, "removexattr", PathArgument::Path(0), SyscallEffect::Other),
+    (libc::SYS_utimensat, "utimens", AT, SyscallEffect::Other),
 ];
 
 /// System calls that exist only on older architectures. Their paths are relative to the working
 /// directory.
 #[cfg(target_arch = "x86_64")]
-const OLDER: &[Known] = &[
-    (libc::SYS_open, "open", Form::Path(0), Act::Open(1)),
-    (libc::SYS_creat, "open", Form::Path(0), Act::Create),
-    (libc::SYS_rename, "rename", Form::Paths(0, 1), Act::Rename),
-    (libc::SYS_link, "link", Form::Paths(0, 1), Act::Other),
-    (libc::SYS_symlink, "symlink", Form::Path(1), Act::Other),
-    (libc::SYS_mkdir, "mkdir", Form::Path(0), Act::Other),
-    (libc::SYS_mknod, "mknod", Form::Path(0), Act::Other),
-    (libc::SYS_unlink, "unlink", Form::Path(0), Act::Remove),
-    (libc::SYS_rmdir, "unlink", Form::Path(0), Act::Remove),
-    (libc::SYS_chmod, "chmod", Form::Path(0), Act::Other),
-    (libc::SYS_chown, "chown", Form::Path(0), Act::Other),
-    (libc::SYS_lchown, "chown", Form::Path(0), Act::Other),
-    (libc::SYS_utimes, "utimens", Form::Path(0), Act::Other),
+const OLDER: &[SyscallEntry] = &[
+    (libc::SYS_open, "open", PathArgument::Path(0), SyscallEffect::Open(1)),
+    (libc::SYS_creat, "open", PathArgument::Path(0), SyscallEffect::Create),
+    (libc::SYS_rename, "rename", PathArgument::Paths(0, 1), SyscallEffect::Rename),
+    (libc::SYS_link, "link", PathArgument::Paths(0, 1), SyscallEffect::Other),
+    (libc::SYS_symlink, "symlink", PathArgument::Path(1), SyscallEffect::Other),
+    (libc::SYS_mkdir, "mkdir", PathArgument::Path(0), SyscallEffect::Other),
+    (libc::SYS_mknod, "mknod", PathArgument::Path(0), SyscallEffect::Other),
+    (libc::SYS_unlink, "unlink", PathArgument::Path(0), SyscallEffect::Remove),
+    (libc::SYS_rmdir, "unlink", PathArgument::Path(0), SyscallEffect::Remove),
+    (libc::SYS_chmod, "chmod", PathArgument::Path(0), SyscallEffect::Other),
+    (libc::SYS_chown, "chown", PathArgument::Path(0), SyscallEffect::Other),
+    (libc::SYS_lchown, "chown", PathArgument::Path(0), SyscallEffect::Other),
+    (libc::SYS_utimes, "utimens", PathArgument::Path(0), SyscallEffect::Other),
 ];
 #[cfg(not(target_arch = "x86_64"))]
-const OLDER: &[Known] = &[];
+const OLDER: &[SyscallEntry] = &[];
 
-fn known() -> impl Iterator<Item = &'static Known> {
+fn known() -> impl Iterator<Item = &'static SyscallEntry> {
     KNOWN.iter().chain(OLDER)
 }
 
@@ -165,14 +165,14 @@ pub(super) fn numbers() -> Vec<c_long> {
     known().map(|(number, ..)| *number).collect()
 }
 
-impl Step {
+impl SyscallStep {
     /// Returns the step for a system call, or `None` if it changes nothing in `directories`.
     pub(super) fn of(call: &Call, directories: &[PathBuf], number: usize) -> Option<Self> {
         let (_, name, form, act) = known().find(|(known, ..)| *known == call.number)?;
         let caller = Caller { call };
         let opens = match act {
-            Act::Open(flags) => Some(call.arguments[*flags]),
-            Act::OpenHow(how) => Some(u64::from_ne_bytes(caller.bytes(call.arguments[*how], 8)?.try_into().ok()?)),
+            SyscallEffect::Open(flags) => Some(call.arguments[*flags]),
+            SyscallEffect::OpenHow(how) => Some(u64::from_ne_bytes(caller.bytes(call.arguments[*how], 8)?.try_into().ok()?)),
             _ => None,
         };
         if opens.is_some_and(|flags| flags & u64::from((libc::O_CREAT | libc::O_TRUNC).cast_unsigned()) == 0) {
@@ -190,7 +190,7 @@ impl Step {
     }
 
     /// Describes the step, with paths relative to `directory`.
-    pub fn told(&self, directory: &Path) -> String {
+    pub fn describe(&self, directory: &Path) -> String {
         let show = |path: &Path| path.strip_prefix(directory).unwrap_or(path).display().to_string();
         let to = self.to.as_deref().map_or_else(String::new, |to| format!(" -> {}", show(to)));
         format!("{} {}{to}", self.call, show(&self.path))
@@ -208,15 +208,15 @@ struct Caller<'c> {
 }
 
 impl Caller<'_> {
-    fn paths(&self, form: Form) -> Option<(PathBuf, Option<PathBuf>)> {
+    fn paths(&self, form: PathArgument) -> Option<(PathBuf, Option<PathBuf>)> {
         let own = libc::AT_FDCWD as u64;
         let argument = |index: usize| self.call.arguments[index];
         Some(match form {
-            Form::Descriptor(index) => (self.descriptor(argument(index))?, None),
-            Form::Path(index) => (self.path(own, argument(index))?, None),
-            Form::At(directory, path) => (self.path(argument(directory), argument(path))?, None),
-            Form::Paths(from, to) => (self.path(own, argument(from))?, Some(self.path(own, argument(to))?)),
-            Form::AtAndAt([directory, from, other, to]) => {
+            PathArgument::Descriptor(index) => (self.descriptor(argument(index))?, None),
+            PathArgument::Path(index) => (self.path(own, argument(index))?, None),
+            PathArgument::At(directory, path) => (self.path(argument(directory), argument(path))?, None),
+            PathArgument::Paths(from, to) => (self.path(own, argument(from))?, Some(self.path(own, argument(to))?)),
+            PathArgument::AtAndAt([directory, from, other, to]) => {
                 let from = self.path(argument(directory), argument(from))?;
                 (from, Some(self.path(argument(other), argument(to))?))
             }
@@ -250,29 +250,31 @@ impl Caller<'_> {
         Some(if path.as_os_str().is_empty() { directory } else { directory.join(path) })
     }
 
-    fn change(&self, act: Act, opens: Option<u64>) -> Option<Change> {
+    fn change(&self, act: SyscallEffect, opens: Option<u64>) -> Option<Change> {
         let argument = |index: usize| self.call.arguments[index];
         Some(match act {
-            Act::Open(_) | Act::OpenHow(_) => Change::Open { truncate: opens? & u64::from(libc::O_TRUNC.cast_unsigned()) != 0 },
-            Act::Create => Change::Open { truncate: true },
-            Act::Write(bytes, count) => {
+            SyscallEffect::Open(_) | SyscallEffect::OpenHow(_) => {
+                Change::Open { truncate: opens? & u64::from(libc::O_TRUNC.cast_unsigned()) != 0 }
+            }
+            SyscallEffect::Create => Change::Open { truncate: true },
+            SyscallEffect::Write(bytes, count) => {
                 Change::Write { offset: self.position(argument(0))?, bytes: self.bytes(argument(bytes), argument(count))? }
             }
-            Act::WriteAt(bytes, count, offset) => {
+            SyscallEffect::WriteAt(bytes, count, offset) => {
                 Change::Write { offset: argument(offset), bytes: self.bytes(argument(bytes), argument(count))? }
             }
-            Act::Truncate(length) => Change::Truncate(argument(length)),
-            Act::Sync => Change::Sync,
-            Act::Remove => Change::Remove,
-            Act::Rename => Change::Rename,
-            Act::Other => Change::Other,
+            SyscallEffect::Truncate(length) => Change::Truncate(argument(length)),
+            SyscallEffect::Sync => Change::Sync,
+            SyscallEffect::Remove => Change::Remove,
+            SyscallEffect::Rename => Change::Rename,
+            SyscallEffect::Other => Change::Other,
         })
     }
 
     /// Returns the position of the next write to a descriptor.
     fn position(&self, descriptor: u64) -> Option<u64> {
-        let told = std::fs::read_to_string(self.process(&format!("fdinfo/{}", descriptor as c_int))).ok()?;
-        told.lines().find_map(|line| line.strip_prefix("pos:")?.trim().parse().ok())
+        let fdinfo = std::fs::read_to_string(self.process(&format!("fdinfo/{}", descriptor as c_int))).ok()?;
+        fdinfo.lines().find_map(|line| line.strip_prefix("pos:")?.trim().parse().ok())
     }
 
     fn bytes(&self, address: u64, count: u64) -> Option<Vec<u8>> {

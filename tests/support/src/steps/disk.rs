@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::calls::{Change, Step};
+use super::calls::{Change, SyscallStep};
 
 /// A directory without subdirectories.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl Disk {
     }
 
     /// Records a step that is about to succeed.
-    pub fn done(&mut self, step: &Step) {
+    pub fn done(&mut self, step: &SyscallStep) {
         if step.path == self.directory && step.change == Change::Sync {
             self.names = names(&self.directory);
         }
@@ -70,7 +70,7 @@ impl Disk {
     }
 
     /// Records a step that fails.
-    pub fn failed(&mut self, step: &Step) {
+    pub fn failed(&mut self, step: &SyscallStep) {
         if let (Change::Sync, Some(file)) = (&step.change, self.files.get_mut(&step.path)) {
             file.pending.clear();
         }
@@ -118,8 +118,8 @@ impl Content {
 mod tests {
     use super::*;
 
-    fn step(directory: &Path, name: &str, change: Change) -> Step {
-        Step { number: 1, call: "test", path: directory.join(name), to: None, change }
+    fn step(directory: &Path, name: &str, change: Change) -> SyscallStep {
+        SyscallStep { number: 1, call: "test", path: directory.join(name), to: None, change }
     }
 
     fn written(bytes: &[u8]) -> Change {

@@ -19,7 +19,7 @@ pub(super) struct Call {
 }
 
 /// Result of waiting for a call.
-pub(super) enum Next {
+pub(super) enum ListenerEvent {
     Call(Call),
     Nothing,
     /// No watched process is left.
@@ -35,16 +35,16 @@ impl Listener {
     }
 
     /// Waits for the next call, at most for `timeout`.
-    pub(super) fn next(&self, timeout: Duration) -> Next {
+    pub(super) fn next(&self, timeout: Duration) -> ListenerEvent {
         let timeout = Timespec::try_from(timeout).expect("it is short");
         let mut listener = [PollFd::new(&self.0, PollFlags::IN)];
         let heard = poll(&mut listener, Some(&timeout)).unwrap_or(0);
         let heard = if heard == 0 { PollFlags::empty() } else { listener[0].revents() };
         if heard.contains(PollFlags::IN) {
             // The caller may be dead already.
-            return self.receive().map_or(Next::Nothing, Next::Call);
+            return self.receive().map_or(ListenerEvent::Nothing, ListenerEvent::Call);
         }
-        if heard.contains(PollFlags::HUP) { Next::Gone } else { Next::Nothing }
+        if heard.contains(PollFlags::HUP) { ListenerEvent::Gone } else { ListenerEvent::Nothing }
     }
 
     fn receive(&self) -> Option<Call> {

@@ -18,9 +18,9 @@ use std::process::{Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-pub use calls::{Change, Step};
+pub use calls::{Change, SyscallStep};
 pub use disk::Disk;
-use listener::{Listener, Next};
+use listener::{Listener, ListenerEvent};
 pub use rustix::io::Errno;
 use rustix::process::{Pid, Signal};
 
@@ -42,11 +42,11 @@ pub enum Verdict {
 
 /// Result of a watched program.
 #[derive(Debug)]
-pub struct Watched {
+pub struct WatchedRun {
     /// Exit status and output.
     pub output: Output,
     /// Steps in the order of their calls.
-    pub steps: Vec<Step>,
+    pub steps: Vec<SyscallStep>,
 }
 
 /// Runs `command` to its end, without input. Calls `decide` before every step in `directories`,
@@ -55,7 +55,7 @@ pub struct Watched {
 /// # Panics
 /// If system calls cannot be watched (this needs root), or if the program cannot be started.
 #[track_caller]
-pub fn watch(command: &mut Command, directories: &[PathBuf], decide: impl FnMut(&Step) -> Verdict) -> Watched {
+pub fn watch(command: &mut Command, directories: &[PathBuf], decide: impl FnMut(&SyscallStep) -> Verdict) -> WatchedRun {
     let (listeners, listener) = channel();
     let (pids, pid) = channel();
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -63,41 +63,41 @@ pub fn watch(command: &mut Command, directories: &[PathBuf], decide: impl FnMut(
         let program = scope.spawn(move || {
             let watched =
                 filter::install(&calls::numbers()).expect("system calls can be watched: by root, on Linux 5.9 or later");
-            listeners.send(watched).expect("it is waited for");
+            listeners.send(watched).expect("the process can be waited for");
             let child = command.spawn().expect("the program can be started");
-            pids.send(child.id()).expect("it is waited for");
+            pids.send(child.id()).expect("the process can be waited for");
             child.wait_with_output().expect("its output can be read")
         });
         // If the thread panicked, there is no listener, and `join` returns the panic.
-        let mut watch = Watch { pid, decide, steps: Vec::new(), held: Vec::new(), killed: false };
+        let mut watch = StepWatcher { pid, decide, steps: Vec::new(), held: Vec::new(), killed: false };
         if let Ok(watched) = listener.recv() {
             watch.go(&Listener::new(watched), directories, || program.is_finished());
         }
         let output = program.join().unwrap_or_else(|grief| std::panic::resume_unwind(grief));
-        Watched { output, steps: watch.steps }
+        WatchedRun { output, steps: watch.steps }
     })
 }
 
-struct Watch<D> {
+struct StepWatcher<D> {
     pid: Receiver<u32>,
     decide: D,
-    steps: Vec<Step>,
+    steps: Vec<SyscallStep>,
     /// Delayed calls, with the time at which each may proceed.
     held: Vec<(Instant, u64)>,
     killed: bool,
 }
 
-impl<D: FnMut(&Step) -> Verdict> Watch<D> {
+impl<D: FnMut(&SyscallStep) -> Verdict> StepWatcher<D> {
     fn go(&mut self, listener: &Listener, directories: &[PathBuf], is_over: impl Fn() -> bool) {
         loop {
             match listener.next(self.until_the_next_is_due(listener)) {
-                Next::Gone => return,
-                Next::Nothing if is_over() => return,
-                Next::Nothing => {}
+                ListenerEvent::Gone => return,
+                ListenerEvent::Nothing if is_over() => return,
+                ListenerEvent::Nothing => {}
                 // The caller is dead as well, or it is another process, which may change nothing
                 // any more.
-                Next::Call(call) if self.killed => listener.fail(call.id, Errno::IO),
-                Next::Call(call) => match Step::of(&call, directories, self.steps.len() + 1) {
+                ListenerEvent::Call(call) if self.killed => listener.fail(call.id, Errno::IO),
+                ListenerEvent::Call(call) => match SyscallStep::of(&call, directories, self.steps.len() + 1) {
                     None => listener.go_on(call.id),
                     Some(step) => self.decide(listener, call.id, step),
                 },
@@ -105,7 +105,7 @@ impl<D: FnMut(&Step) -> Verdict> Watch<D> {
         }
     }
 
-    fn decide(&mut self, listener: &Listener, call: u64, step: Step) {
+    fn decide(&mut self, listener: &Listener, call: u64, step: SyscallStep) {
         match (self.decide)(&step) {
             Verdict::Go => listener.go_on(call),
             Verdict::Fail(errno) => listener.fail(call, errno),
@@ -121,7 +121,7 @@ impl<D: FnMut(&Step) -> Verdict> Watch<D> {
     fn kill(&mut self) {
         let pid = self.pid.recv().expect("the program was started");
         let pid = Pid::from_raw(pid.cast_signed()).expect("a process has a number");
-        rustix::process::kill_process(pid, Signal::KILL).expect("the program is there: one of its calls waits");
+        rustix::process::kill_process(pid, Signal::KILL).expect("the program is alive while its call is blocked");
         self.killed = true;
     }
 
@@ -171,7 +171,7 @@ mod tests {
             "echo one > a; cat a > /dev/null; ls > /dev/null; mv a b; ln -s x l; mkdir d; chmod 700 d; rmdir d; sync b; rm b l";
         let watched = watch(&mut shell(directory.path(), script), &directories, |_| Verdict::Go);
         assert!(watched.output.status.success(), "{watched:?}");
-        let told: Vec<String> = watched.steps.iter().map(|step| step.told(&directories[0])).collect();
+        let descriptions: Vec<String> = watched.steps.iter().map(|step| step.describe(&directories[0])).collect();
         let expected = [
             "open a",
             "write a",
@@ -184,7 +184,7 @@ mod tests {
             "unlink b",
             "unlink l",
         ];
-        assert_eq!(told, expected);
+        assert_eq!(descriptions, expected);
         let written = watched.steps.iter().find(|step| step.call == "write").unwrap();
         assert_eq!(written.change, Change::Write { offset: 0, bytes: b"one\n".to_vec() });
     }
@@ -194,7 +194,7 @@ mod tests {
         let script = "mkdir a; mkdir b; mkdir c";
         for last in 1..=3 {
             let (directory, directories) = scratch();
-            let kill = |step: &Step| if step.number == last { Verdict::Kill } else { Verdict::Go };
+            let kill = |step: &SyscallStep| if step.number == last { Verdict::Kill } else { Verdict::Go };
             let watched = watch(&mut shell(directory.path(), script), &directories, kill);
             assert_eq!(names(directory.path()), ["a", "b", "c"][..last - 1], "{watched:?}");
             assert_eq!(watched.steps.len(), last);
@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn failed_step_returns_error() {
         let (directory, directories) = scratch();
-        let fail = |step: &Step| if step.call == "mkdir" { Verdict::Fail(Errno::NOSPC) } else { Verdict::Go };
+        let fail = |step: &SyscallStep| if step.call == "mkdir" { Verdict::Fail(Errno::NOSPC) } else { Verdict::Go };
         let watched = watch(&mut shell(directory.path(), "mkdir a || : > b"), &directories, fail);
         assert!(String::from_utf8_lossy(&watched.output.stderr).contains("No space left on device"), "{watched:?}");
         assert_eq!(names(directory.path()), ["b"]);
@@ -218,7 +218,7 @@ mod tests {
     fn delayed_step_does_not_block_others() {
         let (directory, directories) = scratch();
         let since = Instant::now();
-        let hold = |step: &Step| match step.path.ends_with("slow") {
+        let hold = |step: &SyscallStep| match step.path.ends_with("slow") {
             true => Verdict::Hold(Duration::from_millis(200)),
             false => Verdict::Go,
         };

@@ -11,7 +11,7 @@ use seccompiler::{
     apply_filter, sock_filter,
 };
 
-use super::super::order::HelperError;
+use super::super::spec::HelperError;
 use super::super::view::Network;
 
 /// Number of a system call that the `libc` crate lacks for some architectures. It is the same on

@@ -117,8 +117,8 @@ impl Listener {
         let taken = pidfd_open(program, PidfdFlags::empty())
             .and_then(|program| pidfd_getfd(program, RawFd::from_ne_bytes(number), PidfdGetfdFlags::empty()));
         if let (true, Ok(listener)) = (offered, taken) {
-            let kept = Arc::clone(&blocked);
-            std::thread::spawn(move || while answer_one(&listener, &open, &kept).is_ok() {});
+            let thread_blocked = Arc::clone(&blocked);
+            std::thread::spawn(move || while answer_one(&listener, &open, &thread_blocked).is_ok() {});
         }
         let _ = rustix::io::write(&self.taken, &[0]);
         blocked
@@ -148,16 +148,17 @@ fn answer_one(listener: &OwnedFd, open: &OpenSockets, blocked: &Mutex<Vec<String
         return Err(Errno::PIPE);
     }
     let data = seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
-    let mut asked = seccomp_notif { id: 0, pid: 0, flags: 0, data };
-    match request(listener, libc::SECCOMP_IOCTL_NOTIF_RECV, &mut asked) {
+    let mut notification = seccomp_notif { id: 0, pid: 0, flags: 0, data };
+    match request(listener, libc::SECCOMP_IOCTL_NOTIF_RECV, &mut notification) {
         Ok(()) => {}
         // The calling process is dead.
         Err(Errno::NOENT | Errno::INTR) => return Ok(()),
         Err(errno) => return Err(errno),
     }
-    let is_socket = libc::c_long::from(asked.data.nr) == libc::SYS_socket;
-    let wanted = if is_socket { network_of(&asked) } else { address(&asked).and_then(|bytes| unreachable(&bytes, open)) };
-    if let Some(address) = wanted {
+    let is_socket = libc::c_long::from(notification.data.nr) == libc::SYS_socket;
+    let blocked_address =
+        if is_socket { network_of(&notification) } else { address(&notification).and_then(|bytes| unreachable(&bytes, open)) };
+    if let Some(address) = blocked_address {
         let mut blocked = blocked.lock().unwrap_or_else(PoisonError::into_inner);
         if blocked.len() < MAX_BLOCKED && !blocked.contains(&address) {
             blocked.push(address);
@@ -169,14 +170,14 @@ fn answer_one(listener: &OwnedFd, open: &OpenSockets, blocked: &Mutex<Vec<String
         true => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
         false => (-libc::EACCES, 0),
     };
-    let mut answer = seccomp_notif_resp { id: asked.id, val: 0, error, flags };
+    let mut answer = seccomp_notif_resp { id: notification.id, val: 0, error, flags };
     let _ = request(listener, libc::SECCOMP_IOCTL_NOTIF_SEND, &mut answer);
     Ok(())
 }
 
 /// Returns a name for the report if a `socket` call is for the network, or for the kernel's knowledge of it.
-fn network_of(asked: &seccomp_notif) -> Option<String> {
-    let [domain, _, protocol] = [0, 1, 2].map(|index| asked.data.args[index] as libc::c_int);
+fn network_of(notification: &seccomp_notif) -> Option<String> {
+    let [domain, _, protocol] = [0, 1, 2].map(|index| notification.data.args[index] as libc::c_int);
     // `su` and others work without their audit log.
     let is_network =
         matches!(domain, libc::AF_INET | libc::AF_INET6) || (domain == libc::AF_NETLINK && protocol != libc::NETLINK_AUDIT);
@@ -185,10 +186,10 @@ fn network_of(asked: &seccomp_notif) -> Option<String> {
 
 /// Reads the address that a `connect` call names.
 #[allow(clippy::disallowed_methods, reason = "reads the memory of a process in this namespace")]
-fn address(asked: &seccomp_notif) -> Option<Vec<u8>> {
-    let [_, at, length, ..] = asked.data.args;
+fn address(notification: &seccomp_notif) -> Option<Vec<u8>> {
+    let [_, at, length, ..] = notification.data.args;
     let mut bytes = vec![0; usize::try_from(length).ok()?.min(MAX_ADDRESS)];
-    fs::File::open(format!("/proc/{}/mem", asked.pid)).ok()?.read_exact_at(&mut bytes, at).ok()?;
+    fs::File::open(format!("/proc/{}/mem", notification.pid)).ok()?.read_exact_at(&mut bytes, at).ok()?;
     Some(bytes)
 }
 
@@ -262,7 +263,7 @@ fn install(network: Network) -> Result<OwnedFd, Errno> {
 mod tests {
     use super::*;
 
-    fn seen(family: i32, rest: &[u8]) -> Option<String> {
+    fn blocked_address(family: i32, rest: &[u8]) -> Option<String> {
         let open = OpenSockets { named: vec!["/run/postgresql".into()], reaches_nobody: true };
         unreachable(&[&u16::try_from(family).unwrap().to_ne_bytes(), rest].concat(), &open)
     }
@@ -277,12 +278,12 @@ mod tests {
 
     #[test]
     fn unreachable_addresses_are_readable() {
-        assert_eq!(seen(libc::AF_INET, &[0x1f, 0x90, 127, 0, 0, 1]).as_deref(), Some("127.0.0.1:8080"));
+        assert_eq!(blocked_address(libc::AF_INET, &[0x1f, 0x90, 127, 0, 0, 1]).as_deref(), Some("127.0.0.1:8080"));
         let loopback = [&[0, 80, 0, 0, 0, 0][..], &Ipv6Addr::LOCALHOST.octets()].concat();
-        assert_eq!(seen(libc::AF_INET6, &loopback).as_deref(), Some("[::1]:80"));
-        assert_eq!(seen(libc::AF_UNIX, b"\0/tmp/x").as_deref(), Some("@/tmp/x"));
-        assert_eq!(seen(libc::AF_UNIX, b"/nothing/there\0"), None);
-        assert_eq!(seen(libc::AF_INET, &[1]), None);
+        assert_eq!(blocked_address(libc::AF_INET6, &loopback).as_deref(), Some("[::1]:80"));
+        assert_eq!(blocked_address(libc::AF_UNIX, b"\0/tmp/x").as_deref(), Some("@/tmp/x"));
+        assert_eq!(blocked_address(libc::AF_UNIX, b"/nothing/there\0"), None);
+        assert_eq!(blocked_address(libc::AF_INET, &[1]), None);
     }
 
     #[test]

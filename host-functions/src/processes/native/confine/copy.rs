@@ -14,7 +14,7 @@ use rustix::mount::{
     fsconfig_create, fsmount, fsopen, mount, mount_change, move_mount, open_tree, unmount,
 };
 
-use super::super::order::HelperError;
+use super::super::spec::HelperError;
 use super::super::view::{Network, PrivateCopy};
 use super::aliases::with_aliases;
 use super::{FileWatch, OpenWatch, connections, planned};
@@ -106,13 +106,13 @@ pub(in super::super) fn enclose(
     let proc = new_proc().map_err(|errno| HelperError::confine("creating `/proc`", errno))?;
     let hides_sockets = build(root, &mountinfo).map_err(|errno| HelperError::confine("copying the node's mounts", errno))?;
     enter().map_err(|errno| HelperError::confine("entering the copy of the node's mounts", errno))?;
-    furnish(&proc, devices).map_err(|errno| HelperError::confine("mounting `/dev` and `/proc`", errno))?;
+    mount_dev_and_proc(&proc, devices).map_err(|errno| HelperError::confine("mounting `/dev` and `/proc`", errno))?;
     planned::make(view).map_err(|error| HelperError::confine("showing the planned files", error))?;
     for (watch, path) in watch.into_iter().flat_map(|watch| watched.iter().map(move |path| (watch, path))) {
         watch.add(path).map_err(|errno| HelperError::other(format!("watching `{}`", path.display()), errno))?;
     }
     if let Some(opens) = opens {
-        for Mounted { path, .. } in mounts(&mountinfo, root).into_iter().filter(|mounted| !mounted.is_read_only_type) {
+        for NodeMount { path, .. } in mounts(&mountinfo, root).into_iter().filter(|mounted| !mounted.is_read_only_type) {
             opens.add_mount(&Path::new("/").join(path));
         }
     }
@@ -152,7 +152,7 @@ fn clone_mount(path: &Path) -> Result<OwnedFd, Errno> {
 
 /// Mount of the node.
 #[derive(Debug, PartialEq, Eq)]
-struct Mounted {
+struct NodeMount {
     /// Path relative to the root of the node. Empty for the root itself.
     path: PathBuf,
     is_read_only_type: bool,
@@ -160,8 +160,8 @@ struct Mounted {
 
 /// Returns the mounts beneath `root`, parents first. `text` is the content of
 /// `/proc/self/mountinfo`. Skips `/proc` and `/dev`, because the copy has its own.
-fn mounts(text: &[u8], root: &Path) -> Vec<Mounted> {
-    let mut found = vec![Mounted { path: PathBuf::new(), is_read_only_type: false }];
+fn mounts(text: &[u8], root: &Path) -> Vec<NodeMount> {
+    let mut found = vec![NodeMount { path: PathBuf::new(), is_read_only_type: false }];
     for line in text.split(|byte| *byte == b'\n') {
         let mut fields = line.split(|byte| *byte == b' ');
         let (Some(point), Some(kind)) = (fields.nth(4), fields.skip_while(|field| *field != b"-").nth(1)) else { continue };
@@ -172,7 +172,7 @@ fn mounts(text: &[u8], root: &Path) -> Vec<Mounted> {
         }
         let is_read_only_type = READ_ONLY_TYPES.iter().any(|name| name.as_bytes() == kind);
         found.retain(|mounted| mounted.path != path);
-        found.push(Mounted { path: path.to_owned(), is_read_only_type });
+        found.push(NodeMount { path: path.to_owned(), is_read_only_type });
     }
     found.sort_by_key(|mounted| mounted.path.components().count());
     found
@@ -202,7 +202,7 @@ fn build(root: &Path, mountinfo: &[u8]) -> Result<bool, Errno> {
     mount("tmpfs", STAGE, "tmpfs", MountFlags::NOSUID | MountFlags::NODEV, Some(STAGE_OPTIONS))?;
     std::fs::create_dir(format!("{STAGE}/root")).map_err(|_| Errno::IO)?;
     let mut hides_sockets = true;
-    for (index, (tree, Mounted { path, is_read_only_type })) in mounted.into_iter().enumerate() {
+    for (index, (tree, NodeMount { path, is_read_only_type })) in mounted.into_iter().enumerate() {
         let tree = match tree {
             Ok(tree) => tree,
             // Another mount hides this one.
@@ -299,7 +299,7 @@ fn new_proc() -> Result<OwnedFd, Errno> {
 }
 
 /// Mounts a separate `/dev` and `/proc` for the program, if the root has these directories.
-fn furnish(proc: &OwnedFd, devices: [(&str, Result<OwnedFd, Errno>); DEVICES.len()]) -> Result<(), Errno> {
+fn mount_dev_and_proc(proc: &OwnedFd, devices: [(&str, Result<OwnedFd, Errno>); DEVICES.len()]) -> Result<(), Errno> {
     match move_mount(proc, "", CWD, "/proc", MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH) {
         Ok(()) | Err(Errno::NOENT) => {}
         Err(errno) => return Err(errno),

@@ -26,7 +26,7 @@ pub(super) use copy::{Enclosure, enclose};
 pub(super) use rights::{UserNamespace, enter};
 pub(super) use watch::{FileWatch, OpenWatch, ProcessListWatch};
 
-use super::order::HelperError;
+use super::spec::HelperError;
 use super::view::PrivateCopy;
 
 /// Drops every right outside the copy, in the process that becomes the program. Call it after all

@@ -10,8 +10,8 @@ use rustix::thread::{
     move_into_link_name_space, set_capabilities, set_capabilities_secure_bits, set_no_new_privs,
 };
 
-use super::super::order::HelperError;
 use super::super::own_root::drop_all_but;
+use super::super::spec::HelperError;
 
 /// Capabilities over files, ids and own processes. They apply only in the user namespace of the
 /// program.
@@ -40,8 +40,8 @@ impl UserNamespace {
         match unsafe { nix::unistd::fork() }.ok()? {
             ForkResult::Child => {
                 drop((ready, over_end));
-                let made = nix::sched::unshare(CloneFlags::CLONE_NEWUSER).is_ok();
-                let _ = rustix::io::write(&ready_end, &[u8::from(made)]);
+                let created = nix::sched::unshare(CloneFlags::CLONE_NEWUSER).is_ok();
+                let _ = rustix::io::write(&ready_end, &[u8::from(created)]);
                 // The parent looks up the namespace of this process, so this process has to wait
                 // for that.
                 let _ = rustix::io::read(&over, &mut [0]);
@@ -53,9 +53,9 @@ impl UserNamespace {
             }
             ForkResult::Parent { child } => {
                 drop((ready_end, over));
-                let mut made = [0];
-                let is_made = rustix::io::read(&ready, &mut made) == Ok(1) && made == [1];
-                let namespace = if is_made { map_all(child.as_raw()).ok() } else { None };
+                let mut created = [0];
+                let is_created = rustix::io::read(&ready, &mut created) == Ok(1) && created == [1];
+                let namespace = if is_created { map_all(child.as_raw()).ok() } else { None };
                 drop(over_end);
                 let _ = nix::sys::wait::waitpid(child, None);
                 namespace.map(Self)
@@ -91,7 +91,7 @@ pub(in super::super) fn enter(users: Option<&UserNamespace>) -> Result<(), Helpe
     if let Some(users) = users {
         users.enter()?;
     }
-    drop_all_but(kept(users)).map_err(failed)?;
+    drop_all_but(retained_capabilities(users)).map_err(failed)?;
     if users.is_some() {
         return Ok(());
     }
@@ -107,13 +107,13 @@ pub(in super::super) fn enter(users: Option<&UserNamespace>) -> Result<(), Helpe
 pub(in super::super) fn restrict(users: Option<&UserNamespace>) -> Result<(), HelperError> {
     let failed = |errno| HelperError::confine("dropping capabilities", errno);
     clear_ambient_capability_set().map_err(failed)?;
-    let held = capabilities(None).map_err(failed)?.permitted.intersection(kept(users));
+    let held = capabilities(None).map_err(failed)?.permitted.intersection(retained_capabilities(users));
     let sets = CapabilitySets { effective: held, permitted: held, inheritable: CapabilitySet::empty() };
     set_capabilities(None, sets).map_err(failed)?;
     set_no_new_privs(true).map_err(failed)
 }
 
 /// Returns the capabilities to keep. A program without its own user namespace keeps none.
-fn kept(users: Option<&UserNamespace>) -> CapabilitySet {
+fn retained_capabilities(users: Option<&UserNamespace>) -> CapabilitySet {
     if users.is_some() { OVER_THE_COPY } else { CapabilitySet::empty() }
 }

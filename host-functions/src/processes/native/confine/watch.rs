@@ -9,7 +9,7 @@ use nix::sys::fanotify::{EventFFlags, Fanotify, FanotifyEvent, InitFlags, MarkFl
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::io::Errno;
 
-use super::super::order::HelperError;
+use super::super::spec::HelperError;
 use crate::files::labels::Label;
 use crate::tree::identity::FileIdentity;
 

@@ -79,8 +79,8 @@ fn check_candidate(resource: &Resource, candidate: &ProviderOptions) -> Result<(
         ProviderOptions::Compiled { semantics, added, .. } => {
             check_ascends(resource, "capabilities of options", &semantics.capabilities)?;
             check_ascends(resource, "assets of options", &semantics.assets)?;
-            semantics.capabilities.iter().try_for_each(|capability| check_word_pair(resource, capability))?;
-            check_beyond(resource, added)
+            semantics.capabilities.iter().try_for_each(|capability| check_capability(resource, capability))?;
+            check_added_footprint(resource, added)
         }
         ProviderOptions::Deferred { attributes, sources, added } => {
             attributes.keys().try_for_each(|name| check_word(resource, "option", name))?;
@@ -88,7 +88,7 @@ fn check_candidate(resource: &Resource, candidate: &ProviderOptions) -> Result<(
                 let name: String = truncate(name, 80);
                 return Err(refuse(resource, &format!("the source `{name}` is not an option of its provider")));
             }
-            check_beyond(resource, added)
+            check_added_footprint(resource, added)
         }
         ProviderOptions::Refused { message, hint } => {
             let too_long = |text: &String| text.chars().count() > MAX_MESSAGE;
@@ -101,7 +101,7 @@ fn check_candidate(resource: &Resource, candidate: &ProviderOptions) -> Result<(
     }
 }
 
-fn check_word_pair(resource: &Resource, capability: &str) -> Result<(), CatalogError> {
+fn check_capability(resource: &Resource, capability: &str) -> Result<(), CatalogError> {
     let Some((interface, action)) = capability.split_once('.') else {
         return Err(refuse(resource, &format!("the capability `{capability}` must have the form INTERFACE.ACTION")));
     };
@@ -109,7 +109,7 @@ fn check_word_pair(resource: &Resource, capability: &str) -> Result<(), CatalogE
     check_word(resource, "action", action)
 }
 
-fn check_beyond(resource: &Resource, added: &Footprint) -> Result<(), CatalogError> {
+fn check_added_footprint(resource: &Resource, added: &Footprint) -> Result<(), CatalogError> {
     check_ascends(resource, "claims of a provider", &added.claims)?;
     check_ascends(resource, "effects of a provider", &added.effects)?;
     check_ascends(resource, "affected paths of a provider", &added.affected_paths)?;

@@ -19,7 +19,7 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
     let (mut slots, mut names) = (BTreeSet::new(), BTreeSet::new());
     for resource in &catalog.resources {
         check_gate(resource)?;
-        let named = Named::of(resource)?;
+        let named = SecretReferences::of(resource)?;
         let is_own = |slot: &&SecretSlot| slot.resource().as_ref() == Some(&resource.id);
         if let Some(other) = named.slots.iter().find(|slot| !is_own(slot)) {
             return Err(refuse(resource, &format!("it refers to the secret `{other}`, which does not belong to it")));
@@ -44,12 +44,12 @@ pub(super) fn check(catalog: &Catalog) -> Result<(), CatalogError> {
 
 /// Secrets that one resource refers to.
 #[derive(Default)]
-struct Named {
+struct SecretReferences {
     slots: BTreeSet<SecretSlot>,
     names: BTreeSet<SecretName>,
 }
 
-impl Named {
+impl SecretReferences {
     fn of(resource: &Resource) -> Result<Self, CatalogError> {
         let mut named = Self::default();
         match &resource.state {

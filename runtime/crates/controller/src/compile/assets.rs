@@ -34,7 +34,7 @@ pub enum AssetLocation {
 
 /// Asset that a draft needs.
 #[derive(Debug, Clone)]
-pub(super) struct Pending {
+pub(super) struct PendingAsset {
     /// Slot of the request. For a deferred resource, the attribute flagged `source`.
     pub(super) name: String,
     pub(super) origin: AssetOrigin,
@@ -46,7 +46,7 @@ pub(super) struct Pending {
     pub(super) span: SourceSpan,
 }
 
-impl Pending {
+impl PendingAsset {
     /// Returns the reference to use until the asset is acquired. For text it is final.
     pub(super) fn placeholder(&self) -> AssetRef {
         match &self.origin {
@@ -79,9 +79,9 @@ pub(super) enum AssetOrigin {
 
 /// Assets collected so far, without duplicates.
 #[derive(Debug, Default)]
-pub(super) struct Assets(Mutex<BTreeMap<AssetDigest, CompiledAsset>>);
+pub(super) struct CollectedAssets(Mutex<BTreeMap<AssetDigest, CompiledAsset>>);
 
-impl Assets {
+impl CollectedAssets {
     /// Adds an asset. It is sensitive if any of its uses is.
     fn add(&self, digest: AssetDigest, asset: CompiledAsset) {
         let sensitive = asset.sensitive;
@@ -95,7 +95,7 @@ impl Assets {
 
 impl Compiler {
     /// Acquires all assets that a draft needs. Returns `None` if one fails. The error is reported.
-    pub(super) fn acquire(&self, pending: &[Pending], sensitive: bool, assets: &Assets) -> Option<AssetNames> {
+    pub(super) fn acquire(&self, pending: &[PendingAsset], sensitive: bool, assets: &CollectedAssets) -> Option<AssetNames> {
         // Try all sources, so that all errors are reported at once.
         let acquired: Vec<Option<(String, AssetRef)>> = pending
             .iter()
@@ -111,42 +111,43 @@ impl Compiler {
         acquired.into_iter().collect()
     }
 
-    fn acquire_one(&self, pending: &Pending) -> Option<(AssetDigest, u64, AssetLocation)> {
+    fn acquire_one(&self, pending: &PendingAsset) -> Option<(AssetDigest, u64, AssetLocation)> {
         let acquired = match (&pending.origin, self.checksum_of(pending)) {
             (AssetOrigin::Directory(path), _) => {
-                self.acquire.directory(path).map(|got| (got.digest, got.size, AssetLocation::Stored(got.stored)))
+                self.acquire.directory(path).map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored)))
             }
             (AssetOrigin::Text(bytes), _) => {
                 Ok((AssetDigest::of(bytes), bytes.len() as u64, AssetLocation::Bytes(Arc::clone(bytes))))
             }
             (AssetOrigin::Local(path), _) => {
-                self.acquire.local(path).map(|got| (got.digest, got.size, AssetLocation::Stored(got.stored)))
+                self.acquire.local(path).map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored)))
             }
-            (AssetOrigin::Url(address), Some(checksum)) => {
-                self.acquire.fetch(address, checksum).map(|got| (got.digest, got.size, AssetLocation::Stored(got.stored)))
-            }
+            (AssetOrigin::Url(address), Some(checksum)) => self
+                .acquire
+                .fetch(address, checksum)
+                .map(|source| (source.digest, source.size, AssetLocation::Stored(source.stored))),
             (AssetOrigin::Url(_), None) => {
-                self.evaluation.add(without_checksum(&pending.span));
+                self.evaluation.add(missing_checksum_error(&pending.span));
                 return None;
             }
             // Sensitive text is stored in the secrets layer instead.
             (AssetOrigin::Secret(_), _) => return None,
         };
         let acquired = acquired.and_then(|(found, size, content)| match pending.checksum {
-            Some(wanted) if wanted != found => Err(AcquireError::Mismatch { found }),
+            Some(expected) if expected != found => Err(AcquireError::Mismatch { found }),
             _ => Ok((found, size, content)),
         });
         match acquired {
             Ok(acquired) => Some(acquired),
             Err(error) => {
-                self.evaluation.add(refused(pending, &error));
+                self.evaluation.add(acquire_diagnostic(pending, &error));
                 None
             }
         }
     }
 
     /// Returns the checksum from the manifest, or else from the lock file.
-    fn checksum_of(&self, pending: &Pending) -> Option<AssetDigest> {
+    fn checksum_of(&self, pending: &PendingAsset) -> Option<AssetDigest> {
         pending
             .checksum
             .or_else(|| if let AssetOrigin::Url(address) = &pending.origin { self.acquire.pinned(address) } else { None })
@@ -154,12 +155,12 @@ impl Compiler {
 
     /// Checks a source before anything is acquired: the address must be allowed and have a
     /// checksum.
-    pub(super) fn check_pending(&self, pending: &Pending) -> Option<()> {
+    pub(super) fn check_pending(&self, pending: &PendingAsset) -> Option<()> {
         let AssetOrigin::Url(address) = &pending.origin else { return Some(()) };
         let checksum = self.checksum_of(pending);
         let refusal = match self.acquire.permits(address) {
-            Err(error) => refused(pending, &error),
-            Ok(()) if checksum.is_none() => without_checksum(&pending.span),
+            Err(error) => acquire_diagnostic(pending, &error),
+            Ok(()) if checksum.is_none() => missing_checksum_error(&pending.span),
             Ok(()) => return Some(()),
         };
         self.evaluation.add(refusal);
@@ -167,14 +168,14 @@ impl Compiler {
     }
 }
 
-fn without_checksum(span: &SourceSpan) -> Diagnostic {
+fn missing_checksum_error(span: &SourceSpan) -> Diagnostic {
     Diagnostic::error(span, "a file from a URL needs a checksum").label("missing checksum").hint(
         "run `runtime fetch` to pin it in `runtime.lock`, or add `sha256:` and the 64 hex digits that `sha256sum` prints"
             .to_owned(),
     )
 }
 
-fn refused(pending: &Pending, error: &AcquireError) -> Diagnostic {
+fn acquire_diagnostic(pending: &PendingAsset, error: &AcquireError) -> Diagnostic {
     let span = &pending.span;
     if let AcquireError::Mismatch { found } = error {
         let summary = pending.checksum_error.clone().unwrap_or_else(|| error.to_string());
@@ -200,7 +201,7 @@ mod tests {
 
     #[test]
     fn shared_asset_keeps_highest_sensitivity() {
-        let assets = Assets::default();
+        let assets = CollectedAssets::default();
         let (one, other) = (AssetDigest::of(b"x"), AssetDigest::of(b"y"));
         for (digest, sensitive) in [(one, false), (one, true), (one, false), (other, false)] {
             assets.add(digest, asset(sensitive));

@@ -5,11 +5,11 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use runtime_engine::{Child, ParameterError, Parameters};
+use runtime_engine::{ChildBlock, ParameterError, Parameters};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::evaluate::{has_controller_secret, selects_secret};
 use runtime_language::slots::{RevealError, SlotPath, SlotValues};
-use runtime_language::value::{Data, FileUse, Marks, Taint, Value, ValueError};
+use runtime_language::value::{FileUse, Marks, Taint, Value, ValueData, ValueError};
 use runtime_language::{address_hint, slots};
 use runtime_model::attribute_path::AttributePath;
 use runtime_model::description::{Attribute, AttributeType, BlockKind, holds_reserved_key};
@@ -21,7 +21,7 @@ use serde_json::Value as Json;
 use super::Compiler;
 use super::exports::ExportScope;
 use super::origins::Origins;
-use crate::manifest::{Declaration, EvaluationStack, Part};
+use crate::manifest::{Declaration, DeclarationPart, EvaluationStack};
 
 /// Attribute by which a resource declares its content as sensitive.
 const SENSITIVE: &str = "sensitive";
@@ -30,19 +30,19 @@ const SENSITIVE: &str = "sensitive";
 pub(super) struct DeclaredAttributes {
     scope: ExportScope,
     id: ResourceId,
-    part: Part,
+    part: DeclarationPart,
     stack: EvaluationStack,
-    reads: Rc<Reads>,
+    reads: Rc<ReadRecord>,
 }
 
 /// Record of all reads in one declaration, including its child blocks.
 #[derive(Default)]
-struct Reads {
+struct ReadRecord {
     marks: RefCell<Marks>,
     /// Resources that the values came from, each with the attribute that reads it.
     origins: RefCell<Origins>,
     /// First attribute that was read and is known only on the node.
-    deferred: RefCell<Option<(Part, String)>>,
+    deferred: RefCell<Option<(DeclarationPart, String)>>,
     failed: Cell<bool>,
     /// Sensitive values that the module received as slots.
     slots: RefCell<SlotValues>,
@@ -51,11 +51,11 @@ struct Reads {
 impl DeclaredAttributes {
     /// Creates a reader for the declaration's own attributes.
     pub(super) fn new(scope: ExportScope, id: ResourceId, stack: EvaluationStack) -> Rc<Self> {
-        Rc::new(Self { scope, id, part: Part::Own, stack, reads: Rc::default() })
+        Rc::new(Self { scope, id, part: DeclarationPart::Own, stack, reads: Rc::default() })
     }
 
     /// Returns a reader for another part of the declaration. Both share one record.
-    pub(super) fn of(&self, part: Part) -> Rc<Self> {
+    pub(super) fn of(&self, part: DeclarationPart) -> Rc<Self> {
         let (scope, id, stack) = (self.scope.clone(), self.id.clone(), self.stack.clone());
         Rc::new(Self { scope, id, part, stack, reads: Rc::clone(&self.reads) })
     }
@@ -71,7 +71,7 @@ impl DeclaredAttributes {
     }
 
     /// Returns the first attribute that is known only on the node. `None` if a read failed.
-    pub(super) fn deferred(&self) -> Option<(Part, String)> {
+    pub(super) fn deferred(&self) -> Option<(DeclarationPart, String)> {
         self.reads.deferred.borrow().clone().filter(|_| !self.has_failed())
     }
 
@@ -102,7 +102,7 @@ impl DeclaredAttributes {
             && marks.is_sensitive()
             && value.is_known()
         {
-            return Err(self.refuse(marks.explain(plain_only(attribute, &span))));
+            return Err(self.refuse(marks.explain(sensitive_value_error(attribute, &span))));
         }
         self.check_selection(attribute, &value, &span).map_err(|message| self.refuse(*message))?;
         Ok(Some((value, span)))
@@ -111,13 +111,13 @@ impl DeclaredAttributes {
     /// Checks that the facts of a host select no file that they must not.
     fn check_selection(&self, attribute: &Attribute, value: &Value, span: &SourceSpan) -> Result<(), Box<Diagnostic>> {
         let marks = value.marks();
-        if let (true, Data::Text(path)) = (attribute.source, value.data()) {
+        if let (true, ValueData::Text(path)) = (attribute.source, value.data()) {
             self.scope.0.evaluation.check_path(path, marks.taint(), span)?;
         }
         let is_selected = marks.file() == FileUse::Selected || (attribute.source && marks.taint() != Taint::None);
         let is_declared_sensitive = || {
-            let flag = (attribute.name != SENSITIVE).then(|| self.of(Part::Own).value(SENSITIVE));
-            matches!(flag, Some(Ok(Some((flag, _)))) if *flag.data() != Data::Bool(false))
+            let flag = (attribute.name != SENSITIVE).then(|| self.of(DeclarationPart::Own).value(SENSITIVE));
+            matches!(flag, Some(Ok(Some((flag, _)))) if *flag.data() != ValueData::Bool(false))
         };
         let becomes_secret = (is_selected || marks.is_selected()) && (attribute.sensitive || is_declared_sensitive());
         if becomes_secret || (is_selected && has_controller_secret(value, span)) {
@@ -131,29 +131,32 @@ impl DeclaredAttributes {
     fn with_addresses(&self, attribute: &Attribute, value: Value, span: &SourceSpan) -> Result<Value, ParameterError> {
         if attribute.attribute_type.holds_addresses() {
             let is_list = attribute.attribute_type == AttributeType::List(Box::new(AttributeType::Resource));
-            let value =
-                if is_list && matches!(value.data(), Data::List(_) | Data::Object(_)) { flat_list(&value) } else { Ok(value) };
+            let value = if is_list && matches!(value.data(), ValueData::List(_) | ValueData::Object(_)) {
+                flat_list(&value)
+            } else {
+                Ok(value)
+            };
             return value
                 .and_then(|value| value.with_addresses())
                 .map_err(|error| self.refuse(Diagnostic::error(span, error.to_string())));
         }
         match value.resources().first() {
             None => Ok(value),
-            Some(id) => Err(self.refuse(no_value(id, span))),
+            Some(id) => Err(self.refuse(not_a_value_error(id, span))),
         }
     }
 
     /// Records the origins of an attribute's value.
     fn note(&self, marks: &Marks, name: &str) {
         self.reads.marks.borrow_mut().join(marks);
-        self.reads.origins.borrow_mut().note(marks, &self.scope.0.name_place_of(&self.id, self.part, name));
+        self.reads.origins.borrow_mut().note(marks, &self.scope.0.name_span_of(&self.id, self.part, name));
     }
 
     /// Returns the error for an attribute that identifies the object and is sensitive.
     pub(super) fn sensitive_identity(&self, name: &str) -> Option<Diagnostic> {
         let attribute = self.descriptor(name).ok().filter(|attribute| attribute.identity)?;
         let (value, span) = self.value(name).ok()??;
-        let message = plain_only(attribute, &span);
+        let message = sensitive_value_error(attribute, &span);
         let hint = "use a value without secrets; secrets are allowed in content and in attributes that accept them";
         value
             .marks()
@@ -193,9 +196,9 @@ impl DeclaredAttributes {
     /// into the bundle.
     pub(super) fn deferred_value(&self, name: &str, value: &Value, span: &SourceSpan) -> Result<Expression, ParameterError> {
         let mut secrets = Secrets::new();
-        let expression = slots::travelling(value, self.descriptor(name)?.sensitive, span);
+        let expression = slots::to_node_expression(value, self.descriptor(name)?.sensitive, span);
         let expression = slots::extract(expression, &self.slot_path(name), &mut secrets);
-        let expression = expression.map_err(|_| self.refuse(too_long(name, span)))?;
+        let expression = expression.map_err(|_| self.refuse(slot_path_error(name, span)))?;
         if expression.depth() > MAX_EXPRESSION_DEPTH {
             return Err(self.refuse(Diagnostic::error(span, ValueError::ExpressionTooDeep.to_string())));
         }
@@ -223,8 +226,8 @@ impl DeclaredAttributes {
     pub(super) fn descriptors(&self) -> Result<&[Attribute], ParameterError> {
         let described = self.scope.0.described.get(&self.id.type_name).ok_or(ParameterError::Failed)?;
         let block = match self.part {
-            Part::Own => None,
-            Part::Block(index) => self.declaration().blocks.get(index).map(|block| block.name.as_str()),
+            DeclarationPart::Own => None,
+            DeclarationPart::Block(index) => self.declaration().blocks.get(index).map(|block| block.name.as_str()),
         };
         Ok(described.attributes_of(block))
     }
@@ -265,7 +268,7 @@ impl DeclaredAttributes {
 }
 
 /// Returns the error for a resource where a value is expected.
-pub(super) fn no_value(id: &ResourceId, span: &SourceSpan) -> Diagnostic {
+pub(super) fn not_a_value_error(id: &ResourceId, span: &SourceSpan) -> Diagnostic {
     Diagnostic::error(span, format!("the resource `{id}` is not a value")).hint(address_hint(id))
 }
 
@@ -273,8 +276,8 @@ pub(super) fn no_value(id: &ResourceId, span: &SourceSpan) -> Diagnostic {
 fn flat_list(value: &Value) -> Result<Value, ValueError> {
     fn items(value: &Value) -> Vec<Value> {
         match value.data() {
-            Data::List(list) => list.iter().flat_map(items).collect(),
-            Data::Object(members) => members.values().flat_map(items).collect(),
+            ValueData::List(list) => list.iter().flat_map(items).collect(),
+            ValueData::Object(members) => members.values().flat_map(items).collect(),
             _ => vec![value.clone()],
         }
     }
@@ -283,14 +286,14 @@ fn flat_list(value: &Value) -> Result<Value, ValueError> {
 
 /// Returns the error for a sensitive value in an attribute that is visible in claims or file
 /// names.
-fn plain_only(attribute: &Attribute, span: &SourceSpan) -> Diagnostic {
+fn sensitive_value_error(attribute: &Attribute, span: &SourceSpan) -> Diagnostic {
     let why = if attribute.identity { "it identifies the managed object" } else { "it identifies a file for the bundle" };
     Diagnostic::error(span, format!("`{}` cannot be sensitive: {why}", attribute.name))
         .label("sensitive")
         .hint("if the value is not secret, use `nonsensitive()`".to_owned())
 }
 
-fn too_long(name: &str, span: &SourceSpan) -> Diagnostic {
+fn slot_path_error(name: &str, span: &SourceSpan) -> Diagnostic {
     let summary = format!("a sensitive part of `{name}` is nested too deep, or its keys are too long");
     Diagnostic::error(span, summary).hint("mark the whole value as sensitive with `sensitive()`".to_owned())
 }
@@ -312,14 +315,15 @@ impl Parameters for DeclaredAttributes {
         self.note_addresses(attribute, &json, &span)?;
         // The checks need the real value. The module receives slots instead of sensitive parts.
         let concealed = slots::conceal(&value, attribute.sensitive, &self.slot_path(name), &mut self.reads.slots.borrow_mut());
-        concealed.map_err(|_| self.refuse(too_long(name, &span)))
+        concealed.map_err(|_| self.refuse(slot_path_error(name, &span)))
     }
 
-    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         let module = self.scope.0.modules.get(&self.id.type_name).ok_or(ParameterError::Failed)?;
-        let described = module.description().block(block).filter(|_| self.part == Part::Own).ok_or(ParameterError::Unknown)?;
-        let children = self.declaration().blocks_named(block).map(|(part, given)| Child {
-            label: given.labels.first().map(|(label, _)| label.clone()).filter(|_| described.kind == BlockKind::Labelled),
+        let described =
+            module.description().block(block).filter(|_| self.part == DeclarationPart::Own).ok_or(ParameterError::Unknown)?;
+        let children = self.declaration().blocks_named(block).map(|(part, child)| ChildBlock {
+            label: child.labels.first().map(|(label, _)| label.clone()).filter(|_| described.kind == BlockKind::Labelled),
             parameters: self.of(part),
         });
         Ok(children.collect())
@@ -327,18 +331,18 @@ impl Parameters for DeclaredAttributes {
 }
 
 /// Attributes for the claims of a resource. Sensitive parts are slots, even those that only the node knows.
-pub(super) struct Outlined(pub(super) Rc<DeclaredAttributes>);
+pub(super) struct ClaimAttributes(pub(super) Rc<DeclaredAttributes>);
 
-impl Parameters for Outlined {
+impl Parameters for ClaimAttributes {
     fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
         let deferred = self.0.value(name)?.filter(|(value, _)| !value.is_known());
-        match deferred.and_then(|(value, span)| slots::outline(&slots::travelling(&value, false, &span))) {
+        match deferred.and_then(|(value, span)| slots::outline(&slots::to_node_expression(&value, false, &span))) {
             Some(json) => Ok(Some(json)),
             None => self.0.read(name),
         }
     }
 
-    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         self.0.children(block)
     }
 }
@@ -350,20 +354,20 @@ impl Compiler {
 
     /// Returns the position of an attribute's value by canonical name, or of the whole part if it
     /// is not set.
-    pub(super) fn span_of(&self, id: &ResourceId, part: Part, name: &str) -> SourceSpan {
+    pub(super) fn span_of(&self, id: &ResourceId, part: DeclarationPart, name: &str) -> SourceSpan {
         let declaration = self.declaration(id);
         let spelling = self.declared.get(id).and_then(|declared| declared.spelling(part, name)).unwrap_or(name);
-        let given = declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
-        given.map_or_else(|| declaration.span_of(part).clone(), |given| given.value.span.clone())
+        let attribute = declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
+        attribute.map_or_else(|| declaration.span_of(part).clone(), |attribute| attribute.value.span.clone())
     }
 
     /// Returns the position of an attribute's name by canonical name, or of the whole part if it
     /// is not set.
-    fn name_place_of(&self, id: &ResourceId, part: Part, name: &str) -> SourceSpan {
+    fn name_span_of(&self, id: &ResourceId, part: DeclarationPart, name: &str) -> SourceSpan {
         let declaration = self.declaration(id);
         let spelling = self.declared.get(id).and_then(|declared| declared.spelling(part, name)).unwrap_or(name);
-        let given = declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
-        given.map_or_else(|| declaration.span_of(part).clone(), |given| given.name_span.clone())
+        let attribute = declaration.attributes_of(part).and_then(|attributes| attributes.get(spelling));
+        attribute.map_or_else(|| declaration.span_of(part).clone(), |attribute| attribute.name_span.clone())
     }
 
     /// Returns the position for an attribute path from a module, or of the declaration if the path
@@ -379,9 +383,9 @@ impl Compiler {
 
     /// Reads all attributes of a declaration that already has errors, to report all other errors
     /// too.
-    pub(super) fn examine(&self, attributes: &DeclaredAttributes) {
+    pub(super) fn report_remaining_errors(&self, attributes: &DeclaredAttributes) {
         let Some(declared) = self.declared.get(&attributes.id) else { return };
-        for (part, name) in declared.given() {
+        for (part, name) in declared.canonical_names() {
             // Only the reported errors matter, not the values.
             drop(attributes.of(part).read(name));
         }

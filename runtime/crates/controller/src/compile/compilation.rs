@@ -23,9 +23,9 @@ use runtime_model::secret;
 use serde_json::Value as Json;
 
 use super::Compiler;
-use super::assets::{AssetOrigin, Pending};
+use super::assets::{AssetOrigin, PendingAsset};
 use super::attributes::DeclaredAttributes;
-use crate::manifest::{Declaration, Part};
+use crate::manifest::{Declaration, DeclarationPart};
 
 /// Compilation of a declaration with one component: its resource type, or a provider.
 pub(super) struct Compilation<'c> {
@@ -34,7 +34,7 @@ pub(super) struct Compilation<'c> {
     pub(super) attributes: Rc<DeclaredAttributes>,
     pub(super) provider: Option<OptionsBlock<'c>>,
     /// Assets that the compiled state needs, in the order of its requests.
-    pub(super) pending: Vec<Pending>,
+    pub(super) pending: Vec<PendingAsset>,
     /// True if the resource fills a directory, so that its source can be one.
     pub(super) fills_directory: bool,
 }
@@ -43,7 +43,7 @@ pub(super) struct Compilation<'c> {
 pub(super) struct OptionsBlock<'c> {
     pub(super) provider: &'c Provider,
     /// `None` for a declaration without such a block.
-    pub(super) part: Option<Part>,
+    pub(super) part: Option<DeclarationPart>,
     /// True if the declaration names the provider. Only then is a rejection an error of the
     /// manifest.
     pub(super) is_named: bool,
@@ -54,7 +54,7 @@ pub(super) enum NotCompiled {
     /// An attribute is known only on the node.
     Deferred,
     /// The provider does not support the declaration, which does not name this provider.
-    Unserved(ModuleDiagnostic),
+    Unsupported(ModuleDiagnostic),
     /// There are errors, which are reported.
     Reported,
 }
@@ -78,7 +78,7 @@ impl<'c> Compilation<'c> {
             (Ok(_) | Err(DefinitionError::Parameter), Some((part, name))) => {
                 let attributes = self.attributes.of(part);
                 let why = "it identifies the managed object";
-                self.report(self.compiler.waits(&attributes, self.declaration, part, &name, why))
+                self.report(self.compiler.deferred_attribute_error(&attributes, self.declaration, part, &name, why))
             }
             (Ok(_), None) if self.attributes.has_failed() => Err(NotCompiled::Reported),
             (answer, _) => answer.map_err(|error| self.failed(error)),
@@ -137,7 +137,7 @@ impl<'c> Compilation<'c> {
         }
     }
 
-    fn pending_asset(&self, request: &AssetRequest) -> Result<Pending, NotCompiled> {
+    fn pending_asset(&self, request: &AssetRequest) -> Result<PendingAsset, NotCompiled> {
         let span = self.compiler.span_at(self.declaration, &self.path(&request.attribute));
         let origin = match &request.source {
             RequestedContent::Inline(text) => AssetOrigin::Text(Arc::from(text.as_bytes())),
@@ -145,7 +145,7 @@ impl<'c> Compilation<'c> {
             RequestedContent::Local(path) => self.local(path, &span)?,
             RequestedContent::Url(address) => AssetOrigin::Url(address.clone()),
         };
-        let pending = Pending {
+        let pending = PendingAsset {
             name: request.slot.clone(),
             origin,
             checksum: request.checksum,
@@ -209,7 +209,8 @@ impl CompileContext for Compilation<'_> {
 
     fn assets(&mut self, requests: &[AssetRequest]) -> Result<AssetNames, NotCompiled> {
         // Check all requests, so that all errors are reported at once.
-        let pending: Vec<Result<Pending, NotCompiled>> = requests.iter().map(|request| self.pending_asset(request)).collect();
+        let pending: Vec<Result<PendingAsset, NotCompiled>> =
+            requests.iter().map(|request| self.pending_asset(request)).collect();
         if pending.iter().any(|pending| matches!(pending, Err(NotCompiled::Reported))) {
             return Err(NotCompiled::Reported);
         }
@@ -235,7 +236,7 @@ impl CompileContext for Compilation<'_> {
             }
         };
         if !is_named {
-            return NotCompiled::Unserved(diagnostic);
+            return NotCompiled::Unsupported(diagnostic);
         }
         let span = match &diagnostic.attribute {
             Some(path) => self.compiler.span_at(self.declaration, &self.path(path)),

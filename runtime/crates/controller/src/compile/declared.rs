@@ -10,39 +10,39 @@ use runtime_engine::Provider;
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::{address_hint, suggest};
 use runtime_model::description;
-use runtime_model::description::{Attribute as Descriptor, Description};
+use runtime_model::description::{Attribute, Description};
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::{ProviderName, ResourceId, TypeName};
 
 use super::ProvidersByType;
-use crate::manifest::{AttributeMap, Declaration, Evaluation, Part};
+use crate::manifest::{AttributeMap, Declaration, DeclarationPart, Evaluation};
 
 /// Attributes of one declaration, with the names that the manifest uses for them.
 #[derive(Debug, Default)]
 pub(super) struct SpelledAttributes {
     /// Part, canonical name and name in the manifest, sorted. Attributes that are set under two names are
     /// missing.
-    spellings: Vec<(Part, String, String)>,
+    spellings: Vec<(DeclarationPart, String, String)>,
     /// True if the declaration has no errors. Otherwise its module is not called.
     pub(super) sound: bool,
 }
 
 impl SpelledAttributes {
     /// Returns the name that the manifest uses for an attribute. `None` if it is not set.
-    pub(super) fn spelling(&self, part: Part, name: &str) -> Option<&str> {
+    pub(super) fn spelling(&self, part: DeclarationPart, name: &str) -> Option<&str> {
         let index = self.spellings.binary_search_by_key(&(part, name), |(part, name, _)| (*part, name)).ok()?;
         Some(&self.spellings[index].2)
     }
 
     /// Returns the canonical names of all attributes that are set.
-    pub(super) fn given(&self) -> impl Iterator<Item = (Part, &str)> {
+    pub(super) fn canonical_names(&self) -> impl Iterator<Item = (DeclarationPart, &str)> {
         self.spellings.iter().map(|(part, name, _)| (*part, name.as_str()))
     }
 }
 
 /// Checks all declarations before anything is evaluated, and adds errors to `evaluation`. The
 /// instances of a `for_each` share one declaration, which is checked once, unless their blocks differ.
-pub(super) fn all(
+pub(super) fn check_all(
     evaluation: &Evaluation,
     described: &BTreeMap<TypeName, Description>,
     providers: &ProvidersByType,
@@ -50,7 +50,7 @@ pub(super) fn all(
     let declare = |declaration: &Declaration| {
         let type_name = &declaration.id.type_name;
         Arc::new(match described.get(type_name) {
-            Some(description) => against(evaluation, declaration, description, providers.get(type_name)),
+            Some(description) => check_declaration(evaluation, declaration, description, providers.get(type_name)),
             None => {
                 evaluation.add(unknown_type(declaration, described));
                 SpelledAttributes::default()
@@ -75,24 +75,24 @@ fn unknown_type(declaration: &Declaration, modules: &BTreeMap<TypeName, Descript
         .hint(hint)
 }
 
-fn against(
+fn check_declaration(
     evaluation: &Evaluation,
     declaration: &Declaration,
     description: &Description,
     providers: Option<&BTreeMap<ProviderName, Provider>>,
 ) -> SpelledAttributes {
-    let mut check = Check {
+    let mut check = DeclarationChecker {
         evaluation,
         declaration,
         description,
         declared: SpelledAttributes { sound: true, ..SpelledAttributes::default() },
     };
-    let own = Space {
-        part: Part::Own,
+    let own = AttributeNamespace {
+        part: DeclarationPart::Own,
         span: &declaration.span,
-        given: &declaration.attributes,
+        attributes: &declaration.attributes,
         known: &description.attributes,
-        whole: format!("`{}`", declaration.id),
+        subject: format!("`{}`", declaration.id),
         kind: format!("the resource type `{}`", declaration.id.type_name),
     };
     check.attributes(&own);
@@ -103,7 +103,7 @@ fn against(
 }
 
 /// State while one declaration is checked.
-struct Check<'c> {
+struct DeclarationChecker<'c> {
     evaluation: &'c Evaluation,
     declaration: &'c Declaration,
     description: &'c Description,
@@ -111,19 +111,19 @@ struct Check<'c> {
 }
 
 /// Attributes of one namespace: the declaration's own, or those of one child block.
-struct Space<'c> {
-    part: Part,
+struct AttributeNamespace<'c> {
+    part: DeclarationPart,
     /// Position of the header.
     span: &'c SourceSpan,
-    given: &'c AttributeMap,
-    known: &'c [Descriptor],
+    attributes: &'c AttributeMap,
+    known: &'c [Attribute],
     /// Description of this part for messages: "`file.motd`".
-    whole: String,
+    subject: String,
     /// Description of its type for messages: "the resource type `file`".
     kind: String,
 }
 
-impl Check<'_> {
+impl DeclarationChecker<'_> {
     fn refuse(&mut self, message: Diagnostic) {
         self.evaluation.add(message);
         self.declared.sound = false;
@@ -132,55 +132,56 @@ impl Check<'_> {
     /// Checks the provider that the manifest requires. Options for other providers are an error.
     fn provider(&mut self, known: Option<&BTreeMap<ProviderName, Provider>>) {
         let declaration = self.declaration;
-        let Some((wanted, span)) = &declaration.meta.provider else { return };
+        let Some((forced, span)) = &declaration.meta.provider else { return };
         let type_name = &declaration.id.type_name;
         if !self.description.has_providers {
             let summary = format!("the resource type `{type_name}` has no providers");
             return self.refuse(Diagnostic::error(span, summary).hint("remove `provider`".to_owned()));
         }
         let names = || known.into_iter().flat_map(|known| known.keys().map(ProviderName::as_str));
-        if !names().any(|name| name == wanted.as_str()) {
-            let summary = format!("the resource type `{type_name}` has no provider `{wanted}`");
-            let hint = suggest::one_of(wanted.as_str(), names());
+        if !names().any(|name| name == forced.as_str()) {
+            let summary = format!("the resource type `{type_name}` has no provider `{forced}`");
+            let hint = suggest::one_of(forced.as_str(), names());
             return self.refuse(Diagnostic::error(span, summary).label("no module for this provider").hint(hint));
         }
-        for block in declaration.blocks.iter().filter(|block| block.name != wanted.as_str()) {
+        for block in declaration.blocks.iter().filter(|block| block.name != forced.as_str()) {
             if names().any(|name| name == block.name) {
-                let summary = format!("options for the provider `{}`, but `{}` uses `{wanted}`", block.name, declaration.id);
+                let summary = format!("options for the provider `{}`, but `{}` uses `{forced}`", block.name, declaration.id);
                 self.refuse(Diagnostic::error(&block.span, summary).related(span, "selected here"));
             }
         }
     }
 
-    fn attributes(&mut self, space: &Space<'_>) {
+    fn attributes(&mut self, namespace: &AttributeNamespace<'_>) {
         let mut canonical: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (spelling, attribute) in space.given {
-            match description::spelled(space.known, spelling) {
+        for (spelling, attribute) in namespace.attributes {
+            match description::find_attribute(namespace.known, spelling) {
                 Some(found) => {
                     canonical.entry(&found.name).or_default().push(spelling);
                     self.addresses(found, &attribute.value);
                 }
-                None => self.refuse(self.unknown_attribute(space, spelling)),
+                None => self.refuse(self.unknown_attribute(namespace, spelling)),
             }
         }
-        for attribute in space.known.iter().filter(|attribute| attribute.required) {
+        for attribute in namespace.known.iter().filter(|attribute| attribute.required) {
             if !canonical.contains_key(attribute.name.as_str()) {
-                let summary = format!("{} needs the attribute `{}`", space.whole, attribute.name);
-                let message = Diagnostic::error(space.span, summary).label("missing attribute");
+                let summary = format!("{} needs the attribute `{}`", namespace.subject, attribute.name);
+                let message = Diagnostic::error(namespace.span, summary).label("missing attribute");
                 self.refuse(message.hint(first_sentence(&attribute.doc)));
             }
         }
         for spellings in canonical.values().filter(|spellings| spellings.len() > 1) {
-            self.given_twice(space, spellings);
+            self.report_duplicate_spellings(namespace, spellings);
         }
         canonical.retain(|_, spellings| spellings.len() == 1);
-        let single = canonical.into_iter().map(|(name, spellings)| (space.part, name.to_owned(), spellings[0].to_owned()));
+        let single = canonical.into_iter().map(|(name, spellings)| (namespace.part, name.to_owned(), spellings[0].to_owned()));
         self.declared.spellings.extend(single);
     }
 
     /// Reports an attribute that is set under several names. None of them is evaluated.
-    fn given_twice(&mut self, space: &Space<'_>, spellings: &[&str]) {
-        let mut spans: Vec<(&str, &SourceSpan)> = spellings.iter().map(|name| (*name, &space.given[*name].name_span)).collect();
+    fn report_duplicate_spellings(&mut self, namespace: &AttributeNamespace<'_>, spellings: &[&str]) {
+        let mut spans: Vec<(&str, &SourceSpan)> =
+            spellings.iter().map(|name| (*name, &namespace.attributes[*name].name_span)).collect();
         spans.sort_by_key(|(_, span)| (*span).clone());
         let (first, first_span) = spans[0];
         for (other, span) in &spans[1..] {
@@ -189,18 +190,18 @@ impl Check<'_> {
         }
     }
 
-    fn unknown_attribute(&self, space: &Space<'_>, spelling: &str) -> Diagnostic {
-        let span = &space.given[spelling].name_span;
-        let block = self.description.block(spelling).filter(|_| space.part == Part::Own);
+    fn unknown_attribute(&self, namespace: &AttributeNamespace<'_>, spelling: &str) -> Diagnostic {
+        let span = &namespace.attributes[spelling].name_span;
+        let block = self.description.block(spelling).filter(|_| namespace.part == DeclarationPart::Own);
         let hint = match block {
             Some(block) => Some(format!("`{spelling}` is a block: write `{}`", block.written())),
-            None => elsewhere(spelling, space.part).or_else(|| known_attributes(spelling, space.known)),
+            None => other_tool_hint(spelling, namespace.part).or_else(|| known_attributes(spelling, namespace.known)),
         };
-        Diagnostic::error(span, format!("{} has no attribute `{spelling}`", space.kind)).hint(hint)
+        Diagnostic::error(span, format!("{} has no attribute `{spelling}`", namespace.kind)).hint(hint)
     }
 
     /// Reports resource addresses in an attribute that does not accept them.
-    fn addresses(&mut self, attribute: &Descriptor, value: &Expression) {
+    fn addresses(&mut self, attribute: &Attribute, value: &Expression) {
         if attribute.attribute_type.holds_addresses() {
             return;
         }
@@ -219,9 +220,9 @@ impl Check<'_> {
 
 /// Returns the hint for an unknown attribute. Destructive attributes are never suggested. If one
 /// of them is the closest match, no other is suggested in its place.
-fn known_attributes(spelling: &str, known: &[Descriptor]) -> Option<String> {
-    let harmless = description::harmless(known);
-    let meant = suggest::closest(spelling, known.iter().flat_map(Descriptor::spellings));
+fn known_attributes(spelling: &str, known: &[Attribute]) -> Option<String> {
+    let harmless = description::suggestible_names(known);
+    let meant = suggest::closest(spelling, known.iter().flat_map(Attribute::spellings));
     match meant {
         Some(meant) if !harmless.contains(meant) => suggest::listed(harmless),
         _ => suggest::one_of(spelling, harmless),
@@ -229,11 +230,11 @@ fn known_attributes(spelling: &str, known: &[Descriptor]) -> Option<String> {
 }
 
 /// Returns the hint for names that other tools use, such as `count` or `depends_on`.
-fn elsewhere(spelling: &str, part: Part) -> Option<String> {
+fn other_tool_hint(spelling: &str, part: DeclarationPart) -> Option<String> {
     let hint = match (part, spelling) {
-        (Part::Own, "count") => "use `for_each` with a map or a list of strings",
-        (Part::Own, "depends_on") => "write `meta { require = [TYPE.NAME] }`",
-        (Part::Own, "require" | "before" | "notify" | "subscribe" | "timeout" | "provider") => {
+        (DeclarationPart::Own, "count") => "use `for_each` with a map or a list of strings",
+        (DeclarationPart::Own, "depends_on") => "write `meta { require = [TYPE.NAME] }`",
+        (DeclarationPart::Own, "require" | "before" | "notify" | "subscribe" | "timeout" | "provider") => {
             return Some(format!("write `meta {{ {spelling} = … }}`"));
         }
         _ => return None,

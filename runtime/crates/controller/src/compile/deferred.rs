@@ -11,22 +11,22 @@ use runtime_model::digest::AssetDigest;
 use runtime_model::expression::{Expression, SourceSpan};
 use serde_json::Value as Json;
 
-use super::assets::{AssetOrigin, Pending};
+use super::assets::{AssetOrigin, PendingAsset};
 use super::attributes::DeclaredAttributes;
 use super::compilation::{Compilation, NotCompiled};
-use crate::manifest::Part;
+use crate::manifest::DeclarationPart;
 use crate::sources::is_address;
 
 impl Compilation<'_> {
     /// Returns the declaration as expressions for the node.
     pub(super) fn deferred_state(&mut self, module: &Module) -> Result<CatalogState, NotCompiled> {
-        let attributes = self.deferred_attributes(Part::Own)?;
+        let attributes = self.deferred_attributes(DeclarationPart::Own)?;
         let mut blocks = Vec::new();
         for (index, block) in self.declaration.blocks.iter().enumerate() {
             // All other blocks are options of a provider.
             let Some(known) = module.description().block(&block.name) else { continue };
             let label = block.labels.first().map(|(label, _)| label.clone()).filter(|_| known.kind == BlockKind::Labelled);
-            let attributes = self.deferred_attributes(Part::Block(index))?;
+            let attributes = self.deferred_attributes(DeclarationPart::Block(index))?;
             blocks.push(DeferredBlock { name: block.name.clone(), label, attributes });
         }
         Ok(CatalogState::Deferred { attributes, sources: BTreeMap::new(), blocks })
@@ -34,7 +34,7 @@ impl Compilation<'_> {
 
     /// Returns the attributes of one part as expressions for the node. Adds their files to the
     /// pending assets.
-    pub(super) fn deferred_attributes(&mut self, part: Part) -> Result<BTreeMap<String, Expression>, NotCompiled> {
+    pub(super) fn deferred_attributes(&mut self, part: DeclarationPart) -> Result<BTreeMap<String, Expression>, NotCompiled> {
         let attributes = self.attributes.of(part);
         let known = attributes.descriptors().map_err(|_| NotCompiled::Reported)?;
         let mut deferred = BTreeMap::new();
@@ -58,8 +58,14 @@ impl Compilation<'_> {
         if self.attributes.has_failed() { Err(NotCompiled::Reported) } else { Ok(deferred) }
     }
 
-    fn needs_value(&self, attributes: &DeclaredAttributes, part: Part, name: &str, why: &str) -> Result<(), NotCompiled> {
-        self.compiler.evaluation.add(self.compiler.waits(attributes, self.declaration, part, name, why));
+    fn needs_value(
+        &self,
+        attributes: &DeclaredAttributes,
+        part: DeclarationPart,
+        name: &str,
+        why: &str,
+    ) -> Result<(), NotCompiled> {
+        self.compiler.evaluation.add(self.compiler.deferred_attribute_error(attributes, self.declaration, part, name, why));
         Err(NotCompiled::Reported)
     }
 
@@ -67,7 +73,7 @@ impl Compilation<'_> {
     fn checksum_of(
         &self,
         attributes: &DeclaredAttributes,
-        part: Part,
+        part: DeclarationPart,
         known: &[Attribute],
         source: &str,
     ) -> Result<Option<AssetDigest>, NotCompiled> {
@@ -92,18 +98,18 @@ impl Compilation<'_> {
     /// Returns the pending asset for an attribute that names a file or address.
     fn source(
         &self,
-        part: Part,
+        part: DeclarationPart,
         name: &str,
         text: String,
         checksum: Option<AssetDigest>,
         span: SourceSpan,
-    ) -> Result<Pending, NotCompiled> {
+    ) -> Result<PendingAsset, NotCompiled> {
         let name = match self.provider {
             Some(_) => name.to_owned(),
             None => self.declaration.path(part, name).to_string(),
         };
         let origin = if is_address(&text) { AssetOrigin::Url(text) } else { self.local(&text, &span)? };
-        let pending = Pending { name, origin, checksum, checksum_error: None, span };
+        let pending = PendingAsset { name, origin, checksum, checksum_error: None, span };
         self.compiler.check_pending(&pending).ok_or(NotCompiled::Reported)?;
         Ok(pending)
     }

@@ -14,10 +14,10 @@ pub(super) struct Duplicates(BTreeMap<ResourceId, ResourceId>);
 
 impl Duplicates {
     /// Finds declarations that claim an object and equal an earlier one. Those that the node reads must stay.
-    pub(super) fn find(built: &[CompiledResource]) -> Self {
+    pub(super) fn find(compiled: &[CompiledResource]) -> Self {
         let mut firsts = BTreeMap::<_, Vec<&CompiledResource>>::new();
         let mut duplicates = BTreeMap::new();
-        for one in built {
+        for one in compiled {
             let Some(claim) = one.resource.claims.first() else { continue };
             let earlier = firsts.entry(claim).or_default();
             match earlier.iter().find(|first| is_equal(first, one)) {
@@ -27,7 +27,7 @@ impl Duplicates {
             }
         }
         if !duplicates.is_empty() {
-            for expression in built.iter().flat_map(|one| expressions(&one.resource)) {
+            for expression in compiled.iter().flat_map(|one| expressions(&one.resource)) {
                 expression.walk(&mut |part| {
                     if let ExpressionKind::Export { resource, .. } = &part.kind {
                         duplicates.remove(resource);
@@ -49,10 +49,10 @@ impl Duplicates {
         if self.0.is_empty() {
             return edges;
         }
-        let kept = |id: &ResourceId| self.0.get(id).unwrap_or(id).clone();
+        let representative = |id: &ResourceId| self.0.get(id).unwrap_or(id).clone();
         let edges = edges.into_iter().map(|edge| Edge {
-            prerequisite: kept(&edge.prerequisite),
-            dependent: kept(&edge.dependent),
+            prerequisite: representative(&edge.prerequisite),
+            dependent: representative(&edge.dependent),
             ..edge
         });
         let mut edges: Vec<Edge> = edges.filter(|edge| edge.prerequisite != edge.dependent).collect();

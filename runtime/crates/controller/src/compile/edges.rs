@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use host_access::PATH;
 use host_access::text::escape;
-use runtime_engine::declaration::relations::{Edges, RelationError, Relations, WaysOut};
+use runtime_engine::declaration::relations::{CycleHints, EdgeSet, RelationError, Relations};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_model::catalog::{CatalogState, Claim, Edge, EdgeReason, SourcePosition};
 use runtime_model::expression::SourceSpan;
@@ -18,33 +18,33 @@ use crate::manifest::Declaration;
 impl Compiler {
     /// Returns all edges, sorted: declared ones, references, and those that modules derive. Also
     /// returns the modules' advice for avoiding derived edges.
-    pub(super) fn edges(&self, built: &[CompiledResource], declared: Vec<Edge>) -> (Vec<Edge>, WaysOut) {
-        let mut edges = self.derived(built);
+    pub(super) fn edges(&self, compiled: &[CompiledResource], declared: Vec<Edge>) -> (Vec<Edge>, CycleHints) {
+        let mut edges = self.derived(compiled);
         declared.into_iter().for_each(|edge| edges.add(edge));
-        let ways_out = edges.ways_out().clone();
-        (edges.into_sorted(), ways_out)
+        let cycle_hints = edges.cycle_hints().clone();
+        (edges.into_sorted(), cycle_hints)
     }
 
-    /// Returns the edges from `meta` blocks and references. `built` has all resources of the manifest.
-    pub(super) fn declared_edges(&self, built: &[CompiledResource]) -> Vec<Edge> {
-        let (mut edges, deaf) = (Vec::new(), without_refresh(built));
+    /// Returns the edges from `meta` blocks and references. `compiled` has all resources of the manifest.
+    pub(super) fn declared_edges(&self, compiled: &[CompiledResource]) -> Vec<Edge> {
+        let (mut edges, unrefreshable) = (Vec::new(), without_refresh(compiled));
         let mut add = |prerequisite: &ResourceId, dependent: &ResourceId, reason, span| {
             let (prerequisite, dependent) = (prerequisite.clone(), dependent.clone());
             edges.push(Edge { prerequisite, dependent, reason, source: SourcePosition::from(span) });
         };
-        for (built, declaration) in built.iter().zip(&self.manifest().resources) {
-            let id = &built.resource.id;
-            let others = built.origins.iter().filter(|(read, _)| *read != id);
+        for (compiled, declaration) in compiled.iter().zip(&self.manifest().resources) {
+            let id = &compiled.resource.id;
+            let others = compiled.origins.iter().filter(|(read, _)| *read != id);
             others.for_each(|(read, span)| add(read, id, EdgeReason::Reference, span));
             declaration.meta.require.iter().for_each(|(other, span)| add(other, id, EdgeReason::Require, span));
             declaration.meta.subscribe.iter().for_each(|(other, span)| add(other, id, EdgeReason::Subscribe, span));
             declaration.meta.notify.iter().for_each(|(other, span)| add(id, other, EdgeReason::Notify, span));
             declaration.meta.before.iter().for_each(|(other, span)| add(id, other, EdgeReason::Before, span));
             for (other, span) in &declaration.meta.notify_role {
-                add(id, other, if deaf.contains(other) { EdgeReason::Before } else { EdgeReason::Notify }, span);
+                add(id, other, if unrefreshable.contains(other) { EdgeReason::Before } else { EdgeReason::Notify }, span);
             }
             for (other, span) in &declaration.meta.subscribe_role {
-                add(other, id, if deaf.contains(id) { EdgeReason::Require } else { EdgeReason::Subscribe }, span);
+                add(other, id, if unrefreshable.contains(id) { EdgeReason::Require } else { EdgeReason::Subscribe }, span);
             }
         }
         edges
@@ -52,9 +52,9 @@ impl Compiler {
 
     /// Reports resources that act only on refresh, if no other resource refreshes them. Deferred
     /// resources are not checked.
-    pub(super) fn check_refreshed(&self, built: &[CompiledResource], edges: &[Edge]) {
-        for built in built.iter().filter(|built| built.only_refreshed) {
-            let id = &built.resource.id;
+    pub(super) fn check_refreshed(&self, compiled: &[CompiledResource], edges: &[Edge]) {
+        for compiled in compiled.iter().filter(|compiled| compiled.only_refreshed) {
+            let id = &compiled.resource.id;
             if !edges.iter().any(|edge| edge.dependent == *id && edge.reason.is_subscription()) {
                 let message = format!("`{id}` acts only on refresh, but no resource refreshes it");
                 let hint = "set `subscribe` in its `meta` block, or `notify` in the `meta` block of another resource".to_owned();
@@ -64,48 +64,53 @@ impl Compiler {
     }
 
     /// Reports subscribers that do not support refresh. The node checks deferred resources.
-    pub(super) fn check_subscriptions(&self, built: &[CompiledResource]) {
-        let deaf = without_refresh(built);
-        let tell = |subscriber: &ResourceId, span: &SourceSpan| {
+    pub(super) fn check_subscriptions(&self, compiled: &[CompiledResource]) {
+        let unrefreshable = without_refresh(compiled);
+        let report = |subscriber: &ResourceId, span: &SourceSpan| {
             let error = Diagnostic::error(span, format!("`{subscriber}` does not support refresh"));
             let error = error.label("requires a refresh");
             let hint = "to order the resources without a refresh, use `require` or `before`".to_owned();
             self.evaluation.add(error.hint(hint));
         };
         for declaration in &self.manifest().resources {
-            if let Some((_, span)) = declaration.meta.subscribe.first().filter(|_| deaf.contains(&declaration.id)) {
-                tell(&declaration.id, span);
+            if let Some((_, span)) = declaration.meta.subscribe.first().filter(|_| unrefreshable.contains(&declaration.id)) {
+                report(&declaration.id, span);
             }
-            declaration.meta.notify.iter().filter(|(other, _)| deaf.contains(other)).for_each(|(other, span)| tell(other, span));
+            declaration
+                .meta
+                .notify
+                .iter()
+                .filter(|(other, _)| unrefreshable.contains(other))
+                .for_each(|(other, span)| report(other, span));
         }
     }
 
     /// Checks that modules derive the same edges from final states as from drafts.
-    pub(super) fn check_final_edges(&self, built: &[CompiledResource], edges: &[Edge]) {
+    pub(super) fn check_final_edges(&self, compiled: &[CompiledResource], edges: &[Edge]) {
         let drafted: BTreeSet<Edge> = edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
-        let settled: BTreeSet<Edge> = self.derived(built).into_sorted().into_iter().collect();
+        let settled: BTreeSet<Edge> = self.derived(compiled).into_sorted().into_iter().collect();
         if let Some(edge) = drafted.symmetric_difference(&settled).next() {
             let what = format!("orders `{}` and `{}` by the content of an asset", edge.prerequisite, edge.dependent);
             self.report_broken_module(&edge.dependent.type_name, self.declaration(&edge.dependent), &what);
         }
     }
 
-    fn derived(&self, built: &[CompiledResource]) -> Edges {
-        let relations = Relations::new(built.iter().map(|built| &built.resource));
+    fn derived(&self, compiled: &[CompiledResource]) -> EdgeSet {
+        let relations = Relations::new(compiled.iter().map(|compiled| &compiled.resource));
         let modules = &self.modules;
         let (edges, errors) = relations.derive(|id| &modules[&id.type_name]);
         for error in errors {
             let declaration = self.declaration(error.deriving());
             match error {
                 RelationError::Definition { source, .. } => self.report_definition_error(declaration, None, source),
-                error => self.evaluation.add(self.fabricated(declaration, &error)),
+                error => self.evaluation.add(self.invalid_edge_error(declaration, &error)),
             }
         }
         edges
     }
 
     /// Returns the error for an invalid derived edge, with the positions of both ends.
-    fn fabricated(&self, declaration: &Declaration, error: &RelationError) -> Diagnostic {
+    fn invalid_edge_error(&self, declaration: &Declaration, error: &RelationError) -> Diagnostic {
         let message = Diagnostic::error(&declaration.span, error.to_string()).label("derived for this resource");
         let ends = match error {
             RelationError::UnknownEnd { prerequisite, dependent, .. } | RelationError::Action { prerequisite, dependent, .. } => {
@@ -121,18 +126,18 @@ impl Compiler {
 
     /// Returns the indices of resources in an order that respects `edges`. `None` if there is a
     /// cycle, which is reported.
-    pub(super) fn order(&self, built: &[CompiledResource], edges: &[Edge], ways_out: &WaysOut) -> Option<Vec<usize>> {
-        let ids: Vec<ResourceId> = built.iter().map(|built| built.resource.id.clone()).collect();
+    pub(super) fn order(&self, compiled: &[CompiledResource], edges: &[Edge], cycle_hints: &CycleHints) -> Option<Vec<usize>> {
+        let ids: Vec<ResourceId> = compiled.iter().map(|compiled| compiled.resource.id.clone()).collect();
         match graph::order(&ids, edges) {
             Ok(order) => Some(order),
             Err(cycles) => {
-                cycles.iter().for_each(|cycle| self.evaluation.add(self.circle(cycle, ways_out)));
+                cycles.iter().for_each(|cycle| self.evaluation.add(self.cycle_error(cycle, cycle_hints)));
                 None
             }
         }
     }
 
-    fn circle(&self, cycle: &graph::Cycle, ways_out: &WaysOut) -> Diagnostic {
+    fn cycle_error(&self, cycle: &graph::Cycle, cycle_hints: &CycleHints) -> Diagnostic {
         let (first, _) = &cycle.steps[0];
         let mut message =
             Diagnostic::error(&self.declaration(first).span, "dependency cycle between resources").note(cycle.display());
@@ -142,17 +147,18 @@ impl Compiler {
             message = message.note(format!("`{prerequisite}` is applied before `{after}`: {reason} ({source})"));
         }
         let key = |edge: &Edge| (edge.prerequisite.clone(), edge.dependent.clone(), edge.reason.clone());
-        let mut ways: Vec<&str> =
-            cycle.steps.iter().filter_map(|(_, edge)| ways_out.get(&key(edge))).map(String::as_str).collect();
-        ways.dedup();
-        message.hint((!ways.is_empty()).then(|| ways.join("; or ")))
+        let mut hints: Vec<&str> =
+            cycle.steps.iter().filter_map(|(_, edge)| cycle_hints.get(&key(edge))).map(String::as_str).collect();
+        hints.dedup();
+        message.hint((!hints.is_empty()).then(|| hints.join("; or ")))
     }
 
     /// Reports resources that claim the same object.
-    pub(super) fn check_overlaps(&self, built: &[CompiledResource]) {
-        let claims = built.iter().enumerate().flat_map(|(index, built)| built.resource.all_claims().map(move |c| (index, c)));
-        let cached: Vec<OnceCell<Properties>> = built.iter().map(|_| OnceCell::new()).collect();
-        let properties = |index: usize| cached[index].get_or_init(|| Properties::of(&built[index].resource));
+    pub(super) fn check_overlaps(&self, compiled: &[CompiledResource]) {
+        let claims =
+            compiled.iter().enumerate().flat_map(|(index, compiled)| compiled.resource.all_claims().map(move |c| (index, c)));
+        let cached: Vec<OnceCell<Properties>> = compiled.iter().map(|_| OnceCell::new()).collect();
+        let properties = |index: usize| cached[index].get_or_init(|| Properties::of(&compiled[index].resource));
         let conflict = |(index, claim): (usize, &Claim), (other, earlier): (usize, &Claim)| {
             if claim.overlaps(earlier) && !claim.leaves_room(earlier) && !claim.is_object_and_part(earlier) {
                 return Some(object(claim));
@@ -162,7 +168,8 @@ impl Compiler {
             Some(format!("{property} of `{}`", claim.key.display().trim_end_matches("/**")))
         };
         for (first, second, object) in overlaps::find(claims, conflict) {
-            let (first, second) = (self.declaration(&built[first].resource.id), self.declaration(&built[second].resource.id));
+            let (first, second) =
+                (self.declaration(&compiled[first].resource.id), self.declaration(&compiled[second].resource.id));
             let summary = format!("`{}` and `{}` both manage the {object}", first.id, second.id);
             let message = Diagnostic::error(&second.span, summary);
             self.evaluation.add(match first.span == second.span {
@@ -181,9 +188,15 @@ impl Compiler {
 }
 
 /// Returns the resources that do not support refresh. Deferred ones may support it.
-fn without_refresh(built: &[CompiledResource]) -> BTreeSet<&ResourceId> {
-    let is_deaf = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
-    built.iter().map(|built| &built.resource).filter(|resource| is_deaf(&resource.state)).map(|resource| &resource.id).collect()
+fn without_refresh(compiled: &[CompiledResource]) -> BTreeSet<&ResourceId> {
+    let lacks_refresh =
+        |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
+    compiled
+        .iter()
+        .map(|compiled| &compiled.resource)
+        .filter(|resource| lacks_refresh(&resource.state))
+        .map(|resource| &resource.id)
+        .collect()
 }
 
 /// Describes the claimed object for messages: domain, key, and qualifier if it is not empty.

@@ -11,7 +11,7 @@ use runtime_model::ids::ResourceId;
 
 use super::Compiler;
 use super::attributes::DeclaredAttributes;
-use crate::manifest::{EvaluationStack, ExportReadError, Exported, Exports};
+use crate::manifest::{EvaluationStack, ExportReadError, ExportedValue, Exports};
 
 /// Access to the exports of all resources.
 #[derive(Clone)]
@@ -23,7 +23,7 @@ impl Exports for ExportScope {
         module.description().attribute(attribute).map(|found| found.name.clone())
     }
 
-    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportReadError> {
+    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<ExportedValue, ExportReadError> {
         let compiler = &self.0;
         let module = compiler.modules.get(&resource.type_name).ok_or(ExportReadError::Reported)?;
         let exported = module.description().attribute(attribute).filter(|found| found.exported);
@@ -37,26 +37,26 @@ impl Exports for ExportScope {
         let Some(canonical) = exported.map(|found| &found.name) else {
             let mut marks = marks_of(resource, output);
             marks.join(&Marks::tainted(compiler.evaluation.taint(&[])));
-            return Ok(Exported::Deferred(marks));
+            return Ok(ExportedValue::Deferred(marks));
         };
         let attributes = DeclaredAttributes::new(self.clone(), resource.clone(), stack.clone());
         let mut marks = Marks::resource(resource);
         let resolved = module.resolve_export(resource, canonical, Rc::clone(&attributes) as Rc<dyn Parameters>);
         marks.join(&attributes.marks());
         match resolved {
-            Err(error @ DefinitionError::Call(_)) => Err(refused(resource, canonical, &error)),
+            Err(error @ DefinitionError::Call(_)) => Err(export_error(resource, canonical, &error)),
             _ if attributes.has_failed() => Err(ExportReadError::Reported),
-            Ok(_) | Err(DefinitionError::Parameter) if attributes.deferred().is_some() => Ok(Exported::Deferred(marks)),
+            Ok(_) | Err(DefinitionError::Parameter) if attributes.deferred().is_some() => Ok(ExportedValue::Deferred(marks)),
             Ok(json) => {
-                let value = attributes.reveal(&json).map_err(|error| refused(resource, canonical, &error))?;
-                Ok(Exported::Known(value.marked(&marks)))
+                let value = attributes.reveal(&json).map_err(|error| export_error(resource, canonical, &error))?;
+                Ok(ExportedValue::Known(value.marked(&marks)))
             }
-            Err(error) => Err(refused(resource, canonical, &error)),
+            Err(error) => Err(export_error(resource, canonical, &error)),
         }
     }
 }
 
-fn refused(resource: &ResourceId, attribute: &str, error: &dyn std::error::Error) -> ExportReadError {
+fn export_error(resource: &ResourceId, attribute: &str, error: &dyn std::error::Error) -> ExportReadError {
     ExportReadError::Refused(format!("cannot read `{resource}.{attribute}`: {error}"))
 }
 

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use runtime_engine::declaration::compile::{AssetNames, Options};
+use runtime_engine::declaration::compile::{AssetNames, OptionsDefinition};
 use runtime_engine::{OneInstance, ValidatedState};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{CatalogState, Footprint, ProviderOptions};
@@ -15,23 +15,23 @@ use runtime_model::digest::AssetDigest;
 use serde_json::Value as Json;
 
 use super::Compiler;
-use super::assets::{Assets, Pending};
+use super::assets::{CollectedAssets, PendingAsset};
 use super::compilation::{Compilation, OptionsBlock};
-use super::resource::{CompiledResource, Draft};
+use super::resource::{CompiledResource, DraftState};
 
 /// Converts a desired state to the canonical text in the catalog.
 pub(super) fn canonical(desired: &Json) -> CanonicalJson {
     CanonicalJson::new(desired).expect("a state that a component returned or validated has a canonical form")
 }
 
-impl Draft {
-    pub(super) fn new(unassigned: Option<&Json>, pending: Vec<Pending>) -> Self {
+impl DraftState {
+    pub(super) fn new(unassigned: Option<&Json>, pending: Vec<PendingAsset>) -> Self {
         Self { unassigned: unassigned.filter(|_| !pending.is_empty()).map(canonical), pending }
     }
 
     /// Returns true if the state has placeholders for assets.
     pub(super) fn is_open(&self) -> bool {
-        self.pending.iter().any(Pending::is_open)
+        self.pending.iter().any(PendingAsset::is_open)
     }
 }
 
@@ -43,10 +43,10 @@ fn digests(names: AssetNames) -> BTreeMap<String, AssetDigest> {
 impl Compiler {
     /// Acquires the assets of a draft and makes it final. `None` if there are errors, which are
     /// reported.
-    pub(super) fn finish(self: &Arc<Self>, mut draft: CompiledResource, assets: &Assets) -> Option<CompiledResource> {
+    pub(super) fn finish(self: &Arc<Self>, mut draft: CompiledResource, assets: &CollectedAssets) -> Option<CompiledResource> {
         let footprint = draft.resource.footprint();
         let is_open = draft.draft.is_open();
-        let CompiledResource { resource, only_refreshed, draft: Draft { unassigned, pending }, .. } = &mut draft;
+        let CompiledResource { resource, only_refreshed, draft: DraftState { unassigned, pending }, .. } = &mut draft;
         let mut is_changed = false;
         match &mut resource.state {
             CatalogState::Skipped => {}
@@ -61,11 +61,11 @@ impl Compiler {
                         only_refreshed: *only_refreshed,
                     };
                     let compilation = Compilation::new(self, declaration, None);
-                    let (state, meaning) =
+                    let (state, final_semantics) =
                         compilation.finish(&OneInstance::new(module), &unassigned.json(), &names, validated).ok()?;
                     let state = canonical(&state);
                     is_changed = *desired != state;
-                    (*desired, *semantics) = (state, meaning);
+                    (*desired, *semantics) = (state, final_semantics);
                 }
             }
         }
@@ -80,14 +80,14 @@ impl Compiler {
         draft: &mut CompiledResource,
         footprint: &Footprint,
         is_changed: bool,
-        assets: &Assets,
+        assets: &CollectedAssets,
     ) -> Option<()> {
         let Some(providers) = &mut draft.resource.providers else { return Some(()) };
         let desired = draft.resource.state.desired().map(CanonicalJson::json);
         let declaration = self.declaration(&draft.resource.id);
         for (name, candidate) in &mut providers.candidates {
             let own = &draft.options[name];
-            let Draft { unassigned, pending } = own;
+            let DraftState { unassigned, pending } = own;
             if !is_changed && pending.is_empty() {
                 continue;
             }
@@ -102,7 +102,7 @@ impl Compiler {
                     let provider = &self.providers[&declaration.id.type_name][name];
                     let part = declaration.blocks_named(name.as_str()).next().map(|(part, _)| part);
                     let compilation = Compilation::new(self, declaration, Some(OptionsBlock { provider, part, is_named: true }));
-                    let definition = Options { provider, footprint, desired: desired.as_ref() };
+                    let definition = OptionsDefinition { provider, footprint, desired: desired.as_ref() };
                     let unassigned = unassigned.as_ref().map_or_else(|| options.clone(), CanonicalJson::json);
                     let validated =
                         ValidatedState { footprint: added.clone(), semantics: semantics.clone(), only_refreshed: false };

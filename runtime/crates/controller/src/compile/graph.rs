@@ -52,18 +52,20 @@ fn cycles(ids: &[ResourceId], edges: &[Edge]) -> Vec<Cycle> {
     for edge in edges {
         graph.add_edge(nodes[&edge.prerequisite], nodes[&edge.dependent], ());
     }
-    let knots = tarjan_scc(&graph).into_iter().map(|knot| knot.iter().map(|node| &ids[node.index()]).collect::<BTreeSet<_>>());
-    let mut found: Vec<Cycle> = knots.filter_map(|knot| circle_in(&knot, edges)).collect();
+    let components =
+        tarjan_scc(&graph).into_iter().map(|component| component.iter().map(|node| &ids[node.index()]).collect::<BTreeSet<_>>());
+    let mut found: Vec<Cycle> = components.filter_map(|component| cycle_in(&component, edges)).collect();
     found.sort_by(|left, right| left.steps[0].0.cmp(&right.steps[0].0));
     found
 }
 
 /// Returns a cycle within a strongly connected component. `None` for a single resource without an
 /// edge to itself.
-fn circle_in(knot: &BTreeSet<&ResourceId>, edges: &[Edge]) -> Option<Cycle> {
-    let inner: Vec<&Edge> = edges.iter().filter(|e| knot.contains(&e.prerequisite) && knot.contains(&e.dependent)).collect();
+fn cycle_in(component: &BTreeSet<&ResourceId>, edges: &[Edge]) -> Option<Cycle> {
+    let inner: Vec<&Edge> =
+        edges.iter().filter(|e| component.contains(&e.prerequisite) && component.contains(&e.dependent)).collect();
     let mut path: Vec<&Edge> = Vec::new();
-    let mut at: &ResourceId = knot.first()?;
+    let mut at: &ResourceId = component.first()?;
     loop {
         let edge = inner.iter().find(|edge| edge.prerequisite == *at)?;
         if let Some(start) = path.iter().position(|earlier| earlier.prerequisite == *at) {
@@ -118,7 +120,7 @@ mod tests {
     fn order_returns_every_cycle() {
         let found =
             order(&ids(&["a", "b", "c", "d", "e"]), &edges(&[("a", "b"), ("b", "c"), ("c", "a"), ("d", "d"), ("a", "e")]));
-        let told: Vec<String> = found.unwrap_err().iter().map(Cycle::display).collect();
-        assert_eq!(told, ["file.a -> file.b -> file.c -> file.a", "file.d -> file.d"]);
+        let descriptions: Vec<String> = found.unwrap_err().iter().map(Cycle::display).collect();
+        assert_eq!(descriptions, ["file.a -> file.b -> file.c -> file.a", "file.d -> file.d"]);
     }
 }

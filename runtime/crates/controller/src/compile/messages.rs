@@ -8,7 +8,7 @@ use runtime_model::node_query::first_query;
 
 use super::Compiler;
 use super::attributes::DeclaredAttributes;
-use crate::manifest::{Declaration, Part, TARGET_HINT};
+use crate::manifest::{Declaration, DeclarationPart, TARGET_HINT};
 
 impl Compiler {
     /// Reports an error of a module, unless it is caused by `attributes` whose error is already
@@ -26,8 +26,8 @@ impl Compiler {
                 Diagnostic::error(&declaration.span, summary)
             }
             DefinitionError::Invalid(message) => {
-                let refused = message.attribute.as_ref().filter(|_| message.message.ends_with("cannot be sensitive"));
-                let explained = refused.and_then(|name| attributes?.sensitive_identity(name));
+                let rejected_attribute = message.attribute.as_ref().filter(|_| message.message.ends_with("cannot be sensitive"));
+                let explained = rejected_attribute.and_then(|name| attributes?.sensitive_identity(name));
                 explained.unwrap_or_else(|| self.at_attribute(declaration, message))
             }
             DefinitionError::Call(call) => Diagnostic::error(&declaration.span, call.to_string()).hint(call.fault.hint()),
@@ -42,11 +42,11 @@ impl Compiler {
     }
 
     /// Returns the error for an attribute that only the node knows, but the controller needs.
-    pub(super) fn waits(
+    pub(super) fn deferred_attribute_error(
         &self,
         attributes: &DeclaredAttributes,
         declaration: &Declaration,
-        part: Part,
+        part: DeclarationPart,
         name: &str,
         why: &str,
     ) -> Diagnostic {

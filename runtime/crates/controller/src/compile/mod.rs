@@ -30,7 +30,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use assets::{AssetLocation, CompiledAsset};
 use resource::CompiledResource;
-use runtime_engine::{Module, Provider, of_each_on_large_stacks};
+use runtime_engine::{Module, Provider, map_on_large_stacks};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_model::catalog;
 use runtime_model::catalog::{CATALOG_VERSION, Catalog, LANGUAGE_VERSION};
@@ -70,12 +70,11 @@ pub struct CompiledManifest {
     /// Sensitive values that the catalog refers to.
     pub secrets: Secrets,
     pub warnings: Vec<Diagnostic>,
+    /// Paths of the facts that the manifest has read.
+    pub fact_paths: Vec<Vec<String>>,
 }
 
 /// Compiles `manifest`. Runs modules on a separate thread with a large stack.
-///
-/// # Errors
-/// Returns all errors in the manifest.
 pub fn compile(manifest: Arc<Manifest>, sources: &CompileInputs<'_>) -> Result<CompiledManifest, Diagnostics> {
     runtime_engine::on_large_stack(|| {
         let evaluation = Evaluation::new(manifest, sources.inputs, sources.facts, Arc::clone(&sources.files))?;
@@ -103,7 +102,7 @@ pub fn check(manifest: Arc<Manifest>, sources: &CompileInputs<'_>) -> Result<Dia
 }
 
 /// Drafts of all resources.
-struct Ordered {
+struct OrderedDrafts {
     drafts: Vec<CompiledResource>,
     edges: Vec<catalog::Edge>,
     /// Indices of the drafts.
@@ -128,47 +127,54 @@ impl Compiler {
         let modules = sources.modules.clone();
         let providers = sources.providers.clone();
         let described = modules.iter().map(|(name, module)| (name.clone(), with_options(module, providers.get(name)))).collect();
-        let declared = declared::all(&evaluation, &described, &providers);
+        let declared = declared::check_all(&evaluation, &described, &providers);
         let acquire = Arc::clone(&sources.acquire);
         Self { evaluation, acquire, modules, providers, described, declared, secrets: Mutex::default() }
     }
 
     /// Compiles all resources to drafts, and orders them. Returns `None` after errors that make further
     /// checks useless. They are reported.
-    fn ordered(self: &Arc<Self>) -> Option<Ordered> {
+    fn ordered(self: &Arc<Self>) -> Option<OrderedDrafts> {
         let scope = exports::ExportScope(Arc::clone(self));
         self.evaluation.check_locals(&scope);
         let declarations = &self.manifest().resources;
-        let mut built: Vec<Option<CompiledResource>> = declarations.iter().map(|_| None).collect();
+        let mut compiled: Vec<Option<CompiledResource>> = declarations.iter().map(|_| None).collect();
         // Exports are evaluated on demand, so the errors for cycles and long chains depend on the order.
         for_each(
-            declarations.iter().zip(&mut built),
+            declarations.iter().zip(&mut compiled),
             |(declaration, _)| self.evaluation.may_read_exports(declaration),
-            |(declaration, built)| *built = self.resource(declaration),
+            |(declaration, compiled)| *compiled = self.resource(declaration),
         );
         self.evaluation.free_attributes();
         // Claims and edges of an incomplete catalog would cause misleading errors.
-        let built: Vec<CompiledResource> = built.into_iter().collect::<Option<_>>()?;
-        self.check_guards(&built);
-        self.check_subscriptions(&built);
-        let duplicates = duplicates::Duplicates::find(&built);
-        let declared = duplicates.redirect(self.declared_edges(&built));
-        let built: Vec<CompiledResource> = built.into_iter().filter(|one| !duplicates.contains(&one.resource.id)).collect();
-        self.check_overlaps(&built);
-        let (edges, ways_out) = self.edges(&built, declared);
-        self.check_refreshed(&built, &edges);
-        let order = self.order(&built, &edges, &ways_out)?;
-        Some(Ordered { drafts: built, edges, order })
+        let compiled: Vec<CompiledResource> = compiled.into_iter().collect::<Option<_>>()?;
+        self.check_guards(&compiled);
+        self.check_subscriptions(&compiled);
+        // Merge equal declarations first. Otherwise their claims would count as overlaps.
+        let duplicates = duplicates::Duplicates::find(&compiled);
+        let declared = duplicates.redirect(self.declared_edges(&compiled));
+        let compiled: Vec<CompiledResource> = compiled.into_iter().filter(|one| !duplicates.contains(&one.resource.id)).collect();
+        self.check_overlaps(&compiled);
+        let (edges, cycle_hints) = self.edges(&compiled, declared);
+        self.check_refreshed(&compiled, &edges);
+        let order = self.order(&compiled, &edges, &cycle_hints)?;
+        Some(OrderedDrafts { drafts: compiled, edges, order })
     }
 
     /// Compiles the catalog. Returns `None` after errors, which are reported.
     fn run(self: &Arc<Self>) -> Option<CompiledManifest> {
-        let Ordered { drafts, edges, order } = self.ordered()?;
-        let (built, assets) = self.settle(drafts, &edges)?;
-        let mut built: Vec<Option<CompiledResource>> = built.into_iter().map(Some).collect();
-        let resources = order.into_iter().map(|index| built[index].take().expect("each index occurs once").resource).collect();
+        let OrderedDrafts { drafts, edges, order } = self.ordered()?;
+        let (compiled, assets) = self.settle(drafts, &edges)?;
+        let mut compiled: Vec<Option<CompiledResource>> = compiled.into_iter().map(Some).collect();
+        let resources = order.into_iter().map(|index| compiled[index].take().expect("each index occurs once").resource).collect();
         let catalog = self.catalog(resources, edges, &assets);
-        Some(CompiledManifest { catalog, assets, secrets: std::mem::take(&mut self.secrets()), warnings: Vec::new() })
+        Some(CompiledManifest {
+            catalog,
+            assets,
+            secrets: std::mem::take(&mut self.secrets()),
+            warnings: Vec::new(),
+            fact_paths: self.evaluation.facts_read().into_keys().collect(),
+        })
     }
 
     /// Acquires assets and converts drafts to final states. Does nothing if there are errors.
@@ -180,7 +186,7 @@ impl Compiler {
         if self.evaluation.diagnostics().has_errors() {
             return None;
         }
-        let assets = assets::Assets::default();
+        let assets = assets::CollectedAssets::default();
         // Built-in modules derive no edge from an asset. The node checks the edges of all modules again.
         let is_foreign = |name: &TypeName| !self.modules[name].is_builtin();
         let may_differ = drafts.iter().any(|draft| draft.is_draft() && is_foreign(&draft.resource.id.type_name));
@@ -216,7 +222,7 @@ impl Compiler {
             serial: manifest.serial,
             audience: manifest.audience.clone(),
             host: None,
-            target_facts: self.evaluation.facts_read(),
+            target_facts: self.evaluation.facts_read().into_iter().map(|(path, value)| (path.join("."), value)).collect(),
             modules: resources.iter().map(|r| (r.id.type_name.clone(), module(&r.id.type_name))).collect(),
             providers: self.candidates(&resources),
             assets: assets.iter().map(|(digest, asset)| (*digest, catalog::CatalogAsset { size: asset.size })).collect(),
@@ -259,7 +265,7 @@ impl Compiler {
 /// Calls `work` for each item, on all processors. The items that are `sequential` follow afterwards, in order.
 fn for_each<T: Send>(items: impl IntoIterator<Item = T>, sequential: impl Fn(&T) -> bool, work: impl Fn(T) + Sync) {
     let (sequential, parallel): (Vec<T>, Vec<T>) = items.into_iter().partition(sequential);
-    let Ok(_) = of_each_on_large_stacks(parallel, |item| {
+    let Ok(_) = map_on_large_stacks(parallel, |item| {
         work(item);
         Ok::<_, Infallible>(())
     });

@@ -16,7 +16,7 @@ pub(super) fn find<'a, T>(
 ) -> Vec<(usize, usize, T)> {
     let mut sorted: Vec<(usize, &Claim)> = claims.into_iter().collect();
     sorted.sort_by(|left, right| sort_key(left.1).cmp(&sort_key(right.1)).then(left.0.cmp(&right.0)));
-    let mut told = BTreeSet::new();
+    let mut reported_pairs = BTreeSet::new();
     let mut found = Vec::new();
     // Claims that may overlap the next ones.
     let mut open: Vec<(usize, &Claim)> = Vec::new();
@@ -29,7 +29,7 @@ pub(super) fn find<'a, T>(
             let pair = (index.min(*other), index.max(*other));
             if index != *other
                 && let Some(conflict) = conflict((index, claim), (*other, earlier))
-                && told.insert(pair)
+                && reported_pairs.insert(pair)
             {
                 found.push((pair.0, pair.1, conflict));
             }
@@ -86,15 +86,15 @@ mod tests {
             qualifiers in proptest::collection::vec("[x*]?", 12),
         ) {
             let claims: Vec<Claim> = keys.iter().zip(&qualifiers).map(|(key, qualifier)| claim(key, qualifier)).collect();
-            let mut wanted = Vec::new();
+            let mut expected = Vec::new();
             for (first, left) in claims.iter().enumerate() {
                 for (second, right) in claims.iter().enumerate().skip(first + 1) {
                     if left.overlaps(right) {
-                        wanted.push((first, second));
+                        expected.push((first, second));
                     }
                 }
             }
-            prop_assert_eq!(pairs(&claims), wanted);
+            prop_assert_eq!(pairs(&claims), expected);
         }
     }
 }

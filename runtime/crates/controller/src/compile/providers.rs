@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use runtime_engine::DefinitionError;
-use runtime_engine::declaration::compile::{CompileContext as _, Options};
+use runtime_engine::declaration::compile::{CompileContext as _, OptionsDefinition};
 use runtime_engine::declaration::providers::missing_option;
 use runtime_language::diagnostic::Diagnostic;
 use runtime_model::catalog::{ProviderCandidates, ProviderOptions};
 
 use super::Compiler;
 use super::compilation::{Compilation, NotCompiled, OptionsBlock};
-use super::resource::{CompiledResource, Draft};
+use super::resource::{CompiledResource, DraftState};
 use crate::manifest::Declaration;
 
 impl Compiler {
@@ -41,10 +41,10 @@ impl Compiler {
             let part = declaration.blocks_named(name.as_str()).next().map(|(part, _)| part);
             let block = OptionsBlock { provider, part, is_named: part.is_some() || forced.is_some() };
             let mut compilation = Compilation::new(self, declaration, Some(block));
-            let options = Options { provider, footprint: &footprint, desired: desired.as_ref() };
+            let options = OptionsDefinition { provider, footprint: &footprint, desired: desired.as_ref() };
             let candidate = match compilation.candidate(&options) {
-                Err(NotCompiled::Unserved(refusal)) => {
-                    Some((ProviderOptions::Refused { message: refusal.message, hint: refusal.hint }, Draft::default()))
+                Err(NotCompiled::Unsupported(refusal)) => {
+                    Some((ProviderOptions::Refused { message: refusal.message, hint: refusal.hint }, DraftState::default()))
                 }
                 candidate => candidate.ok(),
             };
@@ -62,7 +62,7 @@ impl Compiler {
 
 impl Compilation<'_> {
     /// Compiles the options for `options.provider`.
-    fn candidate(&mut self, options: &Options<'_>) -> Result<(ProviderOptions, Draft), NotCompiled> {
+    fn candidate(&mut self, options: &OptionsDefinition<'_>) -> Result<(ProviderOptions, DraftState), NotCompiled> {
         let part = self.provider.as_ref().and_then(|block| block.part);
         if let Some(missing) = missing_option(options.provider).filter(|_| part.is_none()) {
             return Err(self.failed(DefinitionError::Invalid(missing)));
@@ -80,6 +80,6 @@ impl Compilation<'_> {
             }
             (Err(error), _) => return Err(error),
         };
-        Ok((candidate, Draft::new(unassigned.as_ref(), std::mem::take(&mut self.pending))))
+        Ok((candidate, DraftState::new(unassigned.as_ref(), std::mem::take(&mut self.pending))))
     }
 }

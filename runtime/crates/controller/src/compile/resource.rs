@@ -8,15 +8,15 @@ use runtime_engine::{Module, OneInstance};
 use runtime_language::diagnostic::{Diagnostic, DiagnosticSeverity};
 use runtime_language::names::host_member;
 use runtime_language::slots;
-use runtime_language::value::{Data, Taint, Value};
+use runtime_language::value::{Taint, Value, ValueData};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{CatalogState, Control, Footprint, REST, Resource, SourcePosition};
 use runtime_model::expression::{Expression, ExpressionKind, Operator};
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
 
 use super::Compiler;
-use super::assets::{AssetOrigin, Pending};
-use super::attributes::{Outlined, no_value};
+use super::assets::{AssetOrigin, PendingAsset};
+use super::attributes::{ClaimAttributes, not_a_value_error};
 use super::compilation::{Compilation, NotCompiled};
 use super::exports::ExportScope;
 use super::finish::canonical;
@@ -32,31 +32,31 @@ pub(super) struct CompiledResource {
     pub(super) only_refreshed: bool,
     /// True if only the answers of a host that may lie decide whether it is skipped.
     is_guarded_by_facts: bool,
-    pub(super) draft: Draft,
+    pub(super) draft: DraftState,
     /// Drafts of provider options.
-    pub(super) options: BTreeMap<ProviderName, Draft>,
+    pub(super) options: BTreeMap<ProviderName, DraftState>,
 }
 
 /// State that needs assets before it is final.
 #[derive(Default)]
-pub(super) struct Draft {
+pub(super) struct DraftState {
     /// Result of `compile`, before assets are assigned. `None` without assets, or if the node
     /// compiles the state.
     pub(super) unassigned: Option<CanonicalJson>,
-    pub(super) pending: Vec<Pending>,
+    pub(super) pending: Vec<PendingAsset>,
 }
 
 impl CompiledResource {
     /// Returns true if the state has placeholders for assets.
     pub(super) fn is_draft(&self) -> bool {
-        self.pending().any(Pending::is_open)
+        self.pending().any(PendingAsset::is_open)
     }
 
     pub(super) fn downloads(&self) -> bool {
         self.pending().any(|pending| matches!(pending.origin, AssetOrigin::Url(_)))
     }
 
-    pub(super) fn pending(&self) -> impl Iterator<Item = &Pending> {
+    pub(super) fn pending(&self) -> impl Iterator<Item = &PendingAsset> {
         std::iter::once(&self.draft).chain(self.options.values()).flat_map(|draft| &draft.pending)
     }
 }
@@ -93,7 +93,7 @@ impl Compiler {
             _ => self.compiled(declaration, module),
         };
         let Some(mut compiled) = compiled else {
-            self.examine(&self.attributes(declaration));
+            self.report_remaining_errors(&self.attributes(declaration));
             return None;
         };
         compiled.resource.control = control?.map(Box::new);
@@ -122,11 +122,11 @@ impl Compiler {
 
     /// Returns true if the expression reads `host`, itself or through locals.
     fn reads_host(&self, expression: &Expression) -> bool {
-        let (mut pending, mut seen, mut is_found) = (vec![expression], BTreeSet::new(), false);
+        let (mut pending, mut visited, mut is_found) = (vec![expression], BTreeSet::new(), false);
         while let Some(expression) = pending.pop() {
             expression.walk(&mut |part| match &part.kind {
                 ExpressionKind::Variable(name) => is_found |= name.starts_with(&host_member("")),
-                ExpressionKind::Local(name) if seen.insert(name.clone()) => pending.extend(self.manifest().locals.get(name)),
+                ExpressionKind::Local(name) if visited.insert(name.clone()) => pending.extend(self.manifest().locals.get(name)),
                 _ => {}
             });
         }
@@ -157,9 +157,9 @@ impl Compiler {
     }
 
     /// Warns of each secret that a host gets because of what it says about itself.
-    pub(super) fn check_guards(&self, built: &[CompiledResource]) {
+    pub(super) fn check_guards(&self, compiled: &[CompiledResource]) {
         let holders: BTreeSet<ResourceId> = self.secrets().keys().filter_map(SecretSlot::resource).collect();
-        for CompiledResource { resource, .. } in built.iter().filter(|built| built.is_guarded_by_facts) {
+        for CompiledResource { resource, .. } in compiled.iter().filter(|compiled| compiled.is_guarded_by_facts) {
             let is_sensitive = matches!(&resource.state, CatalogState::Compiled { semantics, .. } if semantics.sensitive);
             if is_sensitive || holders.contains(&resource.id) {
                 let guard = if resource.control.is_some() { "control" } else { "for_each" };
@@ -174,8 +174,8 @@ impl Compiler {
     fn compiled(self: &Arc<Self>, declaration: &Declaration, module: &Module) -> Option<CompiledResource> {
         let mut compilation = Compilation::new(self, declaration, None);
         let instance = OneInstance::new(module);
-        let outlined = || Rc::new(Outlined(Rc::clone(&compilation.attributes)));
-        let footprint = instance.call("identity", |session| session.footprint(&declaration.id, outlined()));
+        let claim_attributes = || Rc::new(ClaimAttributes(Rc::clone(&compilation.attributes)));
+        let footprint = instance.call("identity", |session| session.footprint(&declaration.id, claim_attributes()));
         let footprint = compilation.check_identity(footprint).ok()?;
         compilation.fills_directory = footprint.claims.iter().any(|claim| claim.qualifier == REST);
         let (state, unassigned, only_refreshed) = match compilation.compile(&instance, &footprint) {
@@ -185,9 +185,9 @@ impl Compiler {
                 (state, Some(compiled.unassigned), compiled.validated.only_refreshed)
             }
             Err(NotCompiled::Deferred) => (compilation.deferred_state(module).ok()?, None, false),
-            Err(NotCompiled::Unserved(_) | NotCompiled::Reported) => return None,
+            Err(NotCompiled::Unsupported(_) | NotCompiled::Reported) => return None,
         };
-        let (origins, draft) = (compilation.attributes.origins(), Draft::new(unassigned.as_ref(), compilation.pending));
+        let (origins, draft) = (compilation.attributes.origins(), DraftState::new(unassigned.as_ref(), compilation.pending));
         let compiled = CompiledResource { origins, only_refreshed, draft, ..self.bare(declaration, footprint, state) };
         if module.description().has_providers { self.with_providers(declaration, compiled) } else { Some(compiled) }
     }
@@ -217,8 +217,8 @@ impl Compiler {
         let message = if value.marks().is_sensitive() {
             value.marks().explain(Diagnostic::error(&expression.span, "a condition in `control` cannot be sensitive"))
         } else if let Some(id) = value.resources().first() {
-            no_value(id, &expression.span)
-        } else if value.is_known() && !matches!(value.data(), Data::Bool(_)) {
+            not_a_value_error(id, &expression.span)
+        } else if value.is_known() && !matches!(value.data(), ValueData::Bool(_)) {
             let summary = format!("`control {{ {word} }}` must be true or false, not {}", value.type_name());
             Diagnostic::error(&expression.span, summary)
         } else {

@@ -14,8 +14,8 @@ impl Compiler {
     /// Returns true if a final state refers only to known slots of its own resource.
     pub(super) fn has_same_slots(&self, id: &ResourceId, desired: &Json) -> bool {
         let mut slots = BTreeSet::new();
-        let kept = self.secrets();
-        let is_own = |slot: &SecretSlot| kept.contains_key(slot) && slot.resource().as_ref() == Some(id);
+        let secrets = self.secrets();
+        let is_own = |slot: &SecretSlot| secrets.contains_key(slot) && slot.resource().as_ref() == Some(id);
         secret::add_slots(desired, &mut slots).is_ok() && slots.iter().all(is_own)
     }
 }

@@ -30,9 +30,6 @@ struct Group {
 }
 
 /// Returns the hosts of an inventory. Their labels are the groups, also those of groups.
-///
-/// # Errors
-/// If `list` is not the output of `ansible-inventory --list`.
 pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
     let Inventory { meta, groups } = serde_json::from_slice(list)?;
     let mut labels: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -55,11 +52,11 @@ pub fn hosts_of_inventory(list: &[u8]) -> serde_json::Result<Vec<Host>> {
 
 /// Returns the hosts in a group and in its children.
 fn members<'g>(groups: &'g BTreeMap<String, Group>, name: &'g str) -> BTreeSet<&'g str> {
-    let (mut seen, mut hosts, mut left) = (BTreeSet::new(), BTreeSet::new(), vec![name]);
-    while let Some(name) = left.pop() {
-        if let Some(group) = groups.get(name).filter(|_| seen.insert(name)) {
+    let (mut visited, mut hosts, mut pending) = (BTreeSet::new(), BTreeSet::new(), vec![name]);
+    while let Some(name) = pending.pop() {
+        if let Some(group) = groups.get(name).filter(|_| visited.insert(name)) {
             hosts.extend(group.hosts.iter().map(String::as_str));
-            left.extend(group.children.iter().map(String::as_str));
+            pending.extend(group.children.iter().map(String::as_str));
         }
     }
     hosts

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
-use runtime_language::evaluate::{Budget, Evaluated, EvaluationError, EvaluationScope as _, evaluate};
+use runtime_language::evaluate::{Budget, EvaluationError, EvaluationResult, EvaluationScope as _, evaluate};
 use runtime_language::names::parameter;
 use runtime_language::source::SourceTexts;
 use runtime_language::value::{Marks, Taint, Value, ValueError};
@@ -31,7 +31,7 @@ use super::evaluation::evaluation_stack::EvaluationFrame;
 pub use super::evaluation::evaluation_stack::EvaluationStack;
 use super::evaluation::instances::InstanceGroup;
 use super::evaluation::scope::ExpressionScope;
-use super::{Declaration, Files, Manifest, Part, Repetition, VariableInputs};
+use super::{Declaration, DeclarationPart, Files, Manifest, Repetition, VariableInputs};
 
 /// Access to the exports of other resources.
 pub trait Exports {
@@ -43,15 +43,12 @@ pub trait Exports {
 
     /// Returns the value of an exported attribute. Pass `stack` on to every attribute that is read
     /// to compute it.
-    ///
-    /// # Errors
-    /// If there is no such export, or it cannot be computed.
-    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<Exported, ExportReadError>;
+    fn export(&self, resource: &ResourceId, attribute: &str, stack: &EvaluationStack) -> Result<ExportedValue, ExportReadError>;
 }
 
 /// An exported value.
 #[derive(Debug, Clone)]
-pub enum Exported {
+pub enum ExportedValue {
     /// Value, with the marks of everything that it was computed from.
     Known(Value),
     /// The node evaluates it. The marks are those of the known inputs.
@@ -78,7 +75,7 @@ pub enum ExportReadError {
 /// Evaluation failed. The error is in `Evaluation::diagnostics`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("cannot evaluate an expression of the manifest")]
-pub struct Failed;
+pub struct EvaluationFailed;
 
 /// Evaluation of one manifest with its inputs.
 pub struct Evaluation {
@@ -93,18 +90,18 @@ pub struct Evaluation {
     is_draft: bool,
     files: Arc<dyn Files>,
     budget: Budget,
-    state: Mutex<State>,
+    state: Mutex<EvaluationState>,
 }
 
 #[derive(Default)]
-struct State {
-    locals: BTreeMap<String, Evaluated>,
+struct EvaluationState {
+    locals: BTreeMap<String, EvaluationResult>,
     /// `None` if the `for_each` has an error.
     groups: BTreeMap<ResourceId, Option<InstanceGroup>>,
-    attributes: BTreeMap<(ResourceId, Part, String), Result<Value, Failed>>,
+    attributes: BTreeMap<(ResourceId, DeclarationPart, String), Result<Value, EvaluationFailed>>,
     templates: BTreeMap<String, Arc<Expression>>,
     files: BTreeMap<String, Arc<str>>,
-    facts_read: BTreeMap<String, Json>,
+    facts_read: BTreeMap<Vec<String>, Json>,
     /// Parts of `each` whose marks or notation an expression cannot hold, by the name of the variable that stands for them.
     carried: BTreeMap<String, Value>,
     /// Blocks `role` whose `for_each` is empty.
@@ -130,13 +127,13 @@ impl Evaluation {
         facts: Option<&Json>,
         files: Arc<dyn Files>,
     ) -> Result<Self, Diagnostics> {
-        let (variables, wrong) = inputs.values(&manifest);
+        let (variables, input_errors) = inputs.values(&manifest);
         let facts = facts.map(Value::from_json).transpose().map_err(|error| Diagnostics {
             list: vec![Diagnostic::general(format!("invalid facts of the target: {error}"))],
             sources: SourceTexts::default(),
         })?;
-        let diagnostics = manifest.errors.iter().cloned().chain(wrong.list).collect();
-        let state = Mutex::new(State { diagnostics, texts: wrong.sources, ..State::default() });
+        let diagnostics = manifest.errors.iter().cloned().chain(input_errors.list).collect();
+        let state = Mutex::new(EvaluationState { diagnostics, texts: input_errors.sources, ..EvaluationState::default() });
         let (node_state, private_files, is_draft) = (inputs.node_state.clone(), inputs.private_files.clone(), inputs.is_draft);
         let budget = Budget::new(Budget::MANIFEST);
         Ok(Self { manifest, variables, facts, node_state, private_files, is_draft, files, budget, state }.expanded())
@@ -154,11 +151,11 @@ impl Evaluation {
     pub fn attribute(
         &self,
         resource: &ResourceId,
-        part: Part,
+        part: DeclarationPart,
         name: &str,
         stack: &EvaluationStack,
         exports: &dyn Exports,
-    ) -> Result<Option<Value>, Failed> {
+    ) -> Result<Option<Value>, EvaluationFailed> {
         let Some(declaration) = self.manifest.resource(resource) else { return Ok(None) };
         let Some(attribute) = declaration.attributes_of(part).and_then(|attributes| attributes.get(name)) else {
             return Ok(None);
@@ -167,15 +164,15 @@ impl Evaluation {
         if let Some(known) = self.state().attributes.get(&key) {
             return known.clone().map(Some);
         }
-        let step = EvaluationFrame::Attribute(resource.clone(), declaration.path(part, name).to_string());
-        let stack = stack.within(step, stack.depth());
+        let frame = EvaluationFrame::Attribute(resource.clone(), declaration.path(part, name).to_string());
+        let stack = stack.within(frame, stack.depth());
         let value = self.settle(&attribute.value, &declaration.repetition, &stack, exports);
         // Each resource gets a copy, and the host chooses both their number and its size.
         let value = value.and_then(|value| {
             let bytes = if value.marks().taint() == Taint::None { 0 } else { value.weight() };
             self.spend((bytes / 16) as usize, &attribute.value.span).map(|()| value).map_err(|failure| {
                 self.report(failure);
-                Failed
+                EvaluationFailed
             })
         });
         self.state().attributes.insert(key, value.clone());
@@ -186,18 +183,23 @@ impl Evaluation {
     ///
     /// # Errors
     /// If evaluation fails. The message is in [`Evaluation::diagnostics`].
-    pub fn expression(&self, declaration: &Declaration, expression: &Expression, exports: &dyn Exports) -> Result<Value, Failed> {
+    pub fn expression(
+        &self,
+        declaration: &Declaration,
+        expression: &Expression,
+        exports: &dyn Exports,
+    ) -> Result<Value, EvaluationFailed> {
         let stack = EvaluationStack::default().within(EvaluationFrame::Attribute(declaration.id.clone(), "meta".to_owned()), 0);
         self.settle(expression, &declaration.repetition, &stack, exports)
     }
 
     /// Evaluates all locals, to find errors in unused ones too.
     pub fn check_locals(&self, exports: &dyn Exports) {
-        let reader =
+        let scope =
             ExpressionScope { evaluation: self, exports, stack: &EvaluationStack::default(), repetition: &Repetition::Single };
         let is_replaced = |name: &str| name.strip_prefix(&parameter("")).is_some_and(|name| self.variables.contains_key(name));
         for (name, expression) in self.manifest.locals.iter().filter(|(name, _)| !is_replaced(name)) {
-            match reader.local(name, &expression.span, 0) {
+            match scope.local(name, &expression.span, 0) {
                 Ok(value) => value.failures().into_iter().for_each(|error| self.add(error.clone())),
                 Err(failure) => self.report(failure),
             }
@@ -233,7 +235,7 @@ impl Evaluation {
     }
 
     /// Returns the facts that were read, by dotted path. Missing facts are null.
-    pub fn facts_read(&self) -> BTreeMap<String, Json> {
+    pub fn facts_read(&self) -> BTreeMap<Vec<String>, Json> {
         self.state().facts_read.clone()
     }
 
@@ -251,7 +253,7 @@ impl Evaluation {
         diagnostics
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, EvaluationState> {
         // No code panics while it holds the lock, and every statement leaves the state consistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -262,9 +264,9 @@ impl Evaluation {
         repetition: &Repetition,
         stack: &EvaluationStack,
         exports: &dyn Exports,
-    ) -> Result<Value, Failed> {
-        let reader = ExpressionScope { evaluation: self, exports, stack, repetition };
-        let value = evaluate(expression, &reader, stack.depth()).and_then(|value| {
+    ) -> Result<Value, EvaluationFailed> {
+        let scope = ExpressionScope { evaluation: self, exports, stack, repetition };
+        let value = evaluate(expression, &scope, stack.depth()).and_then(|value| {
             let deep = !value.is_known() && value.to_expression(&expression.span).depth() > MAX_EXPRESSION_DEPTH;
             if deep {
                 Err(EvaluationError::fatal(&expression.span, ValueError::ExpressionTooDeep.to_string()))
@@ -276,11 +278,11 @@ impl Evaluation {
             Ok(value) if value.failures().is_empty() => Ok(value),
             Ok(value) => {
                 value.failures().into_iter().for_each(|error| self.add(error.clone().within(stack.resource())));
-                Err(Failed)
+                Err(EvaluationFailed)
             }
             Err(failure) => {
                 self.report(failure.map(|message| message.within(stack.resource())));
-                Err(Failed)
+                Err(EvaluationFailed)
             }
         }
     }

@@ -69,9 +69,6 @@ pub trait Files: Send + Sync {
     fn read(&self, path: &str) -> Result<Vec<u8>, FileError>;
 
     /// Opens a file of any size.
-    ///
-    /// # Errors
-    /// Same as [`Files::read`], except for the size.
     fn open(&self, path: &str) -> Result<Box<dyn io::Read + Send>, FileError>;
 
     /// Returns the paths of all files beneath a directory, sorted and relative to it. Links are no files.
@@ -84,9 +81,6 @@ pub trait Files: Send + Sync {
     }
 
     /// Makes the sibling of the manifest's directory readable that contains the role in `directory`, if there is one.
-    ///
-    /// # Errors
-    /// If it cannot be opened.
     fn add_role(&self, directory: &str) -> Result<(), FileError> {
         let _ = directory;
         Ok(())

@@ -38,9 +38,6 @@ pub struct Repository {
 impl Repository {
     /// Parses the source of a role. Returns the repository, and the directory of the role in it. `None` if
     /// the source does not start with `git::`.
-    ///
-    /// # Errors
-    /// Returns a message if the source is invalid.
     pub fn parse(source: &str) -> Result<Option<(Self, String)>, String> {
         let Some(source) = source.strip_prefix(PREFIX) else { return Ok(None) };
         let (address, query) = source.split_once('?').map_or((source, None), |(address, query)| (address, Some(query)));
@@ -111,9 +108,6 @@ pub struct Locked {
 
 impl Lock {
     /// Reads the lock file of a manifest. It is empty if the file does not exist.
-    ///
-    /// # Errors
-    /// Returns a message if the file cannot be read or is invalid.
     pub fn read(files: &dyn Files) -> Result<Self, String> {
         match files.read(LOCK) {
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| format!("`{LOCK}` is invalid: {error}")),
@@ -140,9 +134,6 @@ impl Lock {
 
 /// Returns the digest of all files beneath a directory: that of the output of `sha256sum` for all of them,
 /// sorted by path.
-///
-/// # Errors
-/// If the directory does not exist, or a file cannot be read.
 pub fn digest(directory: &str, files: &dyn Files) -> Result<String, FileError> {
     let mut list = Sha256::new();
     for path in files.list(directory)? {

@@ -3,7 +3,7 @@
 
 use hcl_edit::Span;
 use hcl_edit::structure::Block;
-use runtime_language::blocks::{AllowedNames, Found};
+use runtime_language::blocks::{AllowedNames, BlockContent};
 use runtime_model::health::{Health, HealthFormat};
 use runtime_model::units;
 use serde_json::Value as Json;
@@ -61,7 +61,7 @@ impl ManifestReader<'_> {
         }
     }
 
-    fn duration(&mut self, found: &Found<'_>, name: &str) -> Option<u64> {
+    fn duration(&mut self, found: &BlockContent<'_>, name: &str) -> Option<u64> {
         let (text, span) = self.text(found, name)?;
         let parsed = units::milliseconds(&text);
         if parsed.is_none() {

@@ -42,10 +42,10 @@ impl Host {
         };
         // A short name stands for any domain, unless the address has one.
         let is_short = |name: &str| !is_qualified(names[1], name);
-        let is_named = |wanted: &String| {
-            names
-                .iter()
-                .any(|name| name == wanted || is_qualified(name, wanted) || (is_qualified(wanted, name) && is_short(name)))
+        let is_named = |listed_name: &String| {
+            names.iter().any(|name| {
+                name == listed_name || is_qualified(name, listed_name) || (is_qualified(listed_name, name) && is_short(name))
+            })
         };
         audience.is_empty() || audience.iter().any(is_named)
     }
@@ -65,9 +65,6 @@ impl Host {
 }
 
 /// Parses the text of a file of hosts.
-///
-/// # Errors
-/// Returns all errors in the file.
 pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
     let source = Arc::new(SourceText::private(file, text));
     let (body, sources) = parse::file(&source)?;
@@ -106,13 +103,13 @@ pub fn read_hosts(file: &str, text: String) -> Result<Vec<Host>, Diagnostics> {
 }
 
 /// Returns the hosts for names, labels and other destinations, each once and in this order.
-pub fn select(hosts: &[Host], wanted: &[String]) -> Vec<Host> {
+pub fn select(hosts: &[Host], selectors: &[String]) -> Vec<Host> {
     let mut selected: Vec<Host> = Vec::new();
-    for wanted in wanted {
-        let named: Vec<&Host> = hosts.iter().filter(|host| host.name == *wanted).collect();
-        let labelled = || hosts.iter().filter(|host| host.labels.contains(wanted)).collect();
+    for selector in selectors {
+        let named: Vec<&Host> = hosts.iter().filter(|host| host.name == *selector).collect();
+        let labelled = || hosts.iter().filter(|host| host.labels.contains(selector)).collect();
         let found: Vec<&Host> = if named.is_empty() { labelled() } else { named };
-        let found = if found.is_empty() { vec![Host::new(wanted)] } else { found.into_iter().cloned().collect() };
+        let found = if found.is_empty() { vec![Host::new(selector)] } else { found.into_iter().cloned().collect() };
         for host in found {
             if selected.iter().all(|other| other.name != host.name) {
                 selected.push(host);
@@ -142,9 +139,9 @@ host "web2" { labels = ["web", "new"] }
     #[test]
     fn names_and_labels_select_hosts() {
         let hosts = read_hosts("hosts.hcl", HOSTS.to_owned()).unwrap();
-        let selected = |wanted: &[&str]| {
-            let wanted: Vec<String> = wanted.iter().map(ToString::to_string).collect();
-            select(&hosts, &wanted).into_iter().map(|host| host.address).collect::<Vec<_>>()
+        let selected = |selectors: &[&str]| {
+            let selectors: Vec<String> = selectors.iter().map(ToString::to_string).collect();
+            select(&hosts, &selectors).into_iter().map(|host| host.address).collect::<Vec<_>>()
         };
         assert_eq!(selected(&["web"]), ["admin@10.0.0.5", "web2"]);
         assert_eq!(selected(&["new", "web", "root@db1"]), ["web2", "admin@10.0.0.5", "root@db1"]);
@@ -152,8 +149,9 @@ host "web2" { labels = ["web", "new"] }
     }
 
     #[test]
-    fn audience_tells_domains_apart() {
-        let is_in = |address: &str, wanted: &str| Host { address: address.into(), ..Host::new("db1") }.is_in(&[wanted.into()]);
+    fn audience_distinguishes_domains() {
+        let is_in =
+            |address: &str, listed_name: &str| Host { address: address.into(), ..Host::new("db1") }.is_in(&[listed_name.into()]);
         assert!(is_in("10.0.0.1", "db1.prod.example") && is_in("db1.test.example", "db1"));
         assert!(!is_in("db1.test.example", "db1.prod.example"));
     }

@@ -9,26 +9,26 @@ use hcl_edit::expr::Expression as Hcl;
 use runtime_language::blocks::BlockReader;
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::names::host_member;
-use runtime_language::notation::Decoded;
+use runtime_language::notation::DecodedValue;
 use runtime_language::source::{SourceText, SourceTexts};
-use runtime_language::value::{Data, Marks, Value, ValueError};
+use runtime_language::value::{Marks, Value, ValueData, ValueError};
 use runtime_language::{parse, suggest};
 use runtime_model::expression::SourceSpan;
 use runtime_model::node_query::NodeState;
 use serde_json::{Map, Value as Json, json};
 
-use super::{Host, Manifest, ManifestVariable, Type};
+use super::{Host, Manifest, ManifestVariable, VariableType};
 
 /// Value for a variable. Debug output does not show it.
 #[derive(Clone)]
-enum Given {
+enum VariableInput {
     /// Text from the command line, to parse according to the variable's type.
     Text(String),
     /// Value from a variable file.
     Value { value: Result<Value, ValueError>, span: Option<SourceSpan> },
 }
 
-impl fmt::Debug for Given {
+impl fmt::Debug for VariableInput {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text(_) => f.write_str("text"),
@@ -40,7 +40,7 @@ impl fmt::Debug for Given {
 /// Values for variables, in the given order. Later values override earlier ones.
 #[derive(Debug, Clone, Default)]
 pub struct VariableInputs {
-    given: Vec<(String, String, Given)>,
+    entries: Vec<(String, String, VariableInput)>,
     /// Variables with a value from an encrypted file.
     sensitive: BTreeSet<String>,
     sources: SourceTexts,
@@ -75,14 +75,11 @@ impl VariableInputs {
             let error = Diagnostic::general("missing `=` in `--var`");
             return Err(Box::new(error.hint("write `--var NAME=VALUE`".to_owned())));
         };
-        self.given.push((name.trim().to_owned(), "`--var`".to_owned(), Given::Text(value.to_owned())));
+        self.entries.push((name.trim().to_owned(), "`--var`".to_owned(), VariableInput::Text(value.to_owned())));
         Ok(())
     }
 
     /// Adds a variable file: JSON if its name ends in `.json`, otherwise HCL attributes.
-    ///
-    /// # Errors
-    /// Returns all errors in the file.
     pub fn file(&mut self, name: &str, text: String) -> Result<(), Diagnostics> {
         // Any value in the file may belong to a sensitive variable.
         let source = Arc::new(SourceText::private(name, text));
@@ -92,20 +89,17 @@ impl VariableInputs {
     }
 
     /// Adds a variable file like [`VariableInputs::file`]. All of its values are sensitive.
-    ///
-    /// # Errors
-    /// Returns all errors in the file.
     pub fn sensitive_file(&mut self, name: &str, text: String) -> Result<(), Diagnostics> {
-        let first = self.given.len();
+        let first = self.entries.len();
         self.file(name, text)?;
-        self.sensitive.extend(self.given[first..].iter().map(|(name, ..)| name.clone()));
+        self.sensitive.extend(self.entries[first..].iter().map(|(name, ..)| name.clone()));
         Ok(())
     }
 
     /// Adds values of variables. `origin` names their source for messages.
     pub fn values_of(&mut self, origin: &str, values: Map<String, Json>) {
-        let given = |(name, json)| (name, origin.to_owned(), Given::Value { value: Value::from_json(&json), span: None });
-        self.given.extend(values.into_iter().map(given));
+        let entry = |(name, json)| (name, origin.to_owned(), VariableInput::Value { value: Value::from_json(&json), span: None });
+        self.entries.extend(values.into_iter().map(entry));
     }
 
     /// Keeps the facts from selecting secrets and files. `private_files` are the names of files with secrets,
@@ -120,10 +114,10 @@ impl VariableInputs {
         self.host = Some(Arc::new(host.clone()));
         let declared = host.variables.iter().filter(|(name, _)| manifest.variables.contains_key(*name));
         let origin = format!("the host `{}`", host.name);
-        let given = |(name, value): (&String, &Value)| {
-            (name.clone(), origin.clone(), Given::Value { value: Ok(value.clone()), span: None })
+        let entry = |(name, value): (&String, &Value)| {
+            (name.clone(), origin.clone(), VariableInput::Value { value: Ok(value.clone()), span: None })
         };
-        self.given.extend(declared.map(given));
+        self.entries.extend(declared.map(entry));
     }
 
     fn json(&mut self, source: &SourceText) -> Vec<Diagnostic> {
@@ -131,14 +125,14 @@ impl VariableInputs {
             return vec![Diagnostic::general(format!("`{}` is larger than {} MiB", source.name(), parse::MAX_SOURCE >> 20))];
         }
         match serde_json::from_str(source.text()) {
-            Ok(Decoded(Ok(object))) if matches!(object.data(), Data::Object(_)) => {
+            Ok(DecodedValue(Ok(object))) if matches!(object.data(), ValueData::Object(_)) => {
                 for (name, value) in object.ordered_members() {
-                    let given = Given::Value { value: Ok(value.clone()), span: None };
-                    self.given.push((name.clone(), format!("`{}`", source.name()), given));
+                    let input = VariableInput::Value { value: Ok(value.clone()), span: None };
+                    self.entries.push((name.clone(), format!("`{}`", source.name()), input));
                 }
                 Vec::new()
             }
-            Ok(Decoded(Err(error))) => vec![Diagnostic::general(format!("`{}`: {error}", source.name()))],
+            Ok(DecodedValue(Err(error))) => vec![Diagnostic::general(format!("`{}`: {error}", source.name()))],
             Ok(_) => vec![Diagnostic::general(format!("`{}` must contain a JSON object", source.name()))],
             Err(error) => {
                 let at = format!("line {}, column {}", error.line(), error.column());
@@ -162,7 +156,11 @@ impl VariableInputs {
             let span = reader.span(attribute.key.span());
             if let Some((value, _)) = reader.constant_value(attribute) {
                 let name = attribute.key.as_str().to_owned();
-                self.given.push((name, format!("`{}`", source.name()), Given::Value { value: Ok(value), span: Some(span) }));
+                self.entries.push((
+                    name,
+                    format!("`{}`", source.name()),
+                    VariableInput::Value { value: Ok(value), span: Some(span) },
+                ));
             }
         }
         reader.errors
@@ -173,14 +171,14 @@ impl VariableInputs {
     pub(super) fn values(&self, manifest: &Manifest) -> (BTreeMap<String, Value>, Diagnostics) {
         let mut errors = Vec::new();
         let mut marked = BTreeMap::new();
-        for (name, origin, given) in &self.given {
+        for (name, origin, input) in &self.entries {
             match manifest.variables.get(name) {
-                None => errors.push(unknown(manifest, name, origin, given)),
+                None => errors.push(unknown_variable_error(manifest, name, origin, input)),
                 Some(variable) if variable.is_hole => {}
                 Some(variable) => {
                     let variable =
                         ManifestVariable { sensitive: variable.sensitive || self.sensitive.contains(name), ..variable.clone() };
-                    match take(name, &variable, origin, given) {
+                    match accepted_value(name, &variable, origin, input) {
                         Ok(value) => drop(marked.insert(name.clone(), value)),
                         Err(error) => errors.push(*error),
                     }
@@ -188,8 +186,8 @@ impl VariableInputs {
             }
         }
         for (name, variable) in manifest.variables.iter().filter(|_| !self.is_draft) {
-            if !variable.has_default && !variable.is_hole && self.given.iter().all(|(given, ..)| given != name) {
-                errors.push(missing(name, variable));
+            if !variable.has_default && !variable.is_hole && self.entries.iter().all(|(other, ..)| other != name) {
+                errors.push(missing_value_error(name, variable));
             }
         }
         if let Some(host) = &self.host {
@@ -216,27 +214,32 @@ fn host_values(host: &Host, manifest: &Manifest) -> Result<[(&'static str, Value
     ])
 }
 
-fn missing(name: &str, variable: &ManifestVariable) -> Diagnostic {
+fn missing_value_error(name: &str, variable: &ManifestVariable) -> Diagnostic {
     Diagnostic::error(&variable.span, format!("no value for the variable `{name}`"))
         .label("no default")
         .hint(format!("pass `--var {name}=…` or a `--var-file`"))
 }
 
-fn unknown(manifest: &Manifest, name: &str, origin: &str, given: &Given) -> Diagnostic {
+fn unknown_variable_error(manifest: &Manifest, name: &str, origin: &str, input: &VariableInput) -> Diagnostic {
     let summary = format!("unknown variable `{name}` in {origin}");
-    let message = match given {
-        Given::Value { span: Some(span), .. } => Diagnostic::error(span, summary),
+    let message = match input {
+        VariableInput::Value { span: Some(span), .. } => Diagnostic::error(span, summary),
         _ => Diagnostic::general(summary),
     };
     message.hint(suggest::one_of(name, manifest.variables.keys().map(String::as_str)))
 }
 
-fn take(name: &str, variable: &ManifestVariable, origin: &str, given: &Given) -> Result<Value, Box<Diagnostic>> {
-    let (value, span) = match given {
-        Given::Text(text) => {
+fn accepted_value(
+    name: &str,
+    variable: &ManifestVariable,
+    origin: &str,
+    input: &VariableInput,
+) -> Result<Value, Box<Diagnostic>> {
+    let (value, span) = match input {
+        VariableInput::Text(text) => {
             (read_text(text, &variable.type_).ok_or_else(|| "cannot parse the text as this type".to_owned()), None)
         }
-        Given::Value { value, span } => (value.clone().map_err(String::from), span.as_ref()),
+        VariableInput::Value { value, span } => (value.clone().map_err(String::from), span.as_ref()),
     };
     let wrong = |label: String| {
         let summary = format!("the value for `{name}` from {origin} does not match the type `{}`", variable.type_);
@@ -246,8 +249,8 @@ fn take(name: &str, variable: &ManifestVariable, origin: &str, given: &Given) ->
 }
 
 /// Parses text from the command line: a string as it is, any other type as an HCL constant.
-fn read_text(text: &str, type_: &Type) -> Option<Value> {
-    if matches!(type_, Type::Any | Type::String) {
+fn read_text(text: &str, type_: &VariableType) -> Option<Value> {
+    if matches!(type_, VariableType::Any | VariableType::String) {
         return Value::text(text).ok();
     }
     if text.len() > parse::MAX_SOURCE {
@@ -291,10 +294,10 @@ mod tests {
     fn values(variables: &[&str]) -> Result<BTreeMap<String, Value>, String> {
         let mut inputs = VariableInputs::default();
         variables.iter().for_each(|text| inputs.variable(text).unwrap());
-        settled(&inputs)
+        resolved_values(&inputs)
     }
 
-    fn settled(inputs: &VariableInputs) -> Result<BTreeMap<String, Value>, String> {
+    fn resolved_values(inputs: &VariableInputs) -> Result<BTreeMap<String, Value>, String> {
         let (values, errors) = inputs.values(&manifest());
         if errors.list.is_empty() { Ok(values) } else { Err(errors.to_string()) }
     }
@@ -317,10 +320,10 @@ mod tests {
         assert!(
             values(&["name=x", "ports=[\"hush\"]"]).unwrap_err().contains("expected a whole number at `[0]`, found a string")
         );
-        let mut given = VariableInputs::default();
-        given.variable("token=hush").unwrap();
-        given.file("a.json", "{\"token\": \"hush\"}".to_owned()).unwrap();
-        assert!(!format!("{given:?} {:?}", settled(&given)).contains("hush"));
+        let mut inputs = VariableInputs::default();
+        inputs.variable("token=hush").unwrap();
+        inputs.file("a.json", "{\"token\": \"hush\"}".to_owned()).unwrap();
+        assert!(!format!("{inputs:?} {:?}", resolved_values(&inputs)).contains("hush"));
         let error = VariableInputs::default().variable("hush").unwrap_err();
         assert!(!error.summary.contains("hush"));
     }
@@ -330,7 +333,7 @@ mod tests {
         let mut inputs = VariableInputs::default();
         inputs.file("a.hcl", "name = \"x\"\nports = [1]\n".to_owned()).unwrap();
         inputs.file("b.json", "{\"ports\": [9]}".to_owned()).unwrap();
-        assert_eq!(settled(&inputs).unwrap()["ports"].json(), Some(json!([9])));
+        assert_eq!(resolved_values(&inputs).unwrap()["ports"].json(), Some(json!([9])));
         let error = inputs.file("c.hcl", "name = local.x\nblock {}\n".to_owned()).unwrap_err().to_string();
         assert!(error.contains("c.hcl:1:8") && error.contains("cannot contain blocks"), "{error}");
         assert!(inputs.file("d.json", "[1]".to_owned()).unwrap_err().to_string().contains("must contain a JSON object"));

@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 pub use ansible::hosts_of_inventory;
-pub use evaluation::{Evaluation, EvaluationStack, ExportReadError, Exported, Exports};
+pub use evaluation::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
 pub use files::{FileError, Files, MAX_FILE, ManifestDirectory, NoFiles};
 pub use git::{COPIES, LOCK, Lock, Locked, Repository, digest};
 pub use hosts::{Host, read_hosts, select};
@@ -34,13 +34,13 @@ pub use roles::{SOURCE, add_roles, repositories, texts_of};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::names::DeclaredNames;
 use runtime_language::source::SourceTexts;
-use runtime_language::value::{Data, Marks, Value};
+use runtime_language::value::{Marks, Value, ValueData};
 use runtime_model::attribute_path::AttributePath;
 use runtime_model::catalog::Removed;
 use runtime_model::expression::{Expression, SourceSpan};
 use runtime_model::health::Health;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId, TypeName};
-pub use types::{Type, TypeMismatch};
+pub use types::{TypeMismatch, VariableType};
 
 /// Hint for a fact that must be known when the manifest is compiled.
 pub const TARGET_HINT: &str =
@@ -99,7 +99,7 @@ impl Manifest {
 /// A `variable` block. Debug output does not show the default value.
 #[derive(Debug, Clone)]
 pub struct ManifestVariable {
-    pub type_: Type,
+    pub type_: VariableType,
     /// True if the variable has a default. Its expression is the local `var.NAME`.
     pub has_default: bool,
     /// True if the default is null. Only then is null a value of any type.
@@ -116,12 +116,9 @@ pub struct ManifestVariable {
 
 impl ManifestVariable {
     /// Returns the value that the variable has if it is given `value`: with defaults and marks.
-    ///
-    /// # Errors
-    /// If the value has another type.
     fn accept(&self, value: Value) -> Result<Value, String> {
         let value = if self.sensitive { value.marked(&Marks::sensitive_at(&self.span)) } else { value };
-        if self.is_nullable && *value.data() == Data::Null {
+        if self.is_nullable && *value.data() == ValueData::Null {
             return Ok(value);
         }
         self.type_.check(&value).map_err(|error| error.to_string())?;
@@ -142,7 +139,7 @@ pub struct Declaration {
     pub attributes: Arc<AttributeMap>,
     /// Child blocks, in the order of the text.
     pub blocks: Arc<Vec<ManifestBlock>>,
-    pub meta: Meta,
+    pub meta: MetaBlock,
 }
 
 /// Number of resources that a block declares.
@@ -179,7 +176,7 @@ pub struct ManifestBlock {
 
 /// Part of a declaration that holds attributes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Part {
+pub enum DeclarationPart {
     /// The resource itself.
     Own,
     /// A child block, by its index in `Declaration::blocks`.
@@ -188,35 +185,35 @@ pub enum Part {
 
 impl Declaration {
     /// Returns the attributes of a part, by the name in the text.
-    pub fn attributes_of(&self, part: Part) -> Option<&AttributeMap> {
+    pub fn attributes_of(&self, part: DeclarationPart) -> Option<&AttributeMap> {
         match part {
-            Part::Own => Some(&self.attributes),
-            Part::Block(index) => self.blocks.get(index).map(|block| &block.attributes),
+            DeclarationPart::Own => Some(&self.attributes),
+            DeclarationPart::Block(index) => self.blocks.get(index).map(|block| &block.attributes),
         }
     }
 
     /// Returns the position of a part's header.
-    pub fn span_of(&self, part: Part) -> &SourceSpan {
+    pub fn span_of(&self, part: DeclarationPart) -> &SourceSpan {
         match part {
-            Part::Own => &self.span,
-            Part::Block(index) => self.blocks.get(index).map_or(&self.span, |block| &block.span),
+            DeclarationPart::Own => &self.span,
+            DeclarationPart::Block(index) => self.blocks.get(index).map_or(&self.span, |block| &block.span),
         }
     }
 
     /// Returns the child blocks with this name.
-    pub fn blocks_named<'d>(&'d self, name: &'d str) -> impl Iterator<Item = (Part, &'d ManifestBlock)> {
+    pub fn blocks_named<'d>(&'d self, name: &'d str) -> impl Iterator<Item = (DeclarationPart, &'d ManifestBlock)> {
         self.blocks
             .iter()
             .enumerate()
             .filter(move |(_, block)| block.name == name)
-            .map(|(index, block)| (Part::Block(index), block))
+            .map(|(index, block)| (DeclarationPart::Block(index), block))
     }
 
     /// Returns the path of an attribute.
-    pub fn path(&self, part: Part, name: &str) -> AttributePath {
+    pub fn path(&self, part: DeclarationPart, name: &str) -> AttributePath {
         let block = match part {
-            Part::Own => None,
-            Part::Block(index) => self.blocks.get(index).map(|block| {
+            DeclarationPart::Own => None,
+            DeclarationPart::Block(index) => self.blocks.get(index).map(|block| {
                 let earlier = self.blocks[..index].iter().filter(|other| other.name == block.name).count();
                 (block.name.clone(), earlier)
             }),
@@ -230,9 +227,9 @@ impl Declaration {
     }
 
     /// Returns the part that `path` refers to, if it exists.
-    pub fn part(&self, path: &AttributePath) -> Option<Part> {
+    pub fn part(&self, path: &AttributePath) -> Option<DeclarationPart> {
         match &path.block {
-            None => Some(Part::Own),
+            None => Some(DeclarationPart::Own),
             Some((name, index)) => self.blocks_named(name).nth(*index).map(|(part, _)| part),
         }
     }
@@ -251,7 +248,7 @@ pub struct ManifestAttribute {
 
 /// Content of a `meta` block.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Meta {
+pub struct MetaBlock {
     /// Resources that must be applied before this one.
     pub require: Vec<(ResourceId, SourceSpan)>,
     /// Resources that must be applied after this one.
@@ -283,7 +280,7 @@ pub struct Meta {
     pub removed: Option<Removed>,
 }
 
-impl Meta {
+impl MetaBlock {
     /// Returns the list of a relation.
     fn related(&mut self, relation: Relation) -> &mut Vec<(ResourceId, SourceSpan)> {
         match relation {

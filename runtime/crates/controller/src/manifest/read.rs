@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use hcl_edit::Span;
 use hcl_edit::structure::{Attribute, Block, BlockLabel, Structure};
-use runtime_language::blocks::{AllowedNames, BlockReader, Found};
+use runtime_language::blocks::{AllowedNames, BlockContent, BlockReader};
 use runtime_language::diagnostic::{Diagnostic, Diagnostics};
 use runtime_language::names::{DeclaredNames, RESERVED, output, parameter};
 use runtime_language::source::{SourceText, SourceTexts};
@@ -21,7 +21,7 @@ use serde_json::{Map, Value as Json, json};
 use super::health::HEALTH;
 use super::reader::ManifestReader;
 use super::resource::{CONTROL, META};
-use super::{Declaration, Host, Manifest, ManifestBlock, ManifestVariable, Type};
+use super::{Declaration, Host, Manifest, ManifestBlock, ManifestVariable, VariableType};
 
 /// `query "NAME"` is short for `resource "query" "NAME"`.
 const QUERY: &str = "query";
@@ -69,19 +69,19 @@ pub fn names_in(block: &str) -> Option<impl Iterator<Item = &'static str>> {
 }
 
 /// A block or attribute with the text that contains it.
-type In<'s, T> = (&'s SourceText, &'s T);
+type WithSource<'s, T> = (&'s SourceText, &'s T);
 
 /// Blocks of a manifest by type.
 #[derive(Default)]
-struct Blocks<'s> {
-    manifest: Option<In<'s, Block>>,
-    variables: BTreeMap<String, In<'s, Block>>,
-    locals: BTreeMap<String, In<'s, Attribute>>,
-    outputs: BTreeMap<String, In<'s, Block>>,
-    configurations: BTreeMap<TypeName, In<'s, Block>>,
-    resources: Vec<(ResourceId, In<'s, Block>)>,
+struct TopLevelBlocks<'s> {
+    manifest: Option<WithSource<'s, Block>>,
+    variables: BTreeMap<String, WithSource<'s, Block>>,
+    locals: BTreeMap<String, WithSource<'s, Attribute>>,
+    outputs: BTreeMap<String, WithSource<'s, Block>>,
+    configurations: BTreeMap<TypeName, WithSource<'s, Block>>,
+    resources: Vec<(ResourceId, WithSource<'s, Block>)>,
     /// Blocks `role`, with addresses such as `role.web`.
-    roles: Vec<(ResourceId, In<'s, Block>)>,
+    roles: Vec<(ResourceId, WithSource<'s, Block>)>,
 }
 
 /// Parses the text of a manifest without hosts. See [`read_with_hosts`].
@@ -134,7 +134,7 @@ fn read_with_names(
     }
     let empty = SourceText::new(name, String::new());
     let mut reader = ManifestReader(BlockReader { source: texts.first().map_or(&empty, AsRef::as_ref), errors: Vec::new() });
-    let mut blocks = Blocks::default();
+    let mut blocks = TopLevelBlocks::default();
     for (source, body) in texts.iter().zip(&bodies) {
         reader.source = source;
         body.iter().for_each(|structure| reader.sort(structure, &mut blocks, &mut names));
@@ -159,7 +159,7 @@ fn entry(host: &Host, declared: &BTreeMap<String, ManifestVariable>) -> Json {
 
 impl<'s> ManifestReader<'s> {
     /// Sorts a block by type, and collects the names that it declares.
-    fn sort(&mut self, structure: &'s Structure, blocks: &mut Blocks<'s>, names: &mut DeclaredNames) {
+    fn sort(&mut self, structure: &'s Structure, blocks: &mut TopLevelBlocks<'s>, names: &mut DeclaredNames) {
         match structure {
             Structure::Attribute(attribute) => {
                 let span = self.span(attribute.key.span());
@@ -170,7 +170,7 @@ impl<'s> ManifestReader<'s> {
                     None => {
                         self.labels::<0>(block);
                     }
-                    Some(first) => self.twice(block, first, "duplicate `manifest` block"),
+                    Some(first) => self.report_duplicate(block, first, "duplicate `manifest` block"),
                 },
                 "variable" => self.sort_variable(block, blocks, names),
                 "locals" => self.sort_locals(block, blocks, names),
@@ -200,12 +200,12 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn twice(&mut self, second: &Block, (source, first): In<'_, Block>, summary: &str) {
+    fn report_duplicate(&mut self, second: &Block, (source, first): WithSource<'_, Block>, summary: &str) {
         let (second, first) = (self.header(second), BlockReader { source, errors: Vec::new() }.header(first));
         self.errors.push(Diagnostic::error(&second, summary).related(&first, "first defined here"));
     }
 
-    fn sort_variable(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut DeclaredNames) {
+    fn sort_variable(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>, names: &mut DeclaredNames) {
         let Some([label]) = self.labels::<1>(block) else { return };
         let name = label.as_str();
         if !self.is_name(label, "variable") {
@@ -213,7 +213,7 @@ impl<'s> ManifestReader<'s> {
         }
         names.variables.insert(name.to_owned());
         if let Some(first) = blocks.variables.insert(name.to_owned(), (self.source, block)) {
-            self.twice(block, first, &format!("duplicate variable `{name}`"));
+            self.report_duplicate(block, first, &format!("duplicate variable `{name}`"));
         }
     }
 
@@ -228,17 +228,17 @@ impl<'s> ManifestReader<'s> {
         is_valid
     }
 
-    fn sort_output(&mut self, block: &'s Block, blocks: &mut Blocks<'s>) {
+    fn sort_output(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>) {
         let Some([label]) = self.labels::<1>(block) else { return };
         let name = label.as_str();
         if self.is_name(label, "output")
             && let Some(first) = blocks.outputs.insert(name.to_owned(), (self.source, block))
         {
-            self.twice(block, first, &format!("duplicate output `{name}`"));
+            self.report_duplicate(block, first, &format!("duplicate output `{name}`"));
         }
     }
 
-    fn sort_role(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut DeclaredNames) {
+    fn sort_role(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>, names: &mut DeclaredNames) {
         let Some([label]) = self.labels::<1>(block) else { return };
         let id = ResourceId::of_role(label.as_str()).ok().filter(|_| self.is_name(label, "role"));
         let Some(id) = id else { return };
@@ -248,11 +248,11 @@ impl<'s> ManifestReader<'s> {
             }
             blocks.roles.push((id, (self.source, block)));
         } else if let Some((_, first)) = blocks.roles.iter().find(|(earlier, _)| *earlier == id) {
-            self.twice(block, *first, &format!("duplicate role `{}`", label.as_str()));
+            self.report_duplicate(block, *first, &format!("duplicate role `{}`", label.as_str()));
         }
     }
 
-    fn sort_locals(&mut self, block: &'s Block, blocks: &mut Blocks<'s>, names: &mut DeclaredNames) {
+    fn sort_locals(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>, names: &mut DeclaredNames) {
         self.labels::<0>(block);
         for structure in block.body.iter() {
             match structure {
@@ -276,12 +276,12 @@ impl<'s> ManifestReader<'s> {
         }
     }
 
-    fn sort_configuration(&mut self, block: &'s Block, blocks: &mut Blocks<'s>) {
+    fn sort_configuration(&mut self, block: &'s Block, blocks: &mut TopLevelBlocks<'s>) {
         let Some([label]) = self.labels::<1>(block) else { return };
         match label.as_str().parse() {
             Ok(type_name) => {
                 if let Some(first) = blocks.configurations.insert(type_name, (self.source, block)) {
-                    self.twice(block, first, &format!("duplicate configuration of `{}`", label.as_str()));
+                    self.report_duplicate(block, first, &format!("duplicate configuration of `{}`", label.as_str()));
                 }
             }
             Err(error) => {
@@ -296,7 +296,7 @@ impl<'s> ManifestReader<'s> {
         block: &'s Block,
         (type_label, type_span): (&str, SourceSpan),
         name_label: &BlockLabel,
-        blocks: &mut Blocks<'s>,
+        blocks: &mut TopLevelBlocks<'s>,
         names: &mut DeclaredNames,
     ) {
         let name_span = self.span(name_label.span());
@@ -304,7 +304,7 @@ impl<'s> ManifestReader<'s> {
         let name: Result<ResourceName, _> = name_label.as_str().parse();
         if RESERVED.contains(&type_label) {
             self.error(&type_span, format!("`{}` is reserved and cannot be a resource type", type_label));
-            names.refused.insert((type_label.to_owned(), name_label.as_str().to_owned()));
+            names.invalid_resources.insert((type_label.to_owned(), name_label.as_str().to_owned()));
             return;
         }
         if let Err(error) = &type_name {
@@ -325,7 +325,7 @@ impl<'s> ManifestReader<'s> {
         }
         let is_plain = |name: &ResourceName| !name.is_instance() && !name.is_in_role();
         let (Ok(type_name), Some(name)) = (type_name, name.ok().filter(is_plain)) else {
-            names.refused.insert((type_label.to_owned(), name_label.as_str().to_owned()));
+            names.invalid_resources.insert((type_label.to_owned(), name_label.as_str().to_owned()));
             return;
         };
         let id = ResourceId { type_name, name };
@@ -336,7 +336,7 @@ impl<'s> ManifestReader<'s> {
             }
             blocks.resources.push((id, (self.source, block)));
         } else if let Some((_, first)) = blocks.resources.iter().find(|(earlier, _)| *earlier == id) {
-            self.twice(block, *first, &format!("duplicate resource `{id}`"));
+            self.report_duplicate(block, *first, &format!("duplicate resource `{id}`"));
         }
     }
 
@@ -344,7 +344,7 @@ impl<'s> ManifestReader<'s> {
     fn manifest(
         &mut self,
         file: &str,
-        blocks: &Blocks<'s>,
+        blocks: &TopLevelBlocks<'s>,
         mut names: DeclaredNames,
         sources: SourceTexts,
         hosts: &[Host],
@@ -386,7 +386,7 @@ impl<'s> ManifestReader<'s> {
                 }
             }
         }
-        let mut declare = |(id, block): &(ResourceId, In<'s, Block>)| {
+        let mut declare = |(id, block): &(ResourceId, WithSource<'s, Block>)| {
             let block = self.enter(*block);
             self.resource(block, id.clone(), &names)
         };
@@ -422,7 +422,7 @@ impl<'s> ManifestReader<'s> {
     }
 
     /// Continues in the text that contains an item, and returns the item.
-    fn enter<T>(&mut self, (source, item): In<'s, T>) -> &'s T {
+    fn enter<T>(&mut self, (source, item): WithSource<'s, T>) -> &'s T {
         self.source = source;
         item
     }
@@ -453,7 +453,7 @@ impl<'s> ManifestReader<'s> {
         let name = match (self.text(&found, "name"), found.attributes.contains_key("name")) {
             (Some((text, span)), _) => text.parse().map_err(|error: NameError| (error, span)),
             // The value is invalid, and its error is already reported.
-            (None, true) => return (stand_in(), 0, Vec::new()),
+            (None, true) => return (placeholder_name(), 0, Vec::new()),
             (None, false) => stem(file).parse().map_err(|error| (error, self.source.span(0..0))),
         };
         let name = match name {
@@ -461,7 +461,7 @@ impl<'s> ManifestReader<'s> {
             Err((error, span)) => {
                 let message = self.error(&span, error.to_string());
                 message.hint = Some("set the name of the manifest: `manifest { name = \"site\" }`".to_owned());
-                stand_in()
+                placeholder_name()
             }
         };
         (name, serial.map_or(0, |(serial, _)| serial), audience.map(|(audience, _)| audience).unwrap_or_default())
@@ -469,7 +469,7 @@ impl<'s> ManifestReader<'s> {
 
     fn removed_by_default(&mut self, block: Option<&Block>) -> Removed {
         let Some(attribute) = block.and_then(|block| block.body.get_attribute("removed")) else { return Removed::Keep };
-        let found = Found { attributes: [("removed", attribute)].into(), ..Found::default() };
+        let found = BlockContent { attributes: [("removed", attribute)].into(), ..BlockContent::default() };
         let removed = self.removed(&found).unwrap_or_default();
         if removed == Removed::Delete && !has_name(block) {
             let span = self.span(attribute.key.span());
@@ -488,10 +488,11 @@ impl<'s> ManifestReader<'s> {
         let span = self.header(block);
         let errors_before = self.errors.len();
         let found = self.content(&block.body, &VARIABLE);
-        let type_ = found.attributes.get("type").map_or(Ok(Type::Any), |type_| Type::parse(self.source, &type_.value));
+        let type_ =
+            found.attributes.get("type").map_or(Ok(VariableType::Any), |type_| VariableType::parse(self.source, &type_.value));
         let type_ = type_.unwrap_or_else(|error| {
             self.errors.push(*error);
-            Type::Any
+            VariableType::Any
         });
         let sensitive = self.constant_as(&found, "sensitive", "`true` or `false`", serde_json::Value::as_bool);
         if sensitive.as_ref().is_some_and(|(sensitive, _)| *sensitive) {
@@ -546,7 +547,7 @@ fn has_name(block: Option<&Block>) -> bool {
 }
 
 /// Returns a replacement for an invalid name whose error is already reported.
-fn stand_in() -> OwnerName {
+fn placeholder_name() -> OwnerName {
     "nameless".parse().expect("the name contains only letters")
 }
 

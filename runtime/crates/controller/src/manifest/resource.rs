@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use hcl_edit::Span;
 use hcl_edit::expr::{Expression as Hcl, TraversalOperator};
-use hcl_edit::structure::{Attribute as HclAttribute, Block, BlockLabel, Structure};
-use runtime_language::blocks::{AllowedNames, Found};
+use hcl_edit::structure::{Attribute, Block, BlockLabel, Structure};
+use runtime_language::blocks::{AllowedNames, BlockContent};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::names::{DeclaredNames, RESERVED};
 use runtime_language::{Lowering, role_address};
@@ -19,7 +19,7 @@ use runtime_model::units;
 use serde_json::Value as Json;
 
 use super::reader::ManifestReader;
-use super::{Declaration, Gate, ManifestAttribute, ManifestBlock, Meta, Relation, Repetition};
+use super::{Declaration, Gate, ManifestAttribute, ManifestBlock, MetaBlock, Relation, Repetition};
 
 pub(super) const META: AllowedNames = AllowedNames {
     block: "a `meta` block",
@@ -83,7 +83,7 @@ impl ManifestReader<'_> {
         Declaration { id, span, type_span, repetition, attributes, blocks, meta }
     }
 
-    fn for_each(&mut self, attribute: &HclAttribute, names: &DeclaredNames) -> Expression {
+    fn for_each(&mut self, attribute: &Attribute, names: &DeclaredNames) -> Expression {
         let mut lowering = Lowering::new(self.source, names);
         let lowered = lowering.root(&attribute.value);
         self.errors.extend(lowering.into_errors());
@@ -136,7 +136,7 @@ impl ManifestReader<'_> {
     /// true in a block with `for_each`.
     fn attribute(
         &mut self,
-        attribute: &HclAttribute,
+        attribute: &Attribute,
         id: &ResourceId,
         names: &DeclaredNames,
         repeated: bool,
@@ -159,9 +159,9 @@ impl ManifestReader<'_> {
         lowered
     }
 
-    fn meta(&mut self, block: &Block, id: &ResourceId, names: &DeclaredNames) -> Meta {
+    fn meta(&mut self, block: &Block, id: &ResourceId, names: &DeclaredNames) -> MetaBlock {
         let found = self.content(&block.body, &META);
-        let mut meta = Meta {
+        let mut meta = MetaBlock {
             timeout_ms: self.timeout(&found),
             control: found.blocks.get("control").map(|control| Arc::new(self.control(control, id, names))),
             provider: self.provider(&found),
@@ -169,7 +169,7 @@ impl ManifestReader<'_> {
             replace: self.flag(&found, "replace"),
             adopt: self.flag(&found, "adopt"),
             removed: self.removed(&found),
-            ..Meta::default()
+            ..MetaBlock::default()
         };
         for precondition in block.body.get_blocks("precondition") {
             let Some(assertion) =
@@ -198,16 +198,16 @@ impl ManifestReader<'_> {
         Gate { if_: condition("if"), unless: condition("unless") }
     }
 
-    pub(super) fn removed(&mut self, found: &Found<'_>) -> Option<Removed> {
+    pub(super) fn removed(&mut self, found: &BlockContent<'_>) -> Option<Removed> {
         let parse = |json: &Json| Removed::parse(json.as_str()?);
         self.constant_as(found, "removed", "`\"keep\"` or `\"delete\"`", parse).map(|(removed, _)| removed)
     }
 
-    fn flag(&mut self, found: &Found<'_>, name: &str) -> Option<bool> {
+    fn flag(&mut self, found: &BlockContent<'_>, name: &str) -> Option<bool> {
         self.constant_as(found, name, "`true` or `false`", Json::as_bool).map(|(value, _)| value)
     }
 
-    fn provider(&mut self, found: &Found<'_>) -> Option<(ProviderName, SourceSpan)> {
+    fn provider(&mut self, found: &BlockContent<'_>) -> Option<(ProviderName, SourceSpan)> {
         let (text, span) = self.text(found, "provider")?;
         match text.parse() {
             Ok(name) => Some((name, span)),
@@ -218,7 +218,7 @@ impl ManifestReader<'_> {
         }
     }
 
-    fn timeout(&mut self, found: &Found<'_>) -> Option<u64> {
+    fn timeout(&mut self, found: &BlockContent<'_>) -> Option<u64> {
         let (text, span) = self.text(found, "timeout")?;
         let parsed = units::milliseconds(&text).filter(|ms| (1..=MAX_TIMEOUT_MS).contains(ms));
         if parsed.is_none() {
@@ -229,7 +229,14 @@ impl ManifestReader<'_> {
     }
 
     /// Parses a list of addresses, or a single one.
-    fn addresses(&mut self, found: &Found<'_>, relation: Relation, id: &ResourceId, names: &DeclaredNames, meta: &mut Meta) {
+    fn addresses(
+        &mut self,
+        found: &BlockContent<'_>,
+        relation: Relation,
+        id: &ResourceId,
+        names: &DeclaredNames,
+        meta: &mut MetaBlock,
+    ) {
         let name = relation.as_str();
         let Some(attribute) = found.attributes.get(name) else { return };
         let items: Vec<&Hcl> = match &attribute.value {
@@ -261,7 +268,7 @@ impl ManifestReader<'_> {
 
     fn address(&mut self, expression: &Hcl, relation: Relation, names: &DeclaredNames) -> Option<(ResourceId, SourceSpan)> {
         let span = self.span(expression.span());
-        if names.is_refused(expression) {
+        if names.refers_to_invalid(expression) {
             return None;
         }
         let Some(address) = parse_address(expression) else {
@@ -280,7 +287,7 @@ impl ManifestReader<'_> {
 /// condition.
 fn is_computed(item: &Hcl, names: &DeclaredNames) -> bool {
     match item {
-        Hcl::Traversal(_) if names.is_refused(item) => false,
+        Hcl::Traversal(_) if names.refers_to_invalid(item) => false,
         Hcl::Traversal(_) => parse_address(item).is_none_or(|id| !id.is_role() && names.groups.contains(&id)),
         Hcl::Conditional(_) | Hcl::ForExpr(_) | Hcl::FuncCall(_) | Hcl::Parenthesis(_) => true,
         _ => false,

@@ -49,7 +49,7 @@ pub fn texts_of(directory: &str, files: &dyn Files) -> Result<Vec<(String, Strin
 /// Reads the roles that a manifest and its roles use. Adds errors to those of the manifest.
 pub fn add_roles(manifest: &mut Manifest, files: &dyn Files) {
     let sources = manifest.sources.clone();
-    let mut reader = Roles {
+    let mut loader = RoleLoader {
         files,
         hosts: &manifest.names.hosts,
         bodies: BTreeMap::new(),
@@ -60,15 +60,15 @@ pub fn add_roles(manifest: &mut Manifest, files: &dyn Files) {
         is_cyclic: false,
         size: 0,
     };
-    reader.add(&manifest.roles);
-    manifest.errors.extend(reader.errors);
-    manifest.sources = reader.sources;
-    if !reader.is_cyclic {
-        manifest.bodies = reader.bodies;
+    loader.add(&manifest.roles);
+    manifest.errors.extend(loader.errors);
+    manifest.sources = loader.sources;
+    if !loader.is_cyclic {
+        manifest.bodies = loader.bodies;
     }
 }
 
-struct Roles<'f> {
+struct RoleLoader<'f> {
     files: &'f dyn Files,
     /// What the top manifest can read about the hosts. A role must not decide which values are sensitive.
     hosts: &'f Map<String, Json>,
@@ -85,7 +85,7 @@ struct Roles<'f> {
     size: usize,
 }
 
-impl Roles<'_> {
+impl RoleLoader<'_> {
     fn add(&mut self, roles: &[Declaration]) {
         for role in roles {
             if let Err(error) = self.add_one(role) {

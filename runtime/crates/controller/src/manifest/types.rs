@@ -8,7 +8,7 @@ use hcl_edit::expr::{Expression, FuncCall, Object, ObjectKey};
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::names::DeclaredNames;
 use runtime_language::source::SourceText;
-use runtime_language::value::{Data, Value, ValueError};
+use runtime_language::value::{Value, ValueData, ValueError};
 use runtime_language::{Lowering, suggest};
 
 const SIMPLE: [&str; 5] = ["string", "number", "integer", "bool", "any"];
@@ -16,30 +16,30 @@ const COMPOSITE: [&str; 3] = ["list", "map", "object"];
 
 /// Type of a variable. Values are checked against it and never converted.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Type {
+pub enum VariableType {
     Any,
     String,
     Number,
     Integer,
     Bool,
     /// `list(T)`.
-    List(Box<Type>),
+    List(Box<VariableType>),
     /// `map(T)`: an object with any keys.
-    Map(Box<Type>),
+    Map(Box<VariableType>),
     /// `object({a = T})`: an object with exactly these keys.
-    Object(BTreeMap<String, Type>),
+    Object(BTreeMap<String, VariableType>),
     /// `optional(T, DEFAULT)`: a member of an object that can be missing or null.
-    Optional(Box<Type>, Value),
+    Optional(Box<VariableType>, Value),
 }
 
 /// Mismatch between a value and its type. It does not contain the value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected {wanted}{}, found {found}", at(path))]
+#[error("expected {expected}{}, found {found}", at(path))]
 pub struct TypeMismatch {
     /// Path of the wrong part, for example `.a[0]`. Empty for the whole value.
     pub path: String,
     /// Expected type, with its article.
-    pub wanted: String,
+    pub expected: String,
     /// Actual type, with its article.
     pub found: String,
 }
@@ -48,7 +48,7 @@ fn at(path: &str) -> String {
     if path.is_empty() { String::new() } else { format!(" at `{path}`") }
 }
 
-impl fmt::Display for Type {
+impl fmt::Display for VariableType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Any => f.write_str("any"),
@@ -62,17 +62,14 @@ impl fmt::Display for Type {
                 let members: Vec<String> = members.iter().map(|(name, of)| format!("{name} = {of}")).collect();
                 write!(f, "object({{ {} }})", members.join(", "))
             }
-            Self::Optional(of, default) if *default.data() == Data::Null => write!(f, "optional({of})"),
+            Self::Optional(of, default) if *default.data() == ValueData::Null => write!(f, "optional({of})"),
             Self::Optional(of, default) => write!(f, "optional({of}, {})", default.json().unwrap_or_default()),
         }
     }
 }
 
-impl Type {
+impl VariableType {
     /// Parses a type expression such as `list(string)`.
-    ///
-    /// # Errors
-    /// Returns a message at the invalid part.
     pub fn parse(source: &SourceText, expression: &Expression) -> Result<Self, Box<Diagnostic>> {
         let span = source.span(expression.span().unwrap_or(0..0));
         match expression {
@@ -156,7 +153,7 @@ impl Type {
                 Value::of_constant(&default).ok_or_else(|| wrong("the default of a member must be a constant".to_owned()))?
             }
         };
-        if *default.data() != Data::Null
+        if *default.data() != ValueData::Null
             && let Err(error) = of.check(&default)
         {
             return Err(wrong(format!("the default does not match its type: {error}")));
@@ -171,18 +168,18 @@ impl Type {
     pub fn complete(&self, value: &Value) -> Result<Value, ValueError> {
         let members = value.ordered_members().into_iter();
         let completed = match (self, value.data()) {
-            (Self::Optional(of, default), Data::Null) => of.complete(default)?,
+            (Self::Optional(of, default), ValueData::Null) => of.complete(default)?,
             (Self::Optional(of, _), _) => of.complete(value)?,
-            (Self::List(of), Data::List(items)) => {
+            (Self::List(of), ValueData::List(items)) => {
                 Value::list(items.iter().map(|item| of.complete(item)).collect::<Result<_, _>>()?)?
             }
-            (Self::Map(of), Data::Object(_)) => {
+            (Self::Map(of), ValueData::Object(_)) => {
                 let members = members.map(|(key, member)| Ok((key.clone(), of.complete(member)?)));
                 Value::ordered_object(members.collect::<Result<Vec<_>, ValueError>>()?)?
             }
-            (Self::Object(types), Data::Object(given)) => {
+            (Self::Object(types), ValueData::Object(present)) => {
                 let null = Value::null();
-                let missing = types.keys().filter(|name| !given.contains_key(*name)).map(|name| (name, &null));
+                let missing = types.keys().filter(|name| !present.contains_key(*name)).map(|name| (name, &null));
                 let members = members
                     .chain(missing)
                     .map(|(name, member)| Ok((name.clone(), types.get(name).unwrap_or(&Self::Any).complete(member)?)));
@@ -205,28 +202,30 @@ impl Type {
     fn check_at(&self, value: &Value, path: &str, is_sensitive: bool) -> Result<(), TypeMismatch> {
         let is_sensitive = is_sensitive || value.own_marks().is_sensitive();
         match (self, value.data()) {
-            (Self::Any, _) | (_, Data::Deferred(_) | Data::Failed(_) | Data::Resource(_)) | (Self::Optional(..), Data::Null) => {
+            (Self::Any, _)
+            | (_, ValueData::Deferred(_) | ValueData::Failed(_) | ValueData::Resource(_))
+            | (Self::Optional(..), ValueData::Null) => Ok(()),
+            (Self::String, ValueData::Text(_)) | (Self::Number, ValueData::Number(_)) | (Self::Bool, ValueData::Bool(_)) => {
                 Ok(())
             }
-            (Self::String, Data::Text(_)) | (Self::Number, Data::Number(_)) | (Self::Bool, Data::Bool(_)) => Ok(()),
-            (Self::Integer, Data::Number(found)) if found.fract() == 0.0 => Ok(()),
-            (Self::List(of), Data::List(items)) => items
+            (Self::Integer, ValueData::Number(found)) if found.fract() == 0.0 => Ok(()),
+            (Self::List(of), ValueData::List(items)) => items
                 .iter()
                 .enumerate()
                 .try_for_each(|(index, item)| of.check_at(item, &format!("{path}[{index}]"), is_sensitive)),
-            (Self::Map(of), Data::Object(members)) => members.iter().try_for_each(|(key, member)| {
+            (Self::Map(of), ValueData::Object(members)) => members.iter().try_for_each(|(key, member)| {
                 let key = if is_sensitive { "…".to_owned() } else { format!("{key:?}") };
                 of.check_at(member, &format!("{path}[{key}]"), is_sensitive)
             }),
-            (Self::Object(types), Data::Object(members)) => self.check_members(types, members, path, is_sensitive),
+            (Self::Object(types), ValueData::Object(members)) => self.check_members(types, members, path, is_sensitive),
             (Self::Optional(of, _), _) => of.check_at(value, path, is_sensitive),
-            _ => Err(TypeMismatch { path: path.to_owned(), wanted: self.with_article(), found: value.type_name().to_owned() }),
+            _ => Err(TypeMismatch { path: path.to_owned(), expected: self.with_article(), found: value.type_name().to_owned() }),
         }
     }
 
     fn check_members(
         &self,
-        types: &BTreeMap<String, Type>,
+        types: &BTreeMap<String, VariableType>,
         members: &BTreeMap<String, Value>,
         path: &str,
         is_sensitive: bool,
@@ -237,12 +236,12 @@ impl Type {
                 true => "an object with other members".to_owned(),
                 false => format!("the unknown member `{}`{}", unknown.escape_debug(), hint.unwrap_or_default()),
             };
-            return Err(TypeMismatch { path: path.to_owned(), wanted: self.with_article(), found });
+            return Err(TypeMismatch { path: path.to_owned(), expected: self.with_article(), found });
         }
         types.iter().try_for_each(|(name, of)| match (members.get(name), format!("{path}.{name}")) {
             (Some(value), path) => of.check_at(value, &path, is_sensitive),
-            (None, _) if matches!(of, Type::Optional(..)) => Ok(()),
-            (None, path) => Err(TypeMismatch { path, wanted: of.with_article(), found: "nothing".to_owned() }),
+            (None, _) if matches!(of, VariableType::Optional(..)) => Ok(()),
+            (None, path) => Err(TypeMismatch { path, expected: of.with_article(), found: "nothing".to_owned() }),
         })
     }
 
@@ -275,8 +274,8 @@ mod tests {
         Value::from_json(&json).unwrap()
     }
 
-    fn parse(text: &str) -> Result<Type, Box<Diagnostic>> {
-        Type::parse(&SourceText::new("a", text.to_owned()), &text.parse().unwrap())
+    fn parse(text: &str) -> Result<VariableType, Box<Diagnostic>> {
+        VariableType::parse(&SourceText::new("a", text.to_owned()), &text.parse().unwrap())
     }
 
     #[test]
@@ -297,10 +296,10 @@ mod tests {
             "list(object({ a = string, b = optional(integer, 80), c = optional(object({ d = optional(bool, true) }), {}) }))";
         let of = parse(text).unwrap();
         assert_eq!(parse(&of.to_string()).unwrap(), of);
-        let given = value(json!([{"a": "x"}, {"a": "y", "b": 1, "c": null}]));
-        assert_eq!(of.check(&given), Ok(()));
+        let input = value(json!([{"a": "x"}, {"a": "y", "b": 1, "c": null}]));
+        assert_eq!(of.check(&input), Ok(()));
         assert_eq!(
-            of.complete(&given).unwrap().json().unwrap(),
+            of.complete(&input).unwrap().json().unwrap(),
             json!([{"a": "x", "b": 80, "c": {"d": true}}, {"a": "y", "b": 1, "c": {"d": true}}])
         );
         assert!(of.check(&value(json!([{"a": "x", "b": "1"}]))).is_err());

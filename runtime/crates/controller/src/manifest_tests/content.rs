@@ -9,7 +9,7 @@ use runtime_model::asset::AssetRef;
 use runtime_model::ids::ResourceId;
 use serde_json::Value as Json;
 
-use super::{ExpectationError, FailedExpectation, Shown};
+use super::{ExpectationError, FailedExpectation, MismatchValue};
 
 /// Maximum size of content to compare, in bytes.
 pub const MAX_CONTENT: u64 = 4 << 20;
@@ -18,15 +18,12 @@ pub const MAX_CONTENT: u64 = 4 << 20;
 const MAX_PATTERN: usize = 1 << 20;
 
 /// Maximum length of content in a mismatch, in characters.
-const SHOWN_CHARS: usize = 500;
+const MAX_QUOTED_CHARS: usize = 500;
 
 /// Access to the assets of a manifest.
-pub trait Contents {
+pub trait AssetContents {
     /// Reads an asset. For an asset larger than `cap` bytes, returns slightly more than `cap`
     /// bytes.
-    ///
-    /// # Errors
-    /// If there is no such asset, or it cannot be read.
     fn read(&self, asset: &AssetRef, cap: u64) -> io::Result<Vec<u8>>;
 }
 
@@ -49,17 +46,17 @@ impl ContentMatcher {
     fn holds(&self, text: &str) -> Result<bool, ExpectationError> {
         Ok(match self {
             Self::Unmanaged => false,
-            Self::Equals(wanted) => text == wanted,
+            Self::Equals(expected) => text == expected,
             Self::Contains(part) => text.contains(part.as_str()),
             Self::Lacks(part) => !text.contains(part.as_str()),
             Self::Matches(pattern) => {
-                let built = RegexBuilder::new(pattern).multi_line(true).size_limit(MAX_PATTERN).build();
-                built.map_err(|source| ExpectationError::Pattern { pattern: pattern.clone(), source })?.is_match(text)
+                let regex = RegexBuilder::new(pattern).multi_line(true).size_limit(MAX_PATTERN).build();
+                regex.map_err(|source| ExpectationError::Pattern { pattern: pattern.clone(), source })?.is_match(text)
             }
         })
     }
 
-    fn words(&self) -> String {
+    fn description(&self) -> String {
         match self {
             Self::Unmanaged => "none".to_owned(),
             Self::Equals(text) => quoted(text),
@@ -71,19 +68,19 @@ impl ContentMatcher {
 }
 
 fn quoted(text: &str) -> String {
-    Json::from(shortened(text, SHOWN_CHARS)).to_string()
+    Json::from(shortened(text, MAX_QUOTED_CHARS)).to_string()
 }
 
 /// Content of one resource, read at most once.
 pub(super) struct ResourceContent<'a> {
-    contents: &'a dyn Contents,
+    contents: &'a dyn AssetContents,
     asset: Option<&'a AssetRef>,
     is_sensitive: bool,
     bytes: OnceCell<Vec<u8>>,
 }
 
 impl<'a> ResourceContent<'a> {
-    pub(super) fn new(contents: &'a dyn Contents, asset: Option<&'a AssetRef>, is_sensitive: bool) -> Self {
+    pub(super) fn new(contents: &'a dyn AssetContents, asset: Option<&'a AssetRef>, is_sensitive: bool) -> Self {
         let is_secret = asset.is_some_and(|asset| asset.digest().is_none());
         Self { contents, asset, is_sensitive: is_sensitive || is_secret, bytes: OnceCell::new() }
     }
@@ -101,18 +98,22 @@ impl<'a> ResourceContent<'a> {
     ) -> Result<Option<FailedExpectation>, ExpectationError> {
         let (holds, found) = match (self.asset, matcher) {
             (None, ContentMatcher::Unmanaged) => return Ok(None),
-            (None, _) => (false, Shown::Words("not managed".to_owned())),
-            (Some(_), ContentMatcher::Unmanaged) => (false, Shown::Words("managed".to_owned())),
+            (None, _) => (false, MismatchValue::Description("not managed".to_owned())),
+            (Some(_), ContentMatcher::Unmanaged) => (false, MismatchValue::Description("managed".to_owned())),
             (Some(asset), _) => {
                 let text = self.text(asset, id)?;
-                (matcher.holds(text)?, Shown::Words(quoted(text)))
+                (matcher.holds(text)?, MismatchValue::Description(quoted(text)))
             }
         };
         if holds {
             return Ok(None);
         }
-        let shown = |shown: Shown| if self.is_sensitive { Shown::Hidden } else { shown };
-        Ok(Some(FailedExpectation { attribute: None, expected: shown(Shown::Words(matcher.words())), found: shown(found) }))
+        let redact = |value: MismatchValue| if self.is_sensitive { MismatchValue::Hidden } else { value };
+        Ok(Some(FailedExpectation {
+            attribute: None,
+            expected: redact(MismatchValue::Description(matcher.description())),
+            found: redact(found),
+        }))
     }
 
     fn text(&self, asset: &AssetRef, id: &ResourceId) -> Result<&str, ExpectationError> {

@@ -17,7 +17,7 @@ pub enum ExpectationError {
     NoModule { id: ResourceId },
     /// The state of the resource is known only on the node.
     #[error("the state of `{id}` is known only on the node: add `facts` or `node` to the test")]
-    Waits { id: ResourceId },
+    Deferred { id: ResourceId },
     #[error("`{id}` has no attribute `{}`; it has `{}`", attribute.escape_debug(), declared.join("`, `"))]
     UnknownAttribute {
         id: ResourceId,
@@ -27,7 +27,7 @@ pub enum ExpectationError {
     },
     /// The attribute exists, but is not part of the test view.
     #[error("the attribute `{attribute}` of `{id}` cannot be tested: test the managed content instead")]
-    NotShown { id: ResourceId, attribute: String },
+    NotInTestView { id: ResourceId, attribute: String },
     /// The module failed to return the test view.
     #[error("cannot read the state of `{id}`")]
     View {

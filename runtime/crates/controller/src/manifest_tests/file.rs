@@ -54,22 +54,22 @@ pub struct TestRun {
     /// State of the node, for questions such as `path_exists`. `None` if it is unknown.
     pub node: Option<NodeState>,
     pub variables: Map<String, Json>,
-    pub expected: Vec<Expected>,
+    pub expected: Vec<ExpectedResource>,
     /// Texts of errors that the manifest must have.
     pub errors: Vec<(String, SourceSpan)>,
 }
 
 /// Expected properties of one resource.
 #[derive(Debug)]
-pub struct Expected {
+pub struct ExpectedResource {
     pub id: ResourceId,
     pub span: SourceSpan,
-    pub checks: Vec<(Check, SourceSpan)>,
+    pub checks: Vec<(ExpectedProperty, SourceSpan)>,
 }
 
 /// One expected property.
 #[derive(Debug, PartialEq)]
-pub enum Check {
+pub enum ExpectedProperty {
     Attribute(String, Json),
     Content(ContentMatcher),
     /// The resource is applied after this one.
@@ -79,9 +79,6 @@ pub enum Check {
 }
 
 /// Parses a test file.
-///
-/// # Errors
-/// All errors in the file.
 pub fn read(file: &str, text: String) -> Result<Vec<TestRun>, Diagnostics> {
     let source = Arc::new(SourceText::new(file, text));
     let (body, sources) = parse::file(&source)?;
@@ -127,8 +124,8 @@ impl ManifestReader<'_> {
                     let is_known = RUN.attributes.contains(&attribute.key.as_str());
                     match (attribute.key.as_str(), if is_known { self.constant(attribute) } else { None }) {
                         ("system", Some((Json::String(name), span))) => system = self.system(&name, &span),
-                        ("facts", Some((Json::Object(given), _))) => facts = Some(given),
-                        ("variables", Some((Json::Object(given), _))) => variables = given,
+                        ("facts", Some((Json::Object(object), _))) => facts = Some(object),
+                        ("variables", Some((Json::Object(object), _))) => variables = object,
                         ("node", Some((value, _))) => match serde_json::from_value(value) {
                             Ok(state) => node = Some(state),
                             Err(_) => {
@@ -150,18 +147,18 @@ impl ManifestReader<'_> {
             }
         }
         let facts = match (system, facts) {
-            (Some(mut system), Some(given)) => {
-                merge(&mut system, Json::Object(given));
+            (Some(mut system), Some(object)) => {
+                merge(&mut system, Json::Object(object));
                 Some(system)
             }
-            (system, given) => system.or(given.map(Json::Object)),
+            (system, object) => system.or(object.map(Json::Object)),
         };
         Some(TestRun { name: name.as_str().to_owned(), span: self.header(block), facts, node, variables, expected, errors })
     }
 
-    fn wrong(&mut self, attribute: &Attribute, wanted: &str) {
+    fn wrong(&mut self, attribute: &Attribute, expected_form: &str) {
         let span = self.span(attribute.value.span());
-        self.error(&span, format!("`{}` must be {wanted}", attribute.key.as_str()));
+        self.error(&span, format!("`{}` must be {expected_form}", attribute.key.as_str()));
     }
 
     /// Returns the facts of a common system.
@@ -175,7 +172,7 @@ impl ManifestReader<'_> {
         None
     }
 
-    fn expected(&mut self, block: &Block) -> Option<Expected> {
+    fn expected(&mut self, block: &Block) -> Option<ExpectedResource> {
         let [address] = self.labels::<1>(block)?;
         let span = self.header(block);
         let id = match address.as_str().parse::<ResourceId>() {
@@ -200,17 +197,17 @@ impl ManifestReader<'_> {
                 None => continue,
             }
         }
-        Some(Expected { id, span, checks })
+        Some(ExpectedResource { id, span, checks })
     }
 
-    fn checks(&mut self, attribute: &Attribute, value: Json) -> Option<Vec<Check>> {
+    fn checks(&mut self, attribute: &Attribute, value: Json) -> Option<Vec<ExpectedProperty>> {
         let matcher: fn(String) -> ContentMatcher = match attribute.key.as_str() {
             "exists" => {
                 let exists = value.as_bool();
                 if exists.is_none() {
                     self.wrong(attribute, "`true` or `false`");
                 }
-                return Some(vec![Check::Exists(exists?)]);
+                return Some(vec![ExpectedProperty::Exists(exists?)]);
             }
             "after" => {
                 let addresses =
@@ -218,18 +215,18 @@ impl ManifestReader<'_> {
                 if addresses.is_none() {
                     self.wrong(attribute, "a list of addresses, such as `[\"package.nginx\"]`");
                 }
-                return Some(addresses?.into_iter().map(Check::After).collect());
+                return Some(addresses?.into_iter().map(ExpectedProperty::After).collect());
             }
             "contains" => ContentMatcher::Contains,
             "lacks" => ContentMatcher::Lacks,
             "matches" => ContentMatcher::Matches,
-            name => return Some(vec![Check::Attribute(name.to_owned(), value)]),
+            name => return Some(vec![ExpectedProperty::Attribute(name.to_owned(), value)]),
         };
         let texts = texts(&value);
         if texts.is_none() {
             self.wrong(attribute, "a string or a list of strings");
         }
-        Some(texts?.into_iter().map(|text| Check::Content(matcher(text))).collect())
+        Some(texts?.into_iter().map(|text| ExpectedProperty::Content(matcher(text))).collect())
     }
 }
 
@@ -280,15 +277,18 @@ run "a" {
             (&facts["os"]["id"], &facts["os"]["family"], &facts["hostname"]),
             (&json!("alpine"), &json!("other"), &json!("web1"))
         );
-        let checks: Vec<&Check> = run.expected[0].checks.iter().map(|(check, _)| check).collect();
+        let checks: Vec<&ExpectedProperty> = run.expected[0].checks.iter().map(|(check, _)| check).collect();
         let expected = [
-            Check::Attribute("mode".into(), json!("0644")),
-            Check::Content(ContentMatcher::Contains("x".into())),
-            Check::Content(ContentMatcher::Contains("y".into())),
-            Check::After("package.a".parse().unwrap()),
+            ExpectedProperty::Attribute("mode".into(), json!("0644")),
+            ExpectedProperty::Content(ContentMatcher::Contains("x".into())),
+            ExpectedProperty::Content(ContentMatcher::Contains("y".into())),
+            ExpectedProperty::After("package.a".parse().unwrap()),
         ];
         assert_eq!(checks, expected.iter().collect::<Vec<_>>());
-        assert_eq!((run.expected[1].checks[0].0 == Check::Exists(false), run.errors.len(), run.variables.len()), (true, 1, 1));
+        assert_eq!(
+            (run.expected[1].checks[0].0 == ExpectedProperty::Exists(false), run.errors.len(), run.variables.len()),
+            (true, 1, 1)
+        );
     }
 
     #[test]

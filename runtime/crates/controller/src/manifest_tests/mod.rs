@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use content::ResourceContent;
-pub use content::{ContentMatcher, Contents, MAX_CONTENT};
+pub use content::{AssetContents, ContentMatcher, MAX_CONTENT};
 pub use error::ExpectationError;
-pub use file::{Check, Expected, TestRun, names_in, read, sample_facts};
+pub use file::{ExpectedProperty, ExpectedResource, TestRun, names_in, read, sample_facts};
 use runtime_engine::{Module, TestedState};
 use runtime_language::suggest;
 use runtime_model::canonical::CanonicalJson;
@@ -30,7 +30,7 @@ pub struct TestedManifest<'a> {
     /// Modules of its resource types.
     pub modules: &'a BTreeMap<TypeName, Module>,
     /// Access to its assets.
-    pub contents: &'a dyn Contents,
+    pub contents: &'a dyn AssetContents,
 }
 
 /// Expected state of one resource.
@@ -47,17 +47,17 @@ pub struct Expectation {
 pub struct FailedExpectation {
     /// Canonical name of the attribute. `None` for the content.
     pub attribute: Option<String>,
-    pub expected: Shown,
-    pub found: Shown,
+    pub expected: MismatchValue,
+    pub found: MismatchValue,
 }
 
 /// Value in a mismatch.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Shown {
+pub enum MismatchValue {
     /// The value itself.
     Value(Json),
     /// A description, such as "text without …" or "not managed".
-    Words(String),
+    Description(String),
     /// Placeholder for a sensitive value.
     Hidden,
 }
@@ -72,11 +72,11 @@ impl fmt::Display for FailedExpectation {
     }
 }
 
-impl fmt::Display for Shown {
+impl fmt::Display for MismatchValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Value(value) => f.write_str(&host_access::text::escape(&value.to_string())),
-            Self::Words(words) => f.write_str(&host_access::text::escape(words)),
+            Self::Description(description) => f.write_str(&host_access::text::escape(description)),
             Self::Hidden => f.write_str("(sensitive)"),
         }
     }
@@ -95,7 +95,7 @@ pub fn evaluate(
     let resource = compiled.catalog.resources.iter().find(|resource| resource.id == *id);
     let resource = resource.ok_or_else(|| unknown_resource(compiled.catalog, id))?;
     let module = compiled.modules.get(&id.type_name).ok_or_else(|| ExpectationError::NoModule { id: id.clone() })?;
-    let (desired, semantics) = settled(resource)?;
+    let (desired, semantics) = compiled_state(resource)?;
     let view = module.test_view(&desired.json()).map_err(|source| ExpectationError::View { id: id.clone(), source })?;
     let content = ResourceContent::new(compiled.contents, view.content.as_ref(), semantics.sensitive);
     let mut mismatches = Vec::new();
@@ -115,10 +115,10 @@ fn unknown_resource(catalog: &Catalog, id: &ResourceId) -> ExpectationError {
     ExpectationError::UnknownResource { id: id.clone(), hint }
 }
 
-fn settled(resource: &Resource) -> Result<(&CanonicalJson, &Semantics), ExpectationError> {
+fn compiled_state(resource: &Resource) -> Result<(&CanonicalJson, &Semantics), ExpectationError> {
     match &resource.state {
         CatalogState::Compiled { desired, semantics } => Ok((desired, semantics)),
-        CatalogState::Deferred { .. } | CatalogState::Skipped => Err(ExpectationError::Waits { id: resource.id.clone() }),
+        CatalogState::Deferred { .. } | CatalogState::Skipped => Err(ExpectationError::Deferred { id: resource.id.clone() }),
     }
 }
 
@@ -141,7 +141,7 @@ fn attribute_mismatch(
 ) -> Result<Option<FailedExpectation>, ExpectationError> {
     let name = &attribute.name;
     let Some(found) = view.attributes.get(name) else {
-        return Err(ExpectationError::NotShown { id: id.clone(), attribute: name.clone() });
+        return Err(ExpectationError::NotInTestView { id: id.clone(), attribute: name.clone() });
     };
     if let (Some(text), true) = (expected.as_str(), content.is_named_by(found)) {
         let mismatch = content.mismatch(&ContentMatcher::Equals(text.to_owned()), id)?;
@@ -151,8 +151,8 @@ fn attribute_mismatch(
         return Ok(None);
     }
     let is_hidden = attribute.sensitive || semantics.sensitive || holds_secret(found);
-    let shown = |value: &Json| if is_hidden { Shown::Hidden } else { Shown::Value(value.clone()) };
-    Ok(Some(FailedExpectation { attribute: Some(name.clone()), expected: shown(expected), found: shown(found) }))
+    let redact = |value: &Json| if is_hidden { MismatchValue::Hidden } else { MismatchValue::Value(value.clone()) };
+    Ok(Some(FailedExpectation { attribute: Some(name.clone()), expected: redact(expected), found: redact(found) }))
 }
 
 fn holds_secret(value: &Json) -> bool {
@@ -177,7 +177,7 @@ mod tests {
     /// One asset. Counts how often it is read.
     struct OneText(Cell<usize>);
 
-    impl Contents for OneText {
+    impl AssetContents for OneText {
         fn read(&self, _: &AssetRef, _cap: u64) -> std::io::Result<Vec<u8>> {
             self.0.set(self.0.get() + 1);
             Ok(b"text".to_vec())
@@ -216,9 +216,10 @@ mod tests {
             programs: Vec::new(),
         };
         let id: ResourceId = "thing.it".parse().unwrap();
-        let held = |expected: &str| attribute_mismatch(&attribute, &semantics, &view, &content, &id, &json!(expected)).unwrap();
-        assert_eq!(held("text"), None);
-        assert_eq!(held("other").unwrap().to_string(), "`body` is \"text\", expected \"other\"");
+        let mismatch =
+            |expected: &str| attribute_mismatch(&attribute, &semantics, &view, &content, &id, &json!(expected)).unwrap();
+        assert_eq!(mismatch("text"), None);
+        assert_eq!(mismatch("other").unwrap().to_string(), "`body` is \"text\", expected \"other\"");
         assert_eq!(contents.0.get(), 1);
     }
 }

@@ -9,14 +9,14 @@ const MAX_RECORD: u64 = 32 << 20;
 
 /// Estimate of the memory for the bytes so far.
 #[derive(Default)]
-struct Meter {
+struct MemoryMeter {
     total: u64,
     record: u64,
     in_string: bool,
     is_escaped: bool,
 }
 
-impl Meter {
+impl MemoryMeter {
     fn add(&mut self, byte: u8) {
         let is_escaped = std::mem::take(&mut self.is_escaped);
         let cost = match (byte, self.in_string) {
@@ -49,7 +49,7 @@ impl Meter {
 
 /// Reads to the end. `None` as soon as the answer would take more than `limit` bytes of memory.
 pub(super) fn read(mut from: impl Read, limit: u64) -> io::Result<Option<Vec<u8>>> {
-    let (mut bytes, mut meter) = (Vec::new(), Meter::default());
+    let (mut bytes, mut meter) = (Vec::new(), MemoryMeter::default());
     loop {
         let start = bytes.len();
         if from.by_ref().take(64 << 10).read_to_end(&mut bytes)? == 0 {

@@ -96,7 +96,7 @@ pub enum AcquireError {
     Certificates { path: PathBuf, reason: String },
     /// The fetched file cannot be stored.
     #[error("cannot store the downloaded file: {}", source.kind())]
-    Keep {
+    Store {
         #[source]
         source: io::Error,
     },
@@ -142,7 +142,7 @@ impl AcquireError {
     }
 
     /// Returns true for a temporary network or server error that a retry may fix.
-    pub(super) fn is_passing(&self) -> bool {
+    pub(super) fn is_transient(&self) -> bool {
         match self {
             Self::Unreachable { .. } => true,
             Self::Status { status } => *status >= 500,

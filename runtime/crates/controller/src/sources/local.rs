@@ -14,7 +14,7 @@ use crate::manifest::{FileError, Files, ManifestDirectory};
 const MAX_PACKED: u64 = 256 << 20;
 
 /// Directories that files may be read from.
-pub(super) struct Local {
+pub(crate) struct LocalSources {
     /// Absolute path of the manifest's directory.
     base: PathBuf,
     own: Arc<ManifestDirectory>,
@@ -22,26 +22,26 @@ pub(super) struct Local {
     max_size: u64,
 }
 
-impl Local {
-    pub(super) fn new(directory: &Path, settings: &SourceSettings) -> Result<Self, AcquireError> {
+impl LocalSources {
+    pub(crate) fn new(directory: &Path, settings: &SourceSettings) -> Result<Self, AcquireError> {
         let open = |path: &PathBuf| {
             let opened =
                 ManifestDirectory::open(path).map_err(|source| AcquireError::Directory { path: path.clone(), source })?;
-            Ok((steps(path), Arc::new(opened)))
+            Ok((normalize(path), Arc::new(opened)))
         };
         let (base, own) = open(&directory.to_owned())?;
         let allowed = settings.directories.iter().map(open).collect::<Result<_, AcquireError>>()?;
         Ok(Self { base, own, allowed, max_size: settings.max_size })
     }
 
-    pub(super) fn acquire(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
+    pub(crate) fn acquire(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         let (directory, inner) = self.find(path)?;
         let (digest, size) = hash(directory.open(&inner).map_err(AcquireError::File)?, self.max_size)?;
         let open = move || directory.open(&inner).map_err(std::io::Error::other);
         Ok(AcquiredSource { digest, size, stored: StoredSource { path: self.base.join(path), open: Arc::new(open) } })
     }
 
-    pub(super) fn pack(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
+    pub(crate) fn pack(&self, path: &str) -> Result<AcquiredSource, AcquireError> {
         let (directory, inner) = self.find(path)?;
         let bytes: Arc<[u8]> = match directory.pack(&inner, self.max_size.min(MAX_PACKED)) {
             Err(FileError::NotADirectory) => return self.acquire(path),
@@ -54,7 +54,7 @@ impl Local {
 
     /// Returns the directory that `path` belongs to, and the path within it.
     fn find(&self, path: &str) -> Result<(Arc<ManifestDirectory>, String), AcquireError> {
-        let full = steps(&self.base.join(path));
+        let full = normalize(&self.base.join(path));
         if !is_absolute(path) && full.starts_with(&self.base) {
             return Ok((Arc::clone(&self.own), path.to_owned()));
         }
@@ -73,7 +73,7 @@ fn is_absolute(path: &str) -> bool {
 }
 
 /// Resolves `.` and `..` in the text of a path, without reading the file system.
-fn steps(path: &Path) -> PathBuf {
+fn normalize(path: &Path) -> PathBuf {
     let mut full = PathBuf::new();
     for component in path.components() {
         match component {
@@ -94,12 +94,12 @@ mod tests {
     use super::*;
     use crate::manifest::FileError;
 
-    struct Place {
+    struct TestSite {
         directory: tempfile::TempDir,
-        local: Local,
+        local: LocalSources,
     }
 
-    fn place(allowed: &[&str], max_size: u64) -> Place {
+    fn site(allowed: &[&str], max_size: u64) -> TestSite {
         let directory = tempfile::tempdir().unwrap();
         for name in ["site/files", "shared/inner", "shared-not", "other"] {
             std::fs::create_dir_all(directory.path().join(name)).unwrap();
@@ -111,14 +111,14 @@ mod tests {
         std::os::unix::fs::symlink("../shared/inner/b", directory.path().join("site/leaves")).unwrap();
         let directories = allowed.iter().map(|name| directory.path().join(name)).collect();
         let settings = SourceSettings { directories, max_size, ..SourceSettings::default() };
-        let local = Local::new(&directory.path().join("site"), &settings).unwrap();
-        Place { directory, local }
+        let local = LocalSources::new(&directory.path().join("site"), &settings).unwrap();
+        TestSite { directory, local }
     }
 
     #[test]
     fn manifest_directory_is_always_allowed() {
-        let place = place(&[], 100);
-        let found = place.local.acquire("files/../files/a").unwrap();
+        let site = site(&[], 100);
+        let found = site.local.acquire("files/../files/a").unwrap();
         assert_eq!((found.digest, found.size), (AssetDigest::of(b"site/files/a"), 12));
         let mut text = String::new();
         Read::read_to_string(&mut (found.stored.open)().unwrap(), &mut text).unwrap();
@@ -127,16 +127,16 @@ mod tests {
 
     #[test]
     fn other_directories_must_be_allowed() {
-        let place = place(&["shared"], 100);
-        let absolute = |name: &str| place.directory.path().join(name).to_str().unwrap().to_owned();
+        let site = site(&["shared"], 100);
+        let absolute = |name: &str| site.directory.path().join(name).to_str().unwrap().to_owned();
         for path in ["../shared/inner/b".to_owned(), absolute("shared/inner/b"), absolute("other/../shared/./inner/b")] {
-            assert_eq!(place.local.acquire(&path).unwrap().digest, AssetDigest::of(b"shared/inner/b"), "{path}");
+            assert_eq!(site.local.acquire(&path).unwrap().digest, AssetDigest::of(b"shared/inner/b"), "{path}");
         }
         for path in
             ["../shared-not/c".to_owned(), absolute("shared-not/c"), absolute("shared/../other/d"), absolute("site/files/a")]
         {
-            let error = place.local.acquire(&path).unwrap_err();
-            let directory = steps(Path::new(&path)).parent().unwrap().file_name().unwrap().to_str().unwrap().to_owned();
+            let error = site.local.acquire(&path).unwrap_err();
+            let directory = normalize(Path::new(&path)).parent().unwrap().file_name().unwrap().to_str().unwrap().to_owned();
             assert!(matches!(error, AcquireError::Outside { .. }), "{path}: {error}");
             let hint = error.hint().unwrap();
             assert!(hint.contains("--allow-source /") && hint.ends_with(&format!("/{directory}`")), "{hint}");
@@ -145,19 +145,19 @@ mod tests {
 
     #[test]
     fn links_out_of_directory_are_rejected() {
-        let place = place(&["shared"], 100);
+        let site = site(&["shared"], 100);
         for path in ["leaves", "../shared/leaves"] {
-            let error = place.local.acquire(path).unwrap_err();
+            let error = site.local.acquire(path).unwrap_err();
             assert!(matches!(error, AcquireError::File(FileError::Outside)), "{path}: {error}");
         }
     }
 
     #[test]
     fn large_file_and_missing_directory_fail() {
-        let place = place(&[], 11);
-        assert!(matches!(place.local.acquire("files/a"), Err(AcquireError::TooLarge { limit: 11 })));
+        let site = site(&[], 11);
+        assert!(matches!(site.local.acquire("files/a"), Err(AcquireError::TooLarge { limit: 11 })));
         let settings = SourceSettings { directories: vec!["/nonexistent/x".into()], ..SourceSettings::default() };
-        let error = Local::new(place.directory.path(), &settings).map(|_| ()).unwrap_err();
+        let error = LocalSources::new(site.directory.path(), &settings).map(|_| ()).unwrap_err();
         assert_eq!(error.to_string(), "cannot open the allowed directory `/nonexistent/x`");
     }
 }

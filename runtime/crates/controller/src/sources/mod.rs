@@ -19,7 +19,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 pub use error::{AcquireError, RedirectError};
-pub use fetch::{Address, Logins, Prefix, PrefixError, ProxySettings};
+pub use fetch::{Address, Logins, PrefixError, ProxySettings, UrlPrefix};
+pub(crate) use local::LocalSources;
 use runtime_model::digest::AssetDigest;
 use sha2::{Digest as _, Sha256};
 
@@ -38,7 +39,7 @@ pub struct SourceSettings {
     /// Absolute paths of allowed directories, besides the manifest's own.
     pub directories: Vec<PathBuf>,
     /// Prefixes of allowed addresses.
-    pub addresses: Vec<Prefix>,
+    pub addresses: Vec<UrlPrefix>,
     /// Maximum size of one source, in bytes.
     pub max_size: u64,
     /// Timeout for one address, including all retries.
@@ -86,7 +87,7 @@ pub struct AcquiredSource {
 }
 
 /// Opens the content for reading from the start.
-type Open = dyn Fn() -> io::Result<Box<dyn Read + Send>> + Send + Sync;
+type OpenContent = dyn Fn() -> io::Result<Box<dyn Read + Send>> + Send + Sync;
 
 /// Location of the content. Readers must hash it again, because a file can change.
 #[derive(Clone)]
@@ -94,7 +95,7 @@ pub struct StoredSource {
     /// Path, for messages.
     pub path: PathBuf,
     /// Opens the content for reading from the start.
-    pub open: Arc<Open>,
+    pub open: Arc<OpenContent>,
 }
 
 impl fmt::Debug for StoredSource {
@@ -106,21 +107,12 @@ impl fmt::Debug for StoredSource {
 /// Access to the sources that a manifest names.
 pub trait Acquire: Send + Sync {
     /// Checks that `address` may be fetched, by its text alone.
-    ///
-    /// # Errors
-    /// If it is not allowed.
     fn permits(&self, address: &str) -> Result<(), AcquireError>;
 
     /// Reads and hashes the file at `path`, relative to the manifest's directory.
-    ///
-    /// # Errors
-    /// If it is not allowed, or cannot be read.
     fn local(&self, path: &str) -> Result<AcquiredSource, AcquireError>;
 
     /// Packs the directory at `path` as a tar archive. Reads a file like [`local`](Self::local).
-    ///
-    /// # Errors
-    /// If it is not allowed, or cannot be read.
     fn directory(&self, path: &str) -> Result<AcquiredSource, AcquireError>;
 
     /// Returns the checksum of an address for which the manifest has none, if the lock file has it.
@@ -159,7 +151,7 @@ impl DownloadProgress for NoProgress {
 
 /// Reads sources within the limits of its settings.
 pub struct Acquirer {
-    local: local::Local,
+    local: LocalSources,
     fetcher: fetch::Fetcher,
     pins: BTreeMap<String, AssetDigest>,
     /// Addresses for which the manifest has no checksum.
@@ -175,12 +167,12 @@ impl Acquirer {
     pub fn new(
         directory: &Path,
         settings: SourceSettings,
-        places: DownloadDirectories,
+        directories: DownloadDirectories,
         progress: Arc<dyn DownloadProgress>,
     ) -> Result<Self, AcquireError> {
-        let local = local::Local::new(directory, &settings)?;
+        let local = LocalSources::new(directory, &settings)?;
         let pins = settings.pins.clone();
-        Ok(Self { local, fetcher: fetch::Fetcher::new(settings, places, progress), pins, unchecked: Mutex::default() })
+        Ok(Self { local, fetcher: fetch::Fetcher::new(settings, directories, progress), pins, unchecked: Mutex::default() })
     }
 
     /// Returns the addresses for which a compilation has asked the lock file.
@@ -189,9 +181,6 @@ impl Acquirer {
     }
 
     /// Downloads an address to the cache, and returns the checksum of what it has now.
-    ///
-    /// # Errors
-    /// If it is not allowed, or cannot be fetched.
     pub fn checksum_of(&self, address: &str) -> Result<AssetDigest, AcquireError> {
         self.fetcher.fetch_unknown(address)
     }

@@ -39,7 +39,7 @@ impl CompileLimits {
 
 /// Sets the limits in `arguments` on this process. They cannot be raised again.
 #[cfg(target_os = "linux")]
-pub(super) fn hold(arguments: &[OsString]) -> io::Result<()> {
+pub(super) fn set_own_limits(arguments: &[OsString]) -> io::Result<()> {
     use rustix::process::{Resource, Rlimit, setrlimit};
 
     let number = |index: usize| arguments.get(index).and_then(|text| text.to_str()?.parse::<u64>().ok());
@@ -58,6 +58,6 @@ pub(super) fn hold(arguments: &[OsString]) -> io::Result<()> {
 
 /// Does nothing: on other systems, only the time of the compiler is limited.
 #[cfg(not(target_os = "linux"))]
-pub(super) fn hold(_: &[OsString]) -> io::Result<()> {
+pub(super) fn set_own_limits(_: &[OsString]) -> io::Result<()> {
     Ok(())
 }

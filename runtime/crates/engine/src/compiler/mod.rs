@@ -24,7 +24,7 @@ use wasmtime::component::Component;
 use super::error::EngineError;
 
 /// True if this executable can run as the compiler, because its `main` called `compiler`.
-static CAN_BE_STARTED_AGAIN: AtomicBool = AtomicBool::new(false);
+static SERVES_JOBS: AtomicBool = AtomicBool::new(false);
 
 /// Compiles components. Those that are not built in are compiled in a subprocess.
 #[derive(Debug, Clone)]
@@ -40,14 +40,14 @@ pub struct Compiler {
 impl Default for Compiler {
     /// Uses this executable if its `main` begins with [`compiler`], and this process otherwise.
     fn default() -> Self {
-        let program = CAN_BE_STARTED_AGAIN.load(Ordering::Relaxed).then(subprocess::this_program);
+        let program = SERVES_JOBS.load(Ordering::Relaxed).then(subprocess::this_program);
         Self { program, limits: CompileLimits::default(), spent: Arc::default() }
     }
 }
 
 impl Compiler {
     /// Uses the executable at `program`, which must have this version. Its output is trusted.
-    pub fn apart(program: PathBuf, limits: CompileLimits) -> Self {
+    pub fn in_subprocess(program: PathBuf, limits: CompileLimits) -> Self {
         Self { program: Some(program), limits, spent: Arc::default() }
     }
 

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::sync::atomic::Ordering;
 
 use super::subprocess::{self, CompilerFailure};
-use super::{CAN_BE_STARTED_AGAIN, CompileLimits, limits};
+use super::{CompileLimits, SERVES_JOBS, limits};
 use crate::load::MAX_COMPONENT_BYTES;
 use crate::start::configuration;
 
@@ -39,7 +39,7 @@ pub(super) const MAX_REASON: usize = 4 << 10;
 /// Otherwise returns `None`, and engines of this process compile untrusted components in
 /// subprocesses. Call this first in `main`, before any thread starts.
 pub fn compiler(arguments: &[OsString]) -> Option<ExitCode> {
-    CAN_BE_STARTED_AGAIN.store(true, Ordering::Relaxed);
+    SERVES_JOBS.store(true, Ordering::Relaxed);
     COMPILE.serve(arguments, |component| {
         let code = wasmtime::Engine::new(&configuration()).and_then(|engine| engine.precompile_component(component));
         code.map_err(|error| format!("{error:#}"))
@@ -51,7 +51,7 @@ impl SubprocessJob {
     pub fn serve(self, arguments: &[OsString], work: impl FnOnce(&[u8]) -> Result<Vec<u8>, String>) -> Option<ExitCode> {
         arguments.get(1).filter(|first| *first == self.argument)?;
         let serve = || {
-            limits::hold(&arguments[2..])?;
+            limits::set_own_limits(&arguments[2..])?;
             end_with_parent()?;
             let mut input = Vec::new();
             io::stdin().lock().take(self.max_input + 1).read_to_end(&mut input)?;
@@ -66,7 +66,7 @@ impl SubprocessJob {
 
     /// Returns the result of the job, or a message. `None` if this executable serves no jobs.
     pub fn run(self, limits: CompileLimits, input: &[u8]) -> Option<Result<Vec<u8>, String>> {
-        let program = CAN_BE_STARTED_AGAIN.load(Ordering::Relaxed).then(subprocess::this_program)?;
+        let program = SERVES_JOBS.load(Ordering::Relaxed).then(subprocess::this_program)?;
         Some(subprocess::run(&program, self, limits, input).map_err(|failure| match failure {
             CompilerFailure::Invalid(reason) => reason,
             CompilerFailure::Limit(limit) => format!("it needs more than {limit}"),

@@ -12,9 +12,9 @@ pub fn selected<'s>(state: &'s Json, selector: &str) -> &'s Json {
 }
 
 /// Rules of a resource type.
-pub struct Comparison<'m>(pub &'m Module);
+pub struct StateComparison<'m>(pub &'m Module);
 
-impl Comparison<'_> {
+impl StateComparison<'_> {
     fn selectors(&self) -> &Selectors {
         &self.0.description().selectors
     }
@@ -26,9 +26,6 @@ impl Comparison<'_> {
     }
 
     /// Returns the changes that replace the object by one with another name, or in another place.
-    ///
-    /// # Errors
-    /// If a rule of the module fails.
     pub fn relocating(&self, recorded: &Json, desired: &Json) -> Result<Vec<Change>, DefinitionError> {
         let is_name = |name: &&String| self.0.description().naming_attributes().any(|attribute| attribute.name == **name);
         let configured = self.selectors().configuration.iter().map(|name| format!("{CONFIGURATION}.{name}"));
@@ -42,9 +39,6 @@ impl Comparison<'_> {
 
     /// Returns the changes of inputs that replace the object. `found` returns the value on the node, if it differs from the
     /// desired one. It counts only where the record has none.
-    ///
-    /// # Errors
-    /// If a rule of the module fails.
     pub fn replacing<'f>(
         &self,
         recorded: Option<&Json>,
@@ -63,9 +57,6 @@ impl Comparison<'_> {
     }
 
     /// Returns the changes of outputs on the node that replace the object.
-    ///
-    /// # Errors
-    /// If a rule of the module fails.
     pub fn drifted(&self, recorded: &Json, observed: &Json) -> Result<Vec<Change>, DefinitionError> {
         let mut changes = Vec::new();
         for name in &self.selectors().drift {

@@ -60,7 +60,7 @@ impl Definition for OneInstance<'_> {
 }
 
 /// Provider that compiles its options for one resource.
-pub struct Options<'p> {
+pub struct OptionsDefinition<'p> {
     pub provider: &'p Provider,
     /// Claims, effects and affected paths of the resource type.
     pub footprint: &'p Footprint,
@@ -68,7 +68,7 @@ pub struct Options<'p> {
     pub desired: Option<&'p Json>,
 }
 
-impl Definition for Options<'_> {
+impl Definition for OptionsDefinition<'_> {
     type Semantics = OptionsSemantics;
 
     fn compile(&self, id: &ResourceId, attributes: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
@@ -169,9 +169,6 @@ pub fn compile<D: Definition, C: CompileContext>(
 }
 
 /// Assigns assets to a compiled state, and validates the result.
-///
-/// # Errors
-/// If the component rejects it.
 pub fn assign<D: Definition>(
     definition: &D,
     unassigned: &Json,

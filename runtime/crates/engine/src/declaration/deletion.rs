@@ -7,7 +7,7 @@ use runtime_model::description::{ABSENT, Attribute, CONFIGURATION, Description};
 use runtime_model::ids::ResourceId;
 use serde_json::Value as Json;
 
-use crate::{Child, DefinitionError, Module, ParameterError, Parameters, ValidatedState};
+use crate::{ChildBlock, DefinitionError, Module, ParameterError, Parameters, ValidatedState};
 
 /// Returns the state with `ensure = "absent"` for the object of `recorded`. Requires a large stack.
 ///
@@ -19,7 +19,9 @@ use crate::{Child, DefinitionError, Module, ParameterError, Parameters, Validate
 pub fn absent_state(module: &Module, id: &ResourceId, recorded: &Json) -> Result<(Json, ValidatedState), DefinitionError> {
     let description = module.description();
     let validated = |state: Json| module.validate(&state).map(|validated| (state, validated));
-    let compiled = |is_given| validated(module.compile(id, Rc::new(Given::absent(recorded, description, is_given)))?.desired);
+    let compiled = |is_included| {
+        validated(module.compile(id, Rc::new(RecordedAttributes::absent(recorded, description, is_included)))?.desired)
+    };
     let claims = module.validate(recorded).map(|recorded| recorded.footprint.claims).unwrap_or_default();
     let is_same_object = |(_, absent): &(Json, ValidatedState)| {
         claims.is_empty() || absent.footprint.claims.iter().all(|claim| claims.iter().any(|other| other.covers(claim)))
@@ -54,18 +56,18 @@ pub fn with_credentials(mut recorded: Json, current: &Json, description: &Descri
     recorded
 }
 
-/// Attributes of a declaration, or of its block `configuration`.
-struct Given {
+/// Recorded attributes of a declaration, or of its block `configuration`.
+struct RecordedAttributes {
     attributes: BTreeMap<String, Json>,
     known: BTreeSet<String>,
-    configuration: Option<Rc<Given>>,
+    configuration: Option<Rc<RecordedAttributes>>,
 }
 
-impl Given {
-    /// Returns the recorded values of the attributes with `is_given`, and `ensure = "absent"`.
-    fn absent(inputs: &Json, description: &Description, is_given: fn(&Attribute) -> bool) -> Self {
-        let given = description.attributes.iter().filter(|attribute| is_given(attribute));
-        let named = given.filter_map(|attribute| Some((attribute.name.clone(), inputs.get(&attribute.name)?.clone())));
+impl RecordedAttributes {
+    /// Returns the recorded values of the attributes with `is_included`, and `ensure = "absent"`.
+    fn absent(inputs: &Json, description: &Description, is_included: fn(&Attribute) -> bool) -> Self {
+        let included = description.attributes.iter().filter(|attribute| is_included(attribute));
+        let named = included.filter_map(|attribute| Some((attribute.name.clone(), inputs.get(&attribute.name)?.clone())));
         let mut attributes: BTreeMap<String, Json> = named.collect();
         attributes.insert("ensure".to_owned(), Json::from(ABSENT));
         // The declaration's own hold must not stop the deletion.
@@ -84,7 +86,7 @@ fn names(attributes: &[Attribute]) -> BTreeSet<String> {
     attributes.iter().map(|attribute| attribute.name.clone()).collect()
 }
 
-impl Parameters for Given {
+impl Parameters for RecordedAttributes {
     fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
         match self.attributes.get(name) {
             None if !self.known.contains(name) => Err(ParameterError::Unknown),
@@ -92,8 +94,10 @@ impl Parameters for Given {
         }
     }
 
-    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         let configuration = self.configuration.iter().filter(|_| block == CONFIGURATION);
-        Ok(configuration.map(|given| Child { label: None, parameters: Rc::clone(given) as Rc<dyn Parameters> }).collect())
+        Ok(configuration
+            .map(|attributes| ChildBlock { label: None, parameters: Rc::clone(attributes) as Rc<dyn Parameters> })
+            .collect())
     }
 }

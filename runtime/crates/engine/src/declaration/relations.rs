@@ -13,7 +13,7 @@ use runtime_model::catalog::{CatalogState, Edge, EdgeReason, Resource, SourcePos
 use runtime_model::ids::ResourceId;
 use serde_json::Value as Json;
 
-use crate::{DefinitionError, DerivedEdge, Module, Peer, Peers, of_each_on_large_stacks};
+use crate::{DefinitionError, DerivedEdge, Module, Peer, Peers, map_on_large_stacks};
 
 /// Error for edges that a module derives.
 #[derive(Debug, thiserror::Error)]
@@ -66,14 +66,14 @@ impl RelationError {
 
 /// View of a catalog for modules that derive edges.
 pub struct Relations {
-    members: BTreeMap<ResourceId, Member>,
+    members: BTreeMap<ResourceId, EdgeTarget>,
     /// Sorted by address, which does not depend on the edges to derive.
     peers: Arc<Peers>,
 }
 
 /// Data for checking an edge to this resource.
-struct Member {
-    place: SourcePosition,
+struct EdgeTarget {
+    position: SourcePosition,
     /// Shared actions that it may request. `None` if the node compiles the resource.
     prerequisites: Option<Vec<String>>,
 }
@@ -89,7 +89,7 @@ impl Relations {
 
     /// Derives the edges of all resources. Returns them with the errors of individual modules.
     /// Runs modules on separate threads.
-    pub fn derive<'m>(&self, module: impl Fn(&ResourceId) -> &'m Module + Sync) -> (Edges, Vec<RelationError>) {
+    pub fn derive<'m>(&self, module: impl Fn(&ResourceId) -> &'m Module + Sync) -> (EdgeSet, Vec<RelationError>) {
         let of_peer = |peer: &Peer| {
             Ok::<_, Infallible>(self.derived_of(
                 &peer.id,
@@ -97,8 +97,8 @@ impl Relations {
                 peer.desired.as_ref().map(CanonicalJson::json).as_ref(),
             ))
         };
-        let Ok(derived) = of_each_on_large_stacks(self.peers.iter(), of_peer);
-        let (mut edges, mut errors) = (Edges::default(), Vec::new());
+        let Ok(derived) = map_on_large_stacks(self.peers.iter(), of_peer);
+        let (mut edges, mut errors) = (EdgeSet::default(), Vec::new());
         for derived in derived {
             match derived {
                 Ok(derived) => derived.into_iter().for_each(|(edge, way_out)| edges.add_derived(edge, way_out)),
@@ -125,14 +125,14 @@ impl Relations {
     ) -> Result<Vec<(Edge, Option<String>)>, RelationError> {
         let derived = module.relationships(id, desired, Arc::clone(&self.peers));
         let derived = derived.map_err(|source| RelationError::Definition { deriving: id.clone(), source })?;
-        let taken = |mut derived: DerivedEdge| {
+        let checked_edge = |mut derived: DerivedEdge| {
             let way_out = derived.way_out.take();
-            Ok((self.taken(id, derived)?, way_out))
+            Ok((self.checked_edge(id, derived)?, way_out))
         };
-        derived.into_iter().map(taken).collect()
+        derived.into_iter().map(checked_edge).collect()
     }
 
-    fn taken(&self, deriving: &ResourceId, derived: DerivedEdge) -> Result<Edge, RelationError> {
+    fn checked_edge(&self, deriving: &ResourceId, derived: DerivedEdge) -> Result<Edge, RelationError> {
         let DerivedEdge { prerequisite, dependent, reason, .. } = derived;
         let deriving = deriving.clone();
         let unknown = [&prerequisite, &dependent].into_iter().find(|end| !self.members.contains_key(end)).cloned();
@@ -146,19 +146,19 @@ impl Relations {
             }
             (reason, _) => {
                 // One end is always the deriving resource: the engine rejects other edges.
-                let source = self.members[&deriving].place.clone();
+                let source = self.members[&deriving].position.clone();
                 Ok(Edge { prerequisite, dependent, reason, source })
             }
         }
     }
 }
 
-fn member(resource: &Resource) -> Member {
+fn member(resource: &Resource) -> EdgeTarget {
     let prerequisites = match &resource.state {
         CatalogState::Compiled { semantics, .. } => Some(semantics.prerequisites.clone()),
         CatalogState::Deferred { .. } | CatalogState::Skipped => None,
     };
-    Member { place: resource.source.clone(), prerequisites }
+    EdgeTarget { position: resource.source.clone(), prerequisites }
 }
 
 fn peer(resource: &Resource) -> Peer {
@@ -182,39 +182,40 @@ fn joined<'r, T: Ord + Clone + 'r>(own: &'r [T], more: impl Iterator<Item = &'r 
 pub type EdgeKey = (ResourceId, ResourceId, EdgeReason);
 
 /// Advice from modules for avoiding a derived edge. Shown when edges form a cycle.
-pub type WaysOut = BTreeMap<EdgeKey, String>;
+pub type CycleHints = BTreeMap<EdgeKey, String>;
 
 /// Collects the edges of a catalog. Equal edges are merged and keep the first source position.
 #[derive(Debug, Default)]
-pub struct Edges {
-    places: BTreeMap<EdgeKey, SourcePosition>,
-    ways_out: WaysOut,
+pub struct EdgeSet {
+    positions: BTreeMap<EdgeKey, SourcePosition>,
+    cycle_hints: CycleHints,
 }
 
-impl Edges {
+impl EdgeSet {
     /// Adds an edge. Of equal edges, the first source position is kept.
     pub fn add(&mut self, edge: Edge) {
-        let place = self.places.entry((edge.prerequisite, edge.dependent, edge.reason)).or_insert_with(|| edge.source.clone());
-        if edge.source < *place {
-            *place = edge.source;
+        let position =
+            self.positions.entry((edge.prerequisite, edge.dependent, edge.reason)).or_insert_with(|| edge.source.clone());
+        if edge.source < *position {
+            *position = edge.source;
         }
     }
 
     fn add_derived(&mut self, edge: Edge, way_out: Option<String>) {
         if let Some(way_out) = way_out {
             let key = (edge.prerequisite.clone(), edge.dependent.clone(), edge.reason.clone());
-            self.ways_out.insert(key, way_out);
+            self.cycle_hints.insert(key, way_out);
         }
         self.add(edge);
     }
 
-    pub fn ways_out(&self) -> &WaysOut {
-        &self.ways_out
+    pub fn cycle_hints(&self) -> &CycleHints {
+        &self.cycle_hints
     }
 
     pub fn into_sorted(self) -> Vec<Edge> {
         let edge = |((prerequisite, dependent, reason), source)| Edge { prerequisite, dependent, reason, source };
-        self.places.into_iter().map(edge).collect()
+        self.positions.into_iter().map(edge).collect()
     }
 }
 
@@ -230,7 +231,7 @@ mod tests {
             reason,
             source: SourcePosition { file: "m".into(), line, column: 1 },
         };
-        let mut edges = Edges::default();
+        let mut edges = EdgeSet::default();
         for (reason, line) in [(EdgeReason::Require, 4), (EdgeReason::Reference, 9), (EdgeReason::Reference, 3)] {
             edges.add(edge(reason, line));
         }

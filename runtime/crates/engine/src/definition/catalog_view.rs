@@ -19,20 +19,20 @@ impl HostCatalogView for DefinitionState {
     }
 
     fn find(&mut self, _: Resource<CatalogViewHandle>, id: WitResourceId) -> wasmtime::Result<Option<WitPeer>> {
-        let wanted = (id.type_name.as_str(), id.name.as_str());
+        let key = (id.type_name.as_str(), id.name.as_str());
         let peers = self.peers.as_deref().map_or(&[][..], |peers| &**peers);
-        let found = peers.binary_search_by(|peer| (peer.id.type_name.as_str(), peer.id.name.as_str()).cmp(&wanted));
-        Ok(found.ok().map(|index| self.shown(&peers[index])))
+        let found = peers.binary_search_by(|peer| (peer.id.type_name.as_str(), peer.id.name.as_str()).cmp(&key));
+        Ok(found.ok().map(|index| self.to_wit_peer(&peers[index])))
     }
 
     fn above(&mut self, _: Resource<CatalogViewHandle>, path: Vec<u8>) -> wasmtime::Result<Vec<WitPeer>> {
         let found = self.peers.iter().flat_map(|peers| peers.above(&path));
-        Ok(found.map(|peer| self.shown(peer)).collect())
+        Ok(found.map(|peer| self.to_wit_peer(peer)).collect())
     }
 
     fn within(&mut self, _: Resource<CatalogViewHandle>, path: Vec<u8>) -> wasmtime::Result<Vec<WitPeer>> {
         let found = self.peers.iter().flat_map(|peers| peers.within(&path));
-        Ok(found.map(|peer| self.shown(peer)).collect())
+        Ok(found.map(|peer| self.to_wit_peer(peer)).collect())
     }
 
     fn drop(&mut self, handle: Resource<CatalogViewHandle>) -> wasmtime::Result<()> {
@@ -42,12 +42,12 @@ impl HostCatalogView for DefinitionState {
 }
 
 impl DefinitionState {
-    fn peers_where(&self, wanted: impl Fn(&Peer) -> bool) -> Vec<WitPeer> {
+    fn peers_where(&self, predicate: impl Fn(&Peer) -> bool) -> Vec<WitPeer> {
         let peers = self.peers.iter().flat_map(|peers| peers.iter());
-        peers.filter(|peer| wanted(peer)).map(|peer| self.shown(peer)).collect()
+        peers.filter(|peer| predicate(peer)).map(|peer| self.to_wit_peer(peer)).collect()
     }
 
-    fn shown(&self, peer: &Peer) -> WitPeer {
+    fn to_wit_peer(&self, peer: &Peer) -> WitPeer {
         convert::peer(peer, self.own_type.as_ref())
     }
 }

@@ -14,7 +14,7 @@ use super::one_instance::drop_idle;
 const LARGE_STACK_BYTES: usize = 256 << 20;
 
 /// Minimum number of items for each thread. With fewer, another thread costs more than it saves.
-const WORTH_A_THREAD: usize = 16;
+const MIN_ITEMS_PER_THREAD: usize = 16;
 
 /// Maximum number of threads for one list. Each takes a slot for an instance.
 const MAX_THREADS: usize = 16;
@@ -32,10 +32,10 @@ pub(super) fn is_on_large_stack() -> bool {
 /// # Panics
 /// If `work` panics or the thread cannot be created.
 pub fn on_large_stack<R: Send>(work: impl FnOnce() -> R + Send) -> R {
-    if is_on_large_stack() { work() } else { thread::scope(|scope| ended(spawn(scope, work))) }
+    if is_on_large_stack() { work() } else { thread::scope(|scope| join_thread(spawn(scope, work))) }
 }
 
-/// Calls `ask` for each of `items`, on several threads with large stacks. Returns all results in
+/// Calls `work` for each of `items`, on several threads with large stacks. Returns all results in
 /// order.
 ///
 /// # Errors
@@ -43,24 +43,24 @@ pub fn on_large_stack<R: Send>(work: impl FnOnce() -> R + Send) -> R {
 ///
 /// # Panics
 /// Same as [`on_large_stack`].
-pub fn of_each_on_large_stacks<T: Send, R: Send, E: Send>(
+pub fn map_on_large_stacks<T: Send, R: Send, E: Send>(
     items: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>,
-    ask: impl Fn(T) -> Result<R, E> + Sync,
+    work: impl Fn(T) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E> {
     let mut items = items.into_iter();
     let count = items.len();
     let processors = thread::available_parallelism().map_or(1, usize::from);
-    let threads = processors.min(count / WORTH_A_THREAD).clamp(1, MAX_THREADS);
-    let ask = &ask;
+    let threads = processors.min(count / MIN_ITEMS_PER_THREAD).clamp(1, MAX_THREADS);
+    let work = &work;
     let mut next_share = || {
         let share: Vec<T> = items.by_ref().take(count.div_ceil(threads)).collect();
-        move || share.into_iter().map(ask).collect::<Result<Vec<R>, E>>()
+        move || share.into_iter().map(work).collect::<Result<Vec<R>, E>>()
     };
     // The first share runs here, where it can reuse the memory that this thread has freed.
     let first = next_share();
     let answers: Vec<Result<Vec<R>, E>> = thread::scope(|scope| {
         let others: Vec<_> = (1..threads).map(|_| spawn(scope, next_share())).collect();
-        std::iter::once(on_large_stack(first)).chain(others.into_iter().map(ended)).collect()
+        std::iter::once(on_large_stack(first)).chain(others.into_iter().map(join_thread)).collect()
     });
     let mut all = Vec::with_capacity(count);
     for share in answers {
@@ -83,7 +83,7 @@ fn spawn<'scope, 'env, R: Send + 'scope>(
     builder.spawn_scoped(scope, work).expect("the system should be able to start a thread")
 }
 
-fn ended<R>(thread: thread::ScopedJoinHandle<'_, R>) -> R {
+fn join_thread<R>(thread: thread::ScopedJoinHandle<'_, R>) -> R {
     match thread.join() {
         Ok(result) => result,
         Err(panic) => std::panic::resume_unwind(panic),
@@ -97,11 +97,11 @@ mod tests {
     #[test]
     fn results_and_errors_keep_item_order() {
         let items: Vec<usize> = (0..1000).collect();
-        let twice = of_each_on_large_stacks(&items, |item| Ok::<_, usize>(item * 2)).unwrap();
+        let twice = map_on_large_stacks(&items, |item| Ok::<_, usize>(item * 2)).unwrap();
         assert_eq!(twice, items.iter().map(|item| item * 2).collect::<Vec<_>>());
-        let odd_from = |first: usize| of_each_on_large_stacks(&items, |item| if *item < first { Ok(()) } else { Err(*item) });
+        let odd_from = |first: usize| map_on_large_stacks(&items, |item| if *item < first { Ok(()) } else { Err(*item) });
         assert_eq!(odd_from(3), Err(3));
         assert_eq!(odd_from(999), Err(999));
-        assert_eq!(of_each_on_large_stacks(&[0_usize; 0], |_| Ok::<_, ()>(())), Ok(vec![]));
+        assert_eq!(map_on_large_stacks(&[0_usize; 0], |_| Ok::<_, ()>(())), Ok(vec![]));
     }
 }

@@ -11,7 +11,7 @@ use wasmtime::component::{Resource, ResourceTable, ResourceTableError};
 use super::{DEFINITION_MEMORY_BYTES, Peers};
 use crate::bindings::runtime::module::parameters;
 use crate::bindings::runtime::module::parameters::{Child as WitChild, ParameterError as WitParameterError};
-use crate::contract::{Child, ParameterError, Parameters};
+use crate::contract::{ChildBlock, ParameterError, Parameters};
 use crate::convert;
 use crate::error::Fault;
 use crate::limits::Limiter;
@@ -19,11 +19,11 @@ use crate::limits::Limiter;
 /// Maximum number of open handles of a definition. Enough to read all child blocks twice.
 const MAX_HANDLES: usize = 2 * MAX_CHILD_BLOCKS + 100;
 
-/// Host side of a `parameters` handle. Holds the number of its [`HeldParameters`].
+/// Host side of a `parameters` handle. Holds the number of its [`OpenParameters`].
 pub struct ParametersHandle(u64);
 
 /// Attributes behind a `parameters` handle.
-struct HeldParameters {
+struct OpenParameters {
     parameters: Rc<dyn Parameters>,
     /// Name of the child block that has these attributes. `None` for the declaration itself.
     block: Option<String>,
@@ -34,20 +34,20 @@ pub struct CatalogViewHandle;
 
 /// Returns true if a definition may read an attribute. Takes the name of the child block (`None`
 /// for the declaration itself) and of the attribute. Unknown attributes are allowed.
-pub(crate) type Readable = Rc<dyn Fn(Option<&str>, &str) -> bool>;
+pub(crate) type AttributeFilter = Rc<dyn Fn(Option<&str>, &str) -> bool>;
 
 /// State of the store for definition calls.
 pub(crate) struct DefinitionState {
     pub(crate) limiter: Limiter,
     pub(super) table: ResourceTable,
     /// Attributes behind the guest's handles, by number.
-    held: BTreeMap<u64, HeldParameters>,
+    open_parameters: BTreeMap<u64, OpenParameters>,
     /// Number of the next handle.
     next_number: u64,
     pub(super) peers: Option<Arc<Peers>>,
     pub(super) own_type: Option<TypeName>,
     /// Attributes that the call may read. `None` allows all.
-    readable: Option<Readable>,
+    readable: Option<AttributeFilter>,
 }
 
 impl DefinitionState {
@@ -58,7 +58,7 @@ impl DefinitionState {
         Self {
             limiter: Limiter::strict(DEFINITION_MEMORY_BYTES),
             table,
-            held: BTreeMap::new(),
+            open_parameters: BTreeMap::new(),
             next_number: 0,
             peers: None,
             own_type: None,
@@ -73,7 +73,7 @@ impl DefinitionState {
 
     /// Restricts the next call to the attributes that `readable` accepts. `None` lifts the
     /// restriction.
-    pub(crate) fn restrict(&mut self, readable: Option<Readable>) {
+    pub(crate) fn restrict(&mut self, readable: Option<AttributeFilter>) {
         self.readable = readable;
     }
 
@@ -83,14 +83,14 @@ impl DefinitionState {
     }
 
     /// Creates a guest handle for the catalog view.
-    pub(crate) fn give_view(&mut self) -> Result<Resource<CatalogViewHandle>, ResourceTableError> {
+    pub(crate) fn new_view_handle(&mut self) -> Result<Resource<CatalogViewHandle>, ResourceTableError> {
         self.table.push(CatalogViewHandle)
     }
 
     /// Returns the attributes behind a guest's handle. Fails if the call may not read the
     /// attribute `name`.
-    fn given(&self, handle: &Resource<ParametersHandle>, name: &str) -> wasmtime::Result<&Rc<dyn Parameters>> {
-        let parameters = self.held(handle)?;
+    fn readable_parameters(&self, handle: &Resource<ParametersHandle>, name: &str) -> wasmtime::Result<&Rc<dyn Parameters>> {
+        let parameters = self.open_parameters(handle)?;
         if let Some(readable) = &self.readable
             && !readable(parameters.block.as_deref(), name)
         {
@@ -101,7 +101,7 @@ impl DefinitionState {
 
     /// Creates a guest handle for attributes. `block` names their child block, and is `None` for
     /// the declaration itself.
-    pub(crate) fn give(
+    pub(crate) fn new_parameters_handle(
         &mut self,
         parameters: Rc<dyn Parameters>,
         block: Option<String>,
@@ -109,13 +109,13 @@ impl DefinitionState {
         let number = self.next_number;
         let handle = self.table.push(ParametersHandle(number))?;
         self.next_number += 1;
-        self.held.insert(number, HeldParameters { parameters, block });
+        self.open_parameters.insert(number, OpenParameters { parameters, block });
         Ok(handle)
     }
 
-    fn held(&self, handle: &Resource<ParametersHandle>) -> wasmtime::Result<&HeldParameters> {
+    fn open_parameters(&self, handle: &Resource<ParametersHandle>) -> wasmtime::Result<&OpenParameters> {
         let number = self.table.get(handle)?.0;
-        self.held.get(&number).ok_or_else(|| wasmtime::Error::msg("unknown `parameters` handle"))
+        self.open_parameters.get(&number).ok_or_else(|| wasmtime::Error::msg("unknown `parameters` handle"))
     }
 }
 
@@ -128,7 +128,7 @@ impl parameters::Host for DefinitionState {}
 
 impl parameters::HostParameters for DefinitionState {
     fn has(&mut self, handle: Resource<ParametersHandle>, name: String) -> wasmtime::Result<Result<bool, WitParameterError>> {
-        let parameters = self.given(&handle, &name)?;
+        let parameters = self.readable_parameters(&handle, &name)?;
         Ok(parameters.has(&name).map_err(|error| parameter_error(error, name)))
     }
 
@@ -137,7 +137,7 @@ impl parameters::HostParameters for DefinitionState {
         handle: Resource<ParametersHandle>,
         name: String,
     ) -> wasmtime::Result<Result<Option<String>, WitParameterError>> {
-        let parameters = self.given(&handle, &name)?;
+        let parameters = self.readable_parameters(&handle, &name)?;
         match parameters.read(&name) {
             Ok(value) => Ok(Ok(value.as_ref().map(convert::canonical).transpose().map_err(wasmtime::Error::msg)?)),
             Err(error) => Ok(Err(parameter_error(error, name))),
@@ -149,16 +149,19 @@ impl parameters::HostParameters for DefinitionState {
         handle: Resource<ParametersHandle>,
         block: String,
     ) -> wasmtime::Result<Result<Vec<WitChild>, WitParameterError>> {
-        let parameters = self.held(&handle)?;
+        let parameters = self.open_parameters(&handle)?;
         if parameters.block.is_some() {
             return Ok(Err(WitParameterError::Unknown(block)));
         }
         match parameters.parameters.children(&block) {
             Ok(children) => {
-                let give = |child: Child| {
-                    Ok(WitChild { parameters: self.give(child.parameters, Some(block.clone()))?, label: child.label })
+                let to_wit_child = |child: ChildBlock| {
+                    Ok(WitChild {
+                        parameters: self.new_parameters_handle(child.parameters, Some(block.clone()))?,
+                        label: child.label,
+                    })
                 };
-                Ok(Ok(children.into_iter().map(give).collect::<wasmtime::Result<_>>()?))
+                Ok(Ok(children.into_iter().map(to_wit_child).collect::<wasmtime::Result<_>>()?))
             }
             Err(error) => Ok(Err(parameter_error(error, block))),
         }
@@ -166,7 +169,7 @@ impl parameters::HostParameters for DefinitionState {
 
     fn drop(&mut self, handle: Resource<ParametersHandle>) -> wasmtime::Result<()> {
         let ParametersHandle(number) = self.table.delete(handle)?;
-        self.held.remove(&number);
+        self.open_parameters.remove(&number);
         Ok(())
     }
 }

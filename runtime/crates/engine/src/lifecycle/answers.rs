@@ -23,7 +23,7 @@ pub enum OperationReason {
 
 /// State recorded by the last run that managed the object.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Prior {
+pub struct PriorState {
     /// Desired state.
     pub inputs: CanonicalJson,
     /// Outputs of the last apply.
@@ -34,13 +34,13 @@ pub struct Prior {
 
 /// Context of a lifecycle call.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Reason {
+pub struct LifecycleContext {
     /// `None` means `Converge`.
     pub reason: Option<OperationReason>,
     /// Name under which this operation stages files, for apply and recover.
     pub staging_name: Option<String>,
     /// State recorded by the last run.
-    pub prior: Option<Prior>,
+    pub prior: Option<PriorState>,
     /// Resources whose changes cause a refresh.
     pub changed: Vec<ResourceId>,
     /// True if the last change failed, and is not recovered yet.
@@ -70,7 +70,7 @@ pub struct ContentChange {
 
 /// Changes that a check found.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Needed {
+pub struct RequiredChanges {
     pub action: Action,
     pub changes: Vec<GuestChange>,
     /// Reason why the preview of the changes is incomplete.
@@ -82,14 +82,14 @@ pub struct Needed {
     /// Objects as they will be after applying.
     pub planned: Vec<PlannedObject<FileContent>>,
     /// Program that must accept the planned state before it is applied.
-    pub validation: Option<Validation>,
+    pub validation: Option<ValidationCommand>,
     /// Stable id of the object that exists now.
     pub stable_id: Option<String>,
 }
 
 /// Program that checks the planned state of the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Validation {
+pub struct ValidationCommand {
     /// Attribute that declares the program.
     pub attribute: String,
     /// Program and arguments, not escaped.
@@ -106,7 +106,7 @@ pub struct InSyncReading {
     /// True if a refresh would change something.
     pub refreshable: bool,
     /// Program that must succeed before a rule replaces the object.
-    pub validation: Option<Validation>,
+    pub validation: Option<ValidationCommand>,
 }
 
 /// Result of a check.
@@ -119,7 +119,7 @@ pub enum CheckResult {
     /// The changes cannot be predicted, for this reason.
     CannotPlan(String),
     /// The object must change. The attempt keeps the work.
-    NeedsApply(Needed),
+    NeedsApply(RequiredChanges),
 }
 
 /// Result of applying, refreshing or a shared action.
@@ -148,7 +148,7 @@ pub enum Verification {
 
 /// Claims and paths that depend on the node.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Safety {
+pub struct NodeFootprint {
     pub claims: Vec<Claim>,
     pub affected_paths: Vec<Key>,
 }
@@ -162,7 +162,7 @@ pub struct CompositionConflict {
 
 /// An operation that an interrupted run began.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Interrupted {
+pub struct InterruptedOperation {
     /// Name under which the operation staged files.
     pub staging_name: String,
     pub reason: OperationReason,

@@ -18,15 +18,15 @@ const MAX_OUTPUT_BYTES: usize = 64 << 10;
 const MAX_OUTPUTS_BYTES: usize = 1 << 20;
 
 impl Attempt {
-    /// Converts the result of a call. With `puts_out`, a type that has outputs must return them.
+    /// Converts the result of a call. With `requires_outputs`, a type that has outputs must return them.
     pub(super) fn outcome(
         &mut self,
         function: &'static str,
         from: wit::Outcome,
-        puts_out: bool,
+        requires_outputs: bool,
     ) -> Result<ApplyOutcome, AttemptError> {
         let outputs = self.outputs(function, from.outputs)?;
-        if outputs.is_none() && puts_out && !self.module.description().outputs.is_empty() {
+        if outputs.is_none() && requires_outputs && !self.module.description().outputs.is_empty() {
             return Err(self.broken(function, "the outputs that `describe` lists are missing".into()).into());
         }
         Ok(ApplyOutcome {

@@ -13,14 +13,15 @@ use runtime_model::report::{Action, EffectClass};
 
 use super::MAX_LIST;
 use super::answers::{
-    CompositionConflict, ContentChange, GuestChange, LifecycleError, OperationReason, Prior, Reason, Validation,
+    CompositionConflict, ContentChange, GuestChange, LifecycleContext, LifecycleError, OperationReason, PriorState,
+    ValidationCommand,
 };
 use crate::bindings::exports::runtime::module::lifecycle as wit;
 use crate::bindings::runtime::module::types as wit_types;
 use crate::convert;
 use crate::error::ModuleDiagnostic;
 
-pub(super) fn context(remaining_ms: u64, reason: &Reason) -> Result<wit::Context, String> {
+pub(super) fn context(remaining_ms: u64, reason: &LifecycleContext) -> Result<wit::Context, String> {
     Ok(wit::Context {
         remaining_ms,
         reason: operation_reason(reason.reason.unwrap_or(OperationReason::Converge)),
@@ -31,7 +32,7 @@ pub(super) fn context(remaining_ms: u64, reason: &Reason) -> Result<wit::Context
     })
 }
 
-pub(super) fn prior(from: &Prior) -> Result<wit::Prior, String> {
+pub(super) fn prior(from: &PriorState) -> Result<wit::Prior, String> {
     Ok(wit::Prior {
         inputs: from.inputs.text().to_owned(),
         outputs: from.outputs.as_ref().map(convert::canonical).transpose()?,
@@ -111,8 +112,8 @@ fn path(bytes: Vec<u8>) -> PathBuf {
     PathBuf::from(OsString::from_vec(bytes))
 }
 
-pub(super) fn validation(from: wit::Validation) -> Validation {
-    Validation { attribute: convert::message(&from.attribute), command: from.command }
+pub(super) fn validation(from: wit::Validation) -> ValidationCommand {
+    ValidationCommand { attribute: convert::message(&from.attribute), command: from.command }
 }
 
 pub(super) fn lifecycle_error(from: wit::LifecycleError) -> LifecycleError {

@@ -7,7 +7,9 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 use host_functions::HostContext;
-use host_functions::providers::{AttemptState, MAX_STATE_BYTES, ProviderAnswer, ProviderCall, Reply, Selected, SelectedProvider};
+use host_functions::providers::{
+    AttemptState, MAX_STATE_BYTES, ProviderAnswer, ProviderCall, ProviderReply, ProviderSelection, SelectedProvider,
+};
 use wasmtime::Store;
 
 use super::{Provider, lifecycle};
@@ -31,36 +33,36 @@ pub struct ProviderSetup {
 /// call.
 pub fn selected_provider(setup: ProviderSetup) -> Box<dyn SelectedProvider> {
     let ProviderSetup { provider, options, host, limits } = setup;
-    Box::new(Work { provider, options, limits, stage: Stage::New(Box::new(host)) })
+    Box::new(ProviderInstance { provider, options, limits, state: InstanceState::New(Box::new(host)) })
 }
 
-struct Work {
+struct ProviderInstance {
     provider: Provider,
     options: String,
     limits: AttemptLimits,
-    stage: Stage,
+    state: InstanceState,
 }
 
 /// State of the provider's instance.
-enum Stage {
+enum InstanceState {
     New(Box<HostContext>),
-    Running(Box<Running>),
+    Running(Box<RunningInstance>),
     /// The instance could not be created.
-    Over,
+    Failed,
 }
 
-struct Running {
+struct RunningInstance {
     store: Store<LifecycleState>,
     guest: lifecycle::Guest,
     started: Instant,
     limit: Duration,
-    over: bool,
+    has_failed: bool,
 }
 
-impl SelectedProvider for Work {
-    fn selected(&self) -> Selected {
+impl SelectedProvider for ProviderInstance {
+    fn selected(&self) -> ProviderSelection {
         let description = self.provider.description();
-        Selected { name: description.name.to_string(), schema_version: description.schema_version }
+        ProviderSelection { name: description.name.to_string(), schema_version: description.schema_version }
     }
 
     fn call<'a>(
@@ -72,10 +74,10 @@ impl SelectedProvider for Work {
     }
 
     fn context(&mut self) -> Option<&mut HostContext> {
-        match &mut self.stage {
-            Stage::New(host) => Some(host),
-            Stage::Running(running) => Some(running.store.data_mut().host_mut()),
-            Stage::Over => None,
+        match &mut self.state {
+            InstanceState::New(host) => Some(host),
+            InstanceState::Running(running) => Some(running.store.data_mut().host_mut()),
+            InstanceState::Failed => None,
         }
     }
 
@@ -83,21 +85,23 @@ impl SelectedProvider for Work {
         if let Some(host) = self.context() {
             host.set_deadline(host.deadline() + by);
         }
-        if let Stage::Running(running) = &mut self.stage {
+        if let InstanceState::Running(running) = &mut self.state {
             running.started += by;
             let deadline = running.store.data_mut().host_mut().deadline();
-            clock::hold_to(&mut running.store, deadline);
+            clock::set_deadline(&mut running.store, deadline);
         }
     }
 }
 
-impl Work {
+impl ProviderInstance {
     async fn answer(&mut self, call: ProviderCall, attempt_state: AttemptState) -> ProviderAnswer {
         let function = name(&call);
         self.start(function, &attempt_state).await?;
-        let Stage::Running(running) = &mut self.stage else { return Err(self.ended(function, gone())) };
-        if running.over {
-            return Err(self.ended(function, gone()));
+        let InstanceState::Running(running) = &mut self.state else {
+            return Err(self.attempt_error(function, unusable_instance()));
+        };
+        if running.has_failed {
+            return Err(self.attempt_error(function, unusable_instance()));
         }
         let left = attempt_state.deadline.saturating_duration_since(Instant::now());
         let context = lifecycle::Context {
@@ -107,7 +111,7 @@ impl Work {
         running.store.data_mut().host_mut().set_attempt_state(attempt_state);
         let answer = running.call(call, &self.options, &context).await;
         let fault = match answer {
-            Ok(Ok(Reply::State(text))) if text.len() > MAX_STATE_BYTES => Fault::Answer {
+            Ok(Ok(ProviderReply::State(text))) if text.len() > MAX_STATE_BYTES => Fault::Answer {
                 message: format!("the state has {} bytes, which exceeds the limit of {MAX_STATE_BYTES}", text.len()),
             },
             Ok(reply) => return Ok(reply),
@@ -116,55 +120,61 @@ impl Work {
                 fault::classify(&error, exceeded, running.started, running.limit)
             }
         };
-        running.over = true;
-        Err(self.ended(function, fault))
+        running.has_failed = true;
+        Err(self.attempt_error(function, fault))
     }
 
     /// Creates the instance on the first call.
     async fn start(&mut self, function: &'static str, attempt_state: &AttemptState) -> wasmtime::Result<()> {
-        if !matches!(self.stage, Stage::New(_)) {
+        if !matches!(self.state, InstanceState::New(_)) {
             return Ok(());
         }
-        let Stage::New(host) = std::mem::replace(&mut self.stage, Stage::Over) else { return Ok(()) };
+        let InstanceState::New(host) = std::mem::replace(&mut self.state, InstanceState::Failed) else { return Ok(()) };
         let (started, limit) = (Instant::now(), self.limits.deadline);
         let mut store = new_store(self.provider.wasmtime(), *host, self.limits.memory_bytes);
-        clock::hold_to(&mut store, attempt_state.deadline.min(started + limit));
+        clock::set_deadline(&mut store, attempt_state.deadline.min(started + limit));
         match self.provider.instantiate(&mut store).await {
             Ok(guest) => {
-                self.stage = Stage::Running(Box::new(Running { store, guest, started, limit, over: false }));
+                self.state =
+                    InstanceState::Running(Box::new(RunningInstance { store, guest, started, limit, has_failed: false }));
                 Ok(())
             }
             Err(error) => {
                 let exceeded = store.data().exceeded();
                 let fault = fault::classify(&error, exceeded, started, limit);
-                Err(self.ended(function, fault))
+                Err(self.attempt_error(function, fault))
             }
         }
     }
 
     /// Creates the error that ends the attempt. It passes through the type's guest unchanged and
     /// names the provider.
-    fn ended(&self, function: &'static str, fault: Fault) -> wasmtime::Error {
+    fn attempt_error(&self, function: &'static str, fault: Fault) -> wasmtime::Error {
         wasmtime::Error::new(GuestCallError { module: self.provider.module_name().to_string(), function, fault })
     }
 }
 
-impl Running {
+impl RunningInstance {
     async fn call(&mut self, call: ProviderCall, options: &String, context: &lifecycle::Context) -> ProviderAnswer {
         let Self { store, guest, .. } = self;
         Ok(match call {
-            ProviderCall::Inspect { desired } => guest.call_inspect(store, &desired, options, context).await?.map(Reply::State),
-            ProviderCall::Read { desired } => guest.call_read(store, &desired, options, context).await?.map(Reply::State),
+            ProviderCall::Inspect { desired } => {
+                guest.call_inspect(store, &desired, options, context).await?.map(ProviderReply::State)
+            }
+            ProviderCall::Read { desired } => guest.call_read(store, &desired, options, context).await?.map(ProviderReply::State),
             ProviderCall::Apply { desired, current } => {
-                guest.call_apply(store, &desired, options, &current, context).await?.map(Reply::Outcome)
+                guest.call_apply(store, &desired, options, &current, context).await?.map(ProviderReply::Outcome)
             }
-            ProviderCall::Refresh { desired } => guest.call_refresh(store, &desired, options, context).await?.map(Reply::Outcome),
+            ProviderCall::Refresh { desired } => {
+                guest.call_refresh(store, &desired, options, context).await?.map(ProviderReply::Outcome)
+            }
             ProviderCall::Perform { action, desired } => {
-                guest.call_perform(store, &action, &desired, options, context).await?.map(Reply::Outcome)
+                guest.call_perform(store, &action, &desired, options, context).await?.map(ProviderReply::Outcome)
             }
-            ProviderCall::Recover { desired, operation } => {
-                guest.call_recover_interrupted(store, &desired, options, &operation, context).await?.map(|()| Reply::Recovered)
-            }
+            ProviderCall::Recover { desired, operation } => guest
+                .call_recover_interrupted(store, &desired, options, &operation, context)
+                .await?
+                .map(|()| ProviderReply::Recovered),
         })
     }
 }
@@ -181,6 +191,6 @@ fn name(call: &ProviderCall) -> &'static str {
     }
 }
 
-fn gone() -> Fault {
+fn unusable_instance() -> Fault {
     Fault::Answer { message: "the instance failed before and cannot be used again".into() }
 }

@@ -71,16 +71,16 @@ impl Provider {
         let readable =
             move |block: Option<&str>, name: &str| block.is_some() || is_identity(&provider.description().options, name);
         session.store.data_mut().restrict(Some(Rc::new(readable)));
-        let handle = session.give(options)?;
+        let handle = session.new_parameters_handle(options)?;
         let answer = session.guest.call_identity(&mut session.store, &resource_id(id), &wit_footprint(base), handle);
-        let said = session.answer(answer)?;
-        session.checked(footprint(self.type_name(), said.claims, said.effects, said.affected_paths))
+        let declared = session.answer(answer)?;
+        session.checked(footprint(self.type_name(), declared.claims, declared.effects, declared.affected_paths))
     }
 
     /// Compiles the options of a declaration.
     pub fn compile_options(&self, id: &ResourceId, options: Rc<dyn Parameters>) -> Result<CompiledDeclaration, DefinitionError> {
         let mut session = self.session("compile-options")?;
-        let handle = session.give(options)?;
+        let handle = session.new_parameters_handle(options)?;
         let answer = session.guest.call_compile_options(&mut session.store, &resource_id(id), handle);
         let compiled = session.answer(answer)?;
         session.checked(convert::compiled(compiled))

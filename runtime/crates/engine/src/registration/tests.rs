@@ -45,7 +45,7 @@ fn plain_description_is_valid() {
 
 /// Applies `change` to a valid description and returns the error.
 #[track_caller]
-fn refused(change: impl FnOnce(&mut Description)) -> String {
+fn error_after(change: impl FnOnce(&mut Description)) -> String {
     let mut changed = description(vec![attribute("path"), attribute("ensure")]);
     assert_eq!(check(&changed), Ok(()));
     change(&mut changed);
@@ -62,12 +62,12 @@ fn aliased(name: &str, alias: &str) -> Attribute {
 
 #[test]
 fn names_and_aliases_are_unique() {
-    assert!(refused(|d| d.attributes.push(attribute("path"))).contains("duplicate name `path`"));
-    assert!(refused(|d| d.attributes.push(aliased("mode", "path"))).contains("duplicate name `path`"));
-    assert!(refused(|d| d.attributes.push(aliased("mode", "mode"))).contains("duplicate name `mode`"));
-    let both = refused(|d| d.attributes.extend([aliased("mode", "m"), aliased("owner", "m")]));
+    assert!(error_after(|d| d.attributes.push(attribute("path"))).contains("duplicate name `path`"));
+    assert!(error_after(|d| d.attributes.push(aliased("mode", "path"))).contains("duplicate name `path`"));
+    assert!(error_after(|d| d.attributes.push(aliased("mode", "mode"))).contains("duplicate name `mode`"));
+    let both = error_after(|d| d.attributes.extend([aliased("mode", "m"), aliased("owner", "m")]));
     assert_eq!(both, "duplicate name `m`");
-    let within = refused(|d| d.blocks.push(block("part", vec![attribute("a"), aliased("b", "a")])));
+    let within = error_after(|d| d.blocks.push(block("part", vec![attribute("a"), aliased("b", "a")])));
     assert_eq!(within, "in the block `part`: duplicate name `a`");
 }
 
@@ -80,17 +80,17 @@ fn each_block_has_own_namespace() {
 
 #[test]
 fn blocks_and_outputs_share_namespace() {
-    assert!(refused(|d| d.blocks.push(block("path", vec![]))).contains("duplicate"));
-    assert!(refused(|d| d.blocks.extend([block("part", vec![]), block("part", vec![])])).contains("duplicate"));
-    let aliases = refused(|d| {
+    assert!(error_after(|d| d.blocks.push(block("path", vec![]))).contains("duplicate"));
+    assert!(error_after(|d| d.blocks.extend([block("part", vec![]), block("part", vec![])])).contains("duplicate"));
+    let aliases = error_after(|d| {
         d.attributes.push(aliased("mode", "part"));
         d.blocks.push(block("part", vec![]));
     });
     assert!(aliases.contains("duplicate name `part`"), "{aliases}");
     let output =
         |name: &str| Output { name: name.into(), output_type: AttributeType::String, sensitive: false, doc: String::new() };
-    assert!(refused(|d| d.outputs.push(output("path"))).contains("duplicate"));
-    let both = refused(|d| {
+    assert!(error_after(|d| d.outputs.push(output("path"))).contains("duplicate"));
+    let both = error_after(|d| {
         d.blocks.push(block("part", vec![]));
         d.outputs.push(output("part"));
     });
@@ -99,10 +99,10 @@ fn blocks_and_outputs_share_namespace() {
 
 #[test]
 fn reserved_names_are_refused() {
-    assert!(refused(|d| d.attributes.push(attribute("meta"))).contains("reserved"));
-    assert!(refused(|d| d.attributes.push(aliased("mode", "meta"))).contains("reserved"));
-    assert!(refused(|d| d.blocks.push(block("meta", vec![]))).contains("reserved"));
-    assert!(refused(|d| d.attributes.push(attribute("for_each"))).contains("`for_each` is reserved"));
+    assert!(error_after(|d| d.attributes.push(attribute("meta"))).contains("reserved"));
+    assert!(error_after(|d| d.attributes.push(aliased("mode", "meta"))).contains("reserved"));
+    assert!(error_after(|d| d.blocks.push(block("meta", vec![]))).contains("reserved"));
+    assert!(error_after(|d| d.attributes.push(attribute("for_each"))).contains("`for_each` is reserved"));
     let mut free = description(vec![attribute("tags"), attribute("require"), attribute("notify")]);
     free.blocks.push(block("labels", vec![attribute("tags")]));
     assert_eq!(check(&free), Ok(()));
@@ -111,16 +111,16 @@ fn reserved_names_are_refused() {
 #[test]
 fn names_are_plain_words() {
     for bad in ["", "Bad", "a-b", "1a", "a\u{1b}", &"a".repeat(64)] {
-        assert!(refused(|d| d.attributes.push(attribute(bad))).contains("invalid name"), "{bad}");
-        assert!(refused(|d| d.blocks.push(block(bad, vec![]))).contains("invalid name"), "{bad}");
+        assert!(error_after(|d| d.attributes.push(attribute(bad))).contains("invalid name"), "{bad}");
+        assert!(error_after(|d| d.blocks.push(block(bad, vec![]))).contains("invalid name"), "{bad}");
     }
-    assert!(!refused(|d| d.attributes.push(attribute("a\u{1b}"))).contains('\u{1b}'));
+    assert!(!error_after(|d| d.attributes.push(attribute("a\u{1b}"))).contains('\u{1b}'));
 }
 
 #[test]
 fn blocks_cannot_export_attributes() {
     let exported = Attribute { exported: true, ..attribute("a") };
-    let reason = refused(|d| d.blocks.push(block("part", vec![exported])));
+    let reason = error_after(|d| d.blocks.push(block("part", vec![exported])));
     assert_eq!(reason, "the attribute `a` of the block `part` cannot be exported");
 }
 
@@ -139,13 +139,13 @@ fn defaults_must_match_their_type() {
         with(AttributeType::Any, json!([{ "$secret": "hush" }])),
     ];
     for attribute in bad {
-        let within = refused(|d| d.blocks.push(block("part", vec![attribute.clone()])));
+        let within = error_after(|d| d.blocks.push(block("part", vec![attribute.clone()])));
         assert_eq!(within, "in the block `part`: the default of the attribute `a` has the wrong type");
-        let reason = refused(|d| d.attributes.push(attribute));
+        let reason = error_after(|d| d.attributes.push(attribute));
         assert_eq!(reason, "the default of the attribute `a` has the wrong type");
     }
     let required = Attribute { required: true, default: Some(json!("hush")), ..attribute("a") };
-    assert_eq!(refused(|d| d.attributes.push(required)), "the required attribute `a` cannot have a default");
+    assert_eq!(error_after(|d| d.attributes.push(required)), "the required attribute `a` cannot have a default");
     let mut good = description(vec![with(AttributeType::Any, Json::Null), attribute("b")]);
     good.blocks.push(block("part", vec![with(AttributeType::Boolean, json!(false))]));
     assert_eq!(check(&good), Ok(()));
@@ -153,26 +153,30 @@ fn defaults_must_match_their_type() {
 
 #[test]
 fn identity_and_source_are_plain() {
-    assert!(refused(|d| (d.attributes[0].identity, d.attributes[0].sensitive) = (true, true)).contains("cannot be sensitive"));
     assert!(
-        refused(|d| (d.attributes[0].source, d.attributes[0].sensitive) = (true, true))
+        error_after(|d| (d.attributes[0].identity, d.attributes[0].sensitive) = (true, true)).contains("cannot be sensitive")
+    );
+    assert!(
+        error_after(|d| (d.attributes[0].source, d.attributes[0].sensitive) = (true, true))
             .contains("must be a string and not sensitive")
     );
     let number = Attribute { source: true, attribute_type: AttributeType::Integer, ..attribute("a") };
-    assert!(refused(|d| d.blocks.push(block("part", vec![number]))).contains("must be a string and not sensitive"));
+    assert!(error_after(|d| d.blocks.push(block("part", vec![number]))).contains("must be a string and not sensitive"));
 }
 
 #[test]
 fn checksum_belongs_to_one_source() {
     let of = |source: &str, name: &str| Attribute { checksum_of: Some(source.into()), ..attribute(name) };
     let source = || Attribute { source: true, ..attribute("source") };
-    assert!(refused(|d| d.attributes.push(of("path", "sum"))).contains("not a source attribute"));
-    assert!(refused(|d| d.attributes.extend([source(), of("source", "a"), of("source", "b")])).contains("duplicate checksum"));
-    let elsewhere = refused(|d| {
+    assert!(error_after(|d| d.attributes.push(of("path", "sum"))).contains("not a source attribute"));
+    assert!(
+        error_after(|d| d.attributes.extend([source(), of("source", "a"), of("source", "b")])).contains("duplicate checksum")
+    );
+    let error = error_after(|d| {
         d.attributes.push(source());
         d.blocks.push(block("part", vec![of("source", "sum")]));
     });
-    assert!(elsewhere.contains("not a source attribute at the same level"), "{elsewhere}");
+    assert!(error.contains("not a source attribute at the same level"), "{error}");
     let mut good = description(vec![source(), of("source", "sum")]);
     good.blocks.push(block("part", vec![source(), of("source", "sum")]));
     assert_eq!(check(&good), Ok(()));
@@ -180,11 +184,11 @@ fn checksum_belongs_to_one_source() {
 
 #[test]
 fn version_and_selectors_are_checked() {
-    assert!(refused(|d| d.schema_version = 0).contains("schema-version"));
-    assert!(refused(|d| d.selectors.equality.push("nope".into())).contains("selector `nope`"));
+    assert!(error_after(|d| d.schema_version = 0).contains("schema-version"));
+    assert!(error_after(|d| d.selectors.equality.push("nope".into())).contains("selector `nope`"));
     let output = |name: &str, output_type| Output { name: name.into(), output_type, sensitive: false, doc: String::new() };
     let with_outputs = |change: &dyn Fn(&mut Selectors)| {
-        refused(|d| {
+        error_after(|d| {
             d.outputs = vec![output("id", AttributeType::String), output("size", AttributeType::Integer)];
             change(&mut d.selectors);
         })
@@ -205,11 +209,11 @@ fn ensure_values_are_checked() {
         let aliases = aliases.iter().map(|(alias, word)| (alias.to_string(), word.to_string())).collect();
         Some(Ensure { values, aliases, default: Some(default.into()) })
     };
-    assert!(refused(|d| d.ensure = ensure(&["a"], &[], "b")).contains("default"));
-    assert!(refused(|d| d.ensure = ensure(&["a", "a"], &[], "a")).contains("duplicate"));
-    assert!(refused(|d| d.ensure = ensure(&["a"], &[("b", "c")], "a")).contains("unknown value"));
-    assert!(refused(|d| d.ensure = ensure(&["a", "b"], &[("b", "a")], "a")).contains("also a value"));
-    let no_attribute = refused(|d| {
+    assert!(error_after(|d| d.ensure = ensure(&["a"], &[], "b")).contains("default"));
+    assert!(error_after(|d| d.ensure = ensure(&["a", "a"], &[], "a")).contains("duplicate"));
+    assert!(error_after(|d| d.ensure = ensure(&["a"], &[("b", "c")], "a")).contains("unknown value"));
+    assert!(error_after(|d| d.ensure = ensure(&["a", "b"], &[("b", "a")], "a")).contains("also a value"));
+    let no_attribute = error_after(|d| {
         d.attributes.truncate(1);
         d.ensure = ensure(&["a"], &[], "a");
     });

@@ -9,10 +9,10 @@ use runtime_model::node_query::NodeQuery;
 use serde_json::Value as Json;
 
 use super::selection::{check_arguments, check_digest, check_jinja, check_part, selected, selects_secret};
-use super::{Evaluated, EvaluationError, Evaluator, whole};
-use crate::functions::{Function, FunctionBody, SLOW_STEPS, Special};
-use crate::notation::AsWritten;
-use crate::value::{Data, FileUse, Marks, Taint, Value};
+use super::{EvaluationError, EvaluationResult, Evaluator, whole};
+use crate::functions::{Function, FunctionBody, SLOW_STEPS, SpecialFunction};
+use crate::notation::WithNotation;
+use crate::value::{FileUse, Marks, Taint, Value, ValueData};
 use crate::{functions, jinja};
 
 /// Bytes of a file that one step reads or hashes.
@@ -36,11 +36,12 @@ fn file_marks(path: &Value) -> Marks {
 }
 
 impl Evaluator<'_> {
-    pub(super) fn call(&mut self, name: &str, arguments: &[Expression], expand: bool, span: &SourceSpan) -> Evaluated {
-        let function = functions::find(name).ok_or_else(|| EvaluationError::wrong(span, format!("unknown function `{name}`")))?;
+    pub(super) fn call(&mut self, name: &str, arguments: &[Expression], expand: bool, span: &SourceSpan) -> EvaluationResult {
+        let function =
+            functions::find(name).ok_or_else(|| EvaluationError::catchable(span, format!("unknown function `{name}`")))?;
         let (bytes_per_step, steps) = match function.run {
-            FunctionBody::Special(Special::Try) if !expand => return self.try_each(arguments, span),
-            FunctionBody::Special(Special::Can) if !expand => return self.can(arguments, span),
+            FunctionBody::Special(SpecialFunction::Try) if !expand => return self.try_each(arguments, span),
+            FunctionBody::Special(SpecialFunction::Can) if !expand => return self.can(arguments, span),
             FunctionBody::Special(special) => {
                 let values = self.arguments(function, arguments, expand, span)?;
                 return match values {
@@ -62,9 +63,10 @@ impl Evaluator<'_> {
         values.iter().for_each(|value| marks.join(&value.marks()));
         if let Some(inspected) = functions::inspected(name, &values) {
             // The other parts pass through with their own marks.
-            let kept = if functions::compares_members(name) { marks.without_sensitivity() } else { marks.only_resources() };
+            let result_marks =
+                if functions::compares_members(name) { marks.without_sensitivity() } else { marks.only_resources() };
             marks = picked.without_sensitivity();
-            marks.join(&kept);
+            marks.join(&result_marks);
             inspected.iter().for_each(|part| marks.join(part.own_marks()));
         } else if let Some(error) = values.iter().find_map(|value| value.failures().first().copied())
             && !(functions::may_skip_members(name) && values.iter().any(Value::has_deferred))
@@ -82,7 +84,7 @@ impl Evaluator<'_> {
             FunctionBody::Pattern(_) => self.timed(span, || function.apply(&values))?,
             _ => function.apply(&values),
         };
-        let value = value.map_err(|message| EvaluationError::wrong(span, format!("`{name}`: {message}")))?;
+        let value = value.map_err(|message| EvaluationError::catchable(span, format!("`{name}`: {message}")))?;
         self.spend(value.weight() / 64, span)?;
         Ok(value.marked(&marks))
     }
@@ -103,24 +105,33 @@ impl Evaluator<'_> {
         let mut values = arguments.iter().map(|argument| self.value(argument)).collect::<Result<Vec<_>, _>>()?;
         if expand && let Some(last) = values.pop() {
             match last.data() {
-                Data::List(items) => values.extend(items.iter().map(|item| item.clone().marked(last.own_marks()))),
-                Data::Deferred(_) => {
+                ValueData::List(items) => values.extend(items.iter().map(|item| item.clone().marked(last.own_marks()))),
+                ValueData::Deferred(_) => {
                     values.push(last);
                     return self.deferred_expansion(function, &values, arguments, span).map(Err);
                 }
                 _ => {
                     let at = arguments.last().map_or(span, |argument| &argument.span);
-                    return Err(EvaluationError::wrong(at, format!("`...` expects a list, found {}", last.type_name())));
+                    return Err(EvaluationError::catchable(at, format!("`...` expects a list, found {}", last.type_name())));
                 }
             }
         }
-        if let Err(wanted) = function.check_count(values.len(), false) {
-            return Err(EvaluationError::wrong(span, format!("`{}` expects {wanted}, found {}", function.name, values.len())));
+        if let Err(expected) = function.check_count(values.len(), false) {
+            return Err(EvaluationError::catchable(
+                span,
+                format!("`{}` expects {expected}, found {}", function.name, values.len()),
+            ));
         }
         Ok(Ok(values))
     }
 
-    fn deferred_expansion(&self, function: &Function, values: &[Value], written: &[Expression], span: &SourceSpan) -> Evaluated {
+    fn deferred_expansion(
+        &self,
+        function: &Function,
+        values: &[Value],
+        written: &[Expression],
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         let mut marks = Marks::default();
         values.iter().for_each(|value| marks.join(&value.marks()));
         self.check_parts(values, span)?;
@@ -131,15 +142,15 @@ impl Evaluator<'_> {
     }
 
     /// Evaluates an argument of `try` or `can`.
-    fn attempt(&mut self, argument: &Expression) -> Evaluated {
+    fn attempt(&mut self, argument: &Expression) -> EvaluationResult {
         let outer = std::mem::replace(&mut self.in_try, true);
         let value = self.value(argument).and_then(whole);
         self.in_try = outer;
         value
     }
 
-    fn try_each(&mut self, arguments: &[Expression], span: &SourceSpan) -> Evaluated {
-        let mut last = EvaluationError::wrong(span, "`try` expects at least 1 argument, found 0");
+    fn try_each(&mut self, arguments: &[Expression], span: &SourceSpan) -> EvaluationResult {
+        let mut last = EvaluationError::catchable(span, "`try` expects at least 1 argument, found 0");
         let mut taint = Taint::None;
         for (index, argument) in arguments.iter().enumerate() {
             match self.attempt(argument) {
@@ -162,7 +173,7 @@ impl Evaluator<'_> {
         Err(last)
     }
 
-    fn deferred_try(&mut self, value: Value, written: &Expression, rest: &[Expression], span: &SourceSpan) -> Evaluated {
+    fn deferred_try(&mut self, value: Value, written: &Expression, rest: &[Expression], span: &SourceSpan) -> EvaluationResult {
         let mut marks = value.marks();
         let mut arguments = vec![value.to_expression(&written.span)];
         for argument in rest {
@@ -171,9 +182,9 @@ impl Evaluator<'_> {
         self.deferred(ExpressionKind::Call { name: "try".to_owned(), arguments, expand: false }, span, marks)
     }
 
-    fn can(&mut self, arguments: &[Expression], span: &SourceSpan) -> Evaluated {
+    fn can(&mut self, arguments: &[Expression], span: &SourceSpan) -> EvaluationResult {
         let Some(argument) = arguments.first() else {
-            return Err(EvaluationError::wrong(span, "`can` expects 1 argument, found 0"));
+            return Err(EvaluationError::catchable(span, "`can` expects 1 argument, found 0"));
         };
         match self.attempt(argument) {
             Ok(value) if value.is_known() => Ok(Value::bool(true).marked(&value.marks())),
@@ -186,43 +197,51 @@ impl Evaluator<'_> {
         }
     }
 
-    fn special(&mut self, special: Special, values: &[Value], written: &[Expression], span: &SourceSpan) -> Evaluated {
-        let value = |index: usize| values.get(index).ok_or_else(|| EvaluationError::wrong(span, "missing argument"));
+    fn special(
+        &mut self,
+        special: SpecialFunction,
+        values: &[Value],
+        written: &[Expression],
+        span: &SourceSpan,
+    ) -> EvaluationResult {
+        let value = |index: usize| values.get(index).ok_or_else(|| EvaluationError::catchable(span, "missing argument"));
         let at = |index: usize| written.get(index).map_or(span, |argument| &argument.span);
         let first = value(0)?;
         match special {
-            Special::Try | Special::Can => Err(EvaluationError::wrong(span, "`try` and `can` do not support `...`")),
-            Special::Sensitive => self.sensitive(first, at(0), span),
-            Special::Nonsensitive => self.nonsensitive(first, at(0), span),
-            Special::IsSensitive => Ok(Value::bool(first.marks().is_sensitive())),
-            Special::Secret => self.secret(first, at(0), span),
-            Special::Query(query) => self.query(query, first, at(0), span),
-            Special::File => {
-                let text = self.scope.file(&self.file_path(first, at(0))?, at(0))?;
-                Ok(self.made(Value::text(text), span)?.marked(&file_marks(first)))
+            SpecialFunction::Try | SpecialFunction::Can => {
+                Err(EvaluationError::catchable(span, "`try` and `can` do not support `...`"))
             }
-            Special::FileForm(form) => {
+            SpecialFunction::Sensitive => self.sensitive(first, at(0), span),
+            SpecialFunction::Nonsensitive => self.nonsensitive(first, at(0), span),
+            SpecialFunction::IsSensitive => Ok(Value::bool(first.marks().is_sensitive())),
+            SpecialFunction::Secret => self.secret(first, at(0), span),
+            SpecialFunction::Query(query) => self.query(query, first, at(0), span),
+            SpecialFunction::File => {
+                let text = self.scope.file(&self.file_path(first, at(0))?, at(0))?;
+                Ok(self.charge(Value::text(text), span)?.marked(&file_marks(first)))
+            }
+            SpecialFunction::FileForm(form) => {
                 let bytes = self.scope.file_bytes(&self.file_path(first, at(0))?, at(0))?;
                 self.spend(bytes.len() as u64 / FILE_BYTES_PER_STEP, span)?;
-                Ok(self.made(Value::text(form.of(&bytes)), span)?.marked(&file_marks(first)))
+                Ok(self.charge(Value::text(form.of(&bytes)), span)?.marked(&file_marks(first)))
             }
-            Special::FileExists => {
+            SpecialFunction::FileExists => {
                 let exists = self.scope.file_exists(&self.path(first, at(0))?, at(0))?;
                 Ok(Value::bool(exists).marked(first.own_marks()))
             }
-            Special::FileSet => self.file_set((first, at(0)), (value(1)?, at(1)), span),
-            Special::TemplateFile => {
+            SpecialFunction::FileSet => self.file_set((first, at(0)), (value(1)?, at(1)), span),
+            SpecialFunction::TemplateFile => {
                 let template = self.scope.template(&self.file_path(first, at(0))?, at(0))?;
                 self.render(&template, &file_marks(first), (value(1)?, at(1)), span)
             }
-            Special::TemplateString => {
+            SpecialFunction::TemplateString => {
                 let text = match first.data() {
-                    Data::Text(text) => text,
-                    Data::Deferred(_) => {
+                    ValueData::Text(text) => text,
+                    ValueData::Deferred(_) => {
                         return Err(EvaluationError::fatal(at(0), "the template must be known on the controller"));
                     }
                     _ => {
-                        return Err(EvaluationError::wrong(
+                        return Err(EvaluationError::catchable(
                             at(0),
                             format!("the template must be a string, not {}", first.type_name()),
                         ));
@@ -239,15 +258,15 @@ impl Evaluator<'_> {
                 let rendered = template.and_then(|template| self.render(&template, &first.marks(), (value(1)?, at(1)), span));
                 // Names in the template are part of its text.
                 rendered.map_err(|failure| {
-                    if is_sensitive { EvaluationError::wrong(at(0), "cannot render the sensitive template") } else { failure }
+                    if is_sensitive { EvaluationError::catchable(at(0), "cannot render the sensitive template") } else { failure }
                 })
             }
-            Special::JinjaFile => self.jinja_file((first, at(0)), (value(1)?, at(1)), span),
+            SpecialFunction::JinjaFile => self.jinja_file((first, at(0)), (value(1)?, at(1)), span),
         }
     }
 
     /// Marks a value as sensitive. The node marks a deferred value again.
-    fn sensitive(&mut self, value: &Value, written: &SourceSpan, span: &SourceSpan) -> Evaluated {
+    fn sensitive(&mut self, value: &Value, written: &SourceSpan, span: &SourceSpan) -> EvaluationResult {
         let value = &whole(value.clone())?;
         if value.marks().is_selected() {
             return Err(EvaluationError::Fatal(Box::new(selects_secret(written))));
@@ -262,7 +281,7 @@ impl Evaluator<'_> {
     }
 
     /// Removes the sensitive mark. For a deferred value, the node removes it.
-    fn nonsensitive(&mut self, value: &Value, written: &SourceSpan, span: &SourceSpan) -> Evaluated {
+    fn nonsensitive(&mut self, value: &Value, written: &SourceSpan, span: &SourceSpan) -> EvaluationResult {
         let revealed = value.revealed();
         if value.is_known() || !value.marks().is_sensitive() {
             return Ok(revealed);
@@ -273,10 +292,10 @@ impl Evaluator<'_> {
         self.deferred(kind, span, revealed.marks())
     }
 
-    fn secret(&mut self, name: &Value, written: &SourceSpan, span: &SourceSpan) -> Evaluated {
+    fn secret(&mut self, name: &Value, written: &SourceSpan, span: &SourceSpan) -> EvaluationResult {
         let constant = match name.data() {
-            Data::Text(text) if !name.marks().is_sensitive() => text,
-            Data::Text(_) | Data::Deferred(_) => {
+            ValueData::Text(text) if !name.marks().is_sensitive() => text,
+            ValueData::Text(_) | ValueData::Deferred(_) => {
                 let failure = EvaluationError::fatal(
                     written,
                     "the name of a secret must be known on the controller, and cannot be sensitive",
@@ -294,11 +313,11 @@ impl Evaluator<'_> {
         Ok(self.scope.secret(&name, span)?.marked(&Marks::sensitive()).marked(&Marks::tainted(self.scope.taint(&[]))))
     }
 
-    fn query(&self, query: NodeQuery, subject: &Value, written: &SourceSpan, span: &SourceSpan) -> Evaluated {
+    fn query(&self, query: NodeQuery, subject: &Value, written: &SourceSpan, span: &SourceSpan) -> EvaluationResult {
         let name = query.as_str();
         let subject = match subject.data() {
-            Data::Text(text) if !subject.marks().is_sensitive() => text,
-            Data::Text(_) | Data::Deferred(_) => {
+            ValueData::Text(text) if !subject.marks().is_sensitive() => text,
+            ValueData::Text(_) | ValueData::Deferred(_) => {
                 let summary = format!("the argument of `{name}` must be known on the controller, and cannot be sensitive");
                 return Err(
                     EvaluationError::fatal(written, summary).hint("use a constant, or pass the node's facts with `--target`")
@@ -308,7 +327,7 @@ impl Evaluator<'_> {
         };
         query.check(subject).map_err(|message| EvaluationError::fatal(written, format!("`{name}`: {message}")))?;
         if let Some(answer) = self.scope.query(query, subject, span)? {
-            return self.made(Value::from_json(&answer), span);
+            return self.charge(Value::from_json(&answer), span);
         }
         let subject = Expression::new(ExpressionKind::Literal(Json::String(subject.to_string())), written);
         self.deferred(
@@ -324,12 +343,12 @@ impl Evaluator<'_> {
             return Err(failure.map(|message| value.marks().explain(message)));
         }
         match value.data() {
-            Data::Text(path) => self.scope.check_path(path, value.marks().taint(), span).map(|()| path.to_string()),
-            Data::Deferred(_) => {
+            ValueData::Text(path) => self.scope.check_path(path, value.marks().taint(), span).map(|()| path.to_string()),
+            ValueData::Deferred(_) => {
                 let failure = EvaluationError::fatal(span, "the path of a file must be known on the controller");
                 Err(failure.hint("call the function in each branch of a conditional, or pass the node's facts with `--target`"))
             }
-            _ => Err(EvaluationError::wrong(span, format!("the path of a file must be a string, not {}", value.type_name()))),
+            _ => Err(EvaluationError::catchable(span, format!("the path of a file must be a string, not {}", value.type_name()))),
         }
     }
 
@@ -337,7 +356,7 @@ impl Evaluator<'_> {
     fn file_path(&self, value: &Value, span: &SourceSpan) -> Result<String, EvaluationError> {
         let path = self.path(value, span)?;
         if self.in_try && !self.scope.file_exists(&path, span)? {
-            return Err(EvaluationError::wrong(span, format!("the file `{path}` does not exist")));
+            return Err(EvaluationError::catchable(span, format!("the file `{path}` does not exist")));
         }
         Ok(path)
     }
@@ -347,50 +366,52 @@ impl Evaluator<'_> {
         (directory, directory_at): (&Value, &SourceSpan),
         (pattern, pattern_at): (&Value, &SourceSpan),
         span: &SourceSpan,
-    ) -> Evaluated {
+    ) -> EvaluationResult {
         let (path, text) = (self.path(directory, directory_at)?, self.path(pattern, pattern_at)?);
         if text.len() > MAX_GLOB {
-            return Err(EvaluationError::wrong(pattern_at, format!("the pattern exceeds {MAX_GLOB} bytes")));
+            return Err(EvaluationError::catchable(pattern_at, format!("the pattern exceeds {MAX_GLOB} bytes")));
         }
         self.spend((STEPS_PER_GLOB_BYTE * text.len()) as u64, span)?;
         let glob = GlobBuilder::new(&text).literal_separator(true).build();
         let glob = glob
-            .map_err(|error| EvaluationError::wrong(pattern_at, format!("invalid pattern: {}", error.kind())))?
+            .map_err(|error| EvaluationError::catchable(pattern_at, format!("invalid pattern: {}", error.kind())))?
             .compile_matcher();
         let files = self.timed(span, || self.scope.files(&path, directory_at))??;
         self.spend(files.len() as u64, span)?;
         let files = files.into_iter().filter(|file| glob.is_match(file)).map(Value::text).collect::<Result<_, _>>();
-        let files = self.made(files.and_then(Value::list), span)?;
+        let files = self.charge(files.and_then(Value::list), span)?;
         Ok(files.marked(directory.own_marks()).marked(pattern.own_marks()))
     }
 
     fn jinja_file(
         &mut self,
         (path, path_at): (&Value, &SourceSpan),
-        (given, given_at): (&Value, &SourceSpan),
+        (argument, argument_span): (&Value, &SourceSpan),
         span: &SourceSpan,
-    ) -> Evaluated {
+    ) -> EvaluationResult {
         let located = self.file_path(path, path_at)?;
         let template = self.scope.file(&located, path_at)?.to_string();
-        let variables = serde_json::to_string(&AsWritten(&whole(given.clone())?)).ok().filter(|json| json.starts_with('{'));
+        let variables = serde_json::to_string(&WithNotation(&whole(argument.clone())?)).ok().filter(|json| json.starts_with('{'));
         let Some(variables) = variables else {
-            let failure =
-                EvaluationError::fatal(given_at, "the variables of a Jinja template must be an object that the controller knows");
+            let failure = EvaluationError::fatal(
+                argument_span,
+                "the variables of a Jinja template must be an object that the controller knows",
+            );
             return Err(failure.hint("pass the node's facts with `--target`, or use `templatefile`"));
         };
         let mut marks = file_marks(path);
-        marks.join(&given.marks());
-        let mut bytes = template.len() as u64 + given.weight();
+        marks.join(&argument.marks());
+        let mut bytes = template.len() as u64 + argument.weight();
         let mut request =
             jinja::RenderRequest { template, includes: BTreeMap::new(), variables, shows_values: !marks.is_sensitive() };
         loop {
             self.spend(JINJA_START_STEPS + bytes / FILE_BYTES_PER_STEP, span)?;
-            let taint = check_jinja(&request, given, given_at)?;
-            let jinja::Rendered { text, fuel } = self.scope.jinja(&request, path_at)?;
+            let taint = check_jinja(&request, argument, argument_span)?;
+            let jinja::RenderOutput { text, fuel } = self.scope.jinja(&request, path_at)?;
             self.spend(fuel, span)?;
             let name = match text {
-                Ok(text) => return Ok(self.made(Value::text(text), span)?.marked(&marks)),
-                Err(jinja::RenderError::Invalid(message)) => return Err(EvaluationError::wrong(path_at, message)),
+                Ok(text) => return Ok(self.charge(Value::text(text), span)?.marked(&marks)),
+                Err(jinja::RenderError::Invalid(message)) => return Err(EvaluationError::catchable(path_at, message)),
                 Err(jinja::RenderError::Needs(name)) => name,
             };
             // Messages quote the name, so it must not come from a sensitive variable.
@@ -426,35 +447,38 @@ impl Evaluator<'_> {
         Ok(None)
     }
 
-    /// Renders a template with the variables in `given`. `marks` are those of the template.
+    /// Renders a template with the variables in `argument`. `marks` are those of the template.
     fn render(
         &mut self,
         template: &Expression,
         marks: &Marks,
-        (given, given_at): (&Value, &SourceSpan),
+        (argument, argument_span): (&Value, &SourceSpan),
         span: &SourceSpan,
-    ) -> Evaluated {
-        let members = match given.data() {
-            Data::Object(members) => members,
-            Data::Deferred(_) => {
-                return Err(EvaluationError::fatal(given_at, "the names of template variables must be known on the controller"));
+    ) -> EvaluationResult {
+        let members = match argument.data() {
+            ValueData::Object(members) => members,
+            ValueData::Deferred(_) => {
+                return Err(EvaluationError::fatal(
+                    argument_span,
+                    "the names of template variables must be known on the controller",
+                ));
             }
             _ => {
-                return Err(EvaluationError::wrong(
-                    given_at,
-                    format!("the variables must be an object, not {}", given.type_name()),
+                return Err(EvaluationError::catchable(
+                    argument_span,
+                    format!("the variables must be an object, not {}", argument.type_name()),
                 ));
             }
         };
         let mut marks = marks.clone();
-        marks.join(given.own_marks());
-        let taint = Marks::tainted(given.own_marks().taint());
+        marks.join(argument.own_marks());
+        let taint = Marks::tainted(argument.own_marks().taint());
         let bound = members.iter().map(|(name, value)| (name.clone(), value.clone().marked(&taint))).collect();
         let (depth, binders) = (self.depth, self.binders);
         let mut inner = Evaluator {
             scope: self.scope,
             bound,
-            in_template: !given.own_marks().is_sensitive(),
+            in_template: !argument.own_marks().is_sensitive(),
             in_try: self.in_try,
             depth,
             binders,

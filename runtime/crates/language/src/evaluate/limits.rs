@@ -10,8 +10,8 @@ const MAX_TIME: Duration = Duration::from_secs(60);
 /// of a new value, or one byte searched by a regular expression.
 #[derive(Debug)]
 pub struct Budget {
-    left: AtomicU64,
-    given: u64,
+    remaining: AtomicU64,
+    limit: u64,
     spent_micros: AtomicU64,
 }
 
@@ -23,13 +23,10 @@ impl Budget {
     pub const NODE: u64 = 20_000_000;
 
     pub fn new(steps: u64) -> Self {
-        Self { left: AtomicU64::new(steps), given: steps, spent_micros: AtomicU64::new(0) }
+        Self { remaining: AtomicU64::new(steps), limit: steps, spent_micros: AtomicU64::new(0) }
     }
 
     /// Returns the result of work whose steps cannot be counted.
-    ///
-    /// # Errors
-    /// A message, if such work has taken too long.
     pub fn time<T>(&self, work: impl FnOnce() -> T) -> Result<T, String> {
         if Duration::from_micros(self.spent_micros.load(Ordering::Relaxed)) > MAX_TIME {
             return Err(format!("patterns and lists of files exceed the limit of {} s", MAX_TIME.as_secs()));
@@ -40,12 +37,9 @@ impl Budget {
     }
 
     /// Takes steps from the budget.
-    ///
-    /// # Errors
-    /// A message, if too few steps are left.
     pub fn spend(&self, steps: u64) -> Result<(), String> {
-        let taken = self.left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(steps));
-        taken.map(|_| ()).map_err(|_| format!("evaluation exceeds the limit of {} steps", self.given))
+        let taken = self.remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(steps));
+        taken.map(|_| ()).map_err(|_| format!("evaluation exceeds the limit of {} steps", self.limit))
     }
 }
 

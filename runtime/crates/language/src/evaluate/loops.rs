@@ -3,42 +3,42 @@
 use std::collections::BTreeMap;
 
 use indexmap::IndexMap;
-use runtime_model::expression::{Expression, ExpressionKind, For, ForForm, SourceSpan};
+use runtime_model::expression::{Expression, ExpressionKind, ForExpression, ForForm, SourceSpan};
 
-use super::{Evaluated, EvaluationError, Evaluator, selected};
+use super::{EvaluationError, EvaluationResult, Evaluator, selected};
 use crate::functions::BoundedText;
-use crate::value::{Data, FileUse, Marks, Taint, Value};
+use crate::value::{FileUse, Marks, Taint, Value, ValueData};
 
 /// Results collected so far from the elements of a known collection.
-enum Made {
+enum LoopAccumulator {
     List(Vec<Value>),
     Object(IndexMap<String, Value>),
     Groups(BTreeMap<String, Vec<Value>>),
 }
 
 /// A key or condition is deferred, and therefore the whole loop is.
-struct NotKnown;
+struct DeferredLoop;
 
 impl Evaluator<'_> {
-    pub(super) fn each(&mut self, each: &For, span: &SourceSpan) -> Evaluated {
+    pub(super) fn each(&mut self, each: &ForExpression, span: &SourceSpan) -> EvaluationResult {
         let of = self.value(&each.of)?;
         let elements: Vec<(Value, Value)> = match of.data() {
-            Data::Deferred(_) => return self.left_over_for(each, &of, span),
-            Data::List(items) => items.iter().enumerate().map(|(index, item)| (Value::count(index), item.clone())).collect(),
-            Data::Object(members) => {
+            ValueData::Deferred(_) => return self.defer_loop(each, &of, span),
+            ValueData::List(items) => items.iter().enumerate().map(|(index, item)| (Value::count(index), item.clone())).collect(),
+            ValueData::Object(members) => {
                 let pair = |(key, value): (&String, &Value)| Ok((Value::text(key.as_str())?, value.clone()));
                 members.iter().map(pair).collect::<Result<_, _>>().map_err(|error| EvaluationError::of_value(span, error))?
             }
             _ => {
                 let summary = format!("a `for` expects a list or an object, found {}", of.type_name());
-                return Err(EvaluationError::wrong(&each.of.span, summary));
+                return Err(EvaluationError::catchable(&each.of.span, summary));
             }
         };
         let mut marks = of.own_marks().clone();
-        let mut made = match &each.form {
-            ForForm::List | ForForm::Text => Made::List(Vec::new()),
-            ForForm::Object { group: false, .. } => Made::Object(IndexMap::new()),
-            ForForm::Object { group: true, .. } => Made::Groups(BTreeMap::new()),
+        let mut accumulator = match &each.form {
+            ForForm::List | ForForm::Text => LoopAccumulator::List(Vec::new()),
+            ForForm::Object { group: false, .. } => LoopAccumulator::Object(IndexMap::new()),
+            ForForm::Object { group: true, .. } => LoopAccumulator::Groups(BTreeMap::new()),
         };
         // A list that only combines facts and secrets does not let the host choose among them.
         let is_combined = marks.is_sensitive() || marks.file() != FileUse::None;
@@ -47,38 +47,38 @@ impl Evaluator<'_> {
             let depth = self.bound.len();
             self.bound.extend(each.key.iter().map(|name| (name.clone(), key.clone().marked(of.own_marks()))));
             self.bound.push((each.value.clone(), value.marked(of.own_marks())));
-            let done = self.element(each, taint, &mut made, &mut marks);
+            let done = self.element(each, taint, &mut accumulator, &mut marks);
             self.bound.truncate(depth);
-            if let Err(NotKnown) = done? {
-                return self.left_over_for(each, &of, span);
+            if let Err(DeferredLoop) = done? {
+                return self.defer_loop(each, &of, span);
             }
         }
-        Ok(self.finish(each, made, span)?.marked(&marks))
+        Ok(self.finish(each, accumulator, span)?.marked(&marks))
     }
 
     /// Evaluates one element. Its names are already bound. `taint` is that of the collection.
     fn element(
         &mut self,
-        each: &For,
+        each: &ForExpression,
         mut taint: Taint,
-        made: &mut Made,
+        accumulator: &mut LoopAccumulator,
         marks: &mut Marks,
-    ) -> Result<Result<(), NotKnown>, EvaluationError> {
+    ) -> Result<Result<(), DeferredLoop>, EvaluationError> {
         if let Some(condition) = &each.condition {
-            let wanted = self.value(condition)?;
-            marks.join(&wanted.marks());
-            taint = taint.max(wanted.marks().taint());
-            match self.truth(&wanted, "the condition", &condition.span)? {
+            let condition_value = self.value(condition)?;
+            marks.join(&condition_value.marks());
+            taint = taint.max(condition_value.marks().taint());
+            match self.truth(&condition_value, "the condition", &condition.span)? {
                 Some(true) => {}
                 Some(false) => return Ok(Ok(())),
-                None => return Ok(Err(NotKnown)),
+                None => return Ok(Err(DeferredLoop)),
             }
         }
         let ForForm::Object { key: written, .. } = &each.form else {
             // A text uses all of its bodies, so a failed body is an error here.
             let text = matches!(each.form, ForForm::Text);
             let value = if text { self.value(&each.body)? } else { self.member(&each.body)? };
-            if let Made::List(items) = made {
+            if let LoopAccumulator::List(items) = accumulator {
                 items.push(selected(value, taint, &each.of.span)?);
             }
             return Ok(Ok(()));
@@ -86,39 +86,44 @@ impl Evaluator<'_> {
         let key = self.value(written)?;
         marks.join(&key.marks());
         let name = match key.data() {
-            Data::Text(name) => name.to_string(),
-            Data::Deferred(_) => return Ok(Err(NotKnown)),
-            _ => return Err(EvaluationError::wrong(&written.span, format!("a key must be a string, not {}", key.type_name()))),
+            ValueData::Text(name) => name.to_string(),
+            ValueData::Deferred(_) => return Ok(Err(DeferredLoop)),
+            _ => {
+                return Err(EvaluationError::catchable(
+                    &written.span,
+                    format!("a key must be a string, not {}", key.type_name()),
+                ));
+            }
         };
         let value = selected(self.member(&each.body)?, taint.max(key.marks().taint()), &each.of.span)?;
-        match made {
-            Made::Groups(groups) => groups.entry(name).or_default().push(value),
-            Made::Object(members) => {
+        match accumulator {
+            LoopAccumulator::Groups(groups) => groups.entry(name).or_default().push(value),
+            LoopAccumulator::Object(members) => {
                 if members.insert(name, value).is_some() {
-                    let failure = EvaluationError::wrong(&written.span, "duplicate key in the result of a `for`");
+                    let failure = EvaluationError::catchable(&written.span, "duplicate key in the result of a `for`");
                     return Err(failure.hint("to collect the values of each key in a list, write `...` after the value"));
                 }
             }
-            Made::List(_) => {}
+            LoopAccumulator::List(_) => {}
         }
         Ok(Ok(()))
     }
 
-    fn finish(&mut self, each: &For, made: Made, span: &SourceSpan) -> Evaluated {
-        match made {
-            Made::List(items) if matches!(each.form, ForForm::Text) => self.join(items, each, span),
-            Made::List(items) => self.made(Value::list(items), span),
-            Made::Object(members) => self.made(Value::ordered_object(members), span),
-            Made::Groups(groups) => {
-                let lists = groups.into_iter().map(|(key, items)| Ok((key, self.made(Value::list(items), span)?)));
+    fn finish(&mut self, each: &ForExpression, accumulator: LoopAccumulator, span: &SourceSpan) -> EvaluationResult {
+        match accumulator {
+            LoopAccumulator::List(items) if matches!(each.form, ForForm::Text) => self.join(items, each, span),
+            LoopAccumulator::List(items) => self.charge(Value::list(items), span),
+            LoopAccumulator::Object(members) => self.charge(Value::ordered_object(members), span),
+            LoopAccumulator::Groups(groups) => {
+                let lists = groups.into_iter().map(|(key, items)| Ok((key, self.charge(Value::list(items), span)?)));
                 let lists = lists.collect::<Result<_, EvaluationError>>()?;
-                self.made(Value::object(lists), span)
+                self.charge(Value::object(lists), span)
             }
         }
     }
 
     /// Joins the bodies of a `%{ for }`.
-    fn join(&self, items: Vec<Value>, each: &For, span: &SourceSpan) -> Evaluated {
+    fn join(&self, items: Vec<Value>, each: &ForExpression, span: &SourceSpan) -> EvaluationResult {
         let mut marks = Marks::default();
         items.iter().for_each(|item| marks.join(&item.marks()));
         if items.iter().any(|item| !item.is_known()) {
@@ -129,20 +134,20 @@ impl Evaluator<'_> {
         let mut text = BoundedText::default();
         for item in &items {
             match item.data() {
-                Data::Text(part) => text.push(part).map_err(|error| EvaluationError::of_value(span, error))?,
+                ValueData::Text(part) => text.push(part).map_err(|error| EvaluationError::of_value(span, error))?,
                 _ => {
-                    return Err(EvaluationError::wrong(
+                    return Err(EvaluationError::catchable(
                         &each.body.span,
                         format!("a template cannot contain {}", item.type_name()),
                     ));
                 }
             }
         }
-        Ok(self.made(text.value(), span)?.marked(&marks))
+        Ok(self.charge(text.value(), span)?.marked(&marks))
     }
 
     /// Defers the whole loop to the node.
-    fn left_over_for(&mut self, each: &For, of: &Value, span: &SourceSpan) -> Evaluated {
+    fn defer_loop(&mut self, each: &ForExpression, of: &Value, span: &SourceSpan) -> EvaluationResult {
         let mut marks = of.marks();
         let fresh = |name: &String| format!("{name}#{}", self.binders);
         let (key, value) = (each.key.as_ref().map(fresh), fresh(&each.value));
@@ -159,7 +164,7 @@ impl Evaluator<'_> {
         let of = of.to_expression(&each.of.span);
         let taint = marks.taint();
         selected(
-            self.deferred(ExpressionKind::For(Box::new(For { key, value, of, condition, form, body })), span, marks)?,
+            self.deferred(ExpressionKind::For(Box::new(ForExpression { key, value, of, condition, form, body })), span, marks)?,
             taint,
             span,
         )
@@ -185,12 +190,12 @@ impl Evaluator<'_> {
         result
     }
 
-    pub(super) fn splat(&mut self, of: &Expression, name: &str, each: &Expression, span: &SourceSpan) -> Evaluated {
+    pub(super) fn splat(&mut self, of: &Expression, name: &str, each: &Expression, span: &SourceSpan) -> EvaluationResult {
         let collection = self.value(of)?;
         let elements = match collection.data() {
-            Data::Deferred(_) => return self.left_over_splat(&collection, of, name, each, span),
-            Data::Null => Vec::new(),
-            Data::List(items) => items.to_vec(),
+            ValueData::Deferred(_) => return self.defer_splat(&collection, of, name, each, span),
+            ValueData::Null => Vec::new(),
+            ValueData::List(items) => items.to_vec(),
             _ => vec![collection.clone()],
         };
         let mut items = Vec::with_capacity(elements.len());
@@ -200,17 +205,17 @@ impl Evaluator<'_> {
             self.bound.pop();
             items.push(item?);
         }
-        Ok(self.made(Value::list(items), span)?.marked(collection.own_marks()))
+        Ok(self.charge(Value::list(items), span)?.marked(collection.own_marks()))
     }
 
-    fn left_over_splat(
+    fn defer_splat(
         &mut self,
         of: &Value,
         written: &Expression,
         name: &str,
         each: &Expression,
         span: &SourceSpan,
-    ) -> Evaluated {
+    ) -> EvaluationResult {
         let mut marks = of.marks();
         let fresh = format!("{name}#{}", self.binders);
         let names = [(name.to_owned(), fresh.clone())];

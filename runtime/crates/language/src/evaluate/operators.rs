@@ -4,9 +4,9 @@ use indexmap::IndexMap;
 use runtime_model::expression::{Expression, ExpressionKind, Operator, SourceSpan};
 use serde_json::Value as Json;
 
-use super::{Evaluated, EvaluationError, Evaluator, selected, whole};
+use super::{EvaluationError, EvaluationResult, Evaluator, selected, whole};
 use crate::functions::{BoundedText, scalar_text};
-use crate::value::{Data, Marks, Value, check_left_over};
+use crate::value::{Marks, Value, ValueData, check_deferred_weight};
 
 /// Adjacent known parts of a template, either all sensitive or all not.
 #[derive(Default)]
@@ -19,9 +19,9 @@ impl Evaluator<'_> {
     /// Returns the boolean, or `None` if the value is deferred.
     pub(super) fn truth(&self, value: &Value, what: &str, span: &SourceSpan) -> Result<Option<bool>, EvaluationError> {
         match value.data() {
-            Data::Bool(flag) => Ok(Some(*flag)),
-            Data::Deferred(_) => Ok(None),
-            _ => Err(EvaluationError::wrong(span, format!("{what} must be a boolean, not {}", value.type_name()))),
+            ValueData::Bool(flag) => Ok(Some(*flag)),
+            ValueData::Deferred(_) => Ok(None),
+            _ => Err(EvaluationError::catchable(span, format!("{what} must be a boolean, not {}", value.type_name()))),
         }
     }
 
@@ -31,7 +31,7 @@ impl Evaluator<'_> {
         then: &Expression,
         otherwise: &Expression,
         span: &SourceSpan,
-    ) -> Evaluated {
+    ) -> EvaluationResult {
         let condition = self.value(test)?;
         let mut marks = condition.marks();
         let taint = marks.taint();
@@ -55,7 +55,7 @@ impl Evaluator<'_> {
         Ok(selected(chosen, taint, &test.span)?.marked(&marks))
     }
 
-    pub(super) fn not(&mut self, of: &Expression, span: &SourceSpan) -> Evaluated {
+    pub(super) fn not(&mut self, of: &Expression, span: &SourceSpan) -> EvaluationResult {
         let value = self.value(of)?;
         match self.truth(&value, "the operand of `!`", &of.span)? {
             Some(flag) => Ok(Value::bool(!flag).marked(value.own_marks())),
@@ -63,32 +63,42 @@ impl Evaluator<'_> {
         }
     }
 
-    pub(super) fn negate(&mut self, of: &Expression, span: &SourceSpan) -> Evaluated {
+    pub(super) fn negate(&mut self, of: &Expression, span: &SourceSpan) -> EvaluationResult {
         let value = self.value(of)?;
         match value.data() {
-            Data::Number(number) => Ok(self.made(Value::number(-number), span)?.marked(value.own_marks())),
-            Data::Deferred(_) => {
+            ValueData::Number(number) => Ok(self.charge(Value::number(-number), span)?.marked(value.own_marks())),
+            ValueData::Deferred(_) => {
                 self.deferred(ExpressionKind::Negate(Box::new(value.to_expression(&of.span))), span, value.marks())
             }
-            _ => Err(EvaluationError::wrong(&of.span, format!("the operand of `-` must be a number, not {}", value.type_name()))),
+            _ => Err(EvaluationError::catchable(
+                &of.span,
+                format!("the operand of `-` must be a number, not {}", value.type_name()),
+            )),
         }
     }
 
-    pub(super) fn binary(&mut self, operator: Operator, left: &Expression, right: &Expression, span: &SourceSpan) -> Evaluated {
+    pub(super) fn binary(
+        &mut self,
+        operator: Operator,
+        left: &Expression,
+        right: &Expression,
+        span: &SourceSpan,
+    ) -> EvaluationResult {
         if matches!(operator, Operator::And | Operator::Or) {
             return self.logical(operator, left, right, span);
         }
         let (a, b) = (self.value(left)?, self.value(right)?);
         let equality = matches!(operator, Operator::Equal | Operator::NotEqual);
         // Whether a value is null depends on none of its members, and reveals no secret.
-        let tests_null = equality && (*a.data() == Data::Null || *b.data() == Data::Null);
+        let tests_null = equality && (*a.data() == ValueData::Null || *b.data() == ValueData::Null);
         let (a, b) = if tests_null { (a, b) } else { (whole(a)?, whole(b)?) };
         let mut marks = a.marks();
         marks.join(&b.marks());
         if tests_null {
             marks = marks.without_sensitivity();
         }
-        let deferred = |value: &Value| matches!(value.data(), Data::Deferred(_)) || equality && !tests_null && !value.is_known();
+        let deferred =
+            |value: &Value| matches!(value.data(), ValueData::Deferred(_)) || equality && !tests_null && !value.is_known();
         if !equality {
             self.operand(operator, &a, &left.span)?;
             self.operand(operator, &b, &right.span)?;
@@ -98,7 +108,7 @@ impl Evaluator<'_> {
             return self.deferred(ExpressionKind::Binary { operator, left, right }, span, marks);
         }
         let value = match (a.data(), b.data()) {
-            (Data::Number(a), Data::Number(b)) if !equality => self.arithmetic(operator, *a, *b, span)?,
+            (ValueData::Number(a), ValueData::Number(b)) if !equality => self.arithmetic(operator, *a, *b, span)?,
             _ => {
                 self.spend(a.weight().min(b.weight()) / 64, span)?;
                 Value::bool(a.same(&b) == (operator == Operator::Equal))
@@ -109,22 +119,24 @@ impl Evaluator<'_> {
 
     fn operand(&self, operator: Operator, value: &Value, span: &SourceSpan) -> Result<(), EvaluationError> {
         match value.data() {
-            Data::Number(_) | Data::Deferred(_) => Ok(()),
+            ValueData::Number(_) | ValueData::Deferred(_) => Ok(()),
             _ => {
                 let summary = format!("an operand of `{}` must be a number, not {}", operator.symbol(), value.type_name());
-                let failure = EvaluationError::wrong(span, summary);
+                let failure = EvaluationError::catchable(span, summary);
                 Err(if operator == Operator::Add { failure.hint("join strings in a template: `\"${a}${b}\"`") } else { failure })
             }
         }
     }
 
-    fn arithmetic(&self, operator: Operator, a: f64, b: f64, span: &SourceSpan) -> Evaluated {
+    fn arithmetic(&self, operator: Operator, a: f64, b: f64, span: &SourceSpan) -> EvaluationResult {
         let number = match operator {
             Operator::Less => return Ok(Value::bool(a < b)),
             Operator::LessOrEqual => return Ok(Value::bool(a <= b)),
             Operator::Greater => return Ok(Value::bool(a > b)),
             Operator::GreaterOrEqual => return Ok(Value::bool(a >= b)),
-            Operator::Divide | Operator::Remainder if b == 0.0 => return Err(EvaluationError::wrong(span, "division by zero")),
+            Operator::Divide | Operator::Remainder if b == 0.0 => {
+                return Err(EvaluationError::catchable(span, "division by zero"));
+            }
             Operator::Add => a + b,
             Operator::Subtract => a - b,
             Operator::Multiply => a * b,
@@ -132,13 +144,13 @@ impl Evaluator<'_> {
             Operator::Remainder => a % b,
             // These operators accept other types and are handled before.
             Operator::Equal | Operator::NotEqual | Operator::And | Operator::Or => {
-                return Err(EvaluationError::wrong(span, format!("`{}` does not accept numbers", operator.symbol())));
+                return Err(EvaluationError::catchable(span, format!("`{}` does not accept numbers", operator.symbol())));
             }
         };
-        self.made(Value::number(number), span)
+        self.charge(Value::number(number), span)
     }
 
-    fn logical(&mut self, operator: Operator, left: &Expression, right: &Expression, span: &SourceSpan) -> Evaluated {
+    fn logical(&mut self, operator: Operator, left: &Expression, right: &Expression, span: &SourceSpan) -> EvaluationResult {
         let what = format!("an operand of `{}`", operator.symbol());
         let a = self.value(left)?;
         let mut marks = a.marks();
@@ -159,8 +171,8 @@ impl Evaluator<'_> {
 
     /// Returns the right operand as the result. A deferred one keeps its operator, so that the
     /// node checks its type.
-    fn as_boolean(&mut self, value: Value, operator: Operator, left: &Expression, span: &SourceSpan) -> Evaluated {
-        if !matches!(value.data(), Data::Deferred(_)) {
+    fn as_boolean(&mut self, value: Value, operator: Operator, left: &Expression, span: &SourceSpan) -> EvaluationResult {
+        if !matches!(value.data(), ValueData::Deferred(_)) {
             return Ok(value);
         }
         let neutral = Expression::new(ExpressionKind::Literal((operator == Operator::And).into()), &left.span);
@@ -168,7 +180,7 @@ impl Evaluator<'_> {
         self.deferred(ExpressionKind::Binary { operator, left, right }, span, value.marks())
     }
 
-    pub(super) fn template(&mut self, parts: &[Expression], span: &SourceSpan) -> Evaluated {
+    pub(super) fn template(&mut self, parts: &[Expression], span: &SourceSpan) -> EvaluationResult {
         let mut marks = Marks::default();
         let mut text = KnownText::default();
         let mut written: Vec<Expression> = Vec::new();
@@ -178,7 +190,7 @@ impl Evaluator<'_> {
             marks.join(&value.marks());
             if !value.is_known() {
                 weight = weight.saturating_add(value.weight());
-                check_left_over(weight).map_err(|error| EvaluationError::of_value(span, error))?;
+                check_deferred_weight(weight).map_err(|error| EvaluationError::of_value(span, error))?;
             }
             match (scalar_text(&value), value.data()) {
                 (Some(scalar), _) => {
@@ -189,17 +201,17 @@ impl Evaluator<'_> {
                     }
                     text.text.push(&scalar).map_err(|error| EvaluationError::of_value(span, error))?;
                 }
-                (None, Data::Deferred(_)) => {
+                (None, ValueData::Deferred(_)) => {
                     self.flush(&mut text, &mut written, span)?;
                     written.push(value.to_expression(&part.span));
                 }
                 _ => {
                     let summary = format!("a template cannot contain {}", value.type_name());
                     let hint = match value.data() {
-                        Data::Null => "set a default: `coalesce(x, \"\")`",
+                        ValueData::Null => "set a default: `coalesce(x, \"\")`",
                         _ => "convert the value to a string: `join(\", \", x)` or `jsonencode(x)`",
                     };
-                    return Err(EvaluationError::wrong(&part.span, summary).hint(hint));
+                    return Err(EvaluationError::catchable(&part.span, summary).hint(hint));
                 }
             }
         }
@@ -217,20 +229,20 @@ impl Evaluator<'_> {
             };
             piece.map_err(|error| EvaluationError::of_value(span, error))?;
         }
-        Ok(self.made(whole.value(), span)?.marked(&marks))
+        Ok(self.charge(whole.value(), span)?.marked(&marks))
     }
 
     /// Moves the collected text to the parts of a template.
     fn flush(&self, known: &mut KnownText, written: &mut Vec<Expression>, span: &SourceSpan) -> Result<(), EvaluationError> {
-        let text = self.made(std::mem::take(&mut known.text).value(), span)?;
-        if !matches!(text.data(), Data::Text(text) if text.is_empty()) {
+        let text = self.charge(std::mem::take(&mut known.text).value(), span)?;
+        if !matches!(text.data(), ValueData::Text(text) if text.is_empty()) {
             let marks = if known.sensitive { Marks::sensitive() } else { Marks::default() };
             written.push(text.marked(&marks).to_expression(span));
         }
         Ok(())
     }
 
-    pub(super) fn object(&mut self, members: &[(Expression, Expression)], span: &SourceSpan) -> Evaluated {
+    pub(super) fn object(&mut self, members: &[(Expression, Expression)], span: &SourceSpan) -> EvaluationResult {
         let mut evaluated = Vec::with_capacity(members.len());
         for (key, value) in members {
             let name = self.value(key)?;
@@ -242,29 +254,29 @@ impl Evaluator<'_> {
         for ((key, value), (written, _)) in evaluated.iter().zip(members) {
             marks.join(&key.marks());
             match key.data() {
-                Data::Text(name) => {
+                ValueData::Text(name) => {
                     if object.insert(name.to_string(), value.clone()).is_some() {
-                        return Err(EvaluationError::wrong(&written.span, "duplicate key in an object"));
+                        return Err(EvaluationError::catchable(&written.span, "duplicate key in an object"));
                     }
                 }
-                Data::Deferred(_) => return self.left_over_object(&evaluated, members, span),
+                ValueData::Deferred(_) => return self.defer_object(&evaluated, members, span),
                 _ => {
-                    return Err(EvaluationError::wrong(
+                    return Err(EvaluationError::catchable(
                         &written.span,
                         format!("a key must be a string, not {}", key.type_name()),
                     ));
                 }
             }
         }
-        Ok(self.made(Value::ordered_object(object), span)?.marked(&marks))
+        Ok(self.charge(Value::ordered_object(object), span)?.marked(&marks))
     }
 
-    fn left_over_object(
+    fn defer_object(
         &self,
         evaluated: &[(Value, Value)],
         members: &[(Expression, Expression)],
         span: &SourceSpan,
-    ) -> Evaluated {
+    ) -> EvaluationResult {
         let mut marks = Marks::default();
         self.check_parts(evaluated.iter().flat_map(|(key, value)| [key, value]), span)?;
         let mut left_over = Vec::with_capacity(members.len());

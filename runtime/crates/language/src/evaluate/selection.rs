@@ -6,9 +6,9 @@
 
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 
-use super::{Evaluated, EvaluationError, Evaluator, whole};
+use super::{EvaluationError, EvaluationResult, Evaluator, whole};
 use crate::diagnostic::Diagnostic;
-use crate::value::{Data, FileUse, Marks, Taint, Value};
+use crate::value::{FileUse, Marks, Taint, Value, ValueData};
 use crate::{functions, jinja};
 
 /// Functions whose result contains all of the arguments, or none, whatever their values are.
@@ -119,7 +119,7 @@ pub fn may_drop_secret(expression: &Expression) -> bool {
 }
 
 /// Returns `value`, unless something with this `taint` must not select it.
-pub(super) fn selected(value: Value, taint: Taint, span: &SourceSpan) -> Evaluated {
+pub(super) fn selected(value: Value, taint: Taint, span: &SourceSpan) -> EvaluationResult {
     if taint == Taint::None {
         return Ok(value);
     }
@@ -127,7 +127,7 @@ pub(super) fn selected(value: Value, taint: Taint, span: &SourceSpan) -> Evaluat
         return Err(EvaluationError::Fatal(Box::new(selects_secret(span))));
     }
     match (value.marks().file(), taint) {
-        _ if matches!(value.data(), Data::Number(_) | Data::Bool(_)) => Ok(value),
+        _ if matches!(value.data(), ValueData::Number(_) | ValueData::Bool(_)) => Ok(value),
         (FileUse::None, _) => Ok(value),
         (_, Taint::Host) => Err(EvaluationError::Fatal(Box::new(selects_file(span)))),
         _ => Ok(value.marked(&Marks::of_file(FileUse::Selected))),
@@ -147,7 +147,7 @@ pub(super) fn check_part(whole: &Value, taint: Taint, span: &SourceSpan) -> Resu
 /// Checks that the function does not take apart a text with both a file and a fact. The fact could change how the rest is read.
 fn check_part_of_file(name: &str, text: &Value, span: &SourceSpan) -> Result<(), EvaluationError> {
     let is_mixed =
-        matches!(text.data(), Data::Text(_)) && text.marks().taint() == Taint::Host && text.marks().file() != FileUse::None;
+        matches!(text.data(), ValueData::Text(_)) && text.marks().taint() == Taint::Host && text.marks().file() != FileUse::None;
     if !is_mixed || DIGESTS.contains(&name) || name.ends_with("sensitive") {
         return Ok(());
     }
@@ -158,7 +158,7 @@ fn check_part_of_file(name: &str, text: &Value, span: &SourceSpan) -> Result<(),
 
 /// Checks that no tainted argument of the function picks from another one, or from itself. Returns marks for the result.
 pub(super) fn check_arguments(name: &str, arguments: &[Value], span: &SourceSpan) -> Result<Marks, EvaluationError> {
-    let is_pattern = |value: &Value| !matches!(value.data(), Data::Text(text) if !text.starts_with('/'));
+    let is_pattern = |value: &Value| !matches!(value.data(), ValueData::Text(text) if !text.starts_with('/'));
     let replaces_pattern = name == "replace" && arguments.get(1).is_some_and(is_pattern);
     let can_pick = |selector: usize, other: usize| match name {
         "format" | "formatlist" => selector == 0,
@@ -203,7 +203,7 @@ pub(super) fn check_jinja(
         let (mut value, mut taint) = (variables, variables.own_marks().taint());
         for (depth, name) in path.into_iter().enumerate() {
             match value.data() {
-                Data::Object(members) if let Some(member) = members.get(name) => value = member,
+                ValueData::Object(members) if let Some(member) = members.get(name) => value = member,
                 _ if depth == 0 => return taint,
                 _ => break,
             }

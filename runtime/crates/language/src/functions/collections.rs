@@ -6,7 +6,7 @@ use indexmap::IndexMap;
 use unicode_segmentation::UnicodeSegmentation as _;
 
 use super::function::{Function, FunctionArguments, FunctionResult};
-use crate::value::{Data, Value};
+use crate::value::{Value, ValueData};
 
 /// Maximum number of elements that `range` returns.
 const MAX_RANGE: usize = 1 << 16;
@@ -56,8 +56,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         _ => Err("the list has more than one element".to_owned()),
     }),
     Function::new("index", &["list", "value"], "Returns the index of the first element that is equal to the value.", |a| {
-        let (list, wanted) = (a.list(0)?, a.value(1)?);
-        let index = list.iter().position(|item| item.same(wanted));
+        let (list, needle) = (a.list(0)?, a.value(1)?);
+        let index = list.iter().position(|item| item.same(needle));
         index.map(Value::count).ok_or_else(|| "the list does not contain the value".to_owned())
     }),
     Function::new("alltrue", &["list"], "Returns true if all elements are true, or the list is empty.", |a| {
@@ -70,8 +70,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
 
 fn is_empty(value: &Value) -> bool {
     match value.data() {
-        Data::Null => true,
-        Data::Text(text) => text.is_empty(),
+        ValueData::Null => true,
+        ValueData::Text(text) => text.is_empty(),
         _ => false,
     }
 }
@@ -79,8 +79,8 @@ fn is_empty(value: &Value) -> bool {
 /// Returns a list of booleans. Accepts the strings `true` and `false`, as Terraform does.
 fn flags(a: &FunctionArguments<'_>) -> Result<Vec<bool>, String> {
     let flag = |item: &Value| match item.data() {
-        Data::Bool(flag) => Ok(*flag),
-        Data::Text(text) if matches!(text.as_ref(), "true" | "false") => Ok(text.as_ref() == "true"),
+        ValueData::Bool(flag) => Ok(*flag),
+        ValueData::Text(text) if matches!(text.as_ref(), "true" | "false") => Ok(text.as_ref() == "true"),
         _ => Err(format!("`list` must contain only booleans, not {}", item.type_name())),
     };
     a.list(0)?.iter().map(flag).collect()
@@ -89,9 +89,9 @@ fn flags(a: &FunctionArguments<'_>) -> Result<Vec<bool>, String> {
 fn length(a: &FunctionArguments<'_>) -> FunctionResult {
     let value = a.value(0)?;
     Ok(Value::count(match value.data() {
-        Data::List(items) => items.len(),
-        Data::Object(members) => members.len(),
-        Data::Text(text) => text.graphemes(true).count(),
+        ValueData::List(items) => items.len(),
+        ValueData::Object(members) => members.len(),
+        ValueData::Text(text) => text.graphemes(true).count(),
         _ => return Err(a.wrong(0, "a list, an object or a string", value)),
     }))
 }
@@ -105,30 +105,30 @@ fn concat(a: &FunctionArguments<'_>) -> FunctionResult {
 }
 
 fn contains(a: &FunctionArguments<'_>) -> FunctionResult {
-    let wanted = a.value(1)?;
-    Ok(Value::bool(a.list(0)?.iter().any(|item| item.same(wanted))))
+    let needle = a.value(1)?;
+    Ok(Value::bool(a.list(0)?.iter().any(|item| item.same(needle))))
 }
 
 fn distinct(a: &FunctionArguments<'_>) -> FunctionResult {
-    let mut seen = BTreeSet::new();
-    let mut kept = Vec::new();
+    let mut unique_keys = BTreeSet::new();
+    let mut unique = Vec::new();
     for item in a.list(0)? {
         let is_new = match item.json() {
-            Some(json) => seen.insert(json.to_string()),
-            None => !kept.iter().any(|other: &Value| other.same(item)),
+            Some(json) => unique_keys.insert(json.to_string()),
+            None => !unique.iter().any(|other: &Value| other.same(item)),
         };
         if is_new {
-            kept.push(item.clone());
+            unique.push(item.clone());
         }
     }
-    Ok(Value::list(kept)?)
+    Ok(Value::list(unique)?)
 }
 
 /// The recursion is bounded, because values have a maximum depth.
 fn flatten(items: &[Value], flat: &mut Vec<Value>) {
     for item in items {
         match item.data() {
-            Data::List(inner) => flatten(inner, flat),
+            ValueData::List(inner) => flatten(inner, flat),
             _ => flat.push(item.clone()),
         }
     }
@@ -138,7 +138,7 @@ fn sort(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut texts = Vec::new();
     for item in a.list(0)? {
         match item.data() {
-            Data::Text(text) => texts.push((text.clone(), item.clone())),
+            ValueData::Text(text) => texts.push((text.clone(), item.clone())),
             _ => return Err(format!("`list` must contain only strings, not {}", item.type_name())),
         }
     }
@@ -194,8 +194,8 @@ fn lookup(a: &FunctionArguments<'_>) -> FunctionResult {
 }
 
 fn merge(a: &FunctionArguments<'_>) -> FunctionResult {
-    let objects: Vec<&Value> = a.from(0).iter().filter(|value| *value.data() != Data::Null).collect();
-    match objects.iter().find(|value| !matches!(value.data(), Data::Object(_))) {
+    let objects: Vec<&Value> = a.from(0).iter().filter(|value| *value.data() != ValueData::Null).collect();
+    match objects.iter().find(|value| !matches!(value.data(), ValueData::Object(_))) {
         Some(other) => Err(a.wrong(0, "an object", other)),
         None => merge_objects(&objects, a.function_name() == "deepmerge"),
     }
@@ -205,7 +205,7 @@ fn merge_objects(objects: &[&Value], is_deep: bool) -> FunctionResult {
     let mut merged: IndexMap<String, Value> = IndexMap::new();
     for (key, new) in objects.iter().flat_map(|object| object.ordered_members()) {
         let value = match merged.get(key) {
-            Some(old) if is_deep && matches!((old.data(), new.data()), (Data::Object(_), Data::Object(_))) => {
+            Some(old) if is_deep && matches!((old.data(), new.data()), (ValueData::Object(_), ValueData::Object(_))) => {
                 merge_objects(&[old, new], true)?.marked(old.own_marks()).marked(new.own_marks())
             }
             _ => new.clone(),
@@ -223,7 +223,7 @@ fn zipmap(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut members = IndexMap::new();
     for (key, value) in keys.iter().zip(values) {
         match key.data() {
-            Data::Text(key) => members.insert(key.to_string(), value.clone()),
+            ValueData::Text(key) => members.insert(key.to_string(), value.clone()),
             _ => return Err(format!("`keys` must contain only strings, not {}", key.type_name())),
         };
     }
@@ -238,7 +238,7 @@ mod tests {
 
     #[test]
     fn collection_functions_return_values() {
-        for (name, arguments, wanted) in [
+        for (name, arguments, expected) in [
             ("length", json!([[1, 2]]), json!(2)),
             ("length", json!([{"a": 1}]), json!(1)),
             ("length", json!(["e\u{301}a"]), json!(2)),
@@ -274,7 +274,7 @@ mod tests {
             ("anytrue", json!([[]]), json!(false)),
             ("anytrue", json!([[false, true]]), json!(true)),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(wanted), "{name} {arguments}");
+            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name} {arguments}");
         }
     }
 

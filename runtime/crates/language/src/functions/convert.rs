@@ -1,7 +1,7 @@
 //! Conversions between types.
 
 use super::function::{Function, FunctionArguments, FunctionResult, scalar_text};
-use crate::value::{Data, Value};
+use crate::value::{Value, ValueData};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("tostring", &["value"], "Converts a number or boolean to a string. Null stays null.", to_string),
@@ -21,7 +21,7 @@ fn to_string(a: &FunctionArguments<'_>) -> FunctionResult {
     let value = a.value(0)?;
     match scalar_text(value) {
         Some(text) => Ok(Value::text(text)?),
-        None if *value.data() == Data::Null => Ok(Value::null()),
+        None if *value.data() == ValueData::Null => Ok(Value::null()),
         None => Err(a.wrong(0, "a string, a number or a boolean", value)),
     }
 }
@@ -29,8 +29,8 @@ fn to_string(a: &FunctionArguments<'_>) -> FunctionResult {
 fn to_number(a: &FunctionArguments<'_>) -> FunctionResult {
     let value = a.value(0)?;
     match value.data() {
-        Data::Null | Data::Number(_) => Ok(value.clone()),
-        Data::Text(text) => {
+        ValueData::Null | ValueData::Number(_) => Ok(value.clone()),
+        ValueData::Text(text) => {
             let decimal = text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
             let number = text.parse().ok().filter(|_| decimal).ok_or("the string is not a number")?;
             Ok(Value::number(number)?)
@@ -42,8 +42,8 @@ fn to_number(a: &FunctionArguments<'_>) -> FunctionResult {
 fn to_bool(a: &FunctionArguments<'_>) -> FunctionResult {
     let value = a.value(0)?;
     match value.data() {
-        Data::Null | Data::Bool(_) => Ok(value.clone()),
-        Data::Text(text) => match text.as_ref() {
+        ValueData::Null | ValueData::Bool(_) => Ok(value.clone()),
+        ValueData::Text(text) => match text.as_ref() {
             "true" => Ok(Value::bool(true)),
             "false" => Ok(Value::bool(false)),
             _ => Err("the string is neither `true` nor `false`".to_owned()),
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn values_are_converted() {
-        for (name, arguments, wanted) in [
+        for (name, arguments, expected) in [
             ("tostring", json!([1.5]), json!("1.5")),
             ("tostring", json!([null]), json!(null)),
             ("tonumber", json!(["-1e3"]), json!(-1000)),
@@ -69,7 +69,7 @@ mod tests {
             ("tolist", json!([[1]]), json!([1])),
             ("tomap", json!([{"a": 1}]), json!({"a": 1})),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(wanted), "{name}");
+            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name}");
         }
     }
 

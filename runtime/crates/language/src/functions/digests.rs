@@ -12,7 +12,7 @@ use crate::value::Value;
 
 /// A text that represents bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Form {
+pub enum DigestFormat {
     Base64,
     Md5,
     Sha1,
@@ -22,7 +22,7 @@ pub enum Form {
     Base64Sha512,
 }
 
-impl Form {
+impl DigestFormat {
     /// Returns the text for these bytes. Digests are in hex, unless the name says otherwise.
     pub fn of(self, bytes: &[u8]) -> String {
         match self {
@@ -43,17 +43,21 @@ impl Form {
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("sha256", &["string"], "Returns the SHA-256 digest of the string's UTF-8 bytes, in hex.", |a| {
-        Form::Sha256.text(a.text(0)?)
+        DigestFormat::Sha256.text(a.text(0)?)
     }),
-    Function::new("sha512", &["string"], "Returns the SHA-512 digest, in hex.", |a| Form::Sha512.text(a.text(0)?)),
+    Function::new("sha512", &["string"], "Returns the SHA-512 digest, in hex.", |a| DigestFormat::Sha512.text(a.text(0)?)),
     Function::new("sha1", &["string"], "Returns the SHA-1 digest, in hex. It is not safe against forgery.", |a| {
-        Form::Sha1.text(a.text(0)?)
+        DigestFormat::Sha1.text(a.text(0)?)
     }),
     Function::new("md5", &["string"], "Returns the MD5 digest, in hex. It is not safe against forgery.", |a| {
-        Form::Md5.text(a.text(0)?)
+        DigestFormat::Md5.text(a.text(0)?)
     }),
-    Function::new("base64sha256", &["string"], "Returns the SHA-256 digest, as Base64.", |a| Form::Base64Sha256.text(a.text(0)?)),
-    Function::new("base64sha512", &["string"], "Returns the SHA-512 digest, as Base64.", |a| Form::Base64Sha512.text(a.text(0)?)),
+    Function::new("base64sha256", &["string"], "Returns the SHA-256 digest, as Base64.", |a| {
+        DigestFormat::Base64Sha256.text(a.text(0)?)
+    }),
+    Function::new("base64sha512", &["string"], "Returns the SHA-512 digest, as Base64.", |a| {
+        DigestFormat::Base64Sha512.text(a.text(0)?)
+    }),
     Function::new(
         "uuidv5",
         &["namespace", "name"],
@@ -100,7 +104,7 @@ mod tests {
 
     #[test]
     fn digests_are_known_values() {
-        for (name, arguments, wanted) in [
+        for (name, arguments, expected) in [
             ("sha256", json!([""]), "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"),
             ("sha1", json!(["test"]), "a94a8fe5ccb19ba61c4c0873d391e987982fbbd3"),
             ("md5", json!(["tada"]), "ce47d07243bb6eaf5e1322c81baf9bbf"),
@@ -108,7 +112,7 @@ mod tests {
             ("uuidv5", json!(["dns", "tada"]), "faa898db-9b9d-5b75-86a9-149e7bb8e3b8"),
             ("uuidv5", json!(["6ba7b810-9dad-11d1-80b4-00c04fd430c8", "tada"]), "faa898db-9b9d-5b75-86a9-149e7bb8e3b8"),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(json!(wanted)), "{name}");
+            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(json!(expected)), "{name}");
         }
         assert!(call("uuidv5", &[json!("x"), json!("y")]).is_err());
     }

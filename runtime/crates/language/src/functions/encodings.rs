@@ -15,7 +15,7 @@ use serde_json::ser::{PrettyFormatter, Serializer};
 
 use super::function::{Function, FunctionArguments, FunctionResult};
 use super::yaml;
-use crate::notation::Decoded;
+use crate::notation::DecodedValue;
 use crate::value::{MAX_WEIGHT, Value, ValueError};
 
 /// Maximum number of spaces with which `jsonencode` indents.
@@ -62,9 +62,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "Encodes the string as `UTF-8`, `UTF-16LE` or `UTF-16BE`, and the result as Base64.",
         |a| {
             let text = a.text(0)?;
-            let bytes = match Unicode::named(a.text(1)?)? {
-                Unicode::Utf8 => text.as_bytes().to_vec(),
-                Unicode::Utf16(bytes, _) => text.encode_utf16().flat_map(bytes).collect(),
+            let bytes = match UnicodeEncoding::named(a.text(1)?)? {
+                UnicodeEncoding::Utf8 => text.as_bytes().to_vec(),
+                UnicodeEncoding::Utf16(bytes, _) => text.encode_utf16().flat_map(bytes).collect(),
             };
             Ok(Value::text(STANDARD.encode(bytes))?)
         },
@@ -75,9 +75,9 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "Decodes Base64, and the result from `UTF-8`, `UTF-16LE` or `UTF-16BE`.",
         |a| {
             let bytes = from_base64(a.text(0)?)?;
-            match Unicode::named(a.text(1)?)? {
-                Unicode::Utf8 => text(bytes),
-                Unicode::Utf16(_, unit) => {
+            match UnicodeEncoding::named(a.text(1)?)? {
+                UnicodeEncoding::Utf8 => text(bytes),
+                UnicodeEncoding::Utf16(_, unit) => {
                     let (pairs, rest) = bytes.as_chunks();
                     let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
                     let decoded = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
@@ -100,13 +100,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
 ];
 
 /// A Unicode encoding.
-enum Unicode {
+enum UnicodeEncoding {
     Utf8,
     /// UTF-16 with the functions that write and read two bytes.
     Utf16(fn(u16) -> [u8; 2], fn([u8; 2]) -> u16),
 }
 
-impl Unicode {
+impl UnicodeEncoding {
     fn named(name: &str) -> Result<Self, String> {
         match name.to_ascii_uppercase().as_str() {
             "UTF-8" => Ok(Self::Utf8),
@@ -145,13 +145,13 @@ fn json_encode(a: &FunctionArguments<'_>) -> FunctionResult {
 
 fn json_decode(a: &FunctionArguments<'_>) -> FunctionResult {
     // The message of the parser can quote the text.
-    let Decoded(value) = serde_json::from_str(a.text(0)?)
+    let DecodedValue(value) = serde_json::from_str(a.text(0)?)
         .map_err(|error| format!("invalid JSON at line {}, column {}", error.line(), error.column()))?;
     Ok(value?)
 }
 
 fn yaml_decode(a: &FunctionArguments<'_>) -> FunctionResult {
-    let Decoded(value) = serde_saphyr::from_str(a.text(0)?).map_err(|error| match error.location() {
+    let DecodedValue(value) = serde_saphyr::from_str(a.text(0)?).map_err(|error| match error.location() {
         Some(location) => format!("invalid YAML at line {}, column {}", location.line(), location.column()),
         None => "invalid YAML".to_owned(),
     })?;
@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn values_are_encoded_and_decoded() {
-        for (name, arguments, wanted) in [
+        for (name, arguments, expected) in [
             ("jsonencode", json!([{"b": [1.0, null], "a": "<"}]), json!(r#"{"a":"<","b":[1,null]}"#)),
             ("jsonencode", json!([{"b": [1], "a": {}}, 2]), json!("{\n  \"a\": {},\n  \"b\": [\n    1\n  ]\n}")),
             ("jsondecode", json!([r#"{"a":[1]}"#]), json!({"a": [1]})),
@@ -211,7 +211,7 @@ mod tests {
             ("urlencode", json!(["a b:@é~"]), json!("a+b%3A%40%C3%A9~")),
             ("urldecode", json!(["a+b%3A%40%C3%A9~"]), json!("a b:@é~")),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(wanted), "{name}");
+            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name}");
         }
         let packed = call("base64gzip", &[json!("text")]).unwrap();
         assert_eq!(call("base64gunzip", &[packed]), Ok(json!("text")));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::function::{BoundedText, Function, FunctionArguments, FunctionResult, scalar_text};
-use crate::value::{Data, Value};
+use crate::value::{Value, ValueData};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("format", &["spec"], "Inserts the values into `spec`. Verbs: `%s` (string, number or boolean), `%q` (as JSON string), `%v` (as `%s`, else JSON), `%t`, \
@@ -23,7 +23,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
 const MAX_WIDTH: usize = 1024;
 
 #[derive(Debug, Default)]
-struct Directive {
+struct FormatDirective {
     left: bool,
     plus: bool,
     zero: bool,
@@ -34,13 +34,14 @@ struct Directive {
 }
 
 fn format_list(a: &FunctionArguments<'_>) -> FunctionResult {
-    let lists = a.from(1).iter().filter_map(|value| if let Data::List(items) = value.data() { Some(items.len()) } else { None });
+    let lists =
+        a.from(1).iter().filter_map(|value| if let ValueData::List(items) = value.data() { Some(items.len()) } else { None });
     let lengths: BTreeSet<usize> = lists.collect();
     if lengths.len() > 1 {
         return Err("the lists in `values` must have the same length".to_owned());
     }
     let row = |index: usize| {
-        let item = |value: &Value| if let Data::List(items) = value.data() { items[index].clone() } else { value.clone() };
+        let item = |value: &Value| if let ValueData::List(items) = value.data() { items[index].clone() } else { value.clone() };
         format(a.text(0)?, &a.from(1).iter().map(item).collect::<Vec<_>>())
     };
     let rows = (0..lengths.first().copied().unwrap_or(1)).map(row);
@@ -69,8 +70,8 @@ fn format(spec: &str, values: &[Value]) -> FunctionResult {
 }
 
 /// Parses the directive after a `%`. Returns it with the text that follows.
-fn parse(text: &str) -> Result<(Directive, &str), String> {
-    let mut directive = Directive::default();
+fn parse(text: &str) -> Result<(FormatDirective, &str), String> {
+    let mut directive = FormatDirective::default();
     let mut rest = text;
     while let Some(flag) = rest.chars().next().filter(|c| matches!(c, '-' | '+' | '0' | ' ')) {
         match flag {
@@ -104,8 +105,9 @@ fn number(rest: &mut &str) -> Result<Option<usize>, String> {
     }
 }
 
-fn write(directive: &Directive, value: &Value) -> Result<String, String> {
-    let wrong = |wanted: &str| Err(format!("`%{}` expects {wanted}, found {}", directive.verb.escape_debug(), value.type_name()));
+fn write(directive: &FormatDirective, value: &Value) -> Result<String, String> {
+    let wrong =
+        |expected: &str| Err(format!("`%{}` expects {expected}, found {}", directive.verb.escape_debug(), value.type_name()));
     let text = match directive.verb {
         's' | 'v' => match scalar_text(value) {
             Some(text) => text,
@@ -113,19 +115,19 @@ fn write(directive: &Directive, value: &Value) -> Result<String, String> {
             None => return wrong("a string, a number or a boolean"),
         },
         'q' => match value.data() {
-            Data::Text(_) => json(value)?,
+            ValueData::Text(_) => json(value)?,
             _ => return wrong("a string"),
         },
         't' => match value.data() {
-            Data::Bool(flag) => flag.to_string(),
+            ValueData::Bool(flag) => flag.to_string(),
             _ => return wrong("a boolean"),
         },
         'd' | 'x' | 'X' | 'o' | 'b' => match value.data() {
-            Data::Number(number) if number.fract() == 0.0 => whole(directive, *number as i64),
+            ValueData::Number(number) if number.fract() == 0.0 => whole(directive, *number as i64),
             _ => return wrong("a whole number"),
         },
         'f' | 'e' | 'g' => match value.data() {
-            Data::Number(number) => fraction(directive, *number),
+            ValueData::Number(number) => fraction(directive, *number),
             _ => return wrong("a number"),
         },
         verb => return Err(format!("unknown verb `%{}` in `spec`", verb.escape_debug())),
@@ -141,7 +143,7 @@ fn json(value: &Value) -> Result<String, String> {
     serde_jcs::to_string(&json).map_err(|_| "cannot convert the value to JSON".to_owned())
 }
 
-fn whole(directive: &Directive, number: i64) -> String {
+fn whole(directive: &FormatDirective, number: i64) -> String {
     let digits = match directive.verb {
         'x' => format!("{:x}", number.unsigned_abs()),
         'X' => format!("{:X}", number.unsigned_abs()),
@@ -152,7 +154,7 @@ fn whole(directive: &Directive, number: i64) -> String {
     signed(directive, number < 0, &digits)
 }
 
-fn fraction(directive: &Directive, number: f64) -> String {
+fn fraction(directive: &FormatDirective, number: f64) -> String {
     let magnitude = number.abs();
     let digits = match directive.verb {
         'f' => format!("{magnitude:.*}", directive.precision.unwrap_or(6)),
@@ -169,7 +171,7 @@ fn exponent(text: &str) -> String {
     format!("{mantissa}e{sign}{digits:0>2}")
 }
 
-fn signed(directive: &Directive, negative: bool, digits: &str) -> String {
+fn signed(directive: &FormatDirective, negative: bool, digits: &str) -> String {
     let sign = match () {
         () if negative => "-",
         () if directive.plus => "+",
@@ -180,7 +182,7 @@ fn signed(directive: &Directive, negative: bool, digits: &str) -> String {
     format!("{sign}{}{digits}", "0".repeat(zeros))
 }
 
-fn pad(directive: &Directive, text: String) -> String {
+fn pad(directive: &FormatDirective, text: String) -> String {
     let missing = directive.width.saturating_sub(text.chars().count());
     let spaces = " ".repeat(missing);
     if directive.left { text + &spaces } else { spaces + &text }
@@ -198,7 +200,7 @@ mod tests {
 
     #[test]
     fn verbs_write_values() {
-        for (arguments, wanted) in [
+        for (arguments, expected) in [
             (json!(["Hello, %s! %d%%", "Ann", 5]), "Hello, Ann! 5%"),
             (json!(["%q|%v|%t", "a\"b", [1, "x"], true]), "\"a\\\"b\"|[1,\"x\"]|true"),
             (json!(["%5d|%-5d|%05d|%+d|% d", 42, 42, -42, 42, 42]), "   42|42   |-0042|+42| 42"),
@@ -206,7 +208,7 @@ mod tests {
             (json!(["%f %.2f %8.3f %e %g", 1.5, 2.345, 7.1416, 1500, 0.25]), "1.500000 2.35    7.142 1.500000e+03 0.25"),
             (json!(["%.2s|%4s", "héllo", "é"]), "hé|   é"),
         ] {
-            assert_eq!(format(arguments.clone()), Ok(json!(wanted)), "{arguments}");
+            assert_eq!(format(arguments.clone()), Ok(json!(expected)), "{arguments}");
         }
     }
 
@@ -220,7 +222,7 @@ mod tests {
 
     #[test]
     fn misuse_is_refused() {
-        for (arguments, wanted) in [
+        for (arguments, expected) in [
             (json!(["%s"]), "more verbs"),
             (json!(["x", 1]), "fewer verbs"),
             (json!(["%d", "1"]), "`%d` expects a whole number, found a string"),
@@ -231,7 +233,7 @@ mod tests {
             (json!(["%99999999999d", 1]), "larger than 1024"),
         ] {
             let error = format(arguments).unwrap_err();
-            assert!(error.contains(wanted), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

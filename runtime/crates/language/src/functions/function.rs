@@ -2,8 +2,8 @@
 
 use runtime_model::node_query::NodeQuery;
 
-use super::digests::Form;
-use crate::value::{Data, MAX_WEIGHT, Value, ValueError};
+use super::digests::DigestFormat;
+use crate::value::{MAX_WEIGHT, Value, ValueData, ValueError};
 
 /// Result of a function: a value, or an error message that quotes no value.
 pub type FunctionResult = Result<Value, String>;
@@ -31,7 +31,7 @@ pub enum FunctionBody {
     /// Like `Pure`, but each call costs [`SLOW_STEPS`].
     Slow(fn(&FunctionArguments<'_>) -> FunctionResult),
     /// Implemented by the evaluator.
-    Special(Special),
+    Special(SpecialFunction),
 }
 
 /// Steps of evaluation that a slow function costs: it takes about 50 ms.
@@ -39,7 +39,7 @@ pub const SLOW_STEPS: u64 = 100_000;
 
 /// Functions that need more than the values of their arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Special {
+pub enum SpecialFunction {
     /// Returns the first argument that evaluates without an error.
     Try,
     /// Returns true if the argument evaluates without an error.
@@ -55,7 +55,7 @@ pub enum Special {
     /// Returns the text of a file.
     File,
     /// Returns the digest or another form of a file's bytes.
-    FileForm(Form),
+    FileForm(DigestFormat),
     /// Returns true if a file exists.
     FileExists,
     /// Returns the files that match a pattern.
@@ -70,11 +70,11 @@ pub enum Special {
     Query(NodeQuery),
 }
 
-impl Special {
+impl SpecialFunction {
     /// Returns true if only the controller can call the function, because it reads a file or parses a
     /// template.
     pub fn needs_controller(self) -> bool {
-        use Special::{File, FileExists, FileForm, FileSet, JinjaFile, TemplateFile, TemplateString};
+        use SpecialFunction::{File, FileExists, FileForm, FileSet, JinjaFile, TemplateFile, TemplateString};
         matches!(self, File | FileForm(_) | FileExists | FileSet | TemplateFile | TemplateString | JinjaFile)
     }
 }
@@ -115,7 +115,7 @@ impl Function {
         name: &'static str,
         parameters: &'static [&'static str],
         doc: &'static str,
-        special: Special,
+        special: SpecialFunction,
     ) -> Self {
         Self { name, parameters, required: parameters.len(), rest: None, doc, run: FunctionBody::Special(special) }
     }
@@ -133,11 +133,8 @@ impl Function {
     }
 
     /// Calls a function that needs only the values of its arguments, which must be known.
-    ///
-    /// # Errors
-    /// If their number or a value is wrong.
     pub fn apply(&'static self, values: &[Value]) -> FunctionResult {
-        self.check_count(values.len(), false).map_err(|wanted| format!("`{}` expects {wanted}", self.name))?;
+        self.check_count(values.len(), false).map_err(|expected| format!("`{}` expects {expected}", self.name))?;
         match self.run {
             FunctionBody::Pure(run) | FunctionBody::Pattern(run) | FunctionBody::Slow(run) => {
                 run(&FunctionArguments { function: self, values })
@@ -161,10 +158,10 @@ impl Function {
     ///
     /// # Errors
     /// The expected number, as text.
-    pub fn check_count(&self, given: usize, expand: bool) -> Result<(), String> {
+    pub fn check_count(&self, count: usize, expand: bool) -> Result<(), String> {
         let most = self.rest.map_or(self.parameters.len(), |_| usize::MAX);
-        let enough = given >= self.required || (expand && given > 0);
-        if enough && (given <= most || expand && given <= most.saturating_add(1)) {
+        let enough = count >= self.required || (expand && count > 0);
+        if enough && (count <= most || expand && count <= most.saturating_add(1)) {
             return Ok(());
         }
         let words = |count: usize| if count == 1 { "1 argument".to_owned() } else { format!("{count} arguments") };
@@ -205,20 +202,20 @@ impl<'a> FunctionArguments<'a> {
         self.function.parameters.get(index).copied().or(self.function.rest).unwrap_or("argument")
     }
 
-    pub(super) fn wrong(&self, index: usize, wanted: &str, value: &Value) -> String {
-        format!("`{}` must be {wanted}, not {}", self.name(index), value.type_name())
+    pub(super) fn wrong(&self, index: usize, expected: &str, value: &Value) -> String {
+        format!("`{}` must be {expected}, not {}", self.name(index), value.type_name())
     }
 
     pub(super) fn text(&self, index: usize) -> Result<&'a str, String> {
         match self.value(index)?.data() {
-            Data::Text(text) => Ok(text),
+            ValueData::Text(text) => Ok(text),
             _ => Err(self.wrong(index, "a string", self.value(index)?)),
         }
     }
 
     pub(super) fn number(&self, index: usize) -> Result<f64, String> {
         match self.value(index)?.data() {
-            Data::Number(number) => Ok(*number),
+            ValueData::Number(number) => Ok(*number),
             _ => Err(self.wrong(index, "a number", self.value(index)?)),
         }
     }
@@ -234,14 +231,14 @@ impl<'a> FunctionArguments<'a> {
 
     pub(super) fn list(&self, index: usize) -> Result<&'a [Value], String> {
         match self.value(index)?.data() {
-            Data::List(items) => Ok(items),
+            ValueData::List(items) => Ok(items),
             _ => Err(self.wrong(index, "a list", self.value(index)?)),
         }
     }
 
     pub(super) fn object(&self, index: usize) -> Result<&'a std::collections::BTreeMap<String, Value>, String> {
         match self.value(index)?.data() {
-            Data::Object(members) => Ok(members),
+            ValueData::Object(members) => Ok(members),
             _ => Err(self.wrong(index, "an object", self.value(index)?)),
         }
     }
@@ -259,9 +256,6 @@ pub struct BoundedText(String);
 
 impl BoundedText {
     /// Appends text.
-    ///
-    /// # Errors
-    /// If the result would be too large.
     pub fn push(&mut self, text: &str) -> Result<(), ValueError> {
         if (self.0.len() + text.len()) as u64 > MAX_WEIGHT {
             return Err(ValueError::TooLarge);
@@ -271,9 +265,6 @@ impl BoundedText {
     }
 
     /// Appends `text` several times.
-    ///
-    /// # Errors
-    /// If the result would be too large.
     pub fn repeat(&mut self, text: &str, times: usize) -> Result<(), ValueError> {
         if (text.len() as u64).saturating_mul(times as u64) > MAX_WEIGHT {
             return Err(ValueError::TooLarge);
@@ -282,9 +273,6 @@ impl BoundedText {
     }
 
     /// Converts the text to a value.
-    ///
-    /// # Errors
-    /// If it is too large.
     pub fn value(self) -> Result<Value, ValueError> {
         Value::text(self.0)
     }
@@ -293,9 +281,9 @@ impl BoundedText {
 /// Returns a scalar as templates write it, and `None` for null, lists and objects.
 pub fn scalar_text(value: &Value) -> Option<String> {
     match value.data() {
-        Data::Text(text) => Some(text.to_string()),
-        Data::Number(number) => Some(crate::number::to_text(*number)),
-        Data::Bool(flag) => Some(flag.to_string()),
+        ValueData::Text(text) => Some(text.to_string()),
+        ValueData::Number(number) => Some(crate::number::to_text(*number)),
+        ValueData::Bool(flag) => Some(flag.to_string()),
         _ => None,
     }
 }

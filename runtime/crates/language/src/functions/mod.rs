@@ -3,7 +3,7 @@
 //!
 //! Names and behaviour are those of Terraform. A function is pure: the same arguments give the
 //! same value on every machine. Functions that need more than the values of their arguments are
-//! [`Special`], and the evaluator implements them.
+//! [`SpecialFunction`], and the evaluator implements them.
 
 mod collections;
 mod convert;
@@ -22,7 +22,7 @@ mod times;
 mod versions;
 mod yaml;
 
-pub use function::{BoundedText, Function, FunctionBody, SLOW_STEPS, Special, scalar_text};
+pub use function::{BoundedText, Function, FunctionBody, SLOW_STEPS, SpecialFunction, scalar_text};
 pub use structure::{compares_members, inspected, may_skip_members};
 
 const TABLES: [&[Function]; 13] = [
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn argument_counts_are_checked() {
-        let count = |name: &str, given, expand| find(name).unwrap().check_count(given, expand);
+        let count = |name: &str, arguments, expand| find(name).unwrap().check_count(arguments, expand);
         assert_eq!(count("upper", 2, false), Err("1 argument".into()));
         assert_eq!(count("lookup", 1, false), Err("2 to 3 arguments".into()));
         assert_eq!(count("format", 0, false), Err("at least 1 argument".into()));

@@ -105,7 +105,10 @@ impl Network {
             IpAddr::V4(address) => (32, u128::from(u32::from(address))),
             IpAddr::V6(address) => (128, u128::from(address)),
         };
-        let length = length.parse().ok().filter(|given| *given <= bits && length.bytes().all(|byte| byte.is_ascii_digit()))?;
+        let length = length
+            .parse()
+            .ok()
+            .filter(|prefix_length| *prefix_length <= bits && length.bytes().all(|byte| byte.is_ascii_digit()))?;
         let network = Self { bits, start: address, length };
         Some(Self { start: address & !network.host_mask(), ..network })
     }
@@ -149,7 +152,7 @@ mod tests {
 
     #[test]
     fn networks_are_divided() {
-        for (name, arguments, wanted) in [
+        for (name, arguments, expected) in [
             ("cidrhost", json!(["192.168.1.0/24", 5]), json!("192.168.1.5")),
             ("cidrhost", json!(["192.168.1.0/24", -1]), json!("192.168.1.255")),
             ("cidrhost", json!(["fd00:fd12::/64", 34]), json!("fd00:fd12::22")),
@@ -167,7 +170,7 @@ mod tests {
             ("cidrcontains", json!(["192.168.1.0/24", "192.168.1.1"]), json!(true)),
             ("cidrcontains", json!(["192.168.1.0/24", "192.168.0.0/16"]), json!(false)),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(wanted), "{name} {arguments}");
+            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name} {arguments}");
         }
     }
 

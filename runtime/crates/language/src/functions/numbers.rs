@@ -1,7 +1,7 @@
 //! Functions on numbers.
 
 use super::function::{Function, FunctionArguments, FunctionResult};
-use crate::value::{Data, Value};
+use crate::value::{Value, ValueData};
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("min", &["number"], "Returns the smallest number.", |a| fold(a, f64::min)).rest("numbers"),
@@ -13,7 +13,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     }),
     Function::new("sum", &["list"], "Returns the sum of the numbers in the list.", |a| {
         let number = |item: &Value| match item.data() {
-            Data::Number(number) => Ok(*number),
+            ValueData::Number(number) => Ok(*number),
             _ => Err(format!("`list` must contain only numbers, not {}", item.type_name())),
         };
         let numbers = a.list(0)?.iter().map(number).collect::<Result<Vec<_>, _>>()?;
@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn numbers_are_compared_and_rounded() {
-        for (name, arguments, wanted) in [
+        for (name, arguments, expected) in [
             ("min", json!([3, 1.5, 2]), json!(1.5)),
             ("max", json!([3]), json!(3)),
             ("abs", json!([-2.5]), json!(2.5)),
@@ -82,7 +82,7 @@ mod tests {
             ("parseint", json!(["-FF", 16]), json!(-255)),
             ("parseint", json!(["aA", 62]), json!(656)),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(wanted), "{name}");
+            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name}");
         }
         for (name, arguments) in [
             ("sum", json!([[]])),

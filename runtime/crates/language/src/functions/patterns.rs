@@ -49,7 +49,7 @@ fn compile(pattern: &str) -> Result<Regex, String> {
     })
 }
 
-fn searched(text: &str) -> Result<&str, String> {
+fn check_searched_text(text: &str) -> Result<&str, String> {
     if text.len() > MAX_SEARCHED {
         return Err(format!("the string is longer than {} MiB, the limit for patterns", MAX_SEARCHED >> 20));
     }
@@ -63,7 +63,7 @@ fn replace(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut last = 0;
     match pattern {
         Some(pattern) => {
-            for groups in compile(pattern)?.captures_iter(searched(string)?) {
+            for groups in compile(pattern)?.captures_iter(check_searched_text(string)?) {
                 let whole = groups.get_match();
                 text.push(&string[last..whole.start()])?;
                 let mut expanded = String::new();
@@ -86,13 +86,13 @@ fn replace(a: &FunctionArguments<'_>) -> FunctionResult {
 
 fn first_match(a: &FunctionArguments<'_>) -> FunctionResult {
     let pattern = compile(a.text(0)?)?;
-    let groups = pattern.captures(searched(a.text(1)?)?).ok_or("the pattern does not match the string")?;
+    let groups = pattern.captures(check_searched_text(a.text(1)?)?).ok_or("the pattern does not match the string")?;
     match_value(&pattern, &groups)
 }
 
 fn all_matches(a: &FunctionArguments<'_>) -> FunctionResult {
     let pattern = compile(a.text(0)?)?;
-    let matches = pattern.captures_iter(searched(a.text(1)?)?).map(|groups| match_value(&pattern, &groups));
+    let matches = pattern.captures_iter(check_searched_text(a.text(1)?)?).map(|groups| match_value(&pattern, &groups));
     Ok(Value::list(matches.collect::<Result<_, _>>()?)?)
 }
 
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn patterns_match_and_replace() {
-        for (name, arguments, wanted) in [
+        for (name, arguments, expected) in [
             ("replace", json!(["1 + 2 + 3", "+", "-"]), json!("1 - 2 - 3")),
             ("replace", json!(["hello world", "/w.*d/", "all"]), json!("hello all")),
             ("replace", json!(["a-b", "/(\\w)-(\\w)/", "$2-$1"]), json!("b-a")),
@@ -131,16 +131,16 @@ mod tests {
             ("regexall", json!(["[a-z]+", "1a2bc"]), json!(["a", "bc"])),
             ("regexall", json!(["z", "a"]), json!([])),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(wanted), "{name} {arguments}");
+            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name} {arguments}");
         }
     }
 
     #[test]
     fn hostile_patterns_are_refused() {
-        let refused = |pattern: &str| call("regexall", &[json!(pattern), json!("a")]).unwrap_err();
-        assert_eq!(refused("((a{1000}){1000}){1000}"), "the pattern is too large");
-        assert_eq!(refused(&"a".repeat(5000)), "the pattern is longer than 4096 bytes");
-        assert_eq!(refused("(secret"), "the pattern is not a valid regular expression");
+        let error_of = |pattern: &str| call("regexall", &[json!(pattern), json!("a")]).unwrap_err();
+        assert_eq!(error_of("((a{1000}){1000}){1000}"), "the pattern is too large");
+        assert_eq!(error_of(&"a".repeat(5000)), "the pattern is longer than 4096 bytes");
+        assert_eq!(error_of("(secret"), "the pattern is not a valid regular expression");
         assert!(call("regex", &[json!("(a)(?P<n>b)"), json!("ab")]).unwrap_err().contains("mixes"));
         let huge = "a".repeat((1 << 20) + 1);
         assert!(call("regex", &[json!("a"), json!(huge)]).unwrap_err().contains("the limit for patterns"));

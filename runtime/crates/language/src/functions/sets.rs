@@ -3,26 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::function::{Function, FunctionArguments, FunctionResult};
-use crate::value::{Data, Value};
+use crate::value::{Value, ValueData};
 
 /// Maximum number of elements that `setproduct` returns.
 const MAX_PRODUCT: usize = 1 << 16;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::new("setunion", &["list"], "Returns the elements that any of the lists contains, without duplicates.", |a| {
-        let mut seen = BTreeSet::new();
-        select(a, |key| seen.insert(key))
+        let mut unique_keys = BTreeSet::new();
+        select(a, |key| unique_keys.insert(key))
     })
     .rest("lists"),
     Function::new("setintersection", &["list"], "Returns the elements that all lists contain, without duplicates.", |a| {
         let others: Vec<BTreeSet<String>> = (1..a.count()).map(|index| keys(a.list(index)?)).collect::<Result<_, String>>()?;
-        let mut seen = BTreeSet::new();
-        keep(a.list(0)?, |key| others.iter().all(|other| other.contains(&key)) && seen.insert(key))
+        let mut unique_keys = BTreeSet::new();
+        filter_by_key(a.list(0)?, |key| others.iter().all(|other| other.contains(&key)) && unique_keys.insert(key))
     })
     .rest("lists"),
     Function::new("setsubtract", &["list", "removed"], "Returns the elements that only the first list contains.", |a| {
         let mut removed = keys(a.list(1)?)?;
-        keep(a.list(0)?, |key| removed.insert(key))
+        filter_by_key(a.list(0)?, |key| removed.insert(key))
     }),
     Function::new(
         "setproduct",
@@ -77,24 +77,24 @@ fn keys(items: &[Value]) -> Result<BTreeSet<String>, String> {
     items.iter().map(key).collect()
 }
 
-/// Returns the elements whose key `is_kept`.
-fn keep(items: &[Value], mut is_kept: impl FnMut(String) -> bool) -> FunctionResult {
-    let mut kept = Vec::new();
+/// Returns the elements whose key `predicate`.
+fn filter_by_key(items: &[Value], mut predicate: impl FnMut(String) -> bool) -> FunctionResult {
+    let mut matching = Vec::new();
     for item in items {
-        if is_kept(key(item)?) {
-            kept.push(item.clone());
+        if predicate(key(item)?) {
+            matching.push(item.clone());
         }
     }
-    Ok(Value::list(kept)?)
+    Ok(Value::list(matching)?)
 }
 
 /// Like [`keep`], for the elements of all arguments.
-fn select(a: &FunctionArguments<'_>, is_kept: impl FnMut(String) -> bool) -> FunctionResult {
+fn select(a: &FunctionArguments<'_>, predicate: impl FnMut(String) -> bool) -> FunctionResult {
     let mut all = Vec::new();
     for index in 0..a.count() {
         all.extend_from_slice(a.list(index)?);
     }
-    keep(&all, is_kept)
+    filter_by_key(&all, predicate)
 }
 
 fn product(a: &FunctionArguments<'_>) -> FunctionResult {
@@ -113,11 +113,11 @@ fn product(a: &FunctionArguments<'_>) -> FunctionResult {
 fn transpose(a: &FunctionArguments<'_>) -> FunctionResult {
     let mut transposed: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     for (key, items) in a.object(0)? {
-        let Data::List(items) = items.data() else {
+        let ValueData::List(items) = items.data() else {
             return Err(format!("`object` must contain lists, not {}", items.type_name()));
         };
         for item in items.iter() {
-            let Data::Text(item) = item.data() else {
+            let ValueData::Text(item) = item.data() else {
                 return Err(format!("the lists in `object` must contain strings, not {}", item.type_name()));
             };
             transposed.entry(item.to_string()).or_default().push(Value::text(key.as_str())?);
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn lists_are_combined() {
-        for (name, arguments, wanted) in [
+        for (name, arguments, expected) in [
             ("setunion", json!([["a", "b"], ["b", "c"], ["d"]]), json!(["a", "b", "c", "d"])),
             ("setintersection", json!([["a", "b", "b"], ["b", "c"], ["b", "d"]]), json!(["b"])),
             ("setsubtract", json!([["a", "b", "c", "b"], ["a", "c"]]), json!(["b"])),
@@ -145,7 +145,7 @@ mod tests {
             ("matchkeys", json!([["a", "b", "c"], [1, 2, 1], [1]]), json!(["a", "c"])),
             ("transpose", json!([{"a": ["1", "2"], "b": ["2"]}]), json!({"1": ["a"], "2": ["a", "b"]})),
         ] {
-            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(wanted), "{name} {arguments}");
+            assert_eq!(call(name, arguments.as_array().unwrap()), Ok(expected), "{name} {arguments}");
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::value::{Data, Value};
+use crate::value::{Value, ValueData};
 
 /// Functions that read only the outermost level of all their arguments.
 const SHALLOW: [&str; 12] = [
@@ -51,18 +51,18 @@ pub fn compares_members(function: &str) -> bool {
 }
 
 fn is_present(value: &Value) -> bool {
-    !matches!(value.data(), Data::Deferred(_) | Data::Failed(_))
+    !matches!(value.data(), ValueData::Deferred(_) | ValueData::Failed(_))
 }
 
 fn elements(value: &Value) -> &[Value] {
-    if let Data::List(items) = value.data() { items } else { &[] }
+    if let ValueData::List(items) = value.data() { items } else { &[] }
 }
 
 /// Adds the lists in `list`, at any depth. Returns `None` if an element may turn out to be one.
 fn add_lists<'v>(list: &'v Value, parts: &mut Vec<&'v Value>) -> Option<()> {
     for item in elements(list) {
         is_present(item).then_some(())?;
-        parts.extend(matches!(item.data(), Data::List(_)).then_some(item));
+        parts.extend(matches!(item.data(), ValueData::List(_)).then_some(item));
         add_lists(item, parts)?;
     }
     Some(())
@@ -75,7 +75,7 @@ fn may_merge_unknown(objects: &[&Value]) -> bool {
         by_key
             .entry(key)
             .or_default()
-            .extend((!is_present(member) || matches!(member.data(), Data::Object(_))).then_some(member));
+            .extend((!is_present(member) || matches!(member.data(), ValueData::Object(_))).then_some(member));
     }
     by_key
         .values()

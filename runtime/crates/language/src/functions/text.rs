@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn strings_are_changed() {
-        for (name, arguments, wanted) in [
+        for (name, arguments, expected) in [
             ("upper", json!(["straße"]), json!("STRASSE")),
             ("lower", json!(["ÄB"]), json!("äb")),
             ("title", json!(["hello wide-world it's"]), json!("Hello Wide-World It's")),
@@ -169,7 +169,7 @@ mod tests {
             ("dirname", json!(["motd"]), json!(".")),
         ] {
             let arguments = arguments.as_array().unwrap();
-            assert_eq!(call(name, arguments), Ok(wanted), "{name} {arguments:?}");
+            assert_eq!(call(name, arguments), Ok(expected), "{name} {arguments:?}");
         }
     }
 

@@ -27,20 +27,20 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "Writes a time: `formatdate(\"DD MMM YYYY hh:mm ZZZ\", \"2018-01-04T23:12:01Z\")` is `04 Jan 2018 23:12 UTC`. Letters stand for \
          year `YYYY`, month `MMMM`, `MMM`, `MM`, day `DD`, weekday `EEEE`, `EEE`, hour `hh`, with AM and PM `HH` and `AA`, minute `mm`, \
          second `ss` and zone `ZZZZZ`, `ZZZZ`, `ZZZ`, `Z`. A single letter omits the leading zero. Text between `'` stays as it is.",
-        |a| Moment::of(a, 1)?.write(a.text(0)?),
+        |a| OffsetTime::of(a, 1)?.write(a.text(0)?),
     ),
     Function::new("timeadd", &["time", "duration"], "Adds a duration, such as `1h30m` or `-10s`, to a time.", |a| {
-        let (moment, failed) = (Moment::of(a, 0)?, "the result is beyond the year 9999");
+        let (moment, failed) = (OffsetTime::of(a, 0)?, "the result is beyond the year 9999");
         let duration = if a.text(1)? == "0" { "0s" } else { a.text(1)? };
         let duration: SignedDuration = duration.parse().map_err(|_| "`duration` must be a duration such as `1h30m` or `-10s`")?;
         let time = moment.timestamp.checked_add(duration).map_err(|_| failed)?;
-        Moment { timestamp: time, local: moment.offset.to_datetime(time), ..moment }.write(RFC_3339)
+        OffsetTime { timestamp: time, local: moment.offset.to_datetime(time), ..moment }.write(RFC_3339)
     }),
     Function::new(
         "timecmp",
         &["time", "other"],
         "Returns -1 if the first time is earlier, 0 if both are equal, and 1 otherwise.",
-        |a| sign(Moment::of(a, 0)?.timestamp.cmp(&Moment::of(a, 1)?.timestamp)),
+        |a| sign(OffsetTime::of(a, 0)?.timestamp.cmp(&OffsetTime::of(a, 1)?.timestamp)),
     ),
 ];
 
@@ -51,13 +51,13 @@ pub(super) fn sign(ordering: Ordering) -> FunctionResult {
 
 /// A point in time, with the offset of its time zone.
 #[derive(Clone, Copy)]
-struct Moment {
+struct OffsetTime {
     timestamp: Timestamp,
     local: DateTime,
     offset: Offset,
 }
 
-impl Moment {
+impl OffsetTime {
     fn of(a: &FunctionArguments<'_>, index: usize) -> Result<Self, String> {
         let wrong = || format!("`{}` must be a time such as `2018-01-04T23:12:01Z`", a.name(index));
         Self::parse(a.text(index)?).ok_or_else(wrong)
@@ -153,13 +153,13 @@ mod tests {
 
     #[test]
     fn times_are_written() {
-        for (spec, time, wanted) in [
+        for (spec, time, expected) in [
             ("DD MMM YYYY hh:mm ZZZ", "2018-01-04T23:12:01Z", "04 Jan 2018 23:12 UTC"),
             ("EEEE, D-M-YY H aa", "2018-01-04T00:12:01Z", "Thursday, 4-1-18 12 am"),
             ("EEE HH:m:s AA ZZZZZ ZZZZ Z", "2018-12-02T13:02:01-07:30", "Sun 01:2:1 PM -07:30 -0730 -07:30"),
             ("'Week' h 'o''clock'", "2018-01-04T05:12:01+01:00", "Week 5 o'clock"),
         ] {
-            assert_eq!(call("formatdate", &[json!(spec), json!(time)]), Ok(json!(wanted)), "{spec}");
+            assert_eq!(call("formatdate", &[json!(spec), json!(time)]), Ok(json!(expected)), "{spec}");
         }
         for (spec, time) in
             [("x", "2018-01-04T23:12:01Z"), ("MMMMM", "2018-01-04T23:12:01Z"), ("'", "2018-01-04T23:12:01Z"), ("D", "2018")]
@@ -170,12 +170,12 @@ mod tests {
 
     #[test]
     fn durations_are_added() {
-        for (time, duration, wanted) in [
+        for (time, duration, expected) in [
             ("2017-11-22T00:00:00Z", "1s", "2017-11-22T00:00:01Z"),
             ("2017-11-22T00:00:00Z", "-10m", "2017-11-21T23:50:00Z"),
             ("2017-12-31T23:00:00+01:00", "1h30m", "2018-01-01T00:30:00+01:00"),
         ] {
-            assert_eq!(call("timeadd", &[json!(time), json!(duration)]), Ok(json!(wanted)), "{time} {duration}");
+            assert_eq!(call("timeadd", &[json!(time), json!(duration)]), Ok(json!(expected)), "{time} {duration}");
         }
         assert!(call("timeadd", &[json!("2017-11-22T00:00:00Z"), json!("soon")]).is_err());
     }

@@ -5,7 +5,7 @@ use serde_json::Value as Json;
 /// Returns the YAML document of a value.
 pub(super) fn encode(value: &Json) -> String {
     let mut text = String::new();
-    write(value, 0, Place::Line, &mut text);
+    write(value, 0, YamlPosition::Line, &mut text);
     if matches!(value, Json::Null | Json::Bool(_) | Json::Number(_)) {
         text.push_str("...\n");
     }
@@ -14,7 +14,7 @@ pub(super) fn encode(value: &Json) -> String {
 
 /// Place where a value starts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum YamlPosition {
     /// At the start of a line.
     Line,
     /// After `key:`.
@@ -24,24 +24,24 @@ enum Place {
 }
 
 /// Writes a value that belongs to a collection with this indentation.
-fn write(value: &Json, indent: usize, place: Place, text: &mut String) {
-    let space = if place == Place::Line { "" } else { " " };
+fn write(value: &Json, indent: usize, place: YamlPosition, text: &mut String) {
+    let space = if place == YamlPosition::Line { "" } else { " " };
     match value {
         Json::Array(items) if !items.is_empty() => {
             // The first item of a list within a list follows its `-`.
-            let mut start = if place == Place::Key { "\n" } else { space };
+            let mut start = if place == YamlPosition::Key { "\n" } else { space };
             for item in items {
                 text.push_str(start);
                 if start != " " {
                     text.push_str(&" ".repeat(indent));
                 }
                 text.push('-');
-                write(item, indent + 2, Place::Item, text);
+                write(item, indent + 2, YamlPosition::Item, text);
                 start = "";
             }
         }
         Json::Object(members) if !members.is_empty() => {
-            let mut start = if place == Place::Key { "\n" } else { space };
+            let mut start = if place == YamlPosition::Key { "\n" } else { space };
             for (key, member) in members {
                 text.push_str(start);
                 if start != " " {
@@ -49,7 +49,7 @@ fn write(value: &Json, indent: usize, place: Place, text: &mut String) {
                 }
                 text.push_str(&format!("{}:", Json::from(key.as_str())));
                 let inner = if matches!(member, Json::Array(_)) { indent } else { indent + 2 };
-                write(member, inner, Place::Key, text);
+                write(member, inner, YamlPosition::Key, text);
                 start = "";
             }
         }

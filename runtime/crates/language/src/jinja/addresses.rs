@@ -6,19 +6,19 @@ use super::object::{JinjaArguments, JinjaResult, JinjaValue};
 
 pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [query] = arguments.bind(["query"])?;
-    let one = |item: &JinjaValue| of_one(name, item, query.or("").text()?);
+    let one = |item: &JinjaValue| apply_to_address(name, item, query.or("").text()?);
     if !input.is_list() {
         return one(input);
     }
-    let mut kept = Vec::new();
+    let mut results = Vec::new();
     for item in input.items()? {
         let result = one(&item)?;
-        kept.extend((name == "ipwrap" || result.is_true()?).then_some(result));
+        results.extend((name == "ipwrap" || result.is_true()?).then_some(result));
     }
-    Ok(kept.into())
+    Ok(results.into())
 }
 
-fn of_one(name: &str, input: &JinjaValue, query: &str) -> JinjaResult {
+fn apply_to_address(name: &str, input: &JinjaValue, query: &str) -> JinjaResult {
     let text = input.text()?;
     let (address, length) = text.split_once('/').map_or((text, None), |(address, length)| (address, Some(length)));
     let Ok(address) = address.parse::<IpAddr>() else {
@@ -37,7 +37,7 @@ fn of_one(name: &str, input: &JinjaValue, query: &str) -> JinjaResult {
     let prefix = length.map_or(Some(bits), |length| length.parse::<u32>().ok().filter(|length| *length <= bits));
     let prefix = prefix.ok_or("this form of a prefix is not supported")?;
     let host_mask = u128::MAX.checked_shr(128 - (bits - prefix)).unwrap_or(0);
-    let shown = |value: u128| {
+    let format_address = |value: u128| {
         if bits == 32 { Ipv4Addr::from_bits(value as u32).to_string() } else { Ipv6Addr::from_bits(value).to_string() }
     };
     let suffix = length.map(|length| format!("/{length}")).unwrap_or_default();
@@ -53,11 +53,11 @@ fn of_one(name: &str, input: &JinjaValue, query: &str) -> JinjaResult {
         (_, "net") if is_network => format!("{address}/{prefix}").into(),
         (_, "host") if !(is_network && is_large) => format!("{address}/{prefix}").into(),
         (_, "net" | "host") => JinjaValue::None,
-        (_, "network") => shown(value & !host_mask).into(),
-        (_, "netmask") => shown(!host_mask).into(),
-        (_, "broadcast") if is_large => shown(value | host_mask).into(),
+        (_, "network") => format_address(value & !host_mask).into(),
+        (_, "netmask") => format_address(!host_mask).into(),
+        (_, "broadcast") if is_large => format_address(value | host_mask).into(),
         (_, "prefix") => i64::from(prefix).into(),
-        (_, "subnet" | "network/prefix") => format!("{}/{prefix}", shown(value & !host_mask)).into(),
+        (_, "subnet" | "network/prefix") => format!("{}/{prefix}", format_address(value & !host_mask)).into(),
         _ => return Err(format!("the query `{query}` is not supported")),
     })
 }

@@ -80,8 +80,8 @@ pub(super) fn to_json(name: &str, input: &JinjaValue, arguments: &JinjaArguments
         return Err("name the arguments".to_owned());
     }
     let [indent, sorts_keys, is_ascii, separators] = arguments.bind(["indent", "sort_keys", "ensure_ascii", "separators"])?;
-    let indent = if name == "to_nice_json" { indent.or(4_i64) } else { indent }.given().map(JinjaValue::count).transpose()?;
-    let (comma, colon) = match separators.given() {
+    let indent = if name == "to_nice_json" { indent.or(4_i64) } else { indent }.non_null().map(JinjaValue::count).transpose()?;
+    let (comma, colon) = match separators.non_null() {
         _ if name == "to_nice_json" => (",".to_owned(), ": ".to_owned()),
         Some(pair) => (pair.member(&0_i64.into())?.string()?, pair.member(&1_i64.into())?.string()?),
         None => (if indent.is_some() { "," } else { ", " }.to_owned(), ": ".to_owned()),
@@ -184,12 +184,12 @@ pub(super) fn to_yaml(is_nice: bool, input: &JinjaValue, arguments: &JinjaArgume
         _ => return Err("name the arguments".to_owned()),
     };
     let events = vec![Event::stream_start(Encoding::Utf8), Event::document_start(None, &[], !has_start.flag()?)];
-    let is_flow = is_flow.given().map(JinjaValue::is_true).transpose()?;
+    let is_flow = is_flow.non_null().map(JinjaValue::is_true).transpose()?;
     let mut writer = YamlWriter { events, is_flow, sorts_keys: sorts_keys.or(true).is_true()?, written: Vec::new() };
     writer.write(input)?;
     writer.events.extend([Event::document_end(!has_end.flag()?), Event::stream_end()]);
     let number = |option: &JinjaValue| {
-        Ok::<_, String>(i32::try_from(option.given().map_or(Ok(0), JinjaValue::integer)?).unwrap_or(i32::MAX))
+        Ok::<_, String>(i32::try_from(option.non_null().map_or(Ok(0), JinjaValue::integer)?).unwrap_or(i32::MAX))
     };
     let mut bytes = Vec::new();
     let mut emitter = Emitter::new();

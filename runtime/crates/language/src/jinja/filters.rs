@@ -19,11 +19,11 @@ pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) 
     let result = match name {
         "default" | "d" => {
             let [default, replaces_false] = arguments.bind(["default_value", "boolean"])?;
-            let is_given = !arguments.positional.is_empty() || default.is_defined();
+            let has_default = !arguments.positional.is_empty() || default.is_defined();
             let is_replaced = !input.is_defined() || replaces_false.flag()? && !input.is_true()?;
             return Ok(if !is_replaced {
                 input.clone()
-            } else if is_given {
+            } else if has_default {
                 default
             } else {
                 "".into()
@@ -34,7 +34,7 @@ pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) 
         // An undefined value passes through all other filters, so that a later `default` can replace it.
         _ if !input.is_defined() => Ok(input.clone()),
         "ternary" => {
-            arguments.bind(["true_val", "false_val", "none_val"]).and_then(|[yes, no, none]| match (input, none.given()) {
+            arguments.bind(["true_val", "false_val", "none_val"]).and_then(|[yes, no, none]| match (input, none.non_null()) {
                 (JinjaValue::None, Some(none)) => Ok(none.clone()),
                 _ => Ok(if input.is_true()? { yes } else { no }),
             })
@@ -68,7 +68,7 @@ fn on_value(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> Jinja
         "regex_search" => patterns::search(input, arguments),
         "regex_findall" => patterns::list_matches(input, arguments),
         "ipaddr" | "ipv4" | "ipv6" | "ipwrap" => addresses::apply(name, input, arguments),
-        "quote" => arguments.none(quote(&input.given().map_or(Ok(String::new()), JinjaValue::string)?)),
+        "quote" => arguments.none(quote(&input.non_null().map_or(Ok(String::new()), JinjaValue::string)?)),
         "path_join" if input.is_list() => {
             let join = |path: String, part: &JinjaValue| match part.text()? {
                 part if part.starts_with('/') || path.is_empty() => Ok::<_, String>(part.to_owned()),

@@ -67,7 +67,7 @@ pub(super) fn braces(format: &str, arguments: &JinjaArguments) -> JinjaResult<St
             (_, "") => next.next().and_then(|index: usize| arguments.positional.get(index)),
             (_, name) => match name.parse::<usize>() {
                 Ok(index) => arguments.positional.get(index),
-                Err(_) => arguments.named.iter().find(|(given, _)| given == name).map(|(_, value)| value),
+                Err(_) => arguments.named.iter().find(|(keyword, _)| keyword == name).map(|(_, value)| value),
             },
         };
         let value = match value.ok_or("a field has no argument")? {

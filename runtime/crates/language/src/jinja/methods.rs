@@ -132,7 +132,7 @@ pub(super) fn capitalise(text: &str, ends_word: fn(char) -> bool) -> String {
 fn split(text: &str, is_from_end: bool, arguments: &JinjaArguments) -> JinjaResult {
     let [separator, limit] = arguments.bind(["sep", "maxsplit"])?;
     let parts = usize::try_from(limit.or(-1_i64).integer()?).map_or(usize::MAX, |limit| limit + 1);
-    Ok(match (separator.given().map(JinjaValue::text).transpose()?, is_from_end) {
+    Ok(match (separator.non_null().map(JinjaValue::text).transpose()?, is_from_end) {
         (Some(""), _) => return Err("the separator is empty".to_owned()),
         (Some(separator), false) => text.splitn(parts, separator).collect(),
         (Some(separator), true) => text.rsplitn(parts, separator).collect::<Vec<_>>().into_iter().rev().collect(),
@@ -168,14 +168,14 @@ pub(super) fn of_text(text: &str, name: &str, arguments: &JinjaArguments) -> Jin
         "format" => formats::braces(text, arguments).map(JinjaValue::from),
         "strip" | "lstrip" | "rstrip" => {
             let [characters] = arguments.bind(["chars"])?;
-            let characters = characters.given().map(JinjaValue::text).transpose()?;
+            let characters = characters.non_null().map(JinjaValue::text).transpose()?;
             let is_stripped = |c: char| characters.map_or(is_space(c), |characters| characters.contains(c));
             let text = if name == "rstrip" { text } else { text.trim_start_matches(is_stripped) };
             Ok(if name == "lstrip" { text } else { text.trim_end_matches(is_stripped) }.into())
         }
         "replace" => {
             let [old, new, count] = arguments.bind(["old", "new", "count"])?;
-            let count = count.given().map_or(Ok(-1), JinjaValue::integer)?;
+            let count = count.non_null().map_or(Ok(-1), JinjaValue::integer)?;
             Ok(text.replacen(old.text()?, new.text()?, usize::try_from(count).unwrap_or(usize::MAX)).into())
         }
         "ljust" | "rjust" | "center" | "zfill" => {

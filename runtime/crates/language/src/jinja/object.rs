@@ -130,7 +130,7 @@ impl JinjaValue {
     }
 
     /// Returns `None` for an argument that is omitted or `None`.
-    pub(super) fn given(&self) -> Option<&Self> {
+    pub(super) fn non_null(&self) -> Option<&Self> {
         (!matches!(self, Self::Undefined(_) | Self::None)).then_some(self)
     }
 
@@ -329,9 +329,9 @@ fn first_difference(left: &JinjaValue, right: &JinjaValue) -> JinjaResult<Option
     Ok(None)
 }
 
-/// Returns the index of the first element that equals `wanted`.
-pub(super) fn position(items: &[JinjaValue], wanted: &JinjaValue) -> JinjaResult<Option<usize>> {
-    let matches = |(index, item): (usize, &JinjaValue)| item.equals(wanted).map(|is_equal| is_equal.then_some(index)).transpose();
+/// Returns the index of the first element that equals `needle`.
+pub(super) fn position(items: &[JinjaValue], needle: &JinjaValue) -> JinjaResult<Option<usize>> {
+    let matches = |(index, item): (usize, &JinjaValue)| item.equals(needle).map(|is_equal| is_equal.then_some(index)).transpose();
     items.iter().enumerate().find_map(matches).transpose()
 }
 

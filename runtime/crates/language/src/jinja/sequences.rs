@@ -36,14 +36,14 @@ pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) 
         },
         "flatten" => |_, input, arguments| {
             let [levels, skips_nulls] = arguments.bind(["levels", "skip_nulls"])?;
-            let levels = levels.given().map_or(Ok(usize::MAX), JinjaValue::count)?;
+            let levels = levels.non_null().map_or(Ok(usize::MAX), JinjaValue::count)?;
             flatten(input, levels, skips_nulls.or(true).is_true()?).map(JinjaValue::from)
         },
         "combine" => combine,
         "dict2items" | "items2dict" => convert_pairs,
         "extract" => |_, key, arguments| {
             let [container, more] = arguments.bind(["container", "morekeys"])?;
-            let more = if more.is_list() { more.items()? } else { more.given().cloned().into_iter().collect() };
+            let more = if more.is_list() { more.items()? } else { more.non_null().cloned().into_iter().collect() };
             more.iter().try_fold(container.member(key)?, |object, key| object.member(key))
         },
         _ => return None,
@@ -53,7 +53,7 @@ pub(super) fn apply(name: &str, input: &JinjaValue, arguments: &JinjaArguments) 
 
 /// Returns the member at a path such as `a.0.b`, or the item itself without a path.
 fn at(item: &JinjaValue, path: &JinjaValue) -> JinjaResult {
-    let Some(path) = path.given() else { return Ok(item.clone()) };
+    let Some(path) = path.non_null() else { return Ok(item.clone()) };
     let step = |object: JinjaValue, name: &str| match name.parse::<usize>() {
         Ok(index) => object.member(&index.into()),
         Err(_) => object.member(&name.into()),
@@ -128,21 +128,21 @@ fn group_by(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRes
 
 /// Returns the first item for each key.
 fn distinct(items: Vec<JinjaValue>, key: impl Fn(&JinjaValue) -> JinjaResult) -> JinjaResult {
-    let (mut keys, mut kept) = (Vec::new(), Vec::new());
+    let (mut keys, mut retained) = (Vec::new(), Vec::new());
     for item in items {
         let key = key(&item)?;
         if position(&keys, &key)?.is_none() {
             keys.push(key);
-            kept.push(item);
+            retained.push(item);
         }
     }
-    Ok(kept.into())
+    Ok(retained.into())
 }
 
 fn unique(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [is_case_sensitive, path] = arguments.bind(["case_sensitive", "attribute"])?;
     // With a list or dictionary among the items, Ansible compares strings exactly.
-    let is_exact = path.given().is_none() && input.items()?.iter().any(|item| item.hash_key().is_err());
+    let is_exact = path.non_null().is_none() && input.items()?.iter().any(|item| item.hash_key().is_err());
     let is_case_sensitive = if is_exact { true.into() } else { is_case_sensitive };
     distinct(input.items()?, |item| sort_key(at(item, &path)?, &is_case_sensitive))
 }
@@ -151,17 +151,17 @@ fn unique(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResul
 fn set_operation(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [other] = arguments.bind(["b"])?;
     let (left, right) = (input.items()?, other.items()?);
-    let mut kept = Vec::new();
+    let mut retained = Vec::new();
     for item in left.iter().chain(&right) {
-        let is_kept = match (name, position(&left, item)?.is_some(), position(&right, item)?.is_some()) {
+        let is_included = match (name, position(&left, item)?.is_some(), position(&right, item)?.is_some()) {
             ("intersect", in_left, in_right) => in_left && in_right,
             ("difference", _, in_right) => !in_right,
             ("symmetric_difference", in_left, in_right) => in_left != in_right,
             _ => true,
         };
-        kept.extend(is_kept.then(|| item.clone()));
+        retained.extend(is_included.then(|| item.clone()));
     }
-    distinct(kept, |item| Ok(item.clone()))
+    distinct(retained, |item| Ok(item.clone()))
 }
 
 fn sum(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
@@ -182,7 +182,7 @@ fn map(_: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
     let [path, default] = arguments.bind(["attribute", "default"])?;
     items
         .iter()
-        .map(|item| at(item, &path).map(|value| default.given().map_or(value.clone(), |default| value.or(default.clone()))))
+        .map(|item| at(item, &path).map(|value| default.non_null().map_or(value.clone(), |default| value.or(default.clone()))))
         .collect()
 }
 
@@ -191,14 +191,14 @@ fn select(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaRe
         true => arguments.split_first().ok_or("expected the name of an attribute")?,
         false => (&JinjaValue::None, arguments.clone()),
     };
-    let (test, mut kept) = (arguments.split_first(), Vec::new());
+    let (test, mut retained) = (arguments.split_first(), Vec::new());
     for item in items_or_none(input)? {
         let value = at(&item, path)?;
         let passes =
             test.as_ref().map_or_else(|| value.is_true(), |(test, rest)| predicates::test(test.text()?, &value, rest))?;
-        kept.extend((passes == name.starts_with("select")).then_some(item));
+        retained.extend((passes == name.starts_with("select")).then_some(item));
     }
-    Ok(kept.into())
+    Ok(retained.into())
 }
 
 fn zip(name: &str, input: &JinjaValue, arguments: &JinjaArguments) -> JinjaResult {
@@ -245,15 +245,15 @@ fn merge(low: &JinjaValue, high: &JinjaValue, is_recursive: bool, lists: &str) -
         let value = match (merged.get(&key)?, &new) {
             (Some(old @ JinjaValue::Dict(_)), JinjaValue::Dict(_)) if is_recursive => merge(&old, &new, true, lists)?,
             (Some(old @ JinjaValue::List(_)), JinjaValue::List(_)) => {
-                let mut kept = Vec::new();
+                let mut retained = Vec::new();
                 for item in old.items()? {
-                    kept.extend((!lists.ends_with("_rp") || !new.contains(&item)?).then_some(item));
+                    retained.extend((!lists.ends_with("_rp") || !new.contains(&item)?).then_some(item));
                 }
                 match lists {
                     "replace" => new,
                     "keep" => old,
-                    "append" | "append_rp" => [kept, new.items()?].concat().into(),
-                    "prepend" | "prepend_rp" => [new.items()?, kept].concat().into(),
+                    "append" | "append_rp" => [retained, new.items()?].concat().into(),
+                    "prepend" | "prepend_rp" => [new.items()?, retained].concat().into(),
                     _ => return Err("unknown value of `list_merge`".to_owned()),
                 }
             }

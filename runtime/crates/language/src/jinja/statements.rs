@@ -8,7 +8,7 @@ use minijinja::machinery::Span;
 use minijinja::machinery::ast::{self, Expr, Stmt};
 
 use super::object::{Dict, JinjaArguments, JinjaResult, JinjaValue};
-use super::{FUEL, Parsed};
+use super::{FUEL, ParsedTemplate};
 
 /// Maximum number of macros and templates that are running at once.
 const MAX_CALL_DEPTH: usize = 64;
@@ -44,7 +44,7 @@ enum Callable<'t> {
 
 /// Inheritance of the running template.
 #[derive(Default)]
-struct Layout<'t> {
+struct TemplateInheritance<'t> {
     blocks: Vec<(&'t str, &'t ast::Block<'t>)>,
     parent: Option<String>,
     top_level: Rc<JinjaScope>,
@@ -52,10 +52,10 @@ struct Layout<'t> {
 
 pub(super) struct Interpreter<'t> {
     /// Templates by name. The first one has the empty name.
-    templates: &'t BTreeMap<&'t str, Option<Parsed<'t>>>,
+    templates: &'t BTreeMap<&'t str, Option<ParsedTemplate<'t>>>,
     variables: Rc<JinjaScope>,
     callables: Vec<Callable<'t>>,
-    layout: Layout<'t>,
+    layout: TemplateInheritance<'t>,
     /// Printed values.
     output: Vec<JinjaValue>,
     call_depth: usize,
@@ -69,10 +69,10 @@ pub(super) struct Interpreter<'t> {
 }
 
 impl<'t> Interpreter<'t> {
-    pub(super) fn new(templates: &'t BTreeMap<&'t str, Option<Parsed<'t>>>, given: JinjaValue) -> Self {
+    pub(super) fn new(templates: &'t BTreeMap<&'t str, Option<ParsedTemplate<'t>>>, template_variables: JinjaValue) -> Self {
         let variables = Rc::new(JinjaScope::default());
         variables.set("ansible_managed", "Ansible managed".into());
-        for (name, value) in given.dict().unwrap_or_default().pairs() {
+        for (name, value) in template_variables.dict().unwrap_or_default().pairs() {
             variables.set(name.text().unwrap_or_default(), value);
         }
         let (callables, layout, output, literals) = Default::default();
@@ -164,7 +164,7 @@ impl<'t> Interpreter<'t> {
 
     /// Runs a template, and then those that it extends.
     fn run_template(&mut self, name: &str, scope: &Rc<JinjaScope>) -> JinjaResult<()> {
-        let layout = Layout { blocks: Vec::new(), parent: Some(name.to_owned()), top_level: Rc::clone(scope) };
+        let layout = TemplateInheritance { blocks: Vec::new(), parent: Some(name.to_owned()), top_level: Rc::clone(scope) };
         let outer = std::mem::replace(&mut self.layout, layout);
         while let Some(name) = self.layout.parent.take() {
             let (name, tree) = self.find(&name)?.ok_or(format!("the template `{name}` does not exist"))?;
@@ -323,7 +323,7 @@ impl<'t> Interpreter<'t> {
             Callable::Macro(template, definition, scope) => (template, definition, scope.inner()),
         };
         let (mut positional, mut named) = (arguments.positional.into_iter(), arguments.named);
-        let mut take = |name: &str| named.iter().position(|(given, _)| given == name).map(|index| named.remove(index).1);
+        let mut take = |name: &str| named.iter().position(|(keyword, _)| keyword == name).map(|index| named.remove(index).1);
         scope.set("caller", take("caller").unwrap_or_else(|| JinjaValue::Undefined("caller".into())));
         let first_default = definition.args.len() - definition.defaults.len();
         self.within(template, |this| {

@@ -12,7 +12,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value as Json, json};
 
-use super::{Expression, ExpressionKind, For, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan, json_depth};
+use super::{Expression, ExpressionKind, ForExpression, ForForm, MAX_EXPRESSION_DEPTH, Operator, SourceSpan, json_depth};
 
 /// Error for JSON that is not an expression.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -123,7 +123,7 @@ impl ExpressionKind {
     }
 }
 
-fn encode_for(each: &For, below: &dyn Fn(&Expression) -> Json) -> Vec<Json> {
+fn encode_for(each: &ForExpression, below: &dyn Fn(&Expression) -> Json) -> Vec<Json> {
     let mut members = vec![json!(each.key), json!(each.value), below(&each.of)];
     members.push(each.condition.as_ref().map_or(Json::Null, below));
     if let ForForm::Object { key, .. } = &each.form {
@@ -151,7 +151,7 @@ fn decode(json: Json, file: Option<&Arc<str>>, depth: usize) -> Result<Expressio
         return Err(ExpressionError::NotANode);
     };
     let span = decode_span(&span, file).ok_or(ExpressionError::SourceSpan(span))?;
-    let members = Members { kind: known_kind(&kind)?, rest: node, file: span.file.clone(), depth };
+    let members = NodeDecoder { kind: known_kind(&kind)?, rest: node, file: span.file.clone(), depth };
     Ok(Expression { kind: decode_kind(members)?, span })
 }
 
@@ -201,14 +201,14 @@ fn known_kind(kind: &str) -> Result<&'static str, ExpressionError> {
 }
 
 /// Remaining members of a node while it is decoded.
-struct Members {
+struct NodeDecoder {
     kind: &'static str,
     rest: std::vec::IntoIter<Json>,
     file: Arc<str>,
     depth: usize,
 }
 
-impl Members {
+impl NodeDecoder {
     fn wrong(&self) -> ExpressionError {
         ExpressionError::Members(self.kind)
     }
@@ -254,7 +254,7 @@ impl Members {
     }
 }
 
-fn decode_kind(mut members: Members) -> Result<ExpressionKind, ExpressionError> {
+fn decode_kind(mut members: NodeDecoder) -> Result<ExpressionKind, ExpressionError> {
     let m = &mut members;
     let kind = match m.kind {
         "literal" => ExpressionKind::Literal(m.literal()?),
@@ -287,7 +287,7 @@ fn decode_kind(mut members: Members) -> Result<ExpressionKind, ExpressionError> 
     if members.rest.len() > 0 { Err(members.wrong()) } else { Ok(kind) }
 }
 
-fn decode_object(members: &mut Members) -> Result<ExpressionKind, ExpressionError> {
+fn decode_object(members: &mut NodeDecoder) -> Result<ExpressionKind, ExpressionError> {
     let mut object = Vec::with_capacity(members.rest.len() / 2);
     while members.rest.len() > 0 {
         object.push((members.expression()?, members.expression()?));
@@ -295,17 +295,17 @@ fn decode_object(members: &mut Members) -> Result<ExpressionKind, ExpressionErro
     Ok(ExpressionKind::Object(object))
 }
 
-fn decode_for(members: &mut Members) -> Result<For, ExpressionError> {
-    let key = members.optional(Members::text)?;
+fn decode_for(members: &mut NodeDecoder) -> Result<ForExpression, ExpressionError> {
+    let key = members.optional(NodeDecoder::text)?;
     let value = members.text()?;
     let of = members.expression()?;
-    let condition = members.optional(Members::expression)?;
+    let condition = members.optional(NodeDecoder::expression)?;
     let form = match members.kind {
         "for_list" => ForForm::List,
         "for_text" => ForForm::Text,
         kind => ForForm::Object { key: members.expression()?, group: kind == "for_group" },
     };
-    Ok(For { key, value, of, condition, form, body: members.expression()? })
+    Ok(ForExpression { key, value, of, condition, form, body: members.expression()? })
 }
 
 #[cfg(test)]
@@ -329,7 +329,7 @@ mod tests {
     fn samples() -> Vec<Expression> {
         let each = |form, condition| {
             let (key, value) = (Some("k".to_owned()), "v".to_owned());
-            at(ExpressionKind::For(Box::new(For {
+            at(ExpressionKind::For(Box::new(ForExpression {
                 key,
                 value,
                 of: *fact(),

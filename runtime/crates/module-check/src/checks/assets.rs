@@ -11,7 +11,7 @@ use serde_json::Value as Json;
 use crate::probe::Probe;
 use crate::rule::ContractRule;
 use crate::sample::Sample;
-use crate::subject::{CompiledSample, asset_for, words};
+use crate::subject::{CompiledSample, asset_for, refusal_message};
 use crate::values::NO_NAME;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
@@ -104,7 +104,8 @@ fn sensitive(probe: &Probe<'_>, subject: &CompiledSample) {
         match probe.assign(&subject.sample, &desired, &request.slot, &asset) {
             Some(Ok(next)) => desired = next,
             Some(Err(refusal)) => {
-                let what = format!("the slot `{}` rejects a sensitive asset: {}", escape(&request.slot), words(&refusal));
+                let what =
+                    format!("the slot `{}` rejects a sensitive asset: {}", escape(&request.slot), refusal_message(&refusal));
                 return probe.fail(ContractRule::AssignSlots, Some(&subject.sample), what);
             }
             None => return,
@@ -127,7 +128,7 @@ fn sensitive(probe: &Probe<'_>, subject: &CompiledSample) {
             probe.fail(ContractRule::AssignSlots, Some(&subject.sample), "`validate` does not list a sensitive asset by its slot")
         }
         Some(Err(refusal)) => {
-            let what = format!("`validate` rejects a state with a sensitive asset: {}", words(&refusal));
+            let what = format!("`validate` rejects a state with a sensitive asset: {}", refusal_message(&refusal));
             probe.fail(ContractRule::AssignSlots, Some(&subject.sample), what);
         }
         None => {}

@@ -11,8 +11,8 @@ use crate::subject::CompiledSample;
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     documented(probe);
-    asks(probe);
-    rights(probe, subjects);
+    check_capability_requests(probe);
+    check_needed_capabilities(probe, subjects);
 }
 
 fn documented(probe: &Probe<'_>) {
@@ -38,36 +38,36 @@ fn texts(description: &Description) -> Vec<(String, &str)> {
     texts
 }
 
-fn asks(probe: &Probe<'_>) {
+fn check_capability_requests(probe: &Probe<'_>) {
     let capabilities = &probe.description().capabilities;
     if capabilities.is_empty() {
         probe.ledger.not_applicable(ContractRule::CapabilityAsks, "the type requests no permissions");
     }
-    let mut seen = BTreeSet::new();
+    let mut unique_requests = BTreeSet::new();
     for capability in capabilities {
         probe.ledger.tried(ContractRule::CapabilityAsks);
-        let shown = format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
+        let label = format!("{}.{} `{}`", capability.interface, capability.action, capability.scope);
         if let Err(error) = CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope) {
-            probe.fail(ContractRule::CapabilityAsks, None, format!("{shown}: {}", escape(&error.to_string())));
+            probe.fail(ContractRule::CapabilityAsks, None, format!("{label}: {}", escape(&error.to_string())));
         }
         if capability.reason.trim().is_empty() {
-            probe.fail(ContractRule::CapabilityAsks, None, format!("{shown} is requested without a reason"));
+            probe.fail(ContractRule::CapabilityAsks, None, format!("{label} is requested without a reason"));
         }
-        if !seen.insert((&capability.interface, &capability.action, &capability.scope)) {
-            probe.fail(ContractRule::CapabilityAsks, None, format!("{shown} is requested twice"));
+        if !unique_requests.insert((&capability.interface, &capability.action, &capability.scope)) {
+            probe.fail(ContractRule::CapabilityAsks, None, format!("{label} is requested twice"));
         }
     }
 }
 
 /// Checks that the type requests every capability that its resources need. Otherwise they could
 /// never run.
-fn rights(probe: &Probe<'_>, subjects: &[CompiledSample]) {
-    let asked: BTreeSet<String> =
+fn check_needed_capabilities(probe: &Probe<'_>, subjects: &[CompiledSample]) {
+    let requested: BTreeSet<String> =
         probe.description().capabilities.iter().map(|c| format!("{}.{}", c.interface, c.action)).collect();
     for subject in subjects {
         let needed = subject.validated.iter().flat_map(|validated| &validated.semantics.capabilities);
-        for right in needed.filter(|right| !asked.contains(*right) && !is_qualifier(right)) {
-            let what = format!("`validate` needs the permission `{}`, which `describe` does not request", escape(right));
+        for capability in needed.filter(|capability| !requested.contains(*capability) && !is_qualifier(capability)) {
+            let what = format!("`validate` needs the permission `{}`, which `describe` does not request", escape(capability));
             probe.fail(ContractRule::CapabilityAsks, Some(&subject.sample), what);
         }
     }

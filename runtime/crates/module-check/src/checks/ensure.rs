@@ -8,7 +8,7 @@ use crate::probe::{DefinitionRefusal, Probe};
 use crate::rule::ContractRule;
 use crate::sample::Sample;
 use crate::subject;
-use crate::subject::{CompiledSample, words};
+use crate::subject::{CompiledSample, refusal_message};
 
 const ENSURE: &str = "ensure";
 
@@ -41,8 +41,8 @@ fn accepted(probe: &Probe<'_>, subjects: &[CompiledSample], ensure: &Ensure, wor
     let has_word = |subject: &&CompiledSample| subject.sample.attributes.get(ENSURE).and_then(Json::as_str) == Some(word);
     if let Some(subject) = subjects.iter().find(has_word) {
         probe.ledger.tried(ContractRule::EnsureWords);
-        let shown = subject.view.as_ref().and_then(|view| view.attributes.get(ENSURE));
-        return canonical(probe, ensure, word, &subject.sample, shown);
+        let viewed = subject.view.as_ref().and_then(|view| view.attributes.get(ENSURE));
+        return canonical(probe, ensure, word, &subject.sample, viewed);
     }
     let mut refusals = Vec::new();
     for sample in candidates(probe, subjects, word) {
@@ -51,8 +51,8 @@ fn accepted(probe: &Probe<'_>, subjects: &[CompiledSample], ensure: &Ensure, wor
             Some(Err(refusal)) => refusals.push((sample, refusal)),
             Some(Ok(compiled)) => {
                 probe.ledger.tried(ContractRule::EnsureWords);
-                let shown = shown(probe, &sample, &compiled);
-                return canonical(probe, ensure, word, &sample, shown.as_ref());
+                let viewed = viewed_ensure(probe, &sample, &compiled);
+                return canonical(probe, ensure, word, &sample, viewed.as_ref());
             }
         }
     }
@@ -79,7 +79,7 @@ fn never_accepted(probe: &Probe<'_>, word: &str, refusals: Vec<(Sample, Definiti
     let blames_word = |refusal: &DefinitionRefusal| refusal.attribute.as_deref() == Some(ENSURE);
     match refusals.iter().find(|(_, refusal)| !blames_word(refusal)).or(refusals.first()) {
         Some((sample, refusal)) if blames_word(refusal) => {
-            probe.fail(ContractRule::EnsureWords, Some(sample), format!("`{word}` is rejected: {}", words(refusal)));
+            probe.fail(ContractRule::EnsureWords, Some(sample), format!("`{word}` is rejected: {}", refusal_message(refusal)));
         }
         _ => probe
             .ledger
@@ -87,22 +87,22 @@ fn never_accepted(probe: &Probe<'_>, word: &str, refusals: Vec<(Sample, Definiti
     }
 }
 
-fn shown(probe: &Probe<'_>, sample: &Sample, compiled: &CompiledDeclaration) -> Option<Json> {
+fn viewed_ensure(probe: &Probe<'_>, sample: &Sample, compiled: &CompiledDeclaration) -> Option<Json> {
     let desired = subject::assign_all(probe, sample, compiled)?;
     probe.view(sample, &desired)?.ok()?.attributes.remove(ENSURE)
 }
 
 /// Checks that the test view shows the word itself, or the word that it is an alias of.
-fn canonical(probe: &Probe<'_>, ensure: &Ensure, word: &str, sample: &Sample, shown: Option<&Json>) {
+fn canonical(probe: &Probe<'_>, ensure: &Ensure, word: &str, sample: &Sample, viewed: Option<&Json>) {
     // A view without `ensure`, or a missing view, breaks another rule.
-    let Some(shown) = shown else { return };
+    let Some(viewed) = viewed else { return };
     probe.ledger.tried(ContractRule::EnsureCanonical);
-    let wanted = ensure.aliases.iter().find(|(alias, _)| alias == word).map_or(word, |(_, word)| word);
-    if shown.as_str() != Some(wanted) {
+    let expected = ensure.aliases.iter().find(|(alias, _)| alias == word).map_or(word, |(_, word)| word);
+    if viewed.as_str() != Some(expected) {
         probe.fail(
             ContractRule::EnsureCanonical,
             Some(sample),
-            format!("`test-view` does not show `{wanted}` for `ensure = \"{word}\"`"),
+            format!("`test-view` does not show `{expected}` for `ensure = \"{word}\"`"),
         );
     }
 }

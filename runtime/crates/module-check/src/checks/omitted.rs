@@ -3,10 +3,10 @@
 use runtime_model::description::Attribute;
 use serde_json::Value as Json;
 
-use crate::probe::{Case, Probe};
+use crate::probe::{Probe, RefusalKind};
 use crate::rule::ContractRule;
 use crate::sample::Sample;
-use crate::subject::{CompiledSample, words};
+use crate::subject::{CompiledSample, refusal_message};
 
 /// Maximum number of declarations for each of these rules.
 const MAX_SUBJECTS: usize = 12;
@@ -64,7 +64,7 @@ fn each_omitted(
 /// declaration.
 fn difference(probe: &Probe<'_>, subject: &CompiledSample, sample: &Sample) -> Option<String> {
     match probe.compile(sample)? {
-        Err(refusal) => return Some(format!("`compile` rejects the default: {}", words(&refusal))),
+        Err(refusal) => return Some(format!("`compile` rejects the default: {}", refusal_message(&refusal))),
         Ok(compiled) if compiled != subject.compiled => return Some("`compile` returns another state".to_owned()),
         Ok(_) => {}
     }
@@ -98,8 +98,8 @@ fn wait_for(probe: &Probe<'_>, subject: &CompiledSample, name: &str) {
     }
     probe.ledger.tried(ContractRule::DeferredPassedOn);
     let wrong = match answer {
-        Err(refusal) if refusal.case == Case::Parameter => return,
-        Err(refusal) => format!("`compile` returns another error: {}", words(&refusal)),
+        Err(refusal) if refusal.case == RefusalKind::Parameter => return,
+        Err(refusal) => format!("`compile` returns another error: {}", refusal_message(&refusal)),
         Ok(_) => "`compile` returns a state instead of a parameter error".to_owned(),
     };
     probe.fail(ContractRule::DeferredPassedOn, Some(&subject.sample), format!("when `{name}` is deferred to the node, {wrong}"));

@@ -5,20 +5,20 @@ use crate::probe::Probe;
 use crate::rule::ContractRule;
 use crate::sample::Sample;
 use crate::subject::CompiledSample;
-use crate::transcript::{Elsewhere, Instances, Transcript};
+use crate::transcript::{InstanceReuse, OtherProcess, Transcript};
 
 /// Rules that a transcript checks.
 const RULES: [ContractRule; 3] = [ContractRule::DescribeStable, ContractRule::CompilePure, ContractRule::AnswersRepeat];
 
-pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample], elsewhere: Option<&(dyn Elsewhere + Sync)>) {
+pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample], other_process: Option<&(dyn OtherProcess + Sync)>) {
     let samples: Vec<Sample> = subjects.iter().map(|subject| subject.sample.clone()).collect();
     let backwards: Vec<Sample> = samples.iter().rev().cloned().collect();
     let twice: Vec<Sample> = samples.iter().chain(&samples).cloned().collect();
-    let fresh = Transcript::of(probe.module, &samples, Instances::Fresh);
-    let again = Transcript::of(probe.module, &samples, Instances::Fresh);
+    let fresh = Transcript::of(probe.module, &samples, InstanceReuse::Fresh);
+    let again = Transcript::of(probe.module, &samples, InstanceReuse::Fresh);
     // The second answer of an instance replaces the first.
-    let repeated = Transcript::of(probe.module, &twice, Instances::One);
-    let reversed = Transcript::of(probe.module, &backwards, Instances::One);
+    let repeated = Transcript::of(probe.module, &twice, InstanceReuse::One);
+    let reversed = Transcript::of(probe.module, &backwards, InstanceReuse::One);
     let described = described_again(probe);
     for function in fresh.answers.keys() {
         probe.ledger.tried(rule_of(function));
@@ -29,7 +29,8 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample], elsewhere: O
     if !described {
         probe.fail(ContractRule::DescribeStable, None, "`describe` returns another result when called again in one instance");
     }
-    let other = elsewhere.map_or_else(|| Err("no other process was started".to_owned()), |elsewhere| elsewhere.transcript());
+    let other =
+        other_process.map_or_else(|| Err("no other process was started".to_owned()), |other_process| other_process.transcript());
     match other {
         Ok(other) => compare(probe, &fresh, &other, "in another process with another environment"),
         Err(why) => {

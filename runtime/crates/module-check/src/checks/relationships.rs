@@ -9,9 +9,9 @@ use runtime_model::ids::ResourceId;
 use runtime_model::key::Key;
 use serde_json::Value as Json;
 
-use crate::probe::{Case, Probe};
+use crate::probe::{Probe, RefusalKind};
 use crate::rule::ContractRule;
-use crate::subject::{CompiledSample, words};
+use crate::subject::{CompiledSample, refusal_message};
 
 /// Maximum number of resources in the catalog.
 const MAX_PEERS: usize = 16;
@@ -22,7 +22,7 @@ type Prerequisites<'a> = BTreeMap<ResourceId, &'a [String]>;
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let known: Vec<&CompiledSample> = subjects.iter().filter(|subject| subject.validated.is_some()).take(MAX_PEERS).collect();
     let mut peers: Vec<Peer> = known.iter().filter_map(|subject| peer(probe, subject)).collect();
-    peers.push(stranger());
+    peers.push(foreign_peer());
     let peers = Arc::new(Peers::new(peers));
     let prerequisites: Prerequisites<'_> = known
         .iter()
@@ -51,7 +51,7 @@ fn peer(probe: &Probe<'_>, subject: &CompiledSample) -> Option<Peer> {
 }
 
 /// Returns a resource of another type. The module cannot read its state.
-fn stranger() -> Peer {
+fn foreign_peer() -> Peer {
     let path = Key::from("/srv/sample/stranger");
     Peer {
         id: "stranger.other".parse().expect("a type and a name with a dot between are an address"),
@@ -77,8 +77,8 @@ fn edges(
         Some(Err(refusal)) => {
             // A type can report a contradiction between resources, but not if the state of this
             // one is unknown.
-            if desired.is_none() || refusal.case != Case::Invalid {
-                let what = format!("`relationships` returns an error: {}", words(&refusal));
+            if desired.is_none() || refusal.case != RefusalKind::Invalid {
+                let what = format!("`relationships` returns an error: {}", refusal_message(&refusal));
                 probe.fail(ContractRule::RelationshipsOwn, Some(&subject.sample), what);
             }
             return 0;

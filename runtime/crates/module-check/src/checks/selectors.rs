@@ -6,9 +6,9 @@ use runtime_model::description::{ABSENT, AttributeType};
 use runtime_model::ids::ResourceId;
 use serde_json::{Value as Json, json};
 
-use crate::probe::{Case, Probe, ProbeResult};
+use crate::probe::{Probe, ProbeResult, RefusalKind};
 use crate::rule::ContractRule;
-use crate::subject::{CompiledSample, words};
+use crate::subject::{CompiledSample, refusal_message};
 use crate::values;
 use crate::values::NO_NAME;
 
@@ -18,9 +18,9 @@ const MAX_VALUES: usize = 4;
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let description = probe.description().clone();
     let selectors = &description.selectors;
-    let equal = Comparison { function: "equal", call: TypeSession::equal };
-    let replace = Comparison { function: "must-replace", call: TypeSession::must_replace };
-    let drift = Comparison { function: "must-replace-on-drift", call: TypeSession::must_replace_on_drift };
+    let equal = ComparisonFunction { function: "equal", call: TypeSession::equal };
+    let replace = ComparisonFunction { function: "must-replace", call: TypeSession::must_replace };
+    let drift = ComparisonFunction { function: "must-replace-on-drift", call: TypeSession::must_replace_on_drift };
     for attribute in &description.attributes {
         let values = values_of(subjects, &attribute.name, &attribute.attribute_type);
         equal.check(probe, &attribute.name, &values, selectors.equality.contains(&attribute.name), Some(true));
@@ -68,9 +68,9 @@ fn replaceable(probe: &Probe<'_>, CompiledSample { sample, desired, .. }: &Compi
 
 /// Returns values of an attribute from compiled states, and other values of its type.
 fn values_of(subjects: &[CompiledSample], name: &str, ty: &AttributeType) -> Vec<Json> {
-    let seen = subjects.iter().filter_map(|subject| subject.view.as_ref()?.attributes.get(name).cloned());
+    let viewed = subjects.iter().filter_map(|subject| subject.view.as_ref()?.attributes.get(name).cloned());
     let mut values: Vec<Json> = Vec::new();
-    for value in seen.chain(values::plausible(ty)) {
+    for value in viewed.chain(values::plausible(ty)) {
         if values.len() < MAX_VALUES && !value.is_null() && !values.contains(&value) {
             values.push(value);
         }
@@ -79,12 +79,12 @@ fn values_of(subjects: &[CompiledSample], name: &str, ty: &AttributeType) -> Vec
 }
 
 /// A function that compares two values of an attribute or output.
-struct Comparison {
+struct ComparisonFunction {
     function: &'static str,
     call: fn(&mut TypeSession, &str, &Json, &Json) -> Result<bool, DefinitionError>,
 }
 
-impl Comparison {
+impl ComparisonFunction {
     /// Compares each pair of `values`. `of_same` is the expected result for a value and itself, if
     /// there is one.
     fn check(&self, probe: &Probe<'_>, name: &str, values: &[Json], is_declared: bool, of_same: Option<bool>) {
@@ -94,11 +94,13 @@ impl Comparison {
             let function = self.function;
             let wrong = match answer {
                 Ok(_) if !is_declared => format!("`{function}` returns a result for `{name}`, which no selector lists"),
-                Ok(same) if one == other && of_same.is_some_and(|wanted| wanted != same) => {
+                Ok(same) if one == other && of_same.is_some_and(|expected| expected != same) => {
                     format!("`{function}` reports that a value of `{name}` differs from itself")
                 }
-                Err(refusal) if is_declared => format!("`{function}` returns an error for `{name}`: {}", words(&refusal)),
-                Err(refusal) if !is_declared && refusal.case != Case::Unsupported => {
+                Err(refusal) if is_declared => {
+                    format!("`{function}` returns an error for `{name}`: {}", refusal_message(&refusal))
+                }
+                Err(refusal) if !is_declared && refusal.case != RefusalKind::Unsupported => {
                     format!("`{function}` must return `unsupported` for `{name}`, which no selector lists")
                 }
                 _ => continue,

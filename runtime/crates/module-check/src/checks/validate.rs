@@ -17,7 +17,7 @@ use crate::subject::CompiledSample;
 use crate::{mutate, subject};
 
 /// Rules that a module must follow for this method to be conclusive.
-const JUDGES: [ContractRule; 3] = [ContractRule::ViewDeclared, ContractRule::CompilePure, ContractRule::AssignSlots];
+const REQUIRED_RULES: [ContractRule; 3] = [ContractRule::ViewDeclared, ContractRule::CompilePure, ContractRule::AssignSlots];
 
 /// Maximum number of declarations whose state is altered.
 const MAX_SUBJECTS: usize = 12;
@@ -28,7 +28,7 @@ pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     for subject in known.take(MAX_SUBJECTS) {
         let Some(desired) = &subject.desired else { continue };
         for mutation in mutate::all(desired) {
-            spoilt(probe, subject, &mutation);
+            check_mutation(probe, subject, &mutation);
         }
     }
 }
@@ -49,7 +49,7 @@ fn footprints(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     }
 }
 
-fn spoilt(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutation) {
+fn check_mutation(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutation) {
     let Some(answer) = probe.validate(&subject.sample, &mutation.state) else { return };
     let rule = match mutation.kind {
         MutationKind::Unknown => ContractRule::ValidateUnknown,
@@ -59,13 +59,13 @@ fn spoilt(probe: &Probe<'_>, subject: &CompiledSample, mutation: &Mutation) {
     probe.ledger.tried(rule);
     let Ok(validated) = answer else { return };
     let severity = match can_be_compiled(probe, subject, &mutation.state, &validated) {
-        Origin::Compiled => return,
+        RoundTrip::SameState => return,
         // A test view or a `compile` that breaks its own rule proves nothing about `validate`.
-        _ if JUDGES.iter().any(|judge| probe.ledger.has_failed(*judge)) => FindingSeverity::Warning,
+        _ if REQUIRED_RULES.iter().any(|required| probe.ledger.has_failed(*required)) => FindingSeverity::Warning,
         // A test view does not contain child blocks.
         _ if !subject.sample.blocks.is_empty() && rule != ContractRule::ValidateUnknown => FindingSeverity::Warning,
-        Origin::Other if rule == ContractRule::ValidateStrict => FindingSeverity::Warning,
-        Origin::Refused | Origin::Other => FindingSeverity::Failure,
+        RoundTrip::OtherState if rule == ContractRule::ValidateStrict => FindingSeverity::Warning,
+        RoundTrip::Rejected | RoundTrip::OtherState => FindingSeverity::Failure,
     };
     let what = format!("`validate` accepts a state in which {}", mutation.what);
     probe.find(rule, severity, Some(&subject.sample), what, Some(shortened(&mutation.state)));
@@ -85,28 +85,28 @@ fn shortened(state: &Json) -> Json {
 
 /// Result of compiling the test view of a state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Origin {
+enum RoundTrip {
     /// The same state.
-    Compiled,
+    SameState,
     /// Another state.
-    Other,
+    OtherState,
     /// No state: the view, the description or `compile` refuses it.
-    Refused,
+    Rejected,
 }
 
 /// Compiles the test view of `state` and compares the result with `state`.
-fn can_be_compiled(probe: &Probe<'_>, subject: &CompiledSample, state: &Json, validated: &ValidatedState) -> Origin {
-    let Some(Ok(view)) = probe.view(&subject.sample, state) else { return Origin::Refused };
-    let mut origin = Origin::Refused;
+fn can_be_compiled(probe: &Probe<'_>, subject: &CompiledSample, state: &Json, validated: &ValidatedState) -> RoundTrip {
+    let Some(Ok(view)) = probe.view(&subject.sample, state) else { return RoundTrip::Rejected };
+    let mut round_trip = RoundTrip::Rejected;
     for sample in candidates(probe, subject, &view, validated) {
         let Ok(sample) = sample.canonical(probe.description()) else { continue };
         let Some(Ok(compiled)) = probe.compile(&sample) else { continue };
         if subject::assign_all(probe, &sample, &compiled).as_ref() == Some(state) {
-            return Origin::Compiled;
+            return RoundTrip::SameState;
         }
-        origin = Origin::Other;
+        round_trip = RoundTrip::OtherState;
     }
-    origin
+    round_trip
 }
 
 /// Returns the declarations that can belong to a test view: the subject's own with the values of

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use crate::probe::Probe;
 use crate::report::FindingSeverity;
 use crate::rule::ContractRule;
-use crate::subject::{CompiledSample, asset_attributes, asset_for, words};
+use crate::subject::{CompiledSample, asset_attributes, asset_for, refusal_message};
 
 pub(crate) fn check(probe: &Probe<'_>, subjects: &[CompiledSample]) {
     let in_assets = asset_attributes(probe, subjects);
@@ -46,8 +46,8 @@ fn view_of(probe: &Probe<'_>, subject: &CompiledSample, view: &TestedState, in_a
             None if in_assets.contains(&attribute.name) => {}
             None => fail(format!("`test-view` does not show `{}`", attribute.name)),
             Some(Json::Null) => {
-                let is_given = subject.sample.attributes.contains_key(&attribute.name);
-                if is_given && !is_absent && !in_assets.contains(&attribute.name) {
+                let is_set = subject.sample.attributes.contains_key(&attribute.name);
+                if is_set && !is_absent && !in_assets.contains(&attribute.name) {
                     fail(format!("`test-view` shows null for `{}`, which is set", attribute.name));
                 }
             }
@@ -73,8 +73,8 @@ fn view_of(probe: &Probe<'_>, subject: &CompiledSample, view: &TestedState, in_a
 fn is_unmanaged(probe: &Probe<'_>, subject: &CompiledSample, attribute: &Attribute) -> bool {
     let has_word =
         attribute.name == "ensure" && probe.description().ensure.as_ref().is_some_and(|ensure| ensure.default.is_some());
-    let is_given = subject.sample.attributes.contains_key(&attribute.name);
-    attribute.nullable && attribute.default.is_none() && !has_word && !is_given
+    let is_set = subject.sample.attributes.contains_key(&attribute.name);
+    attribute.nullable && attribute.default.is_none() && !has_word && !is_set
 }
 
 /// Checks that the exported value equals the compiled one. An attribute that is not managed may
@@ -83,19 +83,19 @@ fn exported(probe: &Probe<'_>, subject: &CompiledSample, attribute: &Attribute) 
     let (answer, reads) = probe.export(&subject.sample, &attribute.name);
     let Some(answer) = answer else { return };
     let name = &attribute.name;
-    let shown = subject.view.as_ref().and_then(|view| view.attributes.get(name));
-    if let Some(shown) = shown {
+    let viewed = subject.view.as_ref().and_then(|view| view.attributes.get(name));
+    if let Some(viewed) = viewed {
         probe.ledger.tried(ContractRule::ExportEquals);
         match &answer {
-            Ok(value) if value != shown => {
+            Ok(value) if value != viewed => {
                 probe.fail(
                     ContractRule::ExportEquals,
                     Some(&subject.sample),
                     format!("the exported value of `{name}` differs from the compiled one"),
                 );
             }
-            Err(refusal) if !shown.is_null() => {
-                let what = format!("`{name}` has a compiled value, but cannot be exported: {}", words(refusal));
+            Err(refusal) if !viewed.is_null() => {
+                let what = format!("`{name}` has a compiled value, but cannot be exported: {}", refusal_message(refusal));
                 probe.fail(ContractRule::ExportEquals, Some(&subject.sample), what);
             }
             _ => {}

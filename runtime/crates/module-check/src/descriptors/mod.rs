@@ -6,5 +6,5 @@
 mod page;
 mod schema;
 
-pub use page::{page, provider_page};
+pub use page::{index_page, type_page};
 pub use schema::{options_schema, schema};

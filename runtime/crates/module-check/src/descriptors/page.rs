@@ -1,34 +1,167 @@
-//! Reference page of a resource type or a provider, as Markdown.
+//! Reference pages of resource types, as Markdown.
 use std::fmt::Write as _;
 
 use host_access::text::escape;
-use runtime_model::description::{Attribute, Block, BlockKind, Description, Ensure};
+use runtime_model::description::{Attribute, Block, BlockKind, Capability, Description, Ensure, Output};
 use runtime_model::provider::{ANY_SYSTEM, ProviderDescription};
 
-pub fn page(description: &Description) -> String {
-    let mut text = format!("# `{}`\n\n{}\n", description.type_name, cell(&description.summary));
-    let _ = write!(text, "\nGenerated from the module's description, schema version {}.\n", description.schema_version);
-    attributes(&mut text, "## Attributes", &description.attributes);
-    if let Some(words) = &description.ensure {
-        ensure(&mut text, words);
+/// Directory of the pages, as the README of a module links to it.
+const PAGES_DIRECTORY: &str = "../../docs/reference/types/";
+
+const INDEX_INTRODUCTION: &str = "\
+<!-- Generated from the descriptions of the modules. -->
+# Resource types
+
+Each page has an example with its plan on a new Debian 12, the attributes, the behaviour and the limits.
+
+| type | manages |
+|---|---|
+";
+
+const INDEX_TERMS: &str = "
+## Terms on these pages
+
+- What *the controller must know* identifies the object, or decides what the resource may access. It cannot be a
+  [value that is settled on the node](../language.md#values-settled-on-the-node).
+- `null` means the same as leaving the attribute out.
+- Other resources *read* an attribute or an output by a [reference](../language.md#references), such as `file.motd.path`.
+- A *sensitive* value is [never shown](../language.md#sensitive-values).
+- A *destructive* attribute can delete what the manifest does not declare.
+- The [policy](../policy.md) of the node decides which *requested permissions* a module gets.
+";
+
+/// Returns the page that links to the pages of all `types`.
+pub fn index_page(types: &[Description]) -> String {
+    let mut text = INDEX_INTRODUCTION.to_owned();
+    for description in types {
+        let name = &description.type_name;
+        let _ = writeln!(text, "| [`{name}`]({name}.md) | {} |", cell(&description.summary));
     }
-    for each in &description.blocks {
-        block(&mut text, each);
+    text + INDEX_TERMS
+}
+
+/// Returns the page of a type, with those of `providers` that implement it.
+///
+/// The first section of `readme`, the example, comes before the attributes, and the others after them.
+pub fn type_page(description: &Description, providers: &[ProviderDescription], readme: &str) -> String {
+    let name = &description.type_name;
+    let providers: Vec<_> = providers.iter().filter(|provider| provider.type_name == *name).collect();
+    let readme = readme.replace(PAGES_DIRECTORY, "");
+    let mut sections = readme.split("\n## ").skip(1).map(|section| format!("\n## {section}"));
+
+    let mut text = format!("<!-- Generated from the module's description and modules/{name}/README.md. -->\n");
+    let _ = writeln!(text, "# `{name}`\n\n{}", escape(&description.summary));
+    text.extend(sections.next());
+    write_attributes(&mut text, "## Attributes", &description.attributes);
+    if let Some(ensure) = &description.ensure {
+        write_ensure(&mut text, ensure);
     }
-    exports(&mut text, description);
-    rights(&mut text, description);
+    for block in &description.blocks {
+        write_block(&mut text, block);
+    }
+    write_outputs(&mut text, &description.outputs);
+    text.extend(sections);
+    for provider in &providers {
+        write_provider(&mut text, provider);
+    }
+    let of_providers = providers.iter().flat_map(|provider| &provider.capabilities);
+    write_permissions(&mut text, description.capabilities.iter().chain(of_providers));
     text
 }
 
-pub fn provider_page(provider: &ProviderDescription) -> String {
-    let options = provider.options_as_type();
-    let mut text = format!("# `{}`\n\n{}\n", options.type_name, cell(&provider.summary));
-    let _ = write!(
-        text,
-        "\nProvider `{}` of [`{}`]({}.md). Generated from the module's description, schema version {}.\n",
-        provider.name, provider.type_name, provider.type_name, provider.schema_version
-    );
-    text.push_str("\n## Systems\n\nSupports");
+/// Escapes a text for a table cell: on one line, without characters that end the cell.
+fn cell(text: &str) -> String {
+    escape(text).replace('|', "\\|")
+}
+
+fn write_attributes(text: &mut String, heading: &str, attributes: &[Attribute]) {
+    if attributes.is_empty() {
+        return;
+    }
+    let _ = write!(text, "\n{heading}\n\n| name | type | meaning |\n|---|---|---|\n");
+    for attribute in attributes {
+        let names: Vec<String> = attribute.spellings().map(|name| format!("`{name}`")).collect();
+        let _ = writeln!(text, "| {} | {} | {} |", names.join(", also "), type_cell(attribute), cell(&attribute.doc));
+    }
+    let clauses = [
+        ("the controller must know", names_where(attributes, |attribute| attribute.identity || attribute.source)),
+        ("you can write `null` for", names_where(attributes, |attribute| attribute.nullable)),
+        ("other resources can read", names_where(attributes, |attribute| attribute.exported)),
+    ];
+    let clauses: Vec<String> = clauses.into_iter().filter_map(|(start, names)| Some(format!("{start} {}", names?))).collect();
+    if let Some((initial, rest)) = clauses.join("; ").split_at_checked(1) {
+        let _ = writeln!(text, "\n{}{rest}.", initial.to_uppercase());
+    }
+}
+
+fn type_cell(attribute: &Attribute) -> String {
+    let mut parts = vec![attribute.attribute_type.to_string()];
+    parts.extend(attribute.required.then(|| "**required**".to_owned()));
+    parts.extend(attribute.default.as_ref().map(|default| format!("default `{default}`")));
+    parts.extend(attribute.sensitive.then(|| "sensitive".to_owned()));
+    parts.extend(attribute.destructive.then(|| "destructive".to_owned()));
+    cell(&parts.join(", "))
+}
+
+/// Lists the attributes that match, or the exceptions if that is much shorter. `None` if none matches.
+fn names_where(attributes: &[Attribute], matches: fn(&Attribute) -> bool) -> Option<String> {
+    let names = |expected: bool| -> Vec<String> {
+        let selected = attributes.iter().filter(|attribute| matches(attribute) == expected);
+        selected.map(|attribute| format!("`{}`", attribute.name)).collect()
+    };
+    let (matching, exceptions) = (names(true), names(false));
+    if matching.is_empty() {
+        None
+    } else if matching.len() <= exceptions.len() + 2 {
+        Some(matching.join(", "))
+    } else if exceptions.is_empty() {
+        Some("all of them".to_owned())
+    } else {
+        Some(format!("all but {}", exceptions.join(", ")))
+    }
+}
+
+fn write_ensure(text: &mut String, ensure: &Ensure) {
+    text.push_str("\n### Values of `ensure`\n\n| value | meaning |\n|---|---|\n");
+    for (word, meaning) in &ensure.values {
+        let aliases = ensure.aliases.iter().filter(|(_, of)| of == word).map(|(alias, _)| format!(", also `{}`", cell(alias)));
+        let default = if ensure.default.as_ref() == Some(word) { ", the default" } else { "" };
+        let _ = writeln!(text, "| `{}`{}{default} | {} |", cell(word), aliases.collect::<String>(), cell(meaning));
+    }
+    if ensure.default.is_none() {
+        text.push_str("\nIf `ensure` is omitted, it is not managed.\n");
+    }
+}
+
+fn write_block(text: &mut String, block: &Block) {
+    let frequency = match (block.kind, block.required) {
+        (BlockKind::Single, false) => "Can occur at most once",
+        (BlockKind::Single, true) => "Must occur exactly once",
+        (BlockKind::Repeated, false) => "Can occur any number of times",
+        (BlockKind::Repeated, true) => "Must occur at least once",
+        (BlockKind::Labelled, false) => "Can occur any number of times, each with its own label",
+        (BlockKind::Labelled, true) => "Must occur at least once, each with its own label",
+    };
+    let _ = write!(text, "\n## Block `{}`\n\n{} {frequency}.\n", block.name, escape(&block.doc));
+    write_attributes(text, &format!("### Attributes of `{}`", block.name), &block.attributes);
+}
+
+fn write_outputs(text: &mut String, outputs: &[Output]) {
+    if outputs.is_empty() {
+        return;
+    }
+    text.push_str("\n## Outputs\n\nOther resources can read these once the resource is applied.\n");
+    text.push_str("\n| name | type | meaning |\n|---|---|---|\n");
+    for output in outputs {
+        let output_type = cell(&output.output_type.to_string());
+        let sensitive = if output.sensitive { ", sensitive" } else { "" };
+        let _ = writeln!(text, "| `{}` | {output_type}{sensitive} | {} |", output.name, cell(&output.doc));
+    }
+}
+
+fn write_provider(text: &mut String, provider: &ProviderDescription) {
+    let name = &provider.name;
+    let _ = write!(text, "\n## Provider `{name}`\n\n{} Supports", escape(&provider.summary));
     for (index, system) in provider.systems.iter().enumerate() {
         let id =
             if system.id == ANY_SYSTEM { "any system without another provider".to_owned() } else { format!("`{}`", system.id) };
@@ -42,116 +175,35 @@ pub fn provider_page(provider: &ProviderDescription) -> String {
     for condition in &provider.conditions {
         let _ = write!(text, " Requires {}.", condition.needs());
     }
-    text.push('\n');
-    attributes(&mut text, &format!("## Options in the block `{}`", provider.name), &provider.options);
-    rights(&mut text, &options);
-    text
+    let _ = writeln!(text, " Its module is `{}_{name}`.", provider.type_name);
+    write_attributes(text, &format!("### Options in the block `{name}`"), &provider.options);
 }
 
-/// Escapes a text for a table cell: on one line, without characters that end the cell.
-fn cell(text: &str) -> String {
-    escape(text).replace('|', "\\|")
-}
-
-fn attributes(text: &mut String, heading: &str, attributes: &[Attribute]) {
-    if attributes.is_empty() {
-        return;
+fn write_permissions<'a>(text: &mut String, capabilities: impl Iterator<Item = &'a Capability>) {
+    let mut rows: Vec<String> = Vec::new();
+    for capability in capabilities {
+        let (interface, action) = (cell(&capability.interface), cell(&capability.action));
+        let row = format!("| `{interface}.{action}` | `{}` | {} |\n", cell(&capability.scope), cell(&capability.reason));
+        // The providers of a type request mostly the same.
+        if !rows.contains(&row) {
+            rows.push(row);
+        }
     }
-    let _ = write!(text, "\n{heading}\n\n| name | type | | meaning |\n|---|---|---|---|\n");
-    for attribute in attributes {
-        let names: Vec<String> =
-            std::iter::once(&attribute.name).chain(&attribute.aliases).map(|name| format!("`{name}`")).collect();
-        let (ty, marks) = (cell(&attribute.attribute_type.to_string()), marks(attribute));
-        let _ = writeln!(text, "| {} | {ty} | {marks} | {} |", names.join(", also "), cell(&attribute.doc));
-    }
-}
-
-fn marks(attribute: &Attribute) -> String {
-    let marks = [
-        (attribute.required, "required"),
-        (attribute.identity, "identity: must be known on the controller"),
-        (attribute.source, "source: must be known on the controller"),
-        (attribute.destructive, "destructive"),
-        (attribute.nullable, "nullable"),
-        (attribute.sensitive, "sensitive"),
-        (attribute.exported, "exported"),
-    ];
-    let mut marks: Vec<String> = marks.iter().filter(|(set, _)| *set).map(|(_, mark)| (*mark).to_owned()).collect();
-    marks.extend(attribute.checksum_of.as_ref().map(|source| format!("checksum of `{source}`")));
-    marks.extend(attribute.default.as_ref().map(|default| format!("default `{}`", cell(&default.to_string()))));
-    marks.join("; ")
-}
-
-fn ensure(text: &mut String, ensure: &Ensure) {
-    text.push_str("\n## Values of `ensure`\n\n| value | meaning |\n|---|---|\n");
-    for (word, meaning) in &ensure.values {
-        let aliases = ensure.aliases.iter().filter(|(_, of)| of == word).map(|(alias, _)| format!(", also `{}`", cell(alias)));
-        let default = if ensure.default.as_ref() == Some(word) { ", the default" } else { "" };
-        let _ = writeln!(text, "| `{}`{}{default} | {} |", cell(word), aliases.collect::<String>(), cell(meaning));
-    }
-    if ensure.default.is_none() {
-        text.push_str("\nIf `ensure` is omitted, it is not managed.\n");
-    }
-}
-
-fn block(text: &mut String, block: &Block) {
-    let often = match (block.kind, block.required) {
-        (BlockKind::Single, false) => "Can occur at most once",
-        (BlockKind::Single, true) => "Must occur exactly once",
-        (BlockKind::Repeated, false) => "Can occur any number of times",
-        (BlockKind::Repeated, true) => "Must occur at least once",
-        (BlockKind::Labelled, false) => "Can occur any number of times, each with its own label",
-        (BlockKind::Labelled, true) => "Must occur at least once, each with its own label",
-    };
-    let _ = write!(text, "\n## Block `{}`\n\n{} {often}.\n", block.name, escape(&block.doc));
-    attributes(text, &format!("### Attributes of `{}`", block.name), &block.attributes);
-}
-
-/// Adds the attributes and outputs that other resources can read.
-fn exports(text: &mut String, description: &Description) {
-    let exported = description.attributes.iter().filter(|attribute| attribute.exported).map(|attribute| &attribute.name);
-    let example = |name: &String| format!("`{}.NAME.{name}`", description.type_name);
-    let known: Vec<String> = exported.map(example).collect();
-    if !known.is_empty() {
-        let _ = write!(text, "\n## Values for other resources\n\nKnown when the manifest is compiled: {}.\n", known.join(", "));
-    }
-    if description.outputs.is_empty() {
-        return;
-    }
-    text.push_str("\nKnown after apply:\n\n| output | type | meaning |\n|---|---|---|\n");
-    for output in &description.outputs {
-        let sensitive = if output.sensitive { ", sensitive" } else { "" };
-        let _ = writeln!(
-            text,
-            "| `{}` | {}{sensitive} | {} |",
-            output.name,
-            cell(&output.output_type.to_string()),
-            cell(&output.doc)
-        );
-    }
-}
-
-fn rights(text: &mut String, description: &Description) {
-    if description.capabilities.is_empty() {
-        return;
-    }
-    text.push_str("\n## Requested permissions\n\n| permission | scope | reason |\n|---|---|---|\n");
-    for ask in &description.capabilities {
-        let (interface, action) = (cell(&ask.interface), cell(&ask.action));
-        let _ = writeln!(text, "| `{interface}.{action}` | `{}` | {} |", cell(&ask.scope), cell(&ask.reason));
+    if !rows.is_empty() {
+        let _ = write!(text, "\n## Requested permissions\n\n| permission | scope | reason |\n|---|---|---|\n{}", rows.concat());
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use runtime_model::description::{AttributeType, Output};
+    use runtime_model::description::AttributeType;
     use serde_json::json;
 
     use super::*;
     use crate::testing::{attribute, description};
 
     #[test]
-    fn page_shows_all_descriptors() {
+    fn page_merges_description_and_readme() {
         let path =
             Attribute { required: true, identity: true, exported: true, aliases: vec!["name".into()], ..attribute("path") };
         let mode = Attribute { nullable: true, default: Some(json!("a|b")), sensitive: true, ..attribute("mode") };
@@ -170,21 +222,27 @@ mod tests {
         }];
         description.outputs =
             vec![Output { name: "id".into(), output_type: AttributeType::String, sensitive: true, doc: "Its number.".into() }];
-        insta::assert_snapshot!(page(&description), @r#"
+        let readme = "# thing\n\n## Example\n\nOne.\n\n## Limits\n\nSee [file](../../docs/reference/types/file.md).\n";
+        insta::assert_snapshot!(type_page(&description, &[], readme), @r#"
+        <!-- Generated from the module's description and modules/thing/README.md. -->
         # `thing`
 
         A thing.
 
-        Generated from the module's description, schema version 1.
+        ## Example
+
+        One.
 
         ## Attributes
 
-        | name | type | | meaning |
-        |---|---|---|---|
-        | `path`, also `name` | string | required; identity: must be known on the controller; exported | What is called path. |
-        | `mode` | string | nullable; sensitive; default `"a\|b"` | What is called mode. |
+        | name | type | meaning |
+        |---|---|---|
+        | `path`, also `name` | string, **required** | What is called path. |
+        | `mode` | string, default `"a\|b"`, sensitive | What is called mode. |
 
-        ## Values of `ensure`
+        The controller must know `path`; you can write `null` for `mode`; other resources can read `path`.
+
+        ### Values of `ensure`
 
         | value | meaning |
         |---|---|
@@ -197,19 +255,21 @@ mod tests {
 
         ### Attributes of `part`
 
-        | name | type | | meaning |
-        |---|---|---|---|
-        | `size` | string |  | What is called size. |
+        | name | type | meaning |
+        |---|---|---|
+        | `size` | string | What is called size. |
 
-        ## Values for other resources
+        ## Outputs
 
-        Known when the manifest is compiled: `thing.NAME.path`.
+        Other resources can read these once the resource is applied.
 
-        Known after apply:
-
-        | output | type | meaning |
+        | name | type | meaning |
         |---|---|---|
         | `id` | string, sensitive | Its number. |
+
+        ## Limits
+
+        See [file](file.md).
         "#);
     }
 }

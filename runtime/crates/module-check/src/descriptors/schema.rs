@@ -196,8 +196,8 @@ mod tests {
             for value in &values {
                 // The host's JSON parser refuses integers beyond 2^53 before it checks types.
                 let is_exact = *value != json!(1_u64 << 54) || !matches!(attribute.attribute_type, AttributeType::Integer);
-                let wanted = attribute.attribute_type.accepts(value) && is_exact;
-                assert_eq!(accepts(&schema, &json!({ &attribute.name: value })), wanted, "{} = {value}", attribute.name);
+                let expected = attribute.attribute_type.accepts(value) && is_exact;
+                assert_eq!(accepts(&schema, &json!({ &attribute.name: value })), expected, "{} = {value}", attribute.name);
             }
         }
         assert!(!accepts(&schema, &json!({"more": 1})), "unknown attributes are refused");

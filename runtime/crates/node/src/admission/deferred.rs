@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use runtime_engine::{Child, Module, ParameterError, Parameters};
-use runtime_language::{check_travelled, slots};
+use runtime_engine::{ChildBlock, Module, ParameterError, Parameters};
+use runtime_language::{check_node_expression, slots};
 use runtime_model::catalog::{CatalogState, DeferredBlock, Resource};
 use runtime_model::description::{Attribute, BlockKind, Description};
 use runtime_model::expression::Expression;
@@ -21,7 +21,8 @@ use super::AdmissionError;
 pub(super) fn check(resource: &Resource, module: &Module) -> Result<(), AdmissionError> {
     check_blocks(resource, module.description())?;
     check_attributes(resource, module.description())?;
-    let footprint = module.footprint(&resource.id, Rc::new(Literals { state: Rc::new(resource.state.clone()), block: None }));
+    let footprint =
+        module.footprint(&resource.id, Rc::new(ResourceLiterals { state: Rc::new(resource.state.clone()), block: None }));
     let footprint = footprint.map_err(|source| AdmissionError::Definition { resource: resource.id.clone(), source })?;
     let same = [
         ("claims", footprint.claims == resource.claims),
@@ -41,12 +42,12 @@ fn check_attributes(resource: &Resource, description: &Description) -> Result<()
         let known = description.attributes_of(block.map(|block| block.name.as_str()));
         for (name, expression) in attributes {
             let reason = match known.iter().any(|attribute| attribute.name == *name) {
-                true => check_travelled(expression).err().map(|error| error.to_string()),
+                true => check_node_expression(expression).err().map(|error| error.to_string()),
                 false => Some("unknown attribute".to_owned()),
             };
             if let Some(reason) = reason {
                 let within = block.map_or_else(String::new, |block| format!("{}.", block.name));
-                return Err(unusable(resource, &format!("{within}{name}"), reason));
+                return Err(invalid_attribute(resource, &format!("{within}{name}"), reason));
             }
         }
     }
@@ -55,9 +56,6 @@ fn check_attributes(resource: &Resource, description: &Description) -> Result<()
 
 /// Checks that the provider has every option, and that their expressions can be evaluated on a
 /// node. Required options must be present.
-///
-/// # Errors
-/// Returns the first problem.
 pub(super) fn check_options(
     resource: &Resource,
     provider: &ProviderDescription,
@@ -65,16 +63,16 @@ pub(super) fn check_options(
 ) -> Result<(), AdmissionError> {
     for (name, expression) in attributes {
         let reason = match provider.options.iter().any(|option| option.name == *name) {
-            true => check_travelled(expression).err().map(|error| error.to_string()),
+            true => check_node_expression(expression).err().map(|error| error.to_string()),
             false => Some("unknown provider option".to_owned()),
         };
         if let Some(reason) = reason {
-            return Err(unusable(resource, &format!("{}.{name}", provider.name), reason));
+            return Err(invalid_attribute(resource, &format!("{}.{name}", provider.name), reason));
         }
     }
     match provider.options.iter().find(|option| option.required && !attributes.contains_key(&option.name)) {
         Some(missing) => {
-            Err(unusable(resource, &format!("{}.{}", provider.name, missing.name), "missing required option".into()))
+            Err(invalid_attribute(resource, &format!("{}.{}", provider.name, missing.name), "missing required option".into()))
         }
         None => Ok(()),
     }
@@ -100,7 +98,7 @@ impl Parameters for OptionLiterals {
         literal(self.attributes.get(name))
     }
 
-    fn children(&self, _block: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, _block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         Err(ParameterError::Unknown)
     }
 }
@@ -116,53 +114,50 @@ fn literal(expression: Option<&Expression>) -> Result<Option<Json>, ParameterErr
 /// its description. Required blocks must be present.
 fn check_blocks(resource: &Resource, description: &Description) -> Result<(), AdmissionError> {
     let parts = resource.state.deferred_parts();
-    let mut seen: BTreeSet<(&str, Option<&str>)> = BTreeSet::new();
+    let mut declared_blocks: BTreeSet<(&str, Option<&str>)> = BTreeSet::new();
     for block in parts.iter().filter_map(|(block, _)| *block) {
         let (name, label) = (block.name.as_str(), block.label.as_deref());
         let Some(described) = description.block(name) else {
-            return Err(unusable(resource, name, "unknown block".into()));
+            return Err(invalid_attribute(resource, name, "unknown block".into()));
         };
         if label.is_some() != (described.kind == BlockKind::Labelled) {
-            return Err(unusable(resource, name, "missing or unexpected label".into()));
+            return Err(invalid_attribute(resource, name, "missing or unexpected label".into()));
         }
-        let first = seen.insert((name, label));
+        let first = declared_blocks.insert((name, label));
         if !first && described.kind != BlockKind::Repeated {
-            return Err(unusable(resource, name, "duplicate block".into()));
+            return Err(invalid_attribute(resource, name, "duplicate block".into()));
         }
     }
-    match description.blocks.iter().find(|block| block.required && !seen.iter().any(|(name, _)| *name == block.name)) {
-        Some(missing) => Err(unusable(resource, &missing.name, "missing required block".into())),
+    match description.blocks.iter().find(|block| block.required && !declared_blocks.iter().any(|(name, _)| *name == block.name)) {
+        Some(missing) => Err(invalid_attribute(resource, &missing.name, "missing required block".into())),
         None => Ok(()),
     }
 }
 
 /// Checks that the conditions of the gate can be evaluated on a node.
-///
-/// # Errors
-/// Returns the first condition that cannot.
 pub(super) fn check_gate(resource: &Resource) -> Result<(), AdmissionError> {
     let Some(control) = &resource.control else { return Ok(()) };
-    for (word, condition) in [("control.if", &control.if_), ("control.unless", &control.unless)] {
-        if let Some(error) = condition.as_ref().and_then(|condition| check_travelled(condition).err()) {
-            return Err(unusable(resource, word, error.to_string()));
+    for (attribute, condition) in [("control.if", &control.if_), ("control.unless", &control.unless)] {
+        if let Some(error) = condition.as_ref().and_then(|condition| check_node_expression(condition).err()) {
+            return Err(invalid_attribute(resource, attribute, error.to_string()));
         }
     }
     Ok(())
 }
 
-fn unusable(resource: &Resource, attribute: &str, reason: String) -> AdmissionError {
+fn invalid_attribute(resource: &Resource, attribute: &str, reason: String) -> AdmissionError {
     AdmissionError::Deferred { resource: resource.id.clone(), attribute: host_access::text::escape(attribute), reason }
 }
 
 /// Attributes of a deferred resource or one of its blocks, with the values that are known without
 /// the node.
-struct Literals {
+struct ResourceLiterals {
     state: Rc<CatalogState>,
     /// Index of the block; `None` for the resource itself.
     block: Option<usize>,
 }
 
-impl Literals {
+impl ResourceLiterals {
     fn expression(&self, name: &str) -> Option<&Expression> {
         match (&*self.state, self.block) {
             (CatalogState::Compiled { .. } | CatalogState::Skipped, _) => None,
@@ -179,14 +174,14 @@ impl Literals {
     }
 }
 
-impl Parameters for Literals {
+impl Parameters for ResourceLiterals {
     fn read(&self, name: &str) -> Result<Option<Json>, ParameterError> {
         literal(self.expression(name))
     }
 
-    fn children(&self, name: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, name: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         let named = self.blocks().iter().enumerate().filter(|(_, block)| block.name == name);
-        let child = |(index, block): (usize, &DeferredBlock)| Child {
+        let child = |(index, block): (usize, &DeferredBlock)| ChildBlock {
             label: block.label.clone(),
             parameters: Rc::new(Self { state: Rc::clone(&self.state), block: Some(index) }),
         };

@@ -30,11 +30,11 @@ pub enum AdmissionError {
         source: EngineError,
     },
     /// The component is not the module that the catalog names.
-    #[error("the component {digest} does not match the catalog: expected `{wanted}`, found `{found}`")]
+    #[error("the component {digest} does not match the catalog: expected `{expected}`, found `{found}`")]
     OtherModule {
         digest: ComponentDigest,
         /// Type and schema version in the catalog.
-        wanted: String,
+        expected: String,
         /// Type and schema version of the component.
         found: String,
     },
@@ -83,8 +83,8 @@ pub struct FactDifference {
 impl fmt::Display for FactDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, expected, found } = self;
-        let shown = |json: &Json| escape(&json.to_string().chars().take(240).collect::<String>());
-        write!(f, "`facts.{}` is {} here, not {}", escape(path), shown(found), shown(expected))
+        let display_value = |json: &Json| escape(&json.to_string().chars().take(240).collect::<String>());
+        write!(f, "`facts.{}` is {} here, not {}", escape(path), display_value(found), display_value(expected))
     }
 }
 

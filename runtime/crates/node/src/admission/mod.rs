@@ -25,15 +25,14 @@ pub use modules::{BuiltinModules, builtin_modules, module_permissions, stored_mo
 pub use orders::OrderError;
 use runtime_bundle::Bundle;
 use runtime_engine::declaration::providers::ProviderPreference;
-use runtime_engine::{Engine, Module, Provider, ValidationKey};
+use runtime_engine::{Engine, Module, Provider};
 use runtime_model::catalog::Catalog;
-use runtime_model::digest::ComponentDigest;
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::report::{Note, Severity};
 use runtime_policy::{Policy, SecretReaders};
 
 /// A bundle that this node accepts.
-pub struct Admitted {
+pub struct AdmittedBundle {
     pub bundle: Bundle,
     /// Catalog, which agrees with the modules.
     pub catalog: Arc<Catalog>,
@@ -42,7 +41,7 @@ pub struct Admitted {
     /// Providers that may run on this node.
     pub providers: AdmittedProviders,
     /// Policy on the providers of each resource type.
-    pub statements: BTreeMap<TypeName, ProviderPreference>,
+    pub provider_preferences: BTreeMap<TypeName, ProviderPreference>,
     /// Resources that may use each secret of the node that the catalog reads.
     pub secret_readers: SecretReaders,
     /// Decisions of the policy, as JSON for the receipt.
@@ -84,57 +83,39 @@ pub struct AdmittedModule {
 /// - the rules of the catalog itself
 /// - the policy for every component
 /// - loading the components
-/// - the results of every module for every resource, unless this bundle was already validated on
-///   this node
+/// - the results of every module for every resource
 /// - the facts that the controller assumed
 ///
 /// # Errors
 /// See [`AdmissionError`]. Nothing has changed.
-pub fn admit(bundle: Bundle, policy: &Policy, engine: &Engine, facts: &Facts) -> Result<Admitted, AdmissionError> {
-    let catalog = Arc::new(catalog_of(&bundle, engine)?);
+pub fn admit(bundle: Bundle, policy: &Policy, engine: &Engine, facts: &Facts) -> Result<AdmittedBundle, AdmissionError> {
+    let catalog = Arc::new(bundle.catalog()?);
     let granted = modules::decide(&catalog, policy)?;
     let of_providers = providers::decide(&catalog, policy)?;
     let secret_readers = secrets::decide(&catalog, bundle.digest(), policy)?;
-    let refused = [policy.refused_health_checks(&catalog), policy.refused_queries(&catalog)].concat();
-    if !refused.is_empty() {
-        return Err(AdmissionError::Policy(refused));
+    let refusals = [policy.health_check_refusals(&catalog), policy.query_refusals(&catalog)].concat();
+    if !refusals.is_empty() {
+        return Err(AdmissionError::Policy(refusals));
     }
     let policy_record = record::text(&catalog, &granted, &of_providers.granted, &secret_readers);
     let modules = modules::load(&bundle, &catalog, granted, engine)?;
     let providers = providers::load(&bundle, &catalog, of_providers.granted, engine)?;
-    let key = ValidationKey::new(bundle.digest(), asked(&modules, &providers));
-    engine.validate_once(&key, || recompute::check(&catalog, &modules, &providers))?;
+    recompute::check(&catalog, &modules, &providers)?;
     target::check(&catalog.target_facts, facts)?;
     let mut notes = of_providers.notes;
     notes.extend(unused_rows(&catalog, policy));
-    let statements = providers::statements(&catalog, policy);
-    Ok(Admitted { bundle, catalog, modules, providers, statements, secret_readers, policy: policy_record, notes })
-}
-
-/// Returns the catalog of `bundle`. Checks it only the first time.
-fn catalog_of(bundle: &Bundle, engine: &Engine) -> Result<Catalog, AdmissionError> {
-    let mut checked = None;
-    engine.validate_once(&ValidationKey::new(bundle.digest(), []), || {
-        checked = Some(bundle.catalog()?);
-        Ok::<_, AdmissionError>(())
-    })?;
-    Ok(checked.map_or_else(|| bundle.checked_catalog(), Ok)?)
-}
-
-/// Returns the components that must agree with the catalog: those that may run on this node.
-fn asked(modules: &BTreeMap<TypeName, AdmittedModule>, providers: &AdmittedProviders) -> Vec<ComponentDigest> {
-    let providers = providers.values().flat_map(BTreeMap::values).map(|admitted| admitted.provider.digest());
-    modules.values().map(|admitted| admitted.module.digest()).chain(providers).collect()
+    let provider_preferences = providers::provider_preferences(&catalog, policy);
+    Ok(AdmittedBundle { bundle, catalog, modules, providers, provider_preferences, secret_readers, policy: policy_record, notes })
 }
 
 fn unused_rows(catalog: &Catalog, policy: &Policy) -> Vec<Note> {
-    let seen: Vec<_> = catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect();
-    let note = |unused: runtime_policy::Unused| Note {
+    let components: Vec<_> = catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect();
+    let note = |unused: runtime_policy::UnusedRow| Note {
         severity: Severity::Info,
         message: format!("the policy row `{}` (line {}) does not apply to this bundle", unused.row, unused.line),
         hint: None,
     };
-    let mut unused = policy.unused(&seen);
+    let mut unused = policy.unused(&components);
     unused.extend(policy.unused_secrets(&catalog.owner, &catalog.node_secrets));
     unused.extend(policy.unused_providers(&catalog.modules.keys().cloned().collect()));
     unused.sort_by_key(|unused| unused.line);

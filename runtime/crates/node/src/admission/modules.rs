@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use host_access::{CapabilityRequest, Grant, Permissions};
 use runtime_bundle::Bundle;
-use runtime_engine::{Engine, Loaded, Module};
+use runtime_engine::{Engine, LoadedComponent, Module};
 use runtime_model::catalog::Catalog;
 use runtime_model::description::Capability;
 use runtime_model::digest::ComponentDigest;
@@ -22,7 +22,7 @@ pub struct BuiltinModules {
 }
 
 /// Grant of a component, and the rules that allow it.
-pub(super) struct Granted {
+pub(super) struct ComponentGrant {
     pub(super) grant: Grant,
     pub(super) by: String,
 }
@@ -31,14 +31,14 @@ pub(super) struct Granted {
 ///
 /// # Errors
 /// Returns all refusals.
-pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<BTreeMap<TypeName, Granted>, AdmissionError> {
+pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<BTreeMap<TypeName, ComponentGrant>, AdmissionError> {
     let (mut granted, mut refusals) = (BTreeMap::new(), Vec::new());
     for (name, required) in required_access::by_type(catalog) {
         let digest = catalog.modules[name].component;
         let identity = ModuleIdentity { name, digest, builtin: policy.builtin_version(name, digest), required: &required };
         match policy.decide(&identity) {
             Decision::Granted { grant, by } => {
-                granted.insert(name.clone(), Granted { grant: *grant, by });
+                granted.insert(name.clone(), ComponentGrant { grant: *grant, by });
             }
             Decision::Refused(refusal) => refusals.push(refusal),
         }
@@ -50,18 +50,18 @@ pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<BTreeMap<Type
 pub(super) fn load(
     bundle: &Bundle,
     catalog: &Catalog,
-    granted: BTreeMap<TypeName, Granted>,
+    granted: BTreeMap<TypeName, ComponentGrant>,
     engine: &Engine,
 ) -> Result<BTreeMap<TypeName, AdmittedModule>, AdmissionError> {
     let mut modules = BTreeMap::new();
     for (name, granted) in granted {
-        let named = &catalog.modules[&name];
-        let loaded = engine.load(&bundle.component(named.component)?);
+        let entry = &catalog.modules[&name];
+        let loaded = engine.load(&bundle.component(entry.component)?);
         let module = loaded.map_err(|source| AdmissionError::Component { type_name: name.clone(), source })?;
-        let wanted = format!("{name}, schema version {}", named.schema_version);
+        let expected = format!("{name}, schema version {}", entry.schema_version);
         let found = format!("{}, schema version {}", module.type_name(), module.description().schema_version);
-        if wanted != found {
-            return Err(AdmissionError::OtherModule { digest: named.component, wanted, found });
+        if expected != found {
+            return Err(AdmissionError::OtherModule { digest: entry.component, expected, found });
         }
         modules.insert(name, admitted(module, granted.grant)?);
     }
@@ -69,9 +69,6 @@ pub(super) fn load(
 }
 
 /// Returns the built-in modules with their grants, except those that policy denies.
-///
-/// # Errors
-/// If a module cannot be loaded.
 pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<BuiltinModules, AdmissionError> {
     let mut builtins = BuiltinModules::default();
     for builtin in engine.builtins().iter() {
@@ -82,8 +79,8 @@ pub fn builtin_modules(policy: &Policy, engine: &Engine) -> Result<BuiltinModule
         let Decision::Granted { grant, .. } = policy.decide(&identity) else { continue };
         let loaded = engine.load_any(builtin.bytes);
         match loaded.map_err(|source| AdmissionError::Component { type_name: name.clone(), source })? {
-            Loaded::Type(module) => drop(builtins.modules.insert(name, admitted(module, *grant)?)),
-            Loaded::Provider(provider) => {
+            LoadedComponent::Type(module) => drop(builtins.modules.insert(name, admitted(module, *grant)?)),
+            LoadedComponent::Provider(provider) => {
                 let of_type = builtins.providers.entry(provider.type_name().clone()).or_default();
                 of_type.insert(provider.name().clone(), super::providers::admitted(provider, *grant)?);
             }
@@ -131,7 +128,7 @@ fn admitted(module: Module, grant: Grant) -> Result<AdmittedModule, AdmissionErr
 
 /// Returns the capabilities that the module `name` requests.
 pub(super) fn requested(name: &TypeName, capabilities: &[Capability]) -> Result<Arc<Vec<CapabilityRequest>>, AdmissionError> {
-    let ask = |capability: &Capability| CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope);
-    let requested = capabilities.iter().map(ask).collect::<Result<Vec<CapabilityRequest>, _>>();
+    let parse = |capability: &Capability| CapabilityRequest::parse(&capability.interface, &capability.action, &capability.scope);
+    let requested = capabilities.iter().map(parse).collect::<Result<Vec<CapabilityRequest>, _>>();
     requested.map(Arc::new).map_err(|source| AdmissionError::CapabilityRequest { type_name: name.clone(), source })
 }

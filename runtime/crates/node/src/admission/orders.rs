@@ -25,11 +25,11 @@ pub enum OrderError {
     /// The catalog and the module give different reasons for the edge.
     #[error(
         "the catalog and a module give different reasons to order `{}` before `{}`: {} ({}), and {} ({})",
-        said.prerequisite, said.dependent, said.reason, said.source, derived.reason, derived.source
+        in_catalog.prerequisite, in_catalog.dependent, in_catalog.reason, in_catalog.source, derived.reason, derived.source
     )]
     Changed {
         /// Edge in the catalog.
-        said: Box<Edge>,
+        in_catalog: Box<Edge>,
         /// Edge that the module derives.
         derived: Box<Edge>,
     },
@@ -61,9 +61,6 @@ pub enum OrderError {
 type Modules = BTreeMap<TypeName, AdmittedModule>;
 
 /// Compares the edges that modules derive with those of the catalog.
-///
-/// # Errors
-/// Returns the first difference.
 pub(super) fn check_derived(catalog: &Catalog, modules: &Modules) -> Result<(), AdmissionError> {
     let (edges, errors) = Relations::new(&catalog.resources).derive(|id| &modules[&id.type_name].module);
     if let Some(error) = errors.into_iter().next() {
@@ -73,39 +70,37 @@ pub(super) fn check_derived(catalog: &Catalog, modules: &Modules) -> Result<(), 
         });
     }
     let derived: BTreeSet<Edge> = edges.into_sorted().into_iter().collect();
-    let said: BTreeSet<Edge> = catalog.edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
-    match difference(&derived, &said) {
+    let in_catalog: BTreeSet<Edge> = catalog.edges.iter().filter(|edge| edge.reason.is_derived()).cloned().collect();
+    match difference(&derived, &in_catalog) {
         Some(error) => Err(AdmissionError::Order(error)),
         None => Ok(()),
     }
 }
 
 /// Returns the first difference between the derived edges and those of the catalog.
-fn difference(derived: &BTreeSet<Edge>, said: &BTreeSet<Edge>) -> Option<OrderError> {
+fn difference(derived: &BTreeSet<Edge>, in_catalog: &BTreeSet<Edge>) -> Option<OrderError> {
     let same_ends = |edge: &Edge, other: &&Edge| (&edge.prerequisite, &edge.dependent) == (&other.prerequisite, &other.dependent);
     let boxed = |edge: &Edge| Box::new(edge.clone());
-    let missing = derived.difference(said).next();
+    let missing = derived.difference(in_catalog).next();
     if let Some(missing) = missing {
-        let instead = said.difference(derived).find(|other| same_ends(missing, other));
+        let instead = in_catalog.difference(derived).find(|other| same_ends(missing, other));
         return Some(match instead {
-            Some(said) => OrderError::Changed { said: boxed(said), derived: boxed(missing) },
+            Some(in_catalog) => OrderError::Changed { in_catalog: boxed(in_catalog), derived: boxed(missing) },
             None => OrderError::Missing(boxed(missing)),
         });
     }
-    said.difference(derived).next().map(|extra| OrderError::Fabricated(boxed(extra)))
+    in_catalog.difference(derived).next().map(|extra| OrderError::Fabricated(boxed(extra)))
 }
 
 /// Checks that every subscriber supports refreshes. Resources that are compiled on the node are
 /// checked during the run.
-///
-/// # Errors
-/// Returns the first subscriber that does not.
 pub(super) fn check_subscriptions(catalog: &Catalog) -> Result<(), AdmissionError> {
-    let is_deaf = |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
-    let deaf: BTreeSet<&ResourceId> =
-        catalog.resources.iter().filter(|resource| is_deaf(&resource.state)).map(|resource| &resource.id).collect();
-    let wrong = catalog.edges.iter().find(|edge| edge.reason.is_subscription() && deaf.contains(&edge.dependent));
-    match wrong {
+    let rejects_refresh =
+        |state: &CatalogState| matches!(state, CatalogState::Compiled { semantics, .. } if !semantics.accepts_refresh);
+    let unrefreshable: BTreeSet<&ResourceId> =
+        catalog.resources.iter().filter(|resource| rejects_refresh(&resource.state)).map(|resource| &resource.id).collect();
+    let invalid_edge = catalog.edges.iter().find(|edge| edge.reason.is_subscription() && unrefreshable.contains(&edge.dependent));
+    match invalid_edge {
         Some(Edge { prerequisite, dependent, .. }) => {
             let (prerequisite, subscriber) = (prerequisite.clone(), dependent.clone());
             Err(AdmissionError::Order(OrderError::NoRefresh { prerequisite, subscriber }))
@@ -116,9 +111,6 @@ pub(super) fn check_subscriptions(catalog: &Catalog) -> Result<(), AdmissionErro
 
 /// Checks the references that expressions read on the node. Each must name an existing export or
 /// output, and the catalog must order its resource first.
-///
-/// # Errors
-/// Returns the first problem.
 pub(super) fn check_reads(catalog: &Catalog, modules: &Modules) -> Result<(), AdmissionError> {
     let references = catalog.edges.iter().filter(|edge| edge.reason == EdgeReason::Reference);
     let references: BTreeSet<(&ResourceId, &ResourceId)> = references.map(|edge| (&edge.prerequisite, &edge.dependent)).collect();
@@ -174,21 +166,21 @@ mod tests {
         Edge { prerequisite: "file.a".parse().unwrap(), dependent: dependent.parse().unwrap(), reason, source }
     }
 
-    fn told(derived: &[Edge], said: &[Edge]) -> String {
+    fn message(derived: &[Edge], in_catalog: &[Edge]) -> String {
         let set = |edges: &[Edge]| edges.iter().cloned().collect();
-        difference(&set(derived), &set(said)).map(|error| error.to_string()).unwrap_or_default()
+        difference(&set(derived), &set(in_catalog)).map(|error| error.to_string()).unwrap_or_default()
     }
 
     #[test]
     fn difference_names_both_resources() {
         let order = |words: &str| edge("file.b", EdgeReason::Derived(words.into()), 3);
         let action = edge("file.b", EdgeReason::Action("reload".into()), 3);
-        insta::assert_snapshot!(told(&[order("x")], &[]), @"a module orders `file.a` before `file.b`, but the catalog does not: x (site.hcl:3:1)");
-        insta::assert_snapshot!(told(&[], std::slice::from_ref(&action)), @"the catalog orders `file.a` before `file.b`, but no module does: the action `reload` runs in between (site.hcl:3:1)");
-        insta::assert_snapshot!(told(&[order("x")], std::slice::from_ref(&action)), @"the catalog and a module give different reasons to order `file.a` before `file.b`: the action `reload` runs in between (site.hcl:3:1), and x (site.hcl:3:1)");
+        insta::assert_snapshot!(message(&[order("x")], &[]), @"a module orders `file.a` before `file.b`, but the catalog does not: x (site.hcl:3:1)");
+        insta::assert_snapshot!(message(&[], std::slice::from_ref(&action)), @"the catalog orders `file.a` before `file.b`, but no module does: the action `reload` runs in between (site.hcl:3:1)");
+        insta::assert_snapshot!(message(&[order("x")], std::slice::from_ref(&action)), @"the catalog and a module give different reasons to order `file.a` before `file.b`: the action `reload` runs in between (site.hcl:3:1), and x (site.hcl:3:1)");
         let elsewhere = edge("file.b", EdgeReason::Derived("x".into()), 4);
-        insta::assert_snapshot!(told(&[order("x")], &[elsewhere]), @"the catalog and a module give different reasons to order `file.a` before `file.b`: x (site.hcl:4:1), and x (site.hcl:3:1)");
-        assert_eq!(told(&[order("x"), action.clone()], &[action, order("x")]), "");
-        assert!(!told(&[], &[order("\u{1b}c")]).contains('\u{1b}'));
+        insta::assert_snapshot!(message(&[order("x")], &[elsewhere]), @"the catalog and a module give different reasons to order `file.a` before `file.b`: x (site.hcl:4:1), and x (site.hcl:3:1)");
+        assert_eq!(message(&[order("x"), action.clone()], &[action, order("x")]), "");
+        assert!(!message(&[], &[order("\u{1b}c")]).contains('\u{1b}'));
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use host_access::Grant;
 use runtime_bundle::Bundle;
 use runtime_engine::declaration::providers::{NoOptions, ProviderPreference, missing_option};
-use runtime_engine::{DefinitionError, Engine, Loaded, Provider};
+use runtime_engine::{DefinitionError, Engine, LoadedComponent, Provider};
 use runtime_model::catalog::{Catalog, Footprint, ProviderOptions, Resource};
 use runtime_model::ids::{ProviderName, TypeName};
 use runtime_model::provider::module_name;
@@ -18,14 +18,14 @@ use runtime_model::report::{Note, Severity};
 use runtime_policy::{Decision, ModuleIdentity, Policy};
 
 use super::deferred::{OptionLiterals, check_options};
-use super::modules::{Granted, requested};
+use super::modules::{ComponentGrant, requested};
 use super::{AdmissionError, AdmittedProvider, AdmittedProviders, required_access};
 
 /// Providers that policy allows to run, by resource type and name.
-pub(super) type GrantedProviders = BTreeMap<TypeName, BTreeMap<ProviderName, Granted>>;
+pub(super) type GrantedProviders = BTreeMap<TypeName, BTreeMap<ProviderName, ComponentGrant>>;
 
 /// Decisions of the policy on the providers of a catalog.
-pub(super) struct Decided {
+pub(super) struct ProviderDecisions {
     pub(super) granted: GrantedProviders,
     /// Notes about the providers that may not run.
     pub(super) notes: Vec<Note>,
@@ -35,23 +35,23 @@ pub(super) struct Decided {
 ///
 /// # Errors
 /// Returns all refusals of providers that the manifest selects.
-pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<Decided, AdmissionError> {
-    let mut decided = Decided { granted: GrantedProviders::new(), notes: Vec::new() };
+pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<ProviderDecisions, AdmissionError> {
+    let mut decisions = ProviderDecisions { granted: GrantedProviders::new(), notes: Vec::new() };
     let mut refusals = Vec::new();
-    let wanted: BTreeSet<(&TypeName, &ProviderName)> = catalog.resources.iter().filter_map(forced).collect();
+    let forced_providers: BTreeSet<(&TypeName, &ProviderName)> = catalog.resources.iter().filter_map(forced).collect();
     for (type_name, known) in &catalog.providers {
-        for (name, named) in known {
+        for (name, entry) in known {
             let Ok(module) = module_name(type_name, name) else { continue };
             let required = required_access::of_provider(catalog, type_name, name);
-            let builtin = policy.builtin_version(&module, named.component);
-            let identity = ModuleIdentity { name: &module, digest: named.component, builtin, required: &required };
+            let builtin = policy.builtin_version(&module, entry.component);
+            let identity = ModuleIdentity { name: &module, digest: entry.component, builtin, required: &required };
             match policy.decide(&identity) {
                 Decision::Granted { grant, by } => {
-                    let of_type = decided.granted.entry(type_name.clone()).or_default();
-                    of_type.insert(name.clone(), Granted { grant: *grant, by });
+                    let of_type = decisions.granted.entry(type_name.clone()).or_default();
+                    of_type.insert(name.clone(), ComponentGrant { grant: *grant, by });
                 }
-                Decision::Refused(refusal) if wanted.contains(&(type_name, name)) => refusals.push(refusal),
-                Decision::Refused(refusal) => decided.notes.push(Note {
+                Decision::Refused(refusal) if forced_providers.contains(&(type_name, name)) => refusals.push(refusal),
+                Decision::Refused(refusal) => decisions.notes.push(Note {
                     severity: Severity::Info,
                     message: format!("the provider `{name}` of `{type_name}` is not used on this node: {refusal}"),
                     hint: refusal.hint(),
@@ -59,7 +59,7 @@ pub(super) fn decide(catalog: &Catalog, policy: &Policy) -> Result<Decided, Admi
             }
         }
     }
-    if refusals.is_empty() { Ok(decided) } else { Err(AdmissionError::Policy(refusals)) }
+    if refusals.is_empty() { Ok(decisions) } else { Err(AdmissionError::Policy(refusals)) }
 }
 
 fn forced(resource: &Resource) -> Option<(&TypeName, &ProviderName)> {
@@ -67,13 +67,13 @@ fn forced(resource: &Resource) -> Option<(&TypeName, &ProviderName)> {
 }
 
 /// Returns the policy on the providers of each type.
-pub(super) fn statements(catalog: &Catalog, policy: &Policy) -> BTreeMap<TypeName, ProviderPreference> {
-    let statement = |type_name: &TypeName| ProviderPreference {
+pub(super) fn provider_preferences(catalog: &Catalog, policy: &Policy) -> BTreeMap<TypeName, ProviderPreference> {
+    let preference = |type_name: &TypeName| ProviderPreference {
         forced: None,
         used: policy.used_provider(type_name).cloned(),
         forbidden: policy.forbidden_providers(type_name),
     };
-    catalog.modules.keys().map(|type_name| (type_name.clone(), statement(type_name))).collect()
+    catalog.modules.keys().map(|type_name| (type_name.clone(), preference(type_name))).collect()
 }
 
 /// Loads every provider that may run, and checks that it is the one that the catalog names.
@@ -86,18 +86,18 @@ pub(super) fn load(
     let mut providers = AdmittedProviders::new();
     for (type_name, of_type) in granted {
         for (name, granted) in of_type {
-            let named = &catalog.providers[&type_name][&name];
-            let loaded = engine.load_any(&bundle.component(named.component)?);
+            let entry = &catalog.providers[&type_name][&name];
+            let loaded = engine.load_any(&bundle.component(entry.component)?);
             let loaded = loaded.map_err(|source| AdmissionError::Component { type_name: type_name.clone(), source })?;
-            let wanted = format!("the provider {name} of {type_name}, schema version {}", named.schema_version);
-            let other = |found| AdmissionError::OtherModule { digest: named.component, wanted: wanted.clone(), found };
+            let expected = format!("the provider {name} of {type_name}, schema version {}", entry.schema_version);
+            let other = |found| AdmissionError::OtherModule { digest: entry.component, expected: expected.clone(), found };
             let provider = match loaded {
-                Loaded::Provider(provider) => provider,
-                Loaded::Type(module) => return Err(other(format!("the resource type {}", module.type_name()))),
+                LoadedComponent::Provider(provider) => provider,
+                LoadedComponent::Type(module) => return Err(other(format!("the resource type {}", module.type_name()))),
             };
             let version = provider.description().schema_version;
             let found = format!("the provider {} of {}, schema version {version}", provider.name(), provider.type_name());
-            if wanted != found {
+            if expected != found {
                 return Err(other(found));
             }
             let of_type = providers.entry(type_name.clone()).or_default();
@@ -114,9 +114,6 @@ pub(super) fn admitted(provider: Provider, grant: Grant) -> Result<AdmittedProvi
 
 /// Compares the results of every provider that may run with the catalog, for one resource.
 /// Requires a large stack.
-///
-/// # Errors
-/// Returns the first difference.
 pub(super) fn check(resource: &Resource, providers: &AdmittedProviders) -> Result<(), AdmissionError> {
     let Some(candidates) = resource.providers.as_ref().map(|providers| &providers.candidates) else { return Ok(()) };
     let Some(known) = providers.get(&resource.id.type_name) else { return Ok(()) };
@@ -150,43 +147,49 @@ fn check_candidate(
         ProviderOptions::Deferred { attributes, added, .. } => {
             check_options(resource, provider.description(), attributes)?;
             let literals = Rc::new(OptionLiterals::new(attributes.clone(), provider.description().options.clone()));
-            let said = provider.footprint(&resource.id, base, literals).map_err(failed)?;
-            if said == *added { Ok(()) } else { disagrees("provider claims, effects or affected paths") }
+            let footprint = provider.footprint(&resource.id, base, literals).map_err(failed)?;
+            if footprint == *added { Ok(()) } else { disagrees("provider claims, effects or affected paths") }
         }
-        ProviderOptions::Refused { message, hint } => match refusal(resource, provider, base, desired) {
-            Refusal::Told(told) if (&told.0, &told.1) == (message, hint) => Ok(()),
-            Refusal::Told(_) | Refusal::None => disagrees("provider refusal"),
-            Refusal::Unknown => Ok(()),
-            Refusal::Failed(source) => Err(failed(source)),
+        ProviderOptions::Refused { message, hint } => match answer_without_options(resource, provider, base, desired) {
+            NoOptionsAnswer::Rejected(rejection) if (&rejection.0, &rejection.1) == (message, hint) => Ok(()),
+            NoOptionsAnswer::Rejected(_) | NoOptionsAnswer::Accepted => disagrees("provider refusal"),
+            NoOptionsAnswer::Unknown => Ok(()),
+            NoOptionsAnswer::Failed(source) => Err(failed(source)),
         },
     }
 }
 
 /// Answer of a provider to a declaration that sets none of its options.
-enum Refusal {
-    Told((String, Option<String>)),
-    /// The provider accepts the declaration.
-    None,
+enum NoOptionsAnswer {
+    /// Message and hint of the provider.
+    Rejected((String, Option<String>)),
+    Accepted,
     /// The answer depends on the content of assets, which is unknown here.
     Unknown,
     Failed(DefinitionError),
 }
 
-fn refusal(resource: &Resource, provider: &Provider, base: &Footprint, desired: Option<&serde_json::Value>) -> Refusal {
+fn answer_without_options(
+    resource: &Resource,
+    provider: &Provider,
+    base: &Footprint,
+    desired: Option<&serde_json::Value>,
+) -> NoOptionsAnswer {
     if let Some(missing) = missing_option(provider) {
-        return Refusal::Told((missing.message, missing.hint));
+        return NoOptionsAnswer::Rejected((missing.message, missing.hint));
     }
-    let none = || Rc::new(NoOptions(provider.clone()));
-    let compiled = provider.footprint(&resource.id, base, none()).and_then(|_| provider.compile_options(&resource.id, none()));
-    let said = match compiled {
-        Ok(compiled) if !compiled.assets.is_empty() => return Refusal::Unknown,
+    let no_options = || Rc::new(NoOptions(provider.clone()));
+    let compiled =
+        provider.footprint(&resource.id, base, no_options()).and_then(|_| provider.compile_options(&resource.id, no_options()));
+    let validated = match compiled {
+        Ok(compiled) if !compiled.assets.is_empty() => return NoOptionsAnswer::Unknown,
         Ok(compiled) => provider.validate(&compiled.desired, base, desired).map(drop),
         Err(error) => Err(error),
     };
-    match said {
-        Ok(()) => Refusal::None,
-        Err(DefinitionError::Invalid(diagnostic)) => Refusal::Told((diagnostic.message, diagnostic.hint)),
-        Err(DefinitionError::Unsupported { message, .. }) => Refusal::Told((message, None)),
-        Err(error) => Refusal::Failed(error),
+    match validated {
+        Ok(()) => NoOptionsAnswer::Accepted,
+        Err(DefinitionError::Invalid(diagnostic)) => NoOptionsAnswer::Rejected((diagnostic.message, diagnostic.hint)),
+        Err(DefinitionError::Unsupported { message, .. }) => NoOptionsAnswer::Rejected((message, None)),
+        Err(error) => NoOptionsAnswer::Failed(error),
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use runtime_engine::{ValidatedState, of_each_on_large_stacks};
+use runtime_engine::{ValidatedState, map_on_large_stacks};
 use runtime_model::catalog::{Catalog, CatalogState, Resource, Semantics};
 use runtime_model::ids::TypeName;
 
@@ -23,7 +23,7 @@ pub(super) fn check(catalog: &Catalog, modules: &Modules, of_types: &AdmittedPro
         check_state(resource, modules)?;
         providers::check(resource, of_types)
     };
-    of_each_on_large_stacks(&catalog.resources, check_one)?;
+    map_on_large_stacks(&catalog.resources, check_one)?;
     orders::check_subscriptions(catalog)?;
     orders::check_reads(catalog, modules)?;
     orders::check_derived(catalog, modules)

@@ -23,22 +23,22 @@ use runtime_model::provider::module_name;
 use runtime_policy::SecretReaders;
 use serde_json::{Value as Json, json};
 
-use super::modules::Granted;
+use super::modules::ComponentGrant;
 use super::providers::GrantedProviders;
 
 /// Returns the record as JSON text.
 pub(super) fn text(
     catalog: &Catalog,
-    granted: &BTreeMap<TypeName, Granted>,
+    granted: &BTreeMap<TypeName, ComponentGrant>,
     providers: &GrantedProviders,
     readers: &SecretReaders,
 ) -> String {
-    let module = |(name, granted): (&TypeName, &Granted)| {
+    let module = |(name, granted): (&TypeName, &ComponentGrant)| {
         let secrets: Vec<&SecretName> =
             readers.iter().filter(|(_, users)| users.keys().any(|id| id.type_name == *name)).map(|(secret, _)| secret).collect();
         (name.to_string(), of_module(catalog.modules[name].component, granted, &secrets))
     };
-    let of_provider = |(type_name, name, granted): (&TypeName, &ProviderName, &Granted)| {
+    let of_provider = |(type_name, name, granted): (&TypeName, &ProviderName, &ComponentGrant)| {
         let module = module_name(type_name, name).ok()?;
         Some((module.to_string(), of_module(catalog.providers[type_name][name].component, granted, &[])))
     };
@@ -47,7 +47,7 @@ pub(super) fn text(
     Json::Object(granted.iter().map(module).chain(providers.filter_map(of_provider)).collect()).to_string()
 }
 
-fn of_module(component: ComponentDigest, granted: &Granted, secrets: &[&SecretName]) -> Json {
+fn of_module(component: ComponentDigest, granted: &ComponentGrant, secrets: &[&SecretName]) -> Json {
     let Grant { builtin: _, files, accounts, objects: granted_objects, facts, limits } = &granted.grant;
     let FileGrant { read, write, deny, secrets: secret_files, setuid, chown, links, code } = files;
     let GrantedLimits { memory, deadline } = limits;

@@ -66,11 +66,11 @@ fn own_group(resource: &Resource) -> impl Iterator<Item = RequiredAccess> {
 }
 
 fn of<'c>(effects: &'c [Effect], claims: &'c [Claim]) -> impl Iterator<Item = RequiredAccess> + use<'c> {
-    let wanted = effects.iter().flat_map(RequiredAccess::of_effect);
+    let of_effects = effects.iter().flat_map(RequiredAccess::of_effect);
     // An effect on the same object already requires access, according to its actions.
     let has_effect = move |claim: &&Claim| {
         claim.domain != PATH && effects.iter().any(|effect| effect.domain == claim.domain && effect.key == claim.key)
     };
     let claims = claims.iter().filter(move |claim| !has_effect(claim));
-    wanted.chain(claims.filter_map(RequiredAccess::to_hold))
+    of_effects.chain(claims.filter_map(RequiredAccess::of_claim))
 }

@@ -34,7 +34,7 @@ mod tests {
 
     fn check_one(path: &str, expected: Json) -> Result<(), String> {
         let facts = json!({ "os": { "id": "debian", "id_like": [] }, "kernel": "Linux" });
-        check(&BTreeMap::from([(path.to_owned(), expected)]), &Facts::given(facts)).map_err(|error| error.to_string())
+        check(&BTreeMap::from([(path.to_owned(), expected)]), &Facts::from_json(facts)).map_err(|error| error.to_string())
     }
 
     #[test]

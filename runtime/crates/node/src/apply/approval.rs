@@ -29,7 +29,7 @@ pub(super) fn stamp(node: &Arc<Node>, path: &Key) -> Option<String> {
 }
 
 /// A saved plan on the node as it is at the start of the run.
-pub struct Approval {
+pub struct PlanApproval {
     plan: Arc<SavedPlan>,
     /// Position in the plan's report of each resource that would change.
     positions: BTreeMap<ResourceId, usize>,
@@ -37,7 +37,7 @@ pub struct Approval {
     changed_files: BTreeMap<ResourceId, Key>,
 }
 
-impl Approval {
+impl PlanApproval {
     /// Looks at the files before any resource runs, since several may edit the same one.
     pub fn new(plan: &Arc<SavedPlan>, node: &Arc<Node>) -> Self {
         let changing = plan.report.resources.iter().enumerate().filter(|(_, planned)| planned.is_planned());
@@ -53,16 +53,22 @@ impl Approval {
     }
 
     /// Returns the reason why the plan does not permit the `needed` change of the object with this stable id.
-    pub(super) fn forbids(&self, ready: &ResolvedResource, needed: &ResourceReport, stable_id: Option<&str>) -> Option<String> {
-        let Some(position) = self.positions.get(ready.id()) else {
+    pub(super) fn forbids(
+        &self,
+        resolved: &ResolvedResource,
+        needed: &ResourceReport,
+        stable_id: Option<&str>,
+    ) -> Option<String> {
+        let Some(position) = self.positions.get(resolved.id()) else {
             return Some("the saved plan has no change of this resource".to_owned());
         };
-        if let Some(reason) = difference(&self.plan.report.resources[*position], needed, &ready.module().description().selectors)
+        if let Some(reason) =
+            difference(&self.plan.report.resources[*position], needed, &resolved.module().description().selectors)
         {
             return Some(reason);
         }
-        let premises = self.plan.premises.get(ready.id())?;
-        let mut inputs = ready.inputs.iter().flat_map(|inputs| &inputs.digests);
+        let premises = self.plan.premises.get(resolved.id())?;
+        let mut inputs = resolved.inputs.iter().flat_map(|inputs| &inputs.digests);
         if let Some((name, _)) =
             inputs.find(|(name, digest)| premises.inputs.get(*name).is_some_and(|planned| planned != *digest))
         {
@@ -71,6 +77,6 @@ impl Approval {
         if premises.stable_id.is_some() && premises.stable_id.as_deref() != stable_id {
             return Some("the saved plan was made for another object with this name".to_owned());
         }
-        self.changed_files.get(ready.id()).map(|path| format!("`{path}` has changed since the plan was saved"))
+        self.changed_files.get(resolved.id()).map(|path| format!("`{path}` has changed since the plan was saved"))
     }
 }

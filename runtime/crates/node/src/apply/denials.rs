@@ -19,10 +19,10 @@ pub(super) fn of(attempt: &mut Attempt) -> AttemptActivity {
 /// trusted then (invariant I6).
 pub(super) fn wrote_in_check(module: &str, attempt: &mut Attempt) -> Option<FailureVerdict> {
     attempt.host().denied_change()?;
-    let seen = of(attempt);
-    let denial = seen.denial.clone().expect("a denied change has a denial");
+    let activity = of(attempt);
+    let denial = activity.denial.clone().expect("a denied change has a denial");
     let message = format!("the module tried to change the node during a check: {}", denial.message);
-    Some(verdict::refused(module, ReportedPhase::Check, message, None, &seen))
+    Some(verdict::refusal(module, ReportedPhase::Check, message, None, &activity))
 }
 
 /// Returns the text difference of a file's content, or a sentence that explains why there is none.

@@ -10,13 +10,13 @@ use runtime_state::journal::{IntentToken, IntentWitness};
 /// Allows an attempt to make changes while its intent is open.
 pub(super) fn open_gate(host: &mut HostContext, token: &IntentToken) {
     let staging = token.staging_name().as_str().parse();
-    host.set_intent(Arc::new(Gate(token.witness())), staging.expect("the host accepts the staging names of the journal"));
+    host.set_intent(Arc::new(WitnessGate(token.witness())), staging.expect("the host accepts the staging names of the journal"));
 }
 
 /// Implements the host's gate with a witness from the journal.
-struct Gate(IntentWitness);
+struct WitnessGate(IntentWitness);
 
-impl IntentGate for Gate {
+impl IntentGate for WitnessGate {
     fn is_open(&self) -> bool {
         self.0.is_open()
     }

@@ -8,18 +8,15 @@ use runtime_state::journal::random_name;
 
 use crate::resolve::ResolvedResource;
 
-/// Returns the control group for the programs of `ready`. `None` if it may not run programs, or
+/// Returns the control group for the programs of `resolved`. `None` if it may not run programs, or
 /// the node has no control groups. The first program creates the group.
-pub(super) fn of(ready: &ResolvedResource) -> Option<ControlGroup> {
+pub(super) fn of(resolved: &ResolvedResource) -> Option<ControlGroup> {
     let runs = |actions: &[String]| actions.iter().any(|action| action == "run");
-    let may_run = ready.has_effect(|effect| effect.domain == Domain::Process.as_str() && runs(&effect.actions));
-    may_run.then(|| ControlGroup::beside_us(&random_name())).flatten()
+    let may_run = resolved.has_effect(|effect| effect.domain == Domain::Process.as_str() && runs(&effect.actions));
+    may_run.then(|| ControlGroup::below_current(&random_name())).flatten()
 }
 
 /// Ends every process in the control group that an intent names.
-///
-/// # Errors
-/// Returns a message if the processes cannot be ended.
 pub(super) fn end(path: &str) -> Result<(), String> {
     match ControlGroup::named(path) {
         Ok(None) => Ok(()),

@@ -20,7 +20,11 @@ pub(super) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> 
     let mut worst = results.iter().max_by_key(|result| result.status)?.clone();
     if checks.len() > 1 {
         let named = |(health, result): (&Health, &HealthReport)| {
-            format!("`{}`: {}", shown(&health.command.join(" ")), result.message.as_deref().unwrap_or(result.status.as_str()))
+            format!(
+                "`{}`: {}",
+                escape_and_truncate(&health.command.join(" ")),
+                result.message.as_deref().unwrap_or(result.status.as_str())
+            )
         };
         let messages: Vec<String> =
             checks.iter().zip(&results).filter(|(_, it)| it.status != HealthStatus::Ok).map(named).collect();
@@ -33,8 +37,8 @@ pub(super) fn check_all(node: &Node, checks: &[Health]) -> Option<HealthReport> 
 fn check(node: &Node, health: &Health) -> HealthReport {
     let mut tries = 1;
     loop {
-        let (status, message) = ask(node, health);
-        if status.is_well() || tries >= health.tries {
+        let (status, message) = run_once(node, health);
+        if status.is_healthy() || tries >= health.tries {
             return HealthReport { status, tries, message };
         }
         std::thread::sleep(Duration::from_millis(health.sleep_ms));
@@ -42,15 +46,15 @@ fn check(node: &Node, health: &Health) -> HealthReport {
     }
 }
 
-fn ask(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
+fn run_once(node: &Node, health: &Health) -> (HealthStatus, Option<String>) {
     match host_functions::processes::check_health(node, &health.command, Duration::from_millis(health.timeout_ms)) {
         Ok(report) => {
             let (status, message) = read(health.format, &report);
-            (status, message.map(|message| shown(&message)))
+            (status, message.map(|message| escape_and_truncate(&message)))
         }
         Err(error) => {
             let source = std::error::Error::source(&error).map(|source| format!(": {source}")).unwrap_or_default();
-            (HealthStatus::Unknown, Some(shown(&format!("{error}{source}"))))
+            (HealthStatus::Unknown, Some(escape_and_truncate(&format!("{error}{source}"))))
         }
     }
 }
@@ -72,9 +76,9 @@ fn exit(code: u8, report: &ProcessReport) -> (HealthStatus, Option<String>) {
     if code == 0 {
         return (HealthStatus::Ok, None);
     }
-    let said = if report.stderr.is_empty() { first_line(&report.stdout) } else { first_line(&report.stderr) };
-    let said = said.map(|said| format!(": {said}")).unwrap_or_default();
-    (HealthStatus::Critical, Some(format!("exited with code {code}{said}")))
+    let detail = if report.stderr.is_empty() { first_line(&report.stdout) } else { first_line(&report.stderr) };
+    let detail = detail.map(|detail| format!(": {detail}")).unwrap_or_default();
+    (HealthStatus::Critical, Some(format!("exited with code {code}{detail}")))
 }
 
 /// Parses the exit code and the first line of output, without the performance data after `|`.
@@ -104,7 +108,7 @@ fn first_line(bytes: &[u8]) -> Option<String> {
     text.lines().map(str::trim).find(|line| !line.is_empty()).map(str::to_owned)
 }
 
-fn shown(text: &str) -> String {
+fn escape_and_truncate(text: &str) -> String {
     escape(&truncate(text, MAX_MESSAGE))
 }
 
@@ -150,7 +154,7 @@ mod tests {
     #[test]
     fn unfinished_check_is_not_well() {
         for ended in [ProcessStatus::Killed(9), ProcessStatus::TimedOut] {
-            assert!(!read(HealthFormat::Exit, &report(ended, "", "")).0.is_well());
+            assert!(!read(HealthFormat::Exit, &report(ended, "", "")).0.is_healthy());
         }
     }
 }

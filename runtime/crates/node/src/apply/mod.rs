@@ -20,14 +20,14 @@ mod subscriptions;
 mod verdict;
 mod walk;
 
-pub use approval::Approval;
-pub use preview::Preview;
-pub use recover::{RecoveryModules, SettledIntents, Unresolved, recover};
+pub use approval::PlanApproval;
+pub use preview::PlannedFiles;
+pub use recover::{RecoveryModules, SettledIntents, UnresolvedIntent, recover};
 pub use run::WalkState;
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, ResourceReport};
 pub use subscriptions::Subscriptions;
-pub use walk::{Pace, walk};
+pub use walk::{WalkOptions, walk};
 
 pub use crate::apply::secret_fingerprints::SecretFingerprints;
 pub use crate::apply::shared_actions::SharedActions;
@@ -44,12 +44,12 @@ pub trait RunObserver: Send + Sync {
     fn resource(&self, report: &ResourceReport);
 }
 
-fn journal_action(action: Action) -> runtime_state::journal::Action {
-    use runtime_state::journal::Action as Journal;
+fn journal_action(action: Action) -> runtime_state::journal::IntentAction {
+    use runtime_state::journal::IntentAction;
     match action {
-        Action::Create => Journal::Create,
-        Action::Replace => Journal::Replace,
-        Action::Delete => Journal::Delete,
-        Action::Update | Action::Unchanged | Action::Skip => Journal::Update,
+        Action::Create => IntentAction::Create,
+        Action::Replace => IntentAction::Replace,
+        Action::Delete => IntentAction::Delete,
+        Action::Update | Action::Unchanged | Action::Skip => IntentAction::Update,
     }
 }

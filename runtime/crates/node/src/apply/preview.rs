@@ -8,7 +8,7 @@ use host_access::Domain;
 use host_functions::HostContext;
 use host_functions::files::FileContent;
 use host_functions::processes::native::PlannedObject;
-use runtime_engine::{Attempt, CheckResult, Reason};
+use runtime_engine::{Attempt, CheckResult, LifecycleContext};
 use runtime_model::catalog::{Catalog, Effect};
 use runtime_model::ids::ResourceId;
 use tokio::runtime::Handle;
@@ -22,13 +22,13 @@ pub(super) const MAX_CONTENT: usize = 24 << 20;
 
 /// Planned objects of the resources that have not ended yet.
 #[derive(Default)]
-pub struct Preview(Mutex<BTreeMap<ResourceId, Known>>);
+pub struct PlannedFiles(Mutex<BTreeMap<ResourceId, PlannedObjects>>);
 
 /// Planned objects of one resource. `None` if they are too large, or depend on values or steps of
 /// the run itself.
-type Known = Option<Vec<PlannedObject>>;
+type PlannedObjects = Option<Vec<PlannedObject>>;
 
-impl Preview {
+impl PlannedFiles {
     /// Checks each resource that writes files, to get its planned content. Does nothing if no
     /// resource of the run validates files with a program.
     pub fn new(run: &WalkState, catalog: &Catalog, plan: &ResolvedCatalog, runtime: &Handle) -> Self {
@@ -36,14 +36,14 @@ impl Preview {
         if !catalog.resources.iter().any(|resource| validates(&resource.effects)) {
             return Self::default();
         }
-        let mut room = MAX_CONTENT;
+        let mut remaining_bytes = MAX_CONTENT;
         let mut resources = BTreeMap::new();
         for (planned, resource) in plan.resources.iter().zip(&catalog.resources) {
             let known = match planned {
                 _ if !writes_files(&resource.effects) => continue,
                 NodeResource::Ended(_) => continue,
                 NodeResource::Deferred(_) => None,
-                NodeResource::Resolved(ready) => runtime.block_on(objects(run, ready, &mut room)),
+                NodeResource::Resolved(resolved) => runtime.block_on(objects(run, resolved, &mut remaining_bytes)),
             };
             resources.insert(resource.id.clone(), known);
         }
@@ -70,28 +70,28 @@ impl Preview {
     }
 }
 
-/// Loads the content of planned objects and subtracts its size from `room`, in bytes. Returns
+/// Loads the content of planned objects and subtracts its size from `remaining_bytes`, in bytes. Returns
 /// `None` if it does not fit.
-pub(super) fn load(host: &HostContext, planned: Vec<PlannedObject<FileContent>>, room: &mut usize) -> Known {
+pub(super) fn load(host: &HostContext, planned: Vec<PlannedObject<FileContent>>, remaining_bytes: &mut usize) -> PlannedObjects {
     let mut objects = Vec::with_capacity(planned.len());
     for object in planned {
-        let object = host.load_planned(object, *room)?;
-        *room -= object.content().map_or(0, |content| content.bytes.len());
+        let object = host.load_planned(object, *remaining_bytes)?;
+        *remaining_bytes -= object.content().map_or(0, |content| content.bytes.len());
         objects.push(object);
     }
     Some(objects)
 }
 
-async fn objects(run: &WalkState, ready: &ResolvedResource, room: &mut usize) -> Known {
-    if repeated_check(run, ready, Instant::now()).is_some() {
+async fn objects(run: &WalkState, resolved: &ResolvedResource, remaining_bytes: &mut usize) -> PlannedObjects {
+    if repeated_check(run, resolved, Instant::now()).is_some() {
         return Some(Vec::new());
     }
-    let host = run.host(ready, Instant::now());
-    let mut attempt = Attempt::start(ready.module(), host, ready.limits()).await.ok()?;
-    match attempt.check(&ready.desired, &Reason::default()).await.ok()? {
+    let host = run.host(resolved, Instant::now());
+    let mut attempt = Attempt::start(resolved.module(), host, resolved.limits()).await.ok()?;
+    match attempt.check(&resolved.desired, &LifecycleContext::default()).await.ok()? {
         CheckResult::InSync(_) | CheckResult::Skipped(_) => Some(Vec::new()),
         CheckResult::CannotPlan(_) => None,
-        CheckResult::NeedsApply(needed) => load(attempt.host(), needed.planned, room),
+        CheckResult::NeedsApply(needed) => load(attempt.host(), needed.planned, remaining_bytes),
     }
 }
 

@@ -14,13 +14,14 @@ use host_access::terminal::line;
 use host_functions::assets::{AssetSource, NoAssets};
 use host_functions::{HostContext, Node};
 use runtime_engine::{
-    Attempt, AttemptError, AttemptLimits, Interrupted, OperationReason, Reason, ValidatedState, canonical_json, on_large_stack,
+    Attempt, AttemptError, AttemptLimits, InterruptedOperation, LifecycleContext, OperationReason, ValidatedState,
+    canonical_json, on_large_stack,
 };
 use runtime_model::desired_state::{DesiredState, RecordedProvider};
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::report::{EffectClass, ReportedPhase};
 use runtime_state::OpenIntent;
-use runtime_state::journal::{IntentOperation, JournalError, JournalHandle, Resolution};
+use runtime_state::journal::{IntentOperation, IntentResolution, IntentToken, JournalError, JournalHandle};
 use serde_json::Value as Json;
 
 use super::gate::open_gate;
@@ -29,12 +30,12 @@ use crate::admission::{AdmittedModule, AdmittedProviders};
 use crate::resolve::{ResolvedProvider, permissions};
 
 /// Hint for the operator if neither the module nor the host has a better one.
-const WHAT_TO_DO: &str = "check the object on the node, and run again; if recovery still fails, pass a bundle with a fixed \
+const DEFAULT_HINT: &str = "check the object on the node, and run again; if recovery still fails, pass a bundle with a fixed \
                           version of the module to `runtime recover`";
 
 /// Reason why an operation stays open.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Unresolved {
+pub struct UnresolvedIntent {
     pub reason: String,
     /// Advice for the operator.
     pub hint: Option<String>,
@@ -55,15 +56,12 @@ pub struct SettledIntents {
     /// Resources whose operation was settled.
     pub recovered: Vec<ResourceId>,
     /// Resources whose operation is still open.
-    pub unresolved: BTreeMap<ResourceId, Unresolved>,
+    pub unresolved: BTreeMap<ResourceId, UnresolvedIntent>,
     /// Time that recovery used of each resource's deadline.
     pub spent: BTreeMap<ResourceId, Duration>,
 }
 
 /// Settles the intents in `open` with `modules`, one at a time and in the given order.
-///
-/// # Errors
-/// If the journal cannot be written.
 pub async fn recover(
     open: &[OpenIntent],
     modules: &RecoveryModules<'_>,
@@ -80,8 +78,8 @@ pub async fn recover(
             Err(unresolved) if intent.status.is_lost() || unresolved.has_leftover => {
                 drop(recovery.unresolved.insert(intent.resource.clone(), unresolved))
             }
-            Err(Unresolved { reason, .. }) => {
-                journal.resolve(journal.adopt(intent), Resolution::Abandoned, Some(reason))?;
+            Err(UnresolvedIntent { reason, .. }) => {
+                journal.resolve(journal.adopt(intent), IntentResolution::Abandoned, Some(reason))?;
                 recovery.recovered.push(intent.resource.clone());
             }
         }
@@ -95,16 +93,21 @@ async fn recover_one(
     modules: &RecoveryModules<'_>,
     node: &Arc<Node>,
     journal: &JournalHandle,
-) -> Result<Result<(), Unresolved>, JournalError> {
+) -> Result<Result<(), UnresolvedIntent>, JournalError> {
+    // Processes of the interrupted change must end first, or they would go on changing the object.
     if let Some(path) = &intent.cgroup
         && let Err(why) = group::end(path)
     {
         let reason = format!("cannot end the processes of the change: {why}");
-        return Ok(Err(Unresolved { reason, hint: Some("end these processes, and run again".into()), has_leftover: false }));
+        return Ok(Err(UnresolvedIntent {
+            reason,
+            hint: Some("end these processes, and run again".into()),
+            has_leftover: false,
+        }));
     }
     if let IntentOperation::Perform(_) = intent.operation {
         // A shared action has no object to repair. The next check finds out if it is still needed.
-        journal.resolve(journal.adopt(intent), Resolution::Recovered, None)?;
+        journal.resolve(journal.adopt(intent), IntentResolution::Recovered, None)?;
         return Ok(Ok(()));
     }
     let admitted = match usable_module(intent, modules.types) {
@@ -112,9 +115,9 @@ async fn recover_one(
         Err(unresolved) => return Ok(Err(unresolved)),
     };
     let token = journal.adopt(intent);
-    match make_safe(intent, (admitted, modules.providers), node, &token).await {
+    match run_module_recovery(intent, (admitted, modules.providers), node, &token).await {
         Ok(()) => {
-            journal.resolve(token, Resolution::Recovered, None)?;
+            journal.resolve(token, IntentResolution::Recovered, None)?;
             Ok(Ok(()))
         }
         Err(unresolved) => Ok(Err(unresolved)),
@@ -126,33 +129,33 @@ async fn recover_one(
 fn usable_module<'a>(
     intent: &OpenIntent,
     modules: &'a BTreeMap<TypeName, AdmittedModule>,
-) -> Result<&'a AdmittedModule, Unresolved> {
+) -> Result<&'a AdmittedModule, UnresolvedIntent> {
     let type_name = &intent.resource.type_name;
     let found = modules.get(type_name).filter(|admitted| {
         admitted.module.digest() == intent.component || admitted.module.description().schema_version == intent.schema_version
     });
-    found.ok_or_else(|| Unresolved {
+    found.ok_or_else(|| UnresolvedIntent {
         reason: format!("no available module can recover the change that `{type_name}` {} started", intent.component.short()),
         hint: Some(format!("pass a bundle with the component {} to `runtime recover`", intent.component)),
         has_leftover: false,
     })
 }
 
-async fn make_safe(
+async fn run_module_recovery(
     intent: &OpenIntent,
     (admitted, providers): (&AdmittedModule, &AdmittedProviders),
     node: &Arc<Node>,
-    token: &runtime_state::journal::IntentToken,
-) -> Result<(), Unresolved> {
-    let unresolved = |reason: String| Unresolved { reason, hint: None, has_leftover: false };
+    token: &IntentToken,
+) -> Result<(), UnresolvedIntent> {
+    let unresolved = |reason: String| UnresolvedIntent { reason, hint: None, has_leftover: false };
     let recorded: Json = serde_json::from_str(&intent.desired).map_err(|error| unresolved(error.to_string()))?;
-    let managed = DesiredState::read(recorded, admitted.module.description().has_providers).map_err(unresolved)?;
-    let desired = &managed.desired;
+    let desired_state = DesiredState::read(recorded, admitted.module.description().has_providers).map_err(unresolved)?;
+    let desired = &desired_state.desired;
     let validated = on_large_stack(|| admitted.module.validate(desired)).map_err(|error| unresolved(error.to_string()))?;
     let limits = permissions::limits_for(admitted, validated.semantics.timeout_ms);
     let mut permissions =
         permissions::for_effects(admitted, &intent.resource, &validated.footprint.effects, &validated.semantics);
-    let provider = match &managed.provider {
+    let provider = match &desired_state.provider {
         None => None,
         Some(recorded) => Some(provider(intent, recorded, desired, &validated, providers, limits)?),
     };
@@ -165,11 +168,11 @@ async fn make_safe(
     open_gate(&mut host, token);
     let mut attempt = Attempt::start(&admitted.module, host, limits).await.map_err(|error| unresolved(error.to_string()))?;
     let staging_name = token.staging_name().to_string();
-    let operation = Interrupted { staging_name: staging_name.clone(), reason: operation_reason(&intent.operation) };
-    let reason = Reason { staging_name: Some(staging_name), ..Reason::default() };
+    let operation = InterruptedOperation { staging_name: staging_name.clone(), reason: operation_reason(&intent.operation) };
+    let reason = LifecycleContext { staging_name: Some(staging_name), ..LifecycleContext::default() };
     let desired = canonical_json(desired).map_err(unresolved)?;
     let ended = attempt.recover(&desired, &operation, &reason).await;
-    let seen = denials::of(&mut attempt);
+    let activity = denials::of(&mut attempt);
     let module = intent.resource.type_name.as_str();
     let has_leftover = matches!(&ended, Err(AttemptError::Module(error)) if error.effect == EffectClass::PartialChange);
     let verdict = match ended {
@@ -177,11 +180,11 @@ async fn make_safe(
             attempt.host().discard_left_over();
             return Ok(());
         }
-        Ok(()) => verdict::of_denial(module, ReportedPhase::Recover, &seen),
-        Err(error) => verdict::of_error(module, ReportedPhase::Recover, error, &seen),
+        Ok(()) => verdict::of_denial(module, ReportedPhase::Recover, &activity),
+        Err(error) => verdict::of_error(module, ReportedPhase::Recover, error, &activity),
     };
-    let hint = verdict.failure.hint.as_deref().map_or_else(|| WHAT_TO_DO.into(), line);
-    Err(Unresolved { reason: line(&verdict.failure.message), hint: Some(hint), has_leftover })
+    let hint = verdict.failure.hint.as_deref().map_or_else(|| DEFAULT_HINT.into(), line);
+    Err(UnresolvedIntent { reason: line(&verdict.failure.message), hint: Some(hint), has_leftover })
 }
 
 /// Returns a provider that can recover its part: the same component, or one with the same schema
@@ -193,13 +196,13 @@ fn provider(
     validated: &ValidatedState,
     providers: &AdmittedProviders,
     limits: AttemptLimits,
-) -> Result<ResolvedProvider, Unresolved> {
+) -> Result<ResolvedProvider, UnresolvedIntent> {
     let type_name = &intent.resource.type_name;
     let found = providers.get(type_name).and_then(|known| known.get(&recorded.provider)).filter(|admitted| {
         let provider = &admitted.provider;
         provider.digest() == recorded.component || provider.description().schema_version == recorded.schema_version
     });
-    let admitted = found.ok_or_else(|| Unresolved {
+    let admitted = found.ok_or_else(|| UnresolvedIntent {
         reason: format!(
             "no available module can recover the change that the provider `{}` of `{type_name}` {} started",
             recorded.provider,
@@ -208,12 +211,13 @@ fn provider(
         hint: Some(format!("pass a bundle with the component {} to `runtime recover`", recorded.component)),
         has_leftover: false,
     })?;
-    let said = on_large_stack(|| admitted.provider.validate(&recorded.options, &validated.footprint, Some(desired)));
-    let said = said.map_err(|error| Unresolved { reason: error.to_string(), hint: None, has_leftover: false })?;
-    let effects: Vec<_> = validated.footprint.effects.iter().chain(&said.footprint.effects).cloned().collect();
+    let validated_options = on_large_stack(|| admitted.provider.validate(&recorded.options, &validated.footprint, Some(desired)));
+    let validated_options =
+        validated_options.map_err(|error| UnresolvedIntent { reason: error.to_string(), hint: None, has_leftover: false })?;
+    let effects: Vec<_> = validated.footprint.effects.iter().chain(&validated_options.footprint.effects).cloned().collect();
     let resource = (&intent.resource, &validated.semantics);
-    ResolvedProvider::new(admitted, resource, &effects, (recorded.options.clone(), &said.semantics), limits)
-        .map_err(|reason| Unresolved { reason, hint: None, has_leftover: false })
+    ResolvedProvider::new(admitted, resource, &effects, (recorded.options.clone(), &validated_options.semantics), limits)
+        .map_err(|reason| UnresolvedIntent { reason, hint: None, has_leftover: false })
 }
 
 fn operation_reason(operation: &IntentOperation) -> OperationReason {

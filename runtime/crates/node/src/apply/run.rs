@@ -6,23 +6,23 @@ use std::time::{Duration, Instant};
 
 use host_functions::assets::AssetSource;
 use host_functions::{HostContext, Node};
-use runtime_engine::{Attempt, AttemptError, Reason};
+use runtime_engine::{Attempt, AttemptError, LifecycleContext};
 use runtime_model::catalog::Claim;
 use runtime_model::ids::{OwnerName, ResourceId};
 use runtime_model::report::{Action, Outcome, ResourceReport, RunMode};
 use runtime_model::saved_plan::Premises;
 use runtime_policy::Refusal;
-use runtime_state::journal::{IntendedState, JournalError, JournalHandle, Recorded};
+use runtime_state::journal::{IntendedState, JournalError, JournalHandle, ResourceRecord};
 use serde_json::Value as Json;
 
-use super::approval::Approval;
-use super::preview::Preview;
-use super::recover::Unresolved;
+use super::approval::PlanApproval;
+use super::preview::PlannedFiles;
+use super::recover::UnresolvedIntent;
 use super::resource::TurnResult;
 use super::secret_fingerprints::SecretFingerprints;
 use super::shared_actions::SharedActions;
 use super::subscriptions::Subscriptions;
-use crate::resolve::{Available, Groups, Outputs, ResolvedResource};
+use crate::resolve::{AvailableOutputs, ResolvedResource, RunOutputs, TypeGroups};
 use crate::traces::Traces;
 
 pub struct WalkState {
@@ -39,11 +39,11 @@ pub struct WalkState {
     /// Journal for the intents; `None` in a dry run (noop).
     pub journal: Option<JournalHandle>,
     /// State that earlier runs recorded.
-    pub recorded: BTreeMap<ResourceId, Recorded>,
+    pub recorded: BTreeMap<ResourceId, ResourceRecord>,
     /// Parts of files that any resource of the owner has added, such as SSH keys. Empty in a dry run.
     pub created_parts: BTreeSet<Claim>,
     /// Resources whose interrupted change is not recovered yet, and the reason.
-    pub unresolved: BTreeMap<ResourceId, Unresolved>,
+    pub unresolved: BTreeMap<ResourceId, UnresolvedIntent>,
     /// Resources whose last change failed, and is not recovered yet. Empty in an apply, which recovers them first.
     pub failed: BTreeSet<ResourceId>,
     /// Paths of the resources that are no longer declared, with those that runs have created for them.
@@ -57,11 +57,11 @@ pub struct WalkState {
     /// Resources whose last creation was interrupted. Their objects may exist without a record.
     pub interrupted_creations: BTreeMap<ResourceId, IntendedState>,
     /// Resources by type, to find conflicts within a type.
-    pub groups: Groups,
+    pub groups: TypeGroups,
     /// Outputs of resources, for the resources that read them.
-    pub outputs: Outputs,
+    pub outputs: RunOutputs,
     /// Planned files of the resources that have not ended yet.
-    pub preview: Preview,
+    pub preview: PlannedFiles,
     pub subscriptions: Subscriptions,
     /// Resources that each resource requires, for those whose object is deleted once they are no
     /// longer declared.
@@ -69,7 +69,7 @@ pub struct WalkState {
     /// Shared actions that the run has performed.
     pub shared_actions: SharedActions,
     /// Saved plan that limits the run to its changes.
-    pub approval: Option<Approval>,
+    pub approval: Option<PlanApproval>,
     /// Premises of the changes so far. `None` unless the plan is saved.
     pub premises: Option<Mutex<BTreeMap<ResourceId, Premises>>>,
     /// Claims of other manifests. Empty unless a type of the run replaces objects by rules.
@@ -106,12 +106,12 @@ impl WalkState {
             self.preview.forget(&report.id);
         }
         let recorded = || self.recorded.get(&report.id).and_then(|recorded| recorded.outputs.clone());
-        let known = |outputs: Option<Json>, without| outputs.map_or(without, Available::Known);
+        let known = |outputs: Option<Json>, without| outputs.map_or(without, AvailableOutputs::Known);
         let available = match report.outcome {
-            Outcome::Changed => known(outputs, Available::Silent),
-            Outcome::Unchanged => known(outputs.or_else(recorded), Available::Silent),
-            Outcome::Skipped => known(recorded(), Available::Skipped),
-            Outcome::WouldChange => Available::WouldChange { lasting: outputs, recorded: recorded() },
+            Outcome::Changed => known(outputs, AvailableOutputs::Silent),
+            Outcome::Unchanged => known(outputs.or_else(recorded), AvailableOutputs::Silent),
+            Outcome::Skipped => known(recorded(), AvailableOutputs::Skipped),
+            Outcome::WouldChange => AvailableOutputs::WouldChange { lasting: outputs, recorded: recorded() },
             _ => return report,
         };
         self.outputs.note(report.id.clone(), available);
@@ -126,8 +126,8 @@ impl WalkState {
     }
 
     /// Returns the host context of a new instance, for an attempt that began at `started`.
-    pub(super) fn host(&self, ready: &ResolvedResource, started: Instant) -> HostContext {
-        ready.host(&self.node, &self.assets, started)
+    pub(super) fn host(&self, resolved: &ResolvedResource, started: Instant) -> HostContext {
+        resolved.host(&self.node, &self.assets, started)
     }
 
     /// Returns the journal. Panics in a dry run (noop), which has none.
@@ -135,29 +135,33 @@ impl WalkState {
         self.journal.as_ref().expect("a dry run ends before it needs the journal")
     }
 
-    /// Repeats `inspect-safety` and `composition-conflicts`. Returns the claims that `ready` does
+    /// Repeats `inspect-safety` and `composition-conflicts`. Returns the claims that `resolved` does
     /// not hold yet, and a message if it conflicts with another resource of its type.
     pub(super) async fn inspect_again(
         &self,
         attempt: &mut Attempt,
-        ready: &ResolvedResource,
-        reason: &Reason,
+        resolved: &ResolvedResource,
+        reason: &LifecycleContext,
     ) -> Result<(Vec<Claim>, Option<String>), AttemptError> {
-        let safety = self.groups.safety(attempt, ready, reason).await?.unwrap_or_default();
-        let conflicts = self.groups.conflicts(attempt, &ready.id().type_name, reason).await?;
-        let own = conflicts.into_iter().find(|conflict| conflict.resources.contains(ready.id()));
-        Ok((ready.not_held(safety.claims), own.map(|conflict| conflict.message)))
+        let safety = self.groups.safety(attempt, resolved, reason).await?.unwrap_or_default();
+        let conflicts = self.groups.conflicts(attempt, &resolved.id().type_name, reason).await?;
+        let own = conflicts.into_iter().find(|conflict| conflict.resources.contains(resolved.id()));
+        Ok((resolved.not_held(safety.claims), own.map(|conflict| conflict.message)))
     }
 
-    /// Adds claims to `ready`, or returns the reason why it cannot have them.
-    pub(super) async fn add_claims(&self, ready: &ResolvedResource, claims: Vec<Claim>) -> Result<Option<Refusal>, JournalError> {
+    /// Adds claims to `resolved`, or returns the reason why it cannot have them.
+    pub(super) async fn add_claims(
+        &self,
+        resolved: &ResolvedResource,
+        claims: Vec<Claim>,
+    ) -> Result<Option<Refusal>, JournalError> {
         if claims.is_empty() {
             return Ok(None);
         }
-        if let Some(refusal) = ready.refused_claims(&claims) {
+        if let Some(refusal) = resolved.refused_claims(&claims) {
             return Ok(Some(refusal));
         }
-        let conflicts = self.journal().add_claims(&self.owner, ready.id(), claims).await?;
+        let conflicts = self.journal().add_claims(&self.owner, resolved.id(), claims).await?;
         Ok(conflicts.list.first().map(|conflict| Refusal { reason: conflict.to_string(), row: None }))
     }
 }

@@ -19,7 +19,7 @@ pub(super) struct Schedule {
 
 /// A resource that cannot start because a prerequisite did not succeed.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Unmet {
+pub(super) struct UnmetResource {
     pub(super) index: usize,
     /// Prerequisite that did not succeed.
     pub(super) prerequisite: usize,
@@ -74,7 +74,7 @@ impl Schedule {
 
     /// Marks a resource as ended, which may allow others to start. Returns the resources that can
     /// now never start, and marks them as ended too.
-    pub(super) fn end(&mut self, index: usize, outcome: Outcome) -> Vec<Unmet> {
+    pub(super) fn end(&mut self, index: usize, outcome: Outcome) -> Vec<UnmetResource> {
         self.ended += 1;
         if outcome.meets_requirement() {
             for dependent in self.dependents[index].clone() {
@@ -99,7 +99,7 @@ impl Schedule {
         rest.into_iter().collect()
     }
 
-    fn fail_dependents(&mut self, index: usize, outcome: Outcome) -> Vec<Unmet> {
+    fn fail_dependents(&mut self, index: usize, outcome: Outcome) -> Vec<UnmetResource> {
         let mut unmet = Vec::new();
         let mut causes = vec![(index, outcome)];
         while let Some((cause, outcome)) = causes.pop() {
@@ -108,7 +108,7 @@ impl Schedule {
                     continue;
                 }
                 self.ended += 1;
-                unmet.push(Unmet { index: dependent, prerequisite: cause, outcome });
+                unmet.push(UnmetResource { index: dependent, prerequisite: cause, outcome });
                 causes.push((dependent, Outcome::Unmet));
             }
         }
@@ -200,8 +200,8 @@ mod tests {
         let mut schedule = Schedule::new(&catalog(&["a", "b", "c", "d"], &[("a", "b"), ("b", "c")]));
         assert_eq!((schedule.next(|_| true), schedule.next(|_| true)), (Some(0), Some(3)));
         let unmet = schedule.end(0, Outcome::Failed);
-        let told: Vec<_> = unmet.iter().map(|u| (u.index, u.prerequisite, u.outcome)).collect();
-        assert_eq!(told, [(1, 0, Outcome::Failed), (2, 1, Outcome::Unmet)]);
+        let blocked: Vec<_> = unmet.iter().map(|u| (u.index, u.prerequisite, u.outcome)).collect();
+        assert_eq!(blocked, [(1, 0, Outcome::Failed), (2, 1, Outcome::Unmet)]);
         schedule.end(3, Outcome::Unchanged);
         assert!(schedule.is_over());
         assert_eq!(schedule.next(|_| true), None);

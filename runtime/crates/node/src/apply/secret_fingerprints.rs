@@ -14,12 +14,12 @@ pub struct SecretFingerprints {
 }
 
 impl SecretFingerprints {
-    /// Returns the fingerprint of the secrets that `ready` uses, or `None` if it uses none.
-    pub(super) fn of(&self, ready: &ResolvedResource) -> Option<String> {
-        if ready.secrets.is_empty() {
+    /// Returns the fingerprint of the secrets that `resolved` uses, or `None` if it uses none.
+    pub(super) fn of(&self, resolved: &ResolvedResource) -> Option<String> {
+        if resolved.secrets.is_empty() {
             return None;
         }
-        let values = ready.secrets.iter().map(|slot| (slot, self.secrets.slot(slot)));
+        let values = resolved.secrets.iter().map(|slot| (slot, self.secrets.slot(slot)));
         // Without a key, the fingerprint is empty and matches no record.
         Some(self.key.as_ref().map(|key| key.fingerprint(values)).unwrap_or_default())
     }

@@ -17,7 +17,7 @@ pub struct SharedActions {
 }
 
 /// Exclusive right to perform one action.
-pub(super) struct Delivery<'d> {
+pub(super) struct SharedActionPermit<'d> {
     clock: &'d AtomicU64,
     last: OwnedMutexGuard<u64>,
 }
@@ -30,17 +30,17 @@ impl SharedActions {
 
     /// Waits while another resource performs `action`. Returns `None` if the action has started
     /// since `checked`: the caller must then check again.
-    pub(super) async fn take(&self, action: &str, checked: u64) -> Option<Delivery<'_>> {
+    pub(super) async fn take(&self, action: &str, checked: u64) -> Option<SharedActionPermit<'_>> {
         let lock = {
             let mut all = self.last.lock().unwrap_or_else(PoisonError::into_inner);
             Arc::clone(all.entry(action.to_owned()).or_default())
         };
         let last = lock.lock_owned().await;
-        (*last <= checked).then_some(Delivery { clock: &self.clock, last })
+        (*last <= checked).then_some(SharedActionPermit { clock: &self.clock, last })
     }
 }
 
-impl Delivery<'_> {
+impl SharedActionPermit<'_> {
     /// Marks the start of the action. It serves every check that came before.
     pub(super) fn begin(&mut self) {
         *self.last = self.clock.fetch_add(1, Ordering::SeqCst) + 1;
@@ -52,19 +52,19 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_delivery_serves_earlier_checks() {
+    async fn one_action_serves_earlier_checks() {
         let shared_actions = SharedActions::default();
         let (early, also_early) = (shared_actions.now(), shared_actions.now());
-        let mut delivery = shared_actions.take("reload", early).await.expect("the first delivers");
-        delivery.begin();
-        drop(delivery);
+        let mut permit = shared_actions.take("reload", early).await.expect("the first delivers");
+        permit.begin();
+        drop(permit);
         assert!(shared_actions.take("reload", also_early).await.is_none(), "it was done for this one too");
         assert!(shared_actions.take("reload", shared_actions.now()).await.is_some(), "a later check may need it again");
         assert!(shared_actions.take("update", also_early).await.is_some(), "another action is another matter");
     }
 
     #[tokio::test]
-    async fn unstarted_delivery_can_be_retaken() {
+    async fn unused_permit_can_be_retaken() {
         let shared_actions = SharedActions::default();
         let checked = shared_actions.now();
         drop(shared_actions.take("reload", checked).await);

@@ -15,7 +15,7 @@ pub struct Subscriptions {
     subscribers: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
     sources: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
     /// Open obligations of earlier runs: for each subscriber, the resources that changed.
-    left: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
+    open_obligations: BTreeMap<ResourceId, BTreeSet<ResourceId>>,
     would_change: Mutex<BTreeSet<ResourceId>>,
 }
 
@@ -30,8 +30,8 @@ impl Subscriptions {
             subscriptions.sources.entry(subscriber).or_default().insert(source);
         }
         for obligation in open {
-            let left = subscriptions.left.entry(obligation.subscriber.clone()).or_default();
-            left.insert(obligation.because_of.clone());
+            let open_obligations = subscriptions.open_obligations.entry(obligation.subscriber.clone()).or_default();
+            open_obligations.insert(obligation.because_of.clone());
         }
         subscriptions
     }
@@ -43,7 +43,7 @@ impl Subscriptions {
 
     /// Returns true if `subscriber` may owe a refresh.
     pub(super) fn may_owe(&self, subscriber: &ResourceId) -> bool {
-        self.sources.contains_key(subscriber) || self.left.contains_key(subscriber)
+        self.sources.contains_key(subscriber) || self.open_obligations.contains_key(subscriber)
     }
 
     /// Notes in a dry run (noop) that `source` would change.
@@ -58,7 +58,7 @@ impl Subscriptions {
     pub(super) fn would_owe(&self, subscriber: &ResourceId) -> Vec<ResourceId> {
         let would_change = self.would_change.lock().unwrap_or_else(PoisonError::into_inner);
         let sources = self.sources.get(subscriber).into_iter().flatten().filter(|source| would_change.contains(source));
-        let all: BTreeSet<&ResourceId> = self.left.get(subscriber).into_iter().flatten().chain(sources).collect();
+        let all: BTreeSet<&ResourceId> = self.open_obligations.get(subscriber).into_iter().flatten().chain(sources).collect();
         all.into_iter().cloned().collect()
     }
 }
@@ -94,13 +94,13 @@ mod tests {
 
     #[test]
     fn would_owe_includes_open_obligations() {
-        let left = OpenObligation {
+        let open_obligations = OpenObligation {
             obligation: 1,
             because_of: id("file.z"),
             subscriber: id("service.w"),
             status: ObligationStatus::Owed,
         };
-        let subscriptions = Subscriptions::new(&[edge("file.a", "service.w", EdgeReason::Notify)], &[left]);
+        let subscriptions = Subscriptions::new(&[edge("file.a", "service.w", EdgeReason::Notify)], &[open_obligations]);
         assert_eq!(subscriptions.would_owe(&id("service.w")), [id("file.z")]);
         subscriptions.note_would_change(&id("file.other"));
         subscriptions.note_would_change(&id("file.a"));

@@ -33,28 +33,28 @@ pub(super) struct DeniedCall {
 }
 
 /// Returns the verdict on a failed call.
-pub(super) fn of_error(module: &str, phase: ReportedPhase, error: AttemptError, seen: &AttemptActivity) -> FailureVerdict {
+pub(super) fn of_error(module: &str, phase: ReportedPhase, error: AttemptError, activity: &AttemptActivity) -> FailureVerdict {
     match error {
-        AttemptError::Call(error) => of_call(module, phase, error, seen),
-        AttemptError::Module(error) => of_module(module, phase, error, seen),
+        AttemptError::Call(error) => of_call(module, phase, error, activity),
+        AttemptError::Module(error) => of_module(module, phase, error, activity),
     }
 }
 
 /// Returns the verdict on an attempt whose module ignored the denial of a change. Later answers of
 /// the module are not trusted.
-pub(super) fn of_denial(module: &str, phase: ReportedPhase, seen: &AttemptActivity) -> FailureVerdict {
-    with_denial(refused(module, phase, "a host call that changes the node was denied".into(), None, seen), seen)
+pub(super) fn of_denial(module: &str, phase: ReportedPhase, activity: &AttemptActivity) -> FailureVerdict {
+    with_denial(refusal(module, phase, "a host call that changes the node was denied".into(), None, activity), activity)
 }
 
 /// Returns the verdict on an attempt that broke a rule but reported no error.
-pub(super) fn refused(
+pub(super) fn refusal(
     module: &str,
     phase: ReportedPhase,
     message: String,
     hint: Option<String>,
-    seen: &AttemptActivity,
+    activity: &AttemptActivity,
 ) -> FailureVerdict {
-    let effect = effect(EffectClass::BeforeChange, seen.changed);
+    let effect = effect(EffectClass::BeforeChange, activity.changed);
     let failure = Failure { module: module.into(), phase, effect, attribute: None, message, hint, limit: None };
     FailureVerdict { outcome: Outcome::Refused, failure }
 }
@@ -104,36 +104,36 @@ pub(super) fn not_converged(module: &str, changes: &[GuestChange]) -> FailureVer
     FailureVerdict { outcome: Outcome::Failed, failure }
 }
 
-fn of_call(module: &str, phase: ReportedPhase, error: GuestCallError, seen: &AttemptActivity) -> FailureVerdict {
+fn of_call(module: &str, phase: ReportedPhase, error: GuestCallError, activity: &AttemptActivity) -> FailureVerdict {
     let failure = Failure {
         module: module.into(),
         phase,
-        effect: effect(EffectClass::UnknownOutcome, seen.changed),
+        effect: effect(EffectClass::UnknownOutcome, activity.changed),
         attribute: None,
         message: error.to_string(),
         hint: error.fault.hint(),
         limit: error.fault.limit(),
     };
-    with_denial(FailureVerdict { outcome: Outcome::Failed, failure }, seen)
+    with_denial(FailureVerdict { outcome: Outcome::Failed, failure }, activity)
 }
 
-fn of_module(module: &str, phase: ReportedPhase, error: LifecycleError, seen: &AttemptActivity) -> FailureVerdict {
+fn of_module(module: &str, phase: ReportedPhase, error: LifecycleError, activity: &AttemptActivity) -> FailureVerdict {
     let failure = Failure {
         module: module.into(),
         phase,
-        effect: effect(error.effect, seen.changed),
+        effect: effect(error.effect, activity.changed),
         attribute: error.diagnostic.attribute,
         message: error.diagnostic.message,
         hint: error.diagnostic.hint,
         limit: None,
     };
     let verdict = FailureVerdict { outcome: Outcome::Failed, failure };
-    if error.denied { with_denial(verdict, seen) } else { verdict }
+    if error.denied { with_denial(verdict, activity) } else { verdict }
 }
 
 /// Turns a failure after a denial into a refusal with the host's message.
-fn with_denial(mut verdict: FailureVerdict, seen: &AttemptActivity) -> FailureVerdict {
-    if let Some(denial) = &seen.denial {
+fn with_denial(mut verdict: FailureVerdict, activity: &AttemptActivity) -> FailureVerdict {
+    if let Some(denial) = &activity.denial {
         verdict.outcome = Outcome::Refused;
         verdict.failure.message.clone_from(&denial.message);
         verdict.failure.hint.clone_from(&denial.hint);
@@ -143,11 +143,11 @@ fn with_denial(mut verdict: FailureVerdict, seen: &AttemptActivity) -> FailureVe
 
 /// Corrects the effect that a module reported. Without an allowed change it is always
 /// `BeforeChange`, and with one it never is.
-fn effect(said: EffectClass, changed: bool) -> EffectClass {
-    match (changed, said) {
+fn effect(reported: EffectClass, changed: bool) -> EffectClass {
+    match (changed, reported) {
         (false, _) => EffectClass::BeforeChange,
         (true, EffectClass::BeforeChange) => EffectClass::PartialChangeUnknown,
-        (true, said) => said,
+        (true, reported) => reported,
     }
 }
 
@@ -164,9 +164,9 @@ mod tests {
 
     #[test]
     fn host_corrects_reported_effect() {
-        let verdict = |said, changed| {
-            let seen = AttemptActivity { changed, denial: None };
-            of_error("file", ReportedPhase::Apply, module_error(said, false), &seen).failure.effect
+        let verdict = |reported, changed| {
+            let activity = AttemptActivity { changed, denial: None };
+            of_error("file", ReportedPhase::Apply, module_error(reported, false), &activity).failure.effect
         };
         assert_eq!(verdict(EffectClass::BeforeChange, true), EffectClass::PartialChangeUnknown);
         assert_eq!(verdict(EffectClass::PartialChange, true), EffectClass::PartialChange);
@@ -176,11 +176,11 @@ mod tests {
     #[test]
     fn denial_turns_failure_into_refusal() {
         let denial = DeniedCall { message: "denied".into(), hint: Some("row".into()) };
-        let seen = AttemptActivity { changed: false, denial: Some(denial) };
-        let verdict = of_error("file", ReportedPhase::Apply, module_error(EffectClass::BeforeChange, true), &seen);
+        let activity = AttemptActivity { changed: false, denial: Some(denial) };
+        let verdict = of_error("file", ReportedPhase::Apply, module_error(EffectClass::BeforeChange, true), &activity);
         assert_eq!((verdict.outcome, verdict.failure.hint.as_deref()), (Outcome::Refused, Some("row")));
         let trap = GuestCallError { module: "file".into(), function: "check", fault: Fault::Stack };
-        let verdict = of_error("file", ReportedPhase::Check, AttemptError::Call(trap), &seen);
+        let verdict = of_error("file", ReportedPhase::Check, AttemptError::Call(trap), &activity);
         assert_eq!(verdict.outcome, Outcome::Refused);
     }
 

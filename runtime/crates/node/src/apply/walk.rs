@@ -20,13 +20,13 @@ use tokio::runtime::Handle;
 
 use super::resource::TurnResult;
 use super::run::WalkState;
-use super::schedule::{Schedule, Unmet};
+use super::schedule::{Schedule, UnmetResource};
 use super::{RunObserver, resource};
 use crate::resolve::{DeferredResource, NodeResource, ResolvedCatalog, ResolvedResource};
 
 /// Settings of a walk.
 #[derive(Debug, Clone, Copy)]
-pub struct Pace {
+pub struct WalkOptions {
     /// Maximum number of resources that are processed at the same time.
     pub parallelism: usize,
     /// True if the first failure ends the walk.
@@ -46,34 +46,34 @@ pub fn walk(
     run: &Arc<WalkState>,
     catalog: &Catalog,
     plan: ResolvedCatalog,
-    pace: Pace,
+    options: WalkOptions,
     observer: &dyn RunObserver,
     runtime: &Handle,
 ) -> Result<Vec<ResourceReport>, JournalError> {
     let count = plan.resources.len();
-    declare(run, catalog, &plan);
+    register_providers(run, catalog, &plan);
     let editors = editors(catalog, &plan);
     let walk = Walk {
         run,
         schedule: Schedule::new(catalog),
         planned: plan.resources.into_iter().map(Some).collect(),
         reports: vec![None; count],
-        at_work: 0,
+        active_count: 0,
         edited: BTreeSet::new(),
         editors,
         runs_command: false,
         missing_directories: BTreeMap::new(),
         changed: 0,
         postponed: VecDeque::new(),
-        broken: None,
+        journal_error: None,
         stopping: false,
-        fail_fast: pace.fail_fast,
+        fail_fast: options.fail_fast,
         observer,
         catalog,
     };
-    let shared = Shared { walk: Mutex::new(walk), moved: Condvar::new() };
-    let places = pace.parallelism.max(1);
-    run.node.places().add(places);
+    let shared = SharedWalk { walk: Mutex::new(walk), resource_ended: Condvar::new() };
+    let places = options.parallelism.max(1);
+    run.node.worker_permits().add(places);
     let waiters = if run.mode == RunMode::Apply { run.node.package_waiters() } else { 0 };
     thread::scope(|scope| {
         for _ in 0..(places + waiters).min(count.max(1)) {
@@ -81,17 +81,17 @@ pub fn walk(
             worker.spawn_scoped(scope, || shared.work(run, runtime)).expect("the system can start a thread");
         }
     });
-    shared.walk.into_inner().unwrap_or_else(PoisonError::into_inner).over()
+    shared.walk.into_inner().unwrap_or_else(PoisonError::into_inner).into_reports()
 }
 
 /// Registers with the host what resources with providers may change, because a package manager can
 /// change several of them at once.
-fn declare(run: &WalkState, catalog: &Catalog, plan: &ResolvedCatalog) {
-    let ready = plan.resources.iter().filter_map(|planned| match planned {
-        NodeResource::Resolved(ready) => Some((ready.id(), ready.provider.as_ref()?)),
+fn register_providers(run: &WalkState, catalog: &Catalog, plan: &ResolvedCatalog) {
+    let resolved = plan.resources.iter().filter_map(|planned| match planned {
+        NodeResource::Resolved(resolved) => Some((resolved.id(), resolved.provider.as_ref()?)),
         NodeResource::Ended(_) | NodeResource::Deferred(_) => None,
     });
-    let providers: BTreeMap<_, _> = ready.collect();
+    let providers: BTreeMap<_, _> = resolved.collect();
     let mut requires: BTreeMap<_, Vec<String>> = BTreeMap::new();
     for edge in catalog.edges.iter().filter(|edge| providers.contains_key(&edge.dependent)) {
         requires.entry(&edge.dependent).or_default().push(edge.prerequisite.to_string());
@@ -102,25 +102,25 @@ fn declare(run: &WalkState, catalog: &Catalog, plan: &ResolvedCatalog) {
 }
 
 /// State that the worker threads share.
-struct Shared<'a> {
+struct SharedWalk<'a> {
     walk: Mutex<Walk<'a>>,
     /// Signals that a resource has ended. Others may start now, or the walk is over.
-    moved: Condvar,
+    resource_ended: Condvar,
 }
 
-impl<'a> Shared<'a> {
+impl<'a> SharedWalk<'a> {
     /// Processes resources on one thread until none are left.
     fn work(&self, run: &Arc<WalkState>, runtime: &Handle) {
         loop {
-            let _place = run.node.places().take();
+            let _place = run.node.worker_permits().take();
             let Some(job) = self.next() else { return };
-            let mut at_work = AtWork { shared: self, job, ended: None };
-            at_work.ended = Some(runtime.block_on(async {
-                let mut ended = match &at_work.job.task {
-                    Task::Resolved(ready) => resource::take(run, ready).await,
-                    Task::Deferred(deferred) => resource::take_deferred(run, deferred).await,
+            let mut active_job = ActiveJob { shared: self, job, ended: None };
+            active_job.ended = Some(runtime.block_on(async {
+                let mut ended = match &active_job.job.input {
+                    JobInput::Resolved(resolved) => resource::process(run, resolved).await,
+                    JobInput::Deferred(deferred) => resource::process_deferred(run, deferred).await,
                 }?;
-                let earlier = self.lock().earlier_editors(&at_work.job, ended.report.outcome);
+                let earlier = self.lock().earlier_editors(&active_job.job, ended.report.outcome);
                 resource::check_again(run, &earlier, &mut ended.report).await;
                 Ok(ended)
             }));
@@ -128,17 +128,17 @@ impl<'a> Shared<'a> {
     }
 
     /// Waits for the next resource that may start. Returns `None` if there will be no more.
-    fn next(&self) -> Option<Job> {
+    fn next(&self) -> Option<ResourceJob> {
         let mut walk = self.lock();
         loop {
             if let Some(next) = walk.next() {
                 return Some(next);
             }
-            if walk.at_work == 0 {
-                self.moved.notify_all();
+            if walk.active_count == 0 {
+                self.resource_ended.notify_all();
                 return None;
             }
-            walk = self.moved.wait(walk).unwrap_or_else(PoisonError::into_inner);
+            walk = self.resource_ended.wait(walk).unwrap_or_else(PoisonError::into_inner);
         }
     }
 
@@ -148,16 +148,16 @@ impl<'a> Shared<'a> {
 }
 
 /// A resource in progress. Dropping this value marks the resource as ended, even after a panic.
-struct AtWork<'s, 'a> {
-    shared: &'s Shared<'a>,
-    job: Job,
+struct ActiveJob<'s, 'a> {
+    shared: &'s SharedWalk<'a>,
+    job: ResourceJob,
     ended: Option<Result<TurnResult, JournalError>>,
 }
 
-impl Drop for AtWork<'_, '_> {
+impl Drop for ActiveJob<'_, '_> {
     fn drop(&mut self) {
         let mut walk = self.shared.lock();
-        walk.at_work -= 1;
+        walk.active_count -= 1;
         let catalog = walk.catalog;
         walk.runs_command &= !walk.is_serial(self.job.index);
         for file in edited_files(catalog, self.job.index) {
@@ -167,25 +167,25 @@ impl Drop for AtWork<'_, '_> {
             Some(Ok(ended)) if (ended.has_obstacle || walk.is_unknown(&ended)) && !walk.fail_fast => {
                 walk.postponed.push_back((self.job.clone(), ended));
             }
-            Some(ended) => walk.ended(self.job.index, ended),
+            Some(ended) => walk.finish(self.job.index, ended),
             None => walk.stop(),
         }
-        self.shared.moved.notify_all();
+        self.shared.resource_ended.notify_all();
     }
 }
 
 /// A resource to process.
 #[derive(Clone)]
-struct Job {
+struct ResourceJob {
     /// Index in the catalog.
     index: usize,
-    task: Task,
+    input: JobInput,
     /// Number of changes before its start. It may have missed any later one.
     changed: usize,
 }
 
 #[derive(Clone)]
-enum Task {
+enum JobInput {
     Resolved(Arc<ResolvedResource>),
     Deferred(Arc<DeferredResource>),
 }
@@ -199,7 +199,7 @@ fn edited_files(catalog: &Catalog, index: usize) -> impl Iterator<Item = &Key> {
 
 /// Progress of the resources that change parts of one file.
 #[derive(Default)]
-struct Editors {
+struct FileEditors {
     /// Number of editors that have not converged yet.
     open: usize,
     converged: Vec<Arc<ResolvedResource>>,
@@ -213,9 +213,9 @@ fn files_with_parts(resource: &Resource) -> BTreeSet<&Key> {
     claims.map(|claim| &claim.key).collect()
 }
 
-fn editors<'c>(catalog: &'c Catalog, plan: &ResolvedCatalog) -> BTreeMap<&'c Key, Editors> {
+fn editors<'c>(catalog: &'c Catalog, plan: &ResolvedCatalog) -> BTreeMap<&'c Key, FileEditors> {
     let runs = catalog.resources.iter().zip(&plan.resources).filter(|(_, planned)| !matches!(planned, NodeResource::Ended(_)));
-    let mut editors = BTreeMap::<_, Editors>::new();
+    let mut editors = BTreeMap::<_, FileEditors>::new();
     runs.flat_map(|(resource, _)| files_with_parts(resource)).for_each(|file| editors.entry(file).or_default().open += 1);
     editors
 }
@@ -225,7 +225,7 @@ fn runs_alone(resource: &Resource) -> bool {
     resource.any_program("run").is_some_and(|effect| effect.qualifier.as_deref() != Some("parallel"))
 }
 
-fn changes(effect: &Effect) -> bool {
+fn is_mutating(effect: &Effect) -> bool {
     effect.actions.iter().any(|action| !matches!(action.as_str(), "read" | "query" | "connect"))
 }
 
@@ -242,10 +242,10 @@ struct Walk<'a> {
     planned: Vec<Option<NodeResource>>,
     reports: Vec<Option<ResourceReport>>,
     /// Number of resources in progress.
-    at_work: usize,
+    active_count: usize,
     /// Files of which resources in progress change a part.
     edited: BTreeSet<&'a Key>,
-    editors: BTreeMap<&'a Key, Editors>,
+    editors: BTreeMap<&'a Key, FileEditors>,
     /// True while a [serial](Self::is_serial) resource is in progress.
     runs_command: bool,
     /// Directories of new objects in a plan. True for one that nothing creates.
@@ -254,8 +254,8 @@ struct Walk<'a> {
     changed: usize,
     /// Resources that an obstacle stopped, with their result. They
     /// are retried once all others have ended, if there were further changes.
-    postponed: VecDeque<(Job, TurnResult)>,
-    broken: Option<JournalError>,
+    postponed: VecDeque<(ResourceJob, TurnResult)>,
+    journal_error: Option<JournalError>,
     stopping: bool,
     fail_fast: bool,
     observer: &'a dyn RunObserver,
@@ -264,7 +264,7 @@ struct Walk<'a> {
 impl Walk<'_> {
     /// Returns the next resource that may start now. Also reports the resources that ended before
     /// they could start.
-    fn next(&mut self) -> Option<Job> {
+    fn next(&mut self) -> Option<ResourceJob> {
         if self.run.node.interrupt().is_requested() {
             self.stop();
         }
@@ -275,27 +275,27 @@ impl Walk<'_> {
                     && !(runs_command && runs_alone(&catalog.resources[index]))
             };
             let Some(index) = self.schedule.next(is_free) else { return self.next_postponed() };
-            let task = match self.planned[index].take().expect("each resource starts once") {
+            let input = match self.planned[index].take().expect("each resource starts once") {
                 NodeResource::Ended(report) => {
                     // An unsettled operation takes precedence over the result of the resolution.
                     let report = self.run.unresolved_report(&report.id).unwrap_or(report);
-                    self.ended(index, Ok(TurnResult { report: *report, outputs: None, has_obstacle: false }));
+                    self.finish(index, Ok(TurnResult { report: *report, outputs: None, has_obstacle: false }));
                     continue;
                 }
-                NodeResource::Resolved(ready) => Task::Resolved(ready.into()),
-                NodeResource::Deferred(deferred) => Task::Deferred(deferred.into()),
+                NodeResource::Resolved(resolved) => JobInput::Resolved(resolved.into()),
+                NodeResource::Deferred(deferred) => JobInput::Deferred(deferred.into()),
             };
             self.observer.started(&self.catalog.resources[index].id);
-            self.at_work += 1;
+            self.active_count += 1;
             self.runs_command |= self.is_serial(index);
             self.edited.extend(edited_files(self.catalog, index));
-            return Some(Job { index, task, changed: self.changed });
+            return Some(ResourceJob { index, input, changed: self.changed });
         }
         None
     }
 
     /// Notes the end of an editor. For the last one of a file, returns those whose parts a later one may have undone.
-    fn earlier_editors(&mut self, job: &Job, outcome: Outcome) -> Vec<Arc<ResolvedResource>> {
+    fn earlier_editors(&mut self, job: &ResourceJob, outcome: Outcome) -> Vec<Arc<ResolvedResource>> {
         let mut earlier = BTreeMap::new();
         let has_converged = self.run.mode == RunMode::Apply && matches!(outcome, Outcome::Changed | Outcome::Unchanged);
         for file in files_with_parts(&self.catalog.resources[job.index]).into_iter().filter(|_| has_converged) {
@@ -304,11 +304,11 @@ impl Walk<'_> {
             if outcome == Outcome::Changed {
                 editors.outdated = editors.converged.len();
             }
-            if let Task::Resolved(ready) = &job.task {
-                editors.converged.push(Arc::clone(ready));
+            if let JobInput::Resolved(resolved) = &job.input {
+                editors.converged.push(Arc::clone(resolved));
             }
             if editors.open == 0 {
-                earlier.extend(editors.converged.drain(..editors.outdated).map(|ready| (ready.id().clone(), ready)));
+                earlier.extend(editors.converged.drain(..editors.outdated).map(|resolved| (resolved.id().clone(), resolved)));
             }
         }
         earlier.into_values().collect()
@@ -325,34 +325,34 @@ impl Walk<'_> {
         self.run.node.stop();
     }
 
-    fn next_postponed(&mut self) -> Option<Job> {
-        while self.at_work == 0 {
+    fn next_postponed(&mut self) -> Option<ResourceJob> {
+        while self.active_count == 0 {
             let (job, ended) = self.postponed.pop_front()?;
             if job.changed < self.changed {
-                self.at_work += 1;
-                return Some(Job { changed: self.changed, ..job });
+                self.active_count += 1;
+                return Some(ResourceJob { changed: self.changed, ..job });
             }
-            self.ended(job.index, Ok(ended));
+            self.finish(job.index, Ok(ended));
         }
         None
     }
 
     /// Returns all reports. Call this once no resource is in progress.
-    fn over(mut self) -> Result<Vec<ResourceReport>, JournalError> {
+    fn into_reports(mut self) -> Result<Vec<ResourceReport>, JournalError> {
         for (job, ended) in std::mem::take(&mut self.postponed) {
-            self.ended(job.index, Ok(ended));
+            self.finish(job.index, Ok(ended));
         }
         for index in self.schedule.abandon() {
             let report = self.unstarted(index, Outcome::NotReached, "the run stopped early".into());
-            self.keep(index, report);
+            self.store_report(index, report);
         }
-        match self.broken {
+        match self.journal_error {
             Some(error) => Err(error),
             None => Ok(self.reports.into_iter().map(|report| report.expect("every resource has ended")).collect()),
         }
     }
 
-    fn ended(&mut self, index: usize, ended: Result<TurnResult, JournalError>) {
+    fn finish(&mut self, index: usize, ended: Result<TurnResult, JournalError>) {
         match ended {
             Ok(mut ended) => {
                 if self.is_unknown(&ended) && self.is_provided(index, ended.report.reason.as_deref().unwrap_or_default()) {
@@ -371,14 +371,14 @@ impl Walk<'_> {
                 if self.fail_fast && matches!(outcome, Outcome::Failed | Outcome::Refused) {
                     self.stop();
                 }
-                self.keep(index, report);
+                self.store_report(index, report);
                 for unmet in self.schedule.end(index, outcome) {
                     self.unmet(&unmet);
                 }
             }
             Err(error) => {
                 self.stop();
-                self.broken.get_or_insert(error);
+                self.journal_error.get_or_insert(error);
             }
         }
     }
@@ -386,7 +386,7 @@ impl Walk<'_> {
     /// Hides the outputs of a resource that only reads and comes after a change of this plan, because the apply may get another one.
     fn mark_outdated_query(&self, index: usize, ended: &mut TurnResult) {
         let only_reads = self.catalog.resources[index].all_claims().next().is_none()
-            && !self.catalog.resources[index].effects.iter().any(changes);
+            && !self.catalog.resources[index].effects.iter().any(is_mutating);
         if !only_reads || ended.outputs.is_none() || ended.report.outcome != Outcome::Unchanged {
             return;
         }
@@ -411,9 +411,9 @@ impl Walk<'_> {
         let may_create = |effect: &Effect| match effect.domain.as_str() {
             PATH => {
                 let tree = effect.key.0.strip_suffix(b"**").filter(|tree| directory.starts_with(tree));
-                changes(effect) && (effect.key.0 == directory || effect.key.0 == *real || tree.is_some())
+                is_mutating(effect) && (effect.key.0 == directory || effect.key.0 == *real || tree.is_some())
             }
-            _ => changes(effect),
+            _ => is_mutating(effect),
         };
         let is_missing = self.missing_directories.entry(directory.to_vec()).or_insert_with(|| {
             matches!(node.path_exists(directory), Ok(false))
@@ -453,11 +453,11 @@ impl Walk<'_> {
         (0..self.reports.len()).filter(would_change).any(is_provider)
     }
 
-    fn unmet(&mut self, unmet: &Unmet) {
+    fn unmet(&mut self, unmet: &UnmetResource) {
         let prerequisite = &self.catalog.resources[unmet.prerequisite].id;
         let reason = format!("requires `{prerequisite}` ({})", unmet.outcome.as_str().replace('-', " "));
         let report = self.unstarted(unmet.index, Outcome::Unmet, reason);
-        self.keep(unmet.index, report);
+        self.store_report(unmet.index, report);
     }
 
     fn unstarted(&self, index: usize, outcome: Outcome, reason: String) -> ResourceReport {
@@ -465,7 +465,7 @@ impl Walk<'_> {
         ResourceReport { outcome, action: Action::Skip, reason: Some(reason), ..ResourceReport::untouched(id) }
     }
 
-    fn keep(&mut self, index: usize, report: ResourceReport) {
+    fn store_report(&mut self, index: usize, report: ResourceReport) {
         self.run.node.end(&report.id.to_string(), report.outcome.meets_requirement());
         self.observer.resource(&report);
         self.reports[index] = Some(report);

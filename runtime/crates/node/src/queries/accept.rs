@@ -22,11 +22,9 @@ pub struct ObservedResource {
 }
 
 /// Compares a resource of the bundle with the node. Returns `None` if the bundle does not have it.
-///
-/// # Errors
-/// If the run is refused, or a file cannot be read.
 pub fn observe(request: &NodeRequest, id: &ResourceId) -> Result<Option<ObservedResource>, NodeError> {
-    let report = crate::run::plan(request, crate::context::Opened::default(), &Silent)?;
+    let report =
+        crate::apply(&NodeRequest { mode: runtime_model::report::RunMode::Noop, ..request.clone() }, &SilentObserver, None)?;
     let Some(resource) = report.resources.into_iter().find(|resource| resource.id == *id) else { return Ok(None) };
     if resource.action != Action::Update {
         return Ok(Some(ObservedResource { outcome: resource.outcome, action: resource.action, values: Vec::new() }));
@@ -70,9 +68,9 @@ fn is_masked(text: &str) -> bool {
 }
 
 /// Observer that reports nothing.
-struct Silent;
+struct SilentObserver;
 
-impl RunObserver for Silent {
+impl RunObserver for SilentObserver {
     fn begun(&self, _: usize) {}
 
     fn resource(&self, _: &ResourceReport) {}

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use host_functions::Node;
 use host_functions::error::HostCallError;
-use host_functions::files::{FileKind, Inspected};
+use host_functions::files::{FileKind, InspectedObject};
 use host_functions::systemd::{SystemdError, UnitName};
 use runtime_language::edit::expression;
 use serde_json::{Value as Json, json};
@@ -93,16 +93,13 @@ impl ExportError {
 }
 
 /// Returns the text of a manifest that declares the objects as they are.
-///
-/// # Errors
-/// If an object does not exist, or cannot be read.
 pub fn export(request: &ExportRequest) -> Result<String, NodeError> {
     manifest(&RunContext::open(&request.node)?, request).map_err(NodeError::from)
 }
 
 fn manifest(context: &RunContext, request: &ExportRequest) -> Result<String, ExportError> {
     let (node, deadline) = (&context.node, Instant::now() + TIMEOUT);
-    let mut manifest = Manifest::default();
+    let mut manifest = ExportedManifest::default();
     for object in &request.objects {
         add(&mut manifest, context, &request.node, object, deadline)?;
     }
@@ -121,7 +118,7 @@ fn manifest(context: &RunContext, request: &ExportRequest) -> Result<String, Exp
 }
 
 fn add(
-    manifest: &mut Manifest,
+    manifest: &mut ExportedManifest,
     context: &RunContext,
     request: &NodeRequest,
     object: &ExportedObject,
@@ -186,7 +183,11 @@ fn service(node: &Node, name: &str, deadline: Instant) -> Result<Option<Attribut
     Ok(Some(vec![("name", json!(short)), ("ensure", ensure), ("enabled", is_enabled)]))
 }
 
-fn file(node: &Node, path: &str, Inspected { observation: found, content }: Inspected) -> Result<Attributes, ExportError> {
+fn file(
+    node: &Node,
+    path: &str,
+    InspectedObject { observation: found, content }: InspectedObject,
+) -> Result<Attributes, ExportError> {
     let (owner, group) = node.owner_names(found.owner, found.group)?;
     let owner = owner.map_or_else(|| json!(found.owner), Json::from);
     let group = group.map_or_else(|| json!(found.group), Json::from);
@@ -207,13 +208,13 @@ fn file(node: &Node, path: &str, Inspected { observation: found, content }: Insp
 
 /// Text of a manifest, with the names of its resources.
 #[derive(Default)]
-struct Manifest {
+struct ExportedManifest {
     text: String,
     names: BTreeSet<(&'static str, String)>,
     objects: BTreeSet<(&'static str, String)>,
 }
 
-impl Manifest {
+impl ExportedManifest {
     /// Adds a resource, once for each object. Omits attributes that are null.
     fn add(&mut self, type_name: &'static str, object: &str, attributes: Attributes) {
         if !self.objects.insert((type_name, object.to_owned())) {
@@ -252,7 +253,7 @@ mod tests {
 
     #[test]
     fn object_is_written_once() {
-        let mut manifest = Manifest::default();
+        let mut manifest = ExportedManifest::default();
         (0..2).for_each(|_| manifest.add("package", "nginx", vec![("name", json!("nginx"))]));
         assert_eq!(manifest.text, "resource \"package\" \"nginx\" {\n  name = \"nginx\"\n}\n");
     }
@@ -267,7 +268,7 @@ mod tests {
 
     #[test]
     fn resources_have_different_names() {
-        let mut manifest = Manifest::default();
+        let mut manifest = ExportedManifest::default();
         manifest.add("file", "/etc/nginx/sites-enabled/a.conf", vec![("path", json!("/a")), ("ensure", Json::Null)]);
         manifest.add("file", "/srv/a.conf", vec![("content", json!("one\ntwo ${x}\n"))]);
         let expected = "resource \"file\" \"a_conf\" {\n  path = \"/a\"\n}\n\n\

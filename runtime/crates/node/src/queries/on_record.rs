@@ -9,7 +9,9 @@ use runtime_model::catalog::ClaimedObject;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{Outcome, Report};
 use runtime_state::journal::{JournalEntry, random_run_id};
-use runtime_state::{Holding, OpenIntent, Release, Released, RunRecord, Snapshot, StateLocation, StateView, Store};
+use runtime_state::{
+    ClaimHolding, OpenIntent, Release, ReleaseResult, RunRecord, StateLocation, StateSnapshot, StateView, Store,
+};
 
 use crate::error::NodeError;
 use crate::stored_report;
@@ -31,14 +33,14 @@ impl StateRequest {
         StateLocation { directory: self.state_dir.clone(), root: self.root.clone() }
     }
 
-    pub(crate) fn look(&self) -> Result<Snapshot, NodeError> {
-        Ok(Snapshot::open(&self.location(), &self.scratch)?)
+    pub(crate) fn snapshot(&self) -> Result<StateSnapshot, NodeError> {
+        Ok(StateSnapshot::open(&self.location(), &self.scratch)?)
     }
 }
 
 /// Recorded runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct History {
+pub struct RunHistory {
     /// Runs in the order in which they started, the newest last.
     pub runs: Vec<RunRecord>,
     /// True if there are older runs.
@@ -74,33 +76,30 @@ pub struct ReleaseRequest {
 pub struct ReleaseSummary {
     /// Run that recorded the release. `None` in noop mode, or if there was nothing to release.
     pub run: Option<RunId>,
-    pub released: Released,
+    pub released: ReleaseResult,
     /// Other holders of the object, if the owner does not hold it.
-    pub held_by: Vec<Holding>,
+    pub held_by: Vec<ClaimHolding>,
 }
 
 /// Returns the newest `limit` runs, of `owner` or of all owners.
-///
-/// # Errors
-/// If the state cannot be used.
-pub fn history(request: &StateRequest, owner: Option<&OwnerName>, limit: u32) -> Result<History, NodeError> {
-    let mut runs = request.look()?.view().runs(owner, limit.saturating_add(1))?;
+pub fn history(request: &StateRequest, owner: Option<&OwnerName>, limit: u32) -> Result<RunHistory, NodeError> {
+    let mut runs = request.snapshot()?.view().runs(owner, limit.saturating_add(1))?;
     let has_older = runs.len() > limit as usize;
     runs.truncate(limit as usize);
     runs.reverse();
-    Ok(History { runs, has_older })
+    Ok(RunHistory { runs, has_older })
 }
 
-/// Returns the run whose id begins with `wanted`. Without `wanted`, returns the newest run, or
+/// Returns the run whose id begins with `prefix`. Without `prefix`, returns the newest run, or
 /// `None` if there is no run.
 ///
 /// # Errors
 /// [`NodeError::NoRun`] or [`NodeError::SeveralRuns`]. Also if the state or the report cannot be
 /// used.
-pub fn show(request: &StateRequest, wanted: Option<&str>) -> Result<Option<RunOnRecord>, NodeError> {
-    let snapshot = request.look()?;
+pub fn show(request: &StateRequest, prefix: Option<&str>) -> Result<Option<RunOnRecord>, NodeError> {
+    let snapshot = request.snapshot()?;
     let view = snapshot.view();
-    let Some(record) = find(view, wanted)? else { return Ok(None) };
+    let Some(record) = find(view, prefix)? else { return Ok(None) };
     let report = view.report(&record.run)?.map(|text| stored_report::decode(&record.run, &text)).transpose()?;
     let entries = view.entries(&record.run)?;
     let of_run = |open: OpenIntent| (open.run == record.run && open.status.is_lost()).then_some(open.resource);
@@ -108,17 +107,17 @@ pub fn show(request: &StateRequest, wanted: Option<&str>) -> Result<Option<RunOn
     Ok(Some(RunOnRecord { record, report, entries, open }))
 }
 
-fn find(view: &StateView, wanted: Option<&str>) -> Result<Option<RunRecord>, NodeError> {
-    let Some(wanted) = wanted else { return Ok(view.runs(None, 1)?.pop()) };
+fn find(view: &StateView, prefix: Option<&str>) -> Result<Option<RunRecord>, NodeError> {
+    let Some(prefix) = prefix else { return Ok(view.runs(None, 1)?.pop()) };
     // The error message lists no more runs than this.
-    let mut found = view.runs_called(wanted, 4)?;
+    let mut found = view.runs_with_prefix(prefix, 4)?;
     if found.len() > 1 {
         let runs = found.into_iter().map(|record| record.run).collect();
-        return Err(NodeError::SeveralRuns { wanted: wanted.to_owned(), runs });
+        return Err(NodeError::SeveralRuns { prefix: prefix.to_owned(), runs });
     }
     match found.pop() {
         Some(record) => Ok(Some(record)),
-        None => Err(NodeError::NoRun { wanted: wanted.to_owned() }),
+        None => Err(NodeError::NoRun { prefix: prefix.to_owned() }),
     }
 }
 
@@ -133,9 +132,10 @@ fn find(view: &StateView, wanted: Option<&str>) -> Result<Option<RunRecord>, Nod
 pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
     let ReleaseRequest { state, owner, object, noop } = request;
     let run = random_run_id();
-    let asked = |view: &StateView| {
-        let kept = crate::removals::last_report(view, owner)?.into_iter().filter(|report| report.outcome == Outcome::Kept);
-        let undeleted = kept.map(|report| report.id).collect();
+    let build_release = |view: &StateView| {
+        let kept_reports =
+            crate::removals::last_report(view, owner)?.into_iter().filter(|report| report.outcome == Outcome::Kept);
+        let undeleted = kept_reports.map(|report| report.id).collect();
         Ok::<_, NodeError>(Release {
             run: run.clone(),
             owner: owner.clone(),
@@ -145,15 +145,15 @@ pub fn release(request: &ReleaseRequest) -> Result<ReleaseSummary, NodeError> {
         })
     };
     if *noop {
-        let snapshot = state.look()?;
-        let released = snapshot.view().releasable(&asked(snapshot.view())?)?;
+        let snapshot = state.snapshot()?;
+        let released = snapshot.view().releasable(&build_release(snapshot.view())?)?;
         return summary(snapshot.view(), request, None, released);
     }
     let Some(mut store) = Store::open_existing(&state.location())? else {
         return Err(NodeError::UnknownOwner { owner: owner.clone(), known: Vec::new() });
     };
-    let asked = asked(store.view())?;
-    let released = store.release(&asked)?;
+    let release = build_release(store.view())?;
+    let released = store.release(&release)?;
     let run = (!released.is_empty()).then_some(run);
     summary(store.view(), request, run, released)
 }
@@ -164,7 +164,7 @@ fn summary(
     view: &StateView,
     request: &ReleaseRequest,
     run: Option<RunId>,
-    released: Released,
+    released: ReleaseResult,
 ) -> Result<ReleaseSummary, NodeError> {
     if !released.is_empty() {
         return Ok(ReleaseSummary { run, released, held_by: Vec::new() });

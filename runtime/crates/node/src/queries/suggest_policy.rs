@@ -15,9 +15,6 @@ use crate::resolve::{NodeResource, RunSecrets, resolve};
 
 /// Returns the text of a policy that allows what the bundle of `request` needs, and little else.
 /// Reads no secret.
-///
-/// # Errors
-/// If the bundle is not valid for this node.
 pub(crate) fn suggest(request: &NodeRequest) -> Result<String, NodeError> {
     let bundle = request.open_bundle()?;
     let catalog = bundle.catalog()?;

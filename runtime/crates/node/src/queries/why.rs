@@ -7,7 +7,7 @@ use runtime_model::catalog::Claim;
 use runtime_model::ids::{OwnerName, ResourceId};
 use runtime_model::key::Key;
 use runtime_model::report::{Outcome, Report};
-use runtime_state::{Holding, RUNS_KEPT, StateView};
+use runtime_state::{ClaimHolding, MAX_STORED_RUNS, StateView};
 
 use crate::error::NodeError;
 use crate::queries::on_record::StateRequest;
@@ -27,19 +27,16 @@ pub struct ManagedObject {
     pub changed: Option<Report>,
 }
 
-/// Returns the resources that manage `wanted`: an absolute path, `DOMAIN:NAME`, or the name of a
+/// Returns the resources that manage `query`: an absolute path, `DOMAIN:NAME`, or the name of a
 /// package, service, user or group.
-///
-/// # Errors
-/// If the state cannot be used.
-pub fn why(request: &StateRequest, wanted: &str) -> Result<Vec<ManagedObject>, NodeError> {
-    let snapshot = request.look()?;
+pub fn why(request: &StateRequest, query: &str) -> Result<Vec<ManagedObject>, NodeError> {
+    let snapshot = request.snapshot()?;
     let view = snapshot.view();
-    let names: Vec<String> = [wanted.to_owned()].into_iter().chain(real_path(request, wanted)).collect();
+    let names: Vec<String> = [query.to_owned()].into_iter().chain(real_path(request, query)).collect();
     let mut holdings = view.holdings(None, None)?;
-    holdings.retain(|holding| names.iter().any(|name| is_wanted(&holding.held.claim, name)));
-    let mut seen = BTreeSet::new();
-    holdings.retain(|holding| seen.insert((holding.owner.clone(), holding.held.resource.clone())));
+    holdings.retain(|holding| names.iter().any(|name| matches_query(&holding.held.claim, name)));
+    let mut visited = BTreeSet::new();
+    holdings.retain(|holding| visited.insert((holding.owner.clone(), holding.held.resource.clone())));
     holdings.into_iter().map(|holding| managed(view, holding)).collect()
 }
 
@@ -50,22 +47,22 @@ fn real_path(request: &StateRequest, path: &str) -> Option<String> {
     Some(format!("{}/{name}", String::from_utf8(real).ok()?.trim_end_matches('/')))
 }
 
-fn is_wanted(claim: &Claim, wanted: &str) -> bool {
-    if wanted.starts_with('/') {
-        let object = Claim { domain: "path".into(), key: Key::from(wanted), qualifier: claim.qualifier.clone() };
+fn matches_query(claim: &Claim, query: &str) -> bool {
+    if query.starts_with('/') {
+        let object = Claim { domain: "path".into(), key: Key::from(query), qualifier: claim.qualifier.clone() };
         return claim.domain == "path" && claim.covers(&object);
     }
-    let (domain, name) = wanted.split_once(':').map_or((None, wanted), |(domain, name)| (Some(domain), name));
+    let (domain, name) = query.split_once(':').map_or((None, query), |(domain, name)| (Some(domain), name));
     let is_name = claim.key.0 == name.as_bytes() || claim.key.0 == format!("{name}.service").as_bytes();
     claim.domain != "path" && domain.is_none_or(|domain| claim.domain == domain) && is_name
 }
 
 /// Looks for the resource in the reports of its manifest, the newest first.
-fn managed(view: &StateView, Holding { owner, held }: Holding) -> Result<ManagedObject, NodeError> {
+fn managed(view: &StateView, ClaimHolding { owner, held }: ClaimHolding) -> Result<ManagedObject, NodeError> {
     let mut managed = ManagedObject { object: held.claim, owner, resource: held.resource, source: None, changed: None };
     let former =
         view.recorded(&managed.owner, &managed.resource)?.map(|recorded| recorded.removal.former_addresses).unwrap_or_default();
-    for run in view.runs(Some(&managed.owner), RUNS_KEPT)? {
+    for run in view.runs(Some(&managed.owner), MAX_STORED_RUNS)? {
         let Some(text) = view.report(&run.run)? else { continue };
         // Reports of other versions are left out.
         let Ok(mut report) = stored_report::decode(&run.run, &text) else { continue };

@@ -6,16 +6,16 @@ use host_access::PATH;
 use runtime_model::catalog::{Catalog, Claim, Resource};
 use runtime_model::conventions::{SURROUNDINGS, agree, undone_paths};
 use runtime_model::ids::ResourceId;
-use runtime_state::journal::Recorded;
+use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
 
 /// Returns the undeclared commands that a new resource declares again, each with its new address.
-pub(crate) fn renamed(catalog: &Catalog, recorded: &BTreeMap<ResourceId, Recorded>) -> Vec<(ResourceId, ResourceId)> {
+pub(crate) fn renamed(catalog: &Catalog, recorded: &BTreeMap<ResourceId, ResourceRecord>) -> Vec<(ResourceId, ResourceId)> {
     let declared: BTreeSet<&ResourceId> = catalog.resources.iter().map(|resource| &resource.id).collect();
     let is_new = |resource: &&Resource| resource.claims.is_empty() && !recorded.contains_key(&resource.id);
     let mut new: Vec<(&ResourceId, Json)> =
         catalog.resources.iter().filter(is_new).filter_map(|it| Some((&it.id, it.state.desired()?.json()))).collect();
-    let new_address = |(id, recorded): (&ResourceId, &Recorded)| {
+    let new_address = |(id, recorded): (&ResourceId, &ResourceRecord)| {
         let last = recorded.inputs.json();
         let position = new.iter().position(|(new, desired)| {
             new.type_name == id.type_name
@@ -33,7 +33,7 @@ pub(crate) fn renamed(catalog: &Catalog, recorded: &BTreeMap<ResourceId, Recorde
 pub(crate) fn is_left_to_undo(
     catalog: &Catalog,
     id: &ResourceId,
-    recorded: &Recorded,
+    recorded: &ResourceRecord,
     is_new: &dyn Fn(&Resource) -> bool,
 ) -> bool {
     let last = recorded.inputs.json();

@@ -23,11 +23,11 @@ use runtime_model::description::is_within;
 use runtime_model::ids::{OwnerName, ProviderName, ResourceId};
 use runtime_model::properties::Properties;
 use runtime_model::report::{Note, Outcome, ResourceReport, Severity};
-use runtime_state::journal::Recorded;
-use runtime_state::{DroppedPart, Holding, OldObjects, RUNS_KEPT, RunKind, StateView, Store};
+use runtime_state::journal::ResourceRecord;
+use runtime_state::{ClaimHolding, DroppedPart, MAX_STORED_RUNS, OldObjects, RunKind, StateView, Store};
 
-use crate::admission::{Admitted, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules};
-use crate::apply::Unresolved;
+use crate::admission::{AdmittedBundle, AdmittedModule, AdmittedProvider, BuiltinModules, builtin_modules};
+use crate::apply::UnresolvedIntent;
 use crate::context::RunContext;
 use crate::error::NodeError;
 use crate::migration::records;
@@ -77,10 +77,10 @@ struct Deletion {
 /// If the state cannot be read. With `limit`, also if more than half of the manifest's objects would
 /// be deleted.
 pub(crate) fn add(
-    admitted: &mut Admitted,
+    admitted: &mut AdmittedBundle,
     view: &StateView,
     context: &RunContext,
-    unresolved: &BTreeMap<ResourceId, Unresolved>,
+    unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
     limit: bool,
 ) -> Result<KeptObjects, NodeError> {
     let owner = admitted.catalog.owner.clone();
@@ -105,9 +105,9 @@ pub(crate) fn add(
             *held = with_real_paths(&context.node, &validated.footprint.claims);
         }
     }
-    let mut kept = separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts, left_to_rules);
+    let mut kept_objects = separate_old_objects(admitted, &mut recorded, &mut own, unresolved, parts, left_to_rules);
     let declared: BTreeSet<&ResourceId> = admitted.catalog.resources.iter().map(|resource| &resource.id).collect();
-    let is_gone = |(id, recorded): &(&ResourceId, &Recorded)| {
+    let is_gone = |(id, recorded): &(&ResourceId, &ResourceRecord)| {
         let gives_access = || {
             own.get(*id).is_some_and(|claims| claims.iter().any(gives_access_as_whole)) || is_sudo_rule(&recorded.inputs.json())
         };
@@ -116,9 +116,9 @@ pub(crate) fn add(
             && !unresolved.contains_key(id)
             && (recorded.removal.is_created || gives_access())
     };
-    let gone: BTreeMap<&ResourceId, &Recorded> = recorded.iter().filter(is_gone).collect();
+    let gone: BTreeMap<&ResourceId, &ResourceRecord> = recorded.iter().filter(is_gone).collect();
     if gone.is_empty() {
-        return Ok(kept);
+        return Ok(kept_objects);
     }
     let in_use = declared_claims(admitted, &context.node);
     let contents = with_real_paths(&context.node, admitted.catalog.resources.iter().flat_map(content_claims));
@@ -156,7 +156,7 @@ pub(crate) fn add(
             let whole = claims.iter().filter(|claim| claim.qualifier.is_empty() && is_access_file(claim)).find(has_only_parts);
             if whole.is_some() && !Properties::of_desired(&recorded.inputs.json()).has_no_content() {
                 let why = "other resources declare only parts of the file, and the rest may still give access";
-                kept.add_undeletable(id, why, &owner, claims);
+                kept_objects.add_undeletable(id, why, &owner, claims);
             } else if !heirs.contains_key(id)
                 && let Some(rest) = claims.iter().find(|claim| is_left_over(claim))
             {
@@ -165,7 +165,7 @@ pub(crate) fn add(
             }
             continue;
         }
-        let is_shared = |holding: &&Holding| claims.iter().any(|claim| holding.held.claim.overlaps(claim));
+        let is_shared = |holding: &&ClaimHolding| claims.iter().any(|claim| holding.held.claim.overlaps(claim));
         // A resource that lists its files can leave the directory to others.
         let listed = Properties::of_desired(&recorded.inputs.json())
             .files
@@ -178,9 +178,9 @@ pub(crate) fn add(
         if let Some(inner) =
             own_claim(id, claims).and_then(|claim| in_use.iter().find(|other| lies_in(other, claim) && is_at_risk(other, claim)))
         {
-            kept.denied.insert(id.clone());
-            kept.noted.insert(id.clone());
-            notes.push(keeps(id, &format!("`{}` lies in it", inner.key)));
+            kept_objects.denied.insert(id.clone());
+            kept_objects.noted.insert(id.clone());
+            notes.push(kept_note(id, &format!("`{}` lies in it", inner.key)));
             continue;
         }
         let may_repeat = |heir: &&Resource| !claims.iter().any(is_access_file) || repeats_access(heir, recorded);
@@ -193,21 +193,21 @@ pub(crate) fn add(
             .iter()
             .filter(is_new_and_skipped)
             .filter(|it| it.id.type_name == id.type_name && !is_access);
-        let doubt = editors.find(is_new).or_else(|| skipped.next()).map(|heir| format!("`{}` may declare it now", heir.id));
-        if let Some(why) = doubt.or_else(|| foreign_content(&context.node, recorded, claims, last_applied)) {
-            kept.noted.insert(id.clone());
-            notes.push(keeps(id, &why));
+        let heir_reason = editors.find(is_new).or_else(|| skipped.next()).map(|heir| format!("`{}` may declare it now", heir.id));
+        if let Some(why) = heir_reason.or_else(|| foreign_content(&context.node, recorded, claims, last_applied)) {
+            kept_objects.noted.insert(id.clone());
+            notes.push(kept_note(id, &why));
             continue;
         }
-        if let Some(Holding { owner, held }) = others.iter().find(is_shared) {
+        if let Some(ClaimHolding { owner, held }) = others.iter().find(is_shared) {
             let stable_id =
                 admitted.modules.get(&id.type_name).and_then(|it| it.module.description().selectors.stable_id.as_ref());
-            let id_of = |recorded: &Recorded| Some(recorded.outputs.as_ref()?[stable_id?].clone());
+            let id_of = |recorded: &ResourceRecord| Some(recorded.outputs.as_ref()?[stable_id?].clone());
             if view.recorded(owner, &held.resource)?.is_some_and(|theirs| id_of(&theirs) == id_of(recorded)) {
-                kept.shared.push((owner.clone(), held.resource.clone()));
+                kept_objects.shared.push((owner.clone(), held.resource.clone()));
             }
-            kept.noted.insert(id.clone());
-            notes.push(keeps(id, &format!("`{owner}` declares it too")));
+            kept_objects.noted.insert(id.clone());
+            notes.push(kept_note(id, &format!("`{owner}` declares it too")));
             continue;
         }
         let modules = modules(admitted, context, &builtins, id);
@@ -222,18 +222,18 @@ pub(crate) fn add(
         });
         match removal {
             Ok(removal) => removals.push(removal),
-            Err(why) => kept.add_undeletable(id, &why, &owner, claims),
+            Err(why) => kept_objects.add_undeletable(id, &why, &owner, claims),
         }
     }
     let units: BTreeSet<&str> =
         removals.iter().flat_map(|removal| &removal.resource.claims).filter_map(|claim| unit_at(&claim.key.0)).collect();
     let loses_unit = |claim: &Claim| claim.domain == Domain::Unit.as_str() && units.contains(claim.key.to_string().as_str());
-    kept.noted.extend(own.iter().filter(|(_, claims)| claims.iter().any(loses_unit)).map(|(id, _)| id.clone()));
+    kept_objects.noted.extend(own.iter().filter(|(_, claims)| claims.iter().any(loses_unit)).map(|(id, _)| id.clone()));
     let has_successor = |deletion: &&Deletion| {
         recorded[&deletion.resource.id].removal.successor.as_ref().is_some_and(|new| declared.contains(new))
     };
     // The parts of a resource count as one object.
-    let whole: BTreeMap<_, _> = kept.old.parts.iter().map(|part| (&part.id, &part.of)).collect();
+    let whole: BTreeMap<_, _> = kept_objects.old.parts.iter().map(|part| (&part.id, &part.of)).collect();
     let undeclared = removals.iter().filter(|deletion| !has_successor(deletion)).map(|deletion| &deletion.resource.id);
     let undeclared = undeclared.map(|id| whole.get(id).copied().unwrap_or(id)).collect::<BTreeSet<_>>().len();
     let objects = recorded.len() - whole.values().filter(|of| declared.contains(*of)).count();
@@ -242,7 +242,7 @@ pub(crate) fn add(
     }
     admitted.notes.extend(notes);
     extend(admitted, removals, &recorded);
-    Ok(kept)
+    Ok(kept_objects)
 }
 
 /// Returns true for a claim on a file with SSH keys or rules of sudo, or on a part of one.
@@ -252,7 +252,7 @@ fn is_access_file(claim: &Claim) -> bool {
 }
 
 /// Returns true if `heir` declares each key or rule of `recorded` again.
-fn repeats_access(heir: &Resource, recorded: &Recorded) -> bool {
+fn repeats_access(heir: &Resource, recorded: &ResourceRecord) -> bool {
     let (old, new) = (recorded.inputs.json(), heir.state.desired().map(|desired| desired.json()).unwrap_or_default());
     let (old, new) = (declared_lines(&old), declared_lines(&new));
     !old.is_empty() && old.iter().all(|line| new.contains(line))
@@ -264,7 +264,7 @@ fn gives_access_as_whole(claim: &Claim) -> bool {
 }
 
 /// Returns the paths of the resources that delete an object, with those that runs have created for them.
-pub(crate) fn paths(catalog: &Catalog, recorded: &BTreeMap<ResourceId, Recorded>) -> BTreeSet<Vec<u8>> {
+pub(crate) fn paths(catalog: &Catalog, recorded: &BTreeMap<ResourceId, ResourceRecord>) -> BTreeSet<Vec<u8>> {
     let of_resource = |resource: &Resource| {
         let whole =
             resource.claims.iter().filter(|claim| claim.domain == PATH && claim.qualifier.is_empty()).map(|claim| &claim.key);
@@ -297,7 +297,7 @@ fn may_take_over(resource: &Resource, id: &ResourceId, held: &[Claim]) -> bool {
 }
 
 /// Returns the reason to keep a file whose content its module cannot judge, because the record has none, or only a secret.
-fn foreign_content(node: &Node, recorded: &Recorded, held: &[Claim], last_applied: i64) -> Option<String> {
+fn foreign_content(node: &Node, recorded: &ResourceRecord, held: &[Claim], last_applied: i64) -> Option<String> {
     let (inputs, properties) = (recorded.inputs.json(), Properties::of_desired(&recorded.inputs.json()));
     let path =
         inputs["path"].as_str().filter(|_| held.iter().any(|claim| claim.domain == PATH) && !held.iter().any(is_access_file))?;
@@ -318,52 +318,52 @@ fn foreign_content(node: &Node, recorded: &Recorded, held: &[Claim], last_applie
 }
 
 /// Returns true if `edges` lead from one resource to another.
-fn leads(edges: &[Edge], from: &ResourceId, to: &ResourceId) -> bool {
-    let (mut open, mut seen) = (vec![from], BTreeSet::new());
+fn has_path(edges: &[Edge], from: &ResourceId, to: &ResourceId) -> bool {
+    let (mut open, mut visited) = (vec![from], BTreeSet::new());
     while let Some(id) = open.pop() {
         open.extend(
-            edges.iter().filter(|edge| edge.prerequisite == *id).map(|edge| &edge.dependent).filter(|id| seen.insert(*id)),
+            edges.iter().filter(|edge| edge.prerequisite == *id).map(|edge| &edge.dependent).filter(|id| visited.insert(*id)),
         );
     }
-    seen.contains(to)
+    visited.contains(to)
 }
 
 /// Gives the old objects of declared resources their own records and claims.
 fn separate_old_objects(
-    admitted: &Admitted,
-    recorded: &mut BTreeMap<ResourceId, Recorded>,
+    admitted: &AdmittedBundle,
+    recorded: &mut BTreeMap<ResourceId, ResourceRecord>,
     own: &mut ClaimsOf,
-    unresolved: &BTreeMap<ResourceId, Unresolved>,
+    unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
     parts: Vec<DroppedPart>,
     left_to_rules: BTreeSet<ResourceId>,
 ) -> KeptObjects {
-    let is_deletable = |id: &ResourceId, recorded: &Recorded| {
+    let is_deletable = |id: &ResourceId, recorded: &ResourceRecord| {
         recorded.removal.deletes && recorded.removal.is_created && !unresolved.contains_key(id) && !left_to_rules.contains(id)
     };
     let moved = moved(admitted, own, |id| recorded.get(id).is_some_and(|recorded| is_deletable(id, recorded)));
-    let mut kept = KeptObjects { old: OldObjects { moved, parts }, noted: left_to_rules, ..KeptObjects::default() };
-    rename(recorded, &kept.old.moved);
-    rename(own, &kept.old.moved);
-    let old_addresses: BTreeMap<_, _> = kept.old.moved.iter().map(|(id, old)| (id, old)).collect();
+    let mut kept_objects = KeptObjects { old: OldObjects { moved, parts }, noted: left_to_rules, ..KeptObjects::default() };
+    rename(recorded, &kept_objects.old.moved);
+    rename(own, &kept_objects.old.moved);
+    let old_addresses: BTreeMap<_, _> = kept_objects.old.moved.iter().map(|(id, old)| (id, old)).collect();
     for resource in &admitted.catalog.resources {
         if let Some(claims) = old_addresses.get(&resource.id).and_then(|old| own.get_mut(*old)) {
             claims.retain(|claim| !resource.all_claims().any(|other| other.overlaps(claim)));
         }
     }
-    for (id, old) in &kept.old.moved {
+    for (id, old) in &kept_objects.old.moved {
         if let Some(recorded) = recorded.get_mut(old) {
             recorded.removal.successor = Some(id.clone());
         }
     }
-    kept.noted.extend(kept.old.moved.iter().map(|(id, _)| id.clone()));
-    for part in &kept.old.parts {
+    kept_objects.noted.extend(kept_objects.old.moved.iter().map(|(id, _)| id.clone()));
+    for part in &kept_objects.old.parts {
         own.insert(part.id.clone(), part.claims.clone());
         recorded.insert(part.id.clone(), part.recorded.clone());
     }
-    kept
+    kept_objects
 }
 
-fn keeps(id: &ResourceId, why: &str) -> Note {
+fn kept_note(id: &ResourceId, why: &str) -> Note {
     Note { severity: Severity::Warning, message: format!("no longer declared: {id}, kept because {why}"), hint: None }
 }
 
@@ -382,12 +382,9 @@ pub(crate) fn rename<T>(entries: &mut BTreeMap<ResourceId, T>, moved: &[(Resourc
 
 /// Returns the records that pass to another address, because another resource of their type declares the object now. Those
 /// in `moved` have the address for an old object by then.
-///
-/// # Errors
-/// If the state cannot be read.
 pub(crate) fn renamed(
     view: &StateView,
-    admitted: &Admitted,
+    admitted: &AdmittedBundle,
     moved: &[(ResourceId, ResourceId)],
 ) -> Result<Vec<(ResourceId, ResourceId)>, NodeError> {
     let recorded = view.recorded_of(&admitted.catalog.owner)?;
@@ -399,11 +396,8 @@ pub(crate) fn renamed(
 }
 
 /// Returns the resources in the newest report of an apply.
-///
-/// # Errors
-/// If the state cannot be read.
 pub(crate) fn last_report(view: &StateView, owner: &OwnerName) -> Result<Vec<ResourceReport>, NodeError> {
-    for run in view.runs(Some(owner), RUNS_KEPT)?.into_iter().filter(|run| run.kind == RunKind::Apply) {
+    for run in view.runs(Some(owner), MAX_STORED_RUNS)?.into_iter().filter(|run| run.kind == RunKind::Apply) {
         if let Some(report) = view.report(&run.run)?.and_then(|text| stored_report::decode(&run.run, &text).ok()) {
             return Ok(report.resources);
         }
@@ -412,9 +406,6 @@ pub(crate) fn last_report(view: &StateView, owner: &OwnerName) -> Result<Vec<Res
 }
 
 /// Returns the objects that the last apply has failed to delete, with the reason.
-///
-/// # Errors
-/// If the state cannot be read.
 pub(crate) fn failed_deletions(view: &StateView, catalog: &Catalog) -> Result<BTreeMap<ResourceId, String>, NodeError> {
     let deletes = catalog.resources.iter().any(|resource| resource.is_removal);
     let failed = if deletes { last_report(view, &catalog.owner)? } else { Vec::new() }
@@ -424,7 +415,7 @@ pub(crate) fn failed_deletions(view: &StateView, catalog: &Catalog) -> Result<BT
 }
 
 /// Returns the claims of the owner by resource, and those of all other owners.
-fn holders(view: &StateView, owner: &OwnerName) -> Result<(ClaimsOf, Vec<Holding>), NodeError> {
+fn holders(view: &StateView, owner: &OwnerName) -> Result<(ClaimsOf, Vec<ClaimHolding>), NodeError> {
     let (mut own, mut others) = (ClaimsOf::new(), Vec::new());
     for holding in view.holdings(None, None)? {
         match holding.owner == *owner {
@@ -437,7 +428,7 @@ fn holders(view: &StateView, owner: &OwnerName) -> Result<(ClaimsOf, Vec<Holding
 
 /// Returns the modules of a resource: those of the bundle, or else the built-in ones.
 fn modules<'m>(
-    admitted: &'m Admitted,
+    admitted: &'m AdmittedBundle,
     context: &RunContext,
     builtins: &'m OnceCell<Result<BuiltinModules, String>>,
     id: &ResourceId,
@@ -455,7 +446,11 @@ fn modules<'m>(
 
 /// Returns the resource that deletes the object of `id`, or the reason why it cannot be deleted.
 /// `held` are the recorded claims.
-fn deletion((id, recorded): (&ResourceId, &Recorded), held: &[Claim], modules: TypeModules<'_>) -> Result<Resource, String> {
+fn deletion(
+    (id, recorded): (&ResourceId, &ResourceRecord),
+    held: &[Claim],
+    modules: TypeModules<'_>,
+) -> Result<Resource, String> {
     let resource = removal(id, recorded, modules)?;
     // A resource that follows the home of its user claims other paths than it declares.
     let follows_home = resource
@@ -486,7 +481,7 @@ fn other_object<'c>(id: &ResourceId, held: &'c [Claim], deleted: &[Claim]) -> Op
 /// Adds the resources with their orders: after everything that used to depend on them, and before
 /// everything that is refreshed because of them. The old object of a resource that names another one is
 /// deleted once the new one exists.
-fn extend(admitted: &mut Admitted, removals: Vec<Deletion>, recorded: &BTreeMap<ResourceId, Recorded>) {
+fn extend(admitted: &mut AdmittedBundle, removals: Vec<Deletion>, recorded: &BTreeMap<ResourceId, ResourceRecord>) {
     let catalog = Arc::make_mut(&mut admitted.catalog);
     let declared: BTreeSet<ResourceId> = catalog.resources.iter().map(|resource| resource.id.clone()).collect();
     let removed: BTreeSet<ResourceId> = removals.iter().map(|deletion| deletion.resource.id.clone()).collect();
@@ -564,7 +559,7 @@ fn extend(admitted: &mut Admitted, removals: Vec<Deletion>, recorded: &BTreeMap<
         }
     }
     for (first, later) in orders {
-        if !leads(&catalog.edges, &first.id, &later.id) && !leads(&catalog.edges, &later.id, &first.id) {
+        if !has_path(&catalog.edges, &first.id, &later.id) && !has_path(&catalog.edges, &later.id, &first.id) {
             let (prerequisite, dependent, source) = (first.id.clone(), later.id.clone(), first.source.clone());
             catalog.edges.push(Edge { prerequisite, dependent, reason: EdgeReason::Require, source });
         }
@@ -574,12 +569,9 @@ fn extend(admitted: &mut Admitted, removals: Vec<Deletion>, recorded: &BTreeMap<
 
 /// Forgets the resources whose objects the run has deleted, or has kept for their data. Removes the empty files and directories that
 /// runs have created for them, and returns notes about the others.
-///
-/// # Errors
-/// If the state cannot be written.
 pub(crate) fn forget(
     store: &mut Store,
-    admitted: &Admitted,
+    admitted: &AdmittedBundle,
     context: &RunContext,
     reports: &[ResourceReport],
 ) -> Result<Vec<Note>, NodeError> {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use host_access::{Domain, PATH};
 use host_functions::Node;
-use runtime_engine::declaration::comparison::Comparison;
+use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::{Module, on_large_stack};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{Catalog, CatalogState, Claim, DIRECTORY, PERMISSIONS, REST, Resource};
@@ -15,11 +15,11 @@ use runtime_model::digest::AssetDigest;
 use runtime_model::expression::ExpressionKind;
 use runtime_model::ids::ResourceId;
 use runtime_model::properties::Properties;
-use runtime_state::journal::{Recorded, Removal};
+use runtime_state::journal::{Removal, ResourceRecord};
 use runtime_state::{DroppedPart, StateView};
 use serde_json::Value as Json;
 
-use crate::admission::Admitted;
+use crate::admission::AdmittedBundle;
 use crate::error::NodeError;
 use crate::removals::undeclared::own_claim;
 use crate::resolve::{RealDirectories, listed_parts};
@@ -30,7 +30,7 @@ pub(crate) type ClaimsOf = BTreeMap<ResourceId, Vec<Claim>>;
 /// Returns the resources that name another object than in the last run. Each has a new address for the
 /// old object: `file.site["/srv/old"]`.
 pub(crate) fn moved(
-    admitted: &Admitted,
+    admitted: &AdmittedBundle,
     own: &ClaimsOf,
     is_deletable: impl Fn(&ResourceId) -> bool,
 ) -> Vec<(ResourceId, ResourceId)> {
@@ -87,7 +87,7 @@ pub(crate) fn heirs(
 /// Returns the resources that name their object differently than in the last run, and whose type has a rule for that: it is
 /// the same object, or the resource replaces it.
 pub(crate) fn left_to_rules(
-    admitted: &Admitted,
+    admitted: &AdmittedBundle,
     view: &StateView,
     own: impl Fn() -> Result<ClaimsOf, NodeError>,
 ) -> Result<BTreeSet<ResourceId>, NodeError> {
@@ -99,7 +99,7 @@ pub(crate) fn left_to_rules(
             continue;
         }
         let Some(recorded) = view.recorded(&admitted.catalog.owner, &resource.id)? else { continue };
-        let (last, comparison) = (recorded.inputs.json(), Comparison(module));
+        let (last, comparison) = (recorded.inputs.json(), StateComparison(module));
         let desired = resource.state.desired().map_or_else(|| with_literals(last.clone(), &resource.state), CanonicalJson::json);
         let is_respelled = module.description().naming_attributes().any(|it| last[&it.name] != desired[&it.name])
             && comparison.has_same_name(&last, &desired);
@@ -153,7 +153,7 @@ pub(crate) fn with_real_paths<'c>(node: &Node, claims: impl IntoIterator<Item = 
 }
 
 /// Returns the claims of all resources, [`with_real_paths`].
-pub(crate) fn declared_claims(admitted: &Admitted, node: &Node) -> BTreeSet<Claim> {
+pub(crate) fn declared_claims(admitted: &AdmittedBundle, node: &Node) -> BTreeSet<Claim> {
     admitted.catalog.resources.iter().flat_map(|resource| with_real_paths(node, resource.all_claims())).collect()
 }
 
@@ -170,9 +170,9 @@ pub(crate) fn content_claims(resource: &Resource) -> impl Iterator<Item = &Claim
 /// Returns the parts of files that runs have added and that no resource lists now, such as SSH keys. Each
 /// has a record of its own, and takes its claims from its resource in `own`.
 pub(crate) fn dropped_parts(
-    admitted: &Admitted,
+    admitted: &AdmittedBundle,
     node: &Node,
-    recorded: &mut BTreeMap<ResourceId, Recorded>,
+    recorded: &mut BTreeMap<ResourceId, ResourceRecord>,
     own: &mut ClaimsOf,
     module: impl Fn(&ResourceId) -> Option<Module>,
 ) -> Vec<DroppedPart> {
@@ -209,7 +209,7 @@ pub(crate) fn dropped_parts(
             dropped.push(DroppedPart {
                 of: id.clone(),
                 id: address,
-                recorded: Recorded { inputs, removal, ..record.clone() },
+                recorded: ResourceRecord { inputs, removal, ..record.clone() },
                 claims,
             });
         }

@@ -7,13 +7,14 @@ use std::fs;
 use std::io::Write as _;
 use std::path::Path;
 
+use runtime_model::builtins::Builtins;
 use runtime_model::catalog::Removed;
 use runtime_model::digest::ComponentDigest;
 use runtime_state::StateView;
 use runtime_state::undo_logs::failed;
 
 use crate::admission;
-use crate::admission::{AdmissionError, Admitted};
+use crate::admission::{AdmissionError, AdmittedBundle};
 use crate::context::RunContext;
 use crate::error::NodeError;
 
@@ -21,7 +22,7 @@ use crate::error::NodeError;
 const DIRECTORY: &str = "modules";
 
 /// Adds the stored modules of the types that the bundle no longer has, as far as the policy allows them.
-pub(crate) fn load(admitted: &mut Admitted, view: &StateView, context: &RunContext, state: &Path) -> Result<(), NodeError> {
+pub(crate) fn load(admitted: &mut AdmittedBundle, view: &StateView, context: &RunContext, state: &Path) -> Result<(), NodeError> {
     if !state.join(DIRECTORY).exists() {
         return Ok(());
     }
@@ -38,7 +39,7 @@ pub(crate) fn load(admitted: &mut Admitted, view: &StateView, context: &RunConte
 }
 
 /// Stores the modules of the resources whose objects a later run may have to delete, except the built-in ones.
-pub(crate) fn store(admitted: &Admitted, builtins: runtime_model::builtins::Builtins, state: &Path) -> Result<(), NodeError> {
+pub(crate) fn store(admitted: &AdmittedBundle, builtins: Builtins, state: &Path) -> Result<(), NodeError> {
     let catalog = &admitted.catalog;
     let deleting = catalog.resources.iter().filter(|resource| resource.removed == Removed::Delete && !resource.is_removal);
     let digests: BTreeSet<ComponentDigest> = deleting.map(|resource| catalog.modules[&resource.id.type_name].component).collect();

@@ -6,11 +6,11 @@ use host_access::PATH;
 use runtime_model::catalog::{Claim, Removed, Resource};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Action, Note, Outcome, ResourceReport, Severity};
-use runtime_state::journal::{Closing, ObligationStatus, OpenObligation, Recorded};
-use runtime_state::{HeldClaim, Holding, StateView, Store};
+use runtime_state::journal::{CloseReason, ObligationStatus, OpenObligation, ResourceRecord};
+use runtime_state::{ClaimHolding, HeldClaim, StateView, Store};
 
-use crate::admission::Admitted;
-use crate::apply::Unresolved;
+use crate::admission::AdmittedBundle;
+use crate::apply::UnresolvedIntent;
 use crate::error::NodeError;
 use crate::removals::old_objects::content_claims;
 
@@ -18,36 +18,36 @@ use crate::removals::old_objects::content_claims;
 const MAX_NAMED: usize = 20;
 
 /// Returns the open refreshes. Closes those whose subscriber is no longer declared.
-pub(crate) fn open_obligations(store: &mut Store, admitted: &Admitted) -> Result<Vec<OpenObligation>, NodeError> {
+pub(crate) fn open_obligations(store: &mut Store, admitted: &AdmittedBundle) -> Result<Vec<OpenObligation>, NodeError> {
     let declared = declared(admitted);
     let open = store.view().open_obligations(&admitted.catalog.owner)?;
     let (open, gone): (Vec<_>, Vec<_>) = open.into_iter().partition(|owed| declared.contains(&owed.subscriber));
     for orphan in gone.iter().filter(|orphan| orphan.status == ObligationStatus::Owed) {
-        store.close_obligation(orphan.obligation, Closing::Orphaned, None)?;
+        store.close_obligation(orphan.obligation, CloseReason::Orphaned, None)?;
     }
     Ok(open)
 }
 
-/// Deletes the records of resources that are no longer declared, except those in `kept`.
+/// Deletes the records of resources that are no longer declared, except those in `retained`.
 pub(crate) fn forget(
     store: &mut Store,
-    admitted: &Admitted,
-    recorded: &mut BTreeMap<ResourceId, Recorded>,
-    kept: &BTreeSet<ResourceId>,
+    admitted: &AdmittedBundle,
+    recorded: &mut BTreeMap<ResourceId, ResourceRecord>,
+    retained: &BTreeSet<ResourceId>,
 ) -> Result<(), NodeError> {
     let mut declared = declared(admitted);
-    declared.extend(kept);
+    declared.extend(retained);
     let gone: Vec<ResourceId> = recorded.keys().filter(|id| !declared.contains(id)).cloned().collect();
     recorded.retain(|id, _| !gone.contains(id));
     if gone.is_empty() { Ok(()) } else { Ok(store.forget(&admitted.catalog.owner, &gone)?) }
 }
 
-fn declared(admitted: &Admitted) -> BTreeSet<&ResourceId> {
+fn declared(admitted: &AdmittedBundle) -> BTreeSet<&ResourceId> {
     admitted.catalog.resources.iter().map(|resource| &resource.id).collect()
 }
 
 /// Returns a report for each resource that is no longer declared but has an interrupted change.
-pub(crate) fn unresolved(admitted: &Admitted, unresolved: &BTreeMap<ResourceId, Unresolved>) -> Vec<ResourceReport> {
+pub(crate) fn unresolved(admitted: &AdmittedBundle, unresolved: &BTreeMap<ResourceId, UnresolvedIntent>) -> Vec<ResourceReport> {
     let declared = declared(admitted);
     let left = unresolved.iter().filter(|(id, _)| !declared.contains(id));
     left.map(|(id, why)| ResourceReport {
@@ -62,8 +62,8 @@ pub(crate) fn unresolved(admitted: &Admitted, unresolved: &BTreeMap<ResourceId, 
 /// Returns a note for each object that is no longer declared. The objects themselves stay unchanged.
 pub(crate) fn notes(
     view: &StateView,
-    admitted: &Admitted,
-    unresolved: &BTreeMap<ResourceId, Unresolved>,
+    admitted: &AdmittedBundle,
+    unresolved: &BTreeMap<ResourceId, UnresolvedIntent>,
     noted: &BTreeSet<ResourceId>,
 ) -> Result<Vec<Note>, NodeError> {
     let claims: BTreeSet<&Claim> = admitted.catalog.resources.iter().flat_map(Resource::all_claims).collect();
@@ -78,7 +78,7 @@ pub(crate) fn notes(
     let (mut memberships, mut files) = (Vec::new(), Vec::new());
     let by_id: BTreeMap<&ResourceId, &Resource> =
         admitted.catalog.resources.iter().map(|resource| (&resource.id, resource)).collect();
-    for Holding { held: HeldClaim { resource, claim }, .. } in view.holdings(Some(&admitted.catalog.owner), None)? {
+    for ClaimHolding { held: HeldClaim { resource, claim }, .. } in view.holdings(Some(&admitted.catalog.owner), None)? {
         if unresolved.contains_key(&resource) || noted.contains(&resource) {
             continue;
         }
@@ -129,16 +129,16 @@ pub(crate) fn notes(
     let commands =
         unclaimed.filter(|(_, inputs)| !is_declared(inputs)).map(|(id, _)| format!("{id} (what its command has done)")).collect();
     Ok([
-        kept(parts, Some(by_hand)),
-        kept(objects, deletion),
-        kept(commands, None),
-        kept(memberships, Some("`membership = \"exact\"` removes a user from the groups that it does not list")),
+        kept_notes(parts, Some(by_hand)),
+        kept_notes(objects, deletion),
+        kept_notes(commands, None),
+        kept_notes(memberships, Some("`membership = \"exact\"` removes a user from the groups that it does not list")),
     ]
     .concat())
 }
 
 /// Returns true for a file that an attribute of `resource` has named in the last run, such as the key of a certificate.
-fn is_dropped_file(view: &StateView, admitted: &Admitted, resource: &Resource, claim: &Claim) -> Result<bool, NodeError> {
+fn is_dropped_file(view: &StateView, admitted: &AdmittedBundle, resource: &Resource, claim: &Claim) -> Result<bool, NodeError> {
     if claim.domain != PATH || !claim.qualifier.is_empty() {
         return Ok(false);
     }
@@ -149,7 +149,7 @@ fn is_dropped_file(view: &StateView, admitted: &Admitted, resource: &Resource, c
 }
 
 /// Returns a note for each object. The last one has the hint.
-fn kept(objects: Vec<String>, hint: Option<&str>) -> Vec<Note> {
+fn kept_notes(objects: Vec<String>, hint: Option<&str>) -> Vec<Note> {
     let more = objects.len().saturating_sub(MAX_NAMED);
     let named = objects.into_iter().take(MAX_NAMED).chain((more > 0).then(|| format!("{more} more")));
     let note = |object| Note { severity: Severity::Info, message: format!("no longer declared: {object}, kept"), hint: None };

@@ -16,7 +16,7 @@ use super::secrets::RunSecrets;
 /// Source of assets for host functions.
 pub struct RunAssets {
     bundle: Bundle,
-    made: RwLock<NodeAssets>,
+    node_assets: RwLock<NodeAssets>,
     secrets: Arc<RunSecrets>,
 }
 
@@ -24,13 +24,13 @@ pub struct RunAssets {
 pub(super) type NodeAssets = BTreeMap<AssetDigest, Arc<[u8]>>;
 
 impl RunAssets {
-    pub(super) fn new(bundle: Bundle, made: NodeAssets, secrets: Arc<RunSecrets>) -> Self {
-        Self { bundle, made: RwLock::new(made), secrets }
+    pub(super) fn new(bundle: Bundle, node_assets: NodeAssets, secrets: Arc<RunSecrets>) -> Self {
+        Self { bundle, node_assets: RwLock::new(node_assets), secrets }
     }
 
     /// Adds the assets of a resource that was resolved during the run.
-    pub(super) fn add(&self, made: NodeAssets) {
-        self.made.write().unwrap_or_else(PoisonError::into_inner).extend(made);
+    pub(super) fn add(&self, node_assets: NodeAssets) {
+        self.node_assets.write().unwrap_or_else(PoisonError::into_inner).extend(node_assets);
     }
 
     /// Returns the sensitive values of the run.
@@ -38,8 +38,8 @@ impl RunAssets {
         &self.secrets
     }
 
-    fn made(&self, digest: AssetDigest) -> Option<Arc<[u8]>> {
-        self.made.read().unwrap_or_else(PoisonError::into_inner).get(&digest).cloned()
+    fn node_asset(&self, digest: AssetDigest) -> Option<Arc<[u8]>> {
+        self.node_assets.read().unwrap_or_else(PoisonError::into_inner).get(&digest).cloned()
     }
 }
 
@@ -49,7 +49,7 @@ fn asset(digest: &Digest) -> AssetDigest {
 
 impl AssetSource for RunAssets {
     fn size(&self, digest: &Digest) -> Option<u64> {
-        match self.made(asset(digest)) {
+        match self.node_asset(asset(digest)) {
             Some(bytes) => Some(bytes.len() as u64),
             None => self.bundle.asset_size(asset(digest)).ok(),
         }
@@ -64,7 +64,7 @@ impl AssetSource for RunAssets {
     }
 
     fn open(&self, digest: &Digest) -> io::Result<Box<dyn Read + Send>> {
-        if let Some(bytes) = self.made(asset(digest)) {
+        if let Some(bytes) = self.node_asset(asset(digest)) {
             return Ok(Box::new(Cursor::new(bytes)));
         }
         let reader = self.bundle.asset_reader(asset(digest)).map_err(|error| io::Error::new(io::ErrorKind::NotFound, error))?;

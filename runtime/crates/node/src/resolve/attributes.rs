@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use runtime_engine::{Child, DefinitionError, Module, ParameterError, Parameters};
+use runtime_engine::{ChildBlock, DefinitionError, Module, ParameterError, Parameters};
 use runtime_language::slots::{SlotPath, SlotValues};
 use runtime_language::value::{Marks, Value};
 use runtime_language::{Budget, NodeScope, evaluate_on_node, slots};
@@ -20,7 +20,7 @@ use runtime_model::node_query::NodeQuery;
 use serde_json::Value as Json;
 
 use super::error::ResolveError;
-use super::outputs::Unread;
+use super::outputs::UnknownOutput;
 use super::resolved::EvaluatedInputs;
 use super::sources::ResolveInputs;
 
@@ -37,7 +37,7 @@ pub(super) struct NodeValues {
     /// Exports being read, outermost first.
     reading: RefCell<Vec<String>>,
     /// First output that was read but is not known.
-    pub(super) unread: RefCell<Option<Unread>>,
+    pub(super) unread: RefCell<Option<UnknownOutput>>,
     /// Number of outputs that were [assumed](super::Outputs::assume). `None` if none may be.
     assumed: Cell<Option<usize>>,
     pub(super) inputs: RefCell<EvaluatedInputs>,
@@ -78,9 +78,9 @@ impl NodeValues {
             return Ok(value);
         }
         read.map_err(|unread| {
-            let words = unread.words();
+            let message = unread.message();
             self.unread.borrow_mut().get_or_insert(unread);
-            words
+            message
         })
     }
 }
@@ -150,12 +150,12 @@ pub(super) struct DeferredAttributes {
     /// Provider that has these attributes as its options.
     options: Option<ProviderName>,
     known: RefCell<BTreeMap<String, Option<Json>>>,
-    reads: Rc<Reads>,
+    reads: Rc<AttributeReads>,
 }
 
 /// Results of all reads for one resource, shared by its parts.
 #[derive(Default)]
-struct Reads {
+struct AttributeReads {
     /// Reason why a read failed.
     failure: RefCell<Option<String>>,
     /// Sensitive values that were replaced by slots.
@@ -257,15 +257,15 @@ impl DeferredAttributes {
         let (attribute, expression) = self.attribute(name)?;
         let Some(expression) = expression else { return Ok(None) };
         let value = evaluate_on_node(expression, &AttributeScope(Rc::clone(&self.node)));
-        let settled = value.map_err(|error| self.fail(format!("{} ({})", error.summary, error.span)))?;
-        let sensitive = settled.sensitive || attribute.sensitive;
+        let evaluated = value.map_err(|error| self.fail(format!("{} ({})", error.summary, error.span)))?;
+        let sensitive = evaluated.sensitive || attribute.sensitive;
         self.reads.sensitive.set(self.reads.sensitive.get() || sensitive);
         // Check the real value. The module receives a slot in place of each sensitive part.
-        let converted = settled.value.converted_for(attribute);
+        let converted = evaluated.value.converted_for(attribute);
         let value =
-            attribute.check(converted.json().unwrap_or(settled.json)).map_err(|mismatch| self.fail(mismatch.to_string()))?;
+            attribute.check(converted.json().unwrap_or(evaluated.json)).map_err(|mismatch| self.fail(mismatch.to_string()))?;
         let mut addresses = value.iter().flat_map(|value| attribute.attribute_type.addresses(value));
-        if addresses.any(|address| !self.goes_after(address)) {
+        if addresses.any(|address| !self.is_ordered_after(address)) {
             return Err(self.fail(format!("`{name}` names a resource that the bundle does not order before this one")));
         }
         if value.is_none() {
@@ -290,7 +290,7 @@ impl DeferredAttributes {
 
     /// Returns true if the resource at `address` precedes this one. The controller ensures this
     /// for all references that it can know.
-    fn goes_after(&self, address: &str) -> bool {
+    fn is_ordered_after(&self, address: &str) -> bool {
         self.node.sources.catalog.edges.iter().any(|edge| {
             edge.dependent == self.id && edge.reason == EdgeReason::Reference && edge.prerequisite.to_string() == address
         })
@@ -335,14 +335,14 @@ impl Parameters for DeferredAttributes {
         Ok(value)
     }
 
-    fn children(&self, block: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         self.node.module(&self.id).description().block(block).ok_or(ParameterError::Unknown)?;
         if self.block.is_some() || self.options.is_some() {
             return Err(ParameterError::Unknown);
         }
-        let named = self.blocks().iter().enumerate().filter(|(_, given)| given.name == block);
-        let child = |(index, given): (usize, &DeferredBlock)| Child {
-            label: given.label.clone(),
+        let named = self.blocks().iter().enumerate().filter(|(_, child_block)| child_block.name == block);
+        let child = |(index, child_block): (usize, &DeferredBlock)| ChildBlock {
+            label: child_block.label.clone(),
             parameters: Rc::new(self.of(Some(index))),
         };
         Ok(named.map(child).collect())

@@ -8,39 +8,35 @@ use serde_json::Value as Json;
 use super::sources::ResolveInputs;
 
 /// Compares a desired state with its resource in the catalog.
-///
-/// # Errors
-/// Returns a message about the first difference.
 pub(super) fn check_state(
     sources: &ResolveInputs,
     resource: &Resource,
     compiled: &CompiledState<Semantics>,
 ) -> Result<(), String> {
     check_footprint("module", &compiled.validated.footprint, &resource.footprint())?;
-    actions(sources, resource, &compiled.validated.semantics.prerequisites)?;
-    derived(sources, resource, &compiled.desired)
+    check_actions(sources, resource, &compiled.validated.semantics.prerequisites)?;
+    check_derived_edges(sources, resource, &compiled.desired)
 }
 
-/// Compares claims, effects and affected paths. `who` is the source that messages name: the module
+/// Compares claims, effects and affected paths. `component_kind` is the source that messages name: the module
 /// or the provider.
-///
-/// # Errors
-/// Returns a message about the first difference.
-pub(super) fn check_footprint(who: &str, found: &Footprint, expected: &Footprint) -> Result<(), String> {
+pub(super) fn check_footprint(component_kind: &str, found: &Footprint, expected: &Footprint) -> Result<(), String> {
     let same = [
         ("claims", found.claims == expected.claims),
         ("effects", found.effects == expected.effects),
         ("affected paths", found.affected_paths == expected.affected_paths),
     ];
     match same.into_iter().find(|(_, same)| !same) {
-        Some((what, _)) => Err(format!("the {what} that the {who} returns on this node differ from those in the bundle")),
+        Some((what, _)) => {
+            Err(format!("the {what} that the {component_kind} returns on this node differ from those in the bundle"))
+        }
         None => Ok(()),
     }
 }
 
 /// Checks that the prerequisites, which are known only now, include each shared action for which
 /// the catalog orders the resource.
-fn actions(sources: &ResolveInputs, resource: &Resource, prerequisites: &[String]) -> Result<(), String> {
+fn check_actions(sources: &ResolveInputs, resource: &Resource, prerequisites: &[String]) -> Result<(), String> {
     for edge in sources.actions_of(&resource.id) {
         if let EdgeReason::Action(key) = &edge.reason
             && !prerequisites.contains(key)
@@ -56,7 +52,7 @@ fn actions(sources: &ResolveInputs, resource: &Resource, prerequisites: &[String
 
 /// Checks that the module derives no order that is missing in the catalog, now that the desired
 /// state is known. An order that is only in the catalog does no harm.
-fn derived(sources: &ResolveInputs, resource: &Resource, desired: &Json) -> Result<(), String> {
+fn check_derived_edges(sources: &ResolveInputs, resource: &Resource, desired: &Json) -> Result<(), String> {
     let module = &sources.module(&resource.id).module;
     let derived = sources.relations().of(&resource.id, module, Some(desired)).map_err(|error| error_chain(&error))?;
     let edges = &sources.catalog.edges;

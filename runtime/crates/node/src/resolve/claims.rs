@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use host_functions::Node;
-use host_functions::tree::{Holder, PathClaims};
+use host_functions::tree::{ObjectHolder, PathClaims};
 use runtime_model::catalog::{Catalog, Claim, DIRECTORY, PERMISSIONS, REST};
 use runtime_model::ids::TypeName;
 use runtime_model::key::Key;
@@ -17,7 +17,7 @@ use runtime_model::report::Outcome;
 use serde::{Deserialize, Serialize};
 
 use super::NodeResource;
-use crate::admission::{Admitted, AdmittedModule};
+use crate::admission::{AdmittedBundle, AdmittedModule};
 
 /// Suffix of a claim on a tree.
 const TREE: &[u8] = b"/**";
@@ -68,7 +68,7 @@ pub(super) struct CatalogClaims {
     catalog: Arc<Catalog>,
     /// True for each resource that takes its claims, in the order of the catalog.
     takes: Vec<bool>,
-    by_path: OnceLock<BTreeMap<Vec<u8>, Vec<Entry>>>,
+    by_path: OnceLock<BTreeMap<Vec<u8>, Vec<ClaimEntry>>>,
     properties: Vec<OnceLock<Properties>>,
     /// For owner, group and mode, whether a type has that attribute.
     attributes: BTreeMap<TypeName, [bool; 3]>,
@@ -76,13 +76,13 @@ pub(super) struct CatalogClaims {
 
 /// A claim of the resource at `index`, or a file of its `tree`.
 #[derive(Debug)]
-struct Entry {
+struct ClaimEntry {
     index: usize,
     qualifier: String,
 }
 
 impl CatalogClaims {
-    pub(super) fn new(admitted: &Admitted, resources: &[NodeResource]) -> Self {
+    pub(super) fn new(admitted: &AdmittedBundle, resources: &[NodeResource]) -> Self {
         let takes = |planned: &NodeResource| match planned {
             NodeResource::Ended(report) => !matches!(report.outcome, Outcome::Skipped | Outcome::NoProvider),
             NodeResource::Resolved(_) | NodeResource::Deferred(_) => true,
@@ -105,15 +105,15 @@ impl CatalogClaims {
         self.properties[index].get_or_init(|| Properties::of(&self.catalog.resources[index]))
     }
 
-    fn by_path(&self) -> &BTreeMap<Vec<u8>, Vec<Entry>> {
+    fn by_path(&self) -> &BTreeMap<Vec<u8>, Vec<ClaimEntry>> {
         self.by_path.get_or_init(|| {
-            let mut by_path = BTreeMap::<_, Vec<Entry>>::new();
+            let mut by_path = BTreeMap::<_, Vec<ClaimEntry>>::new();
             for (index, resource) in self.catalog.resources.iter().enumerate().filter(|(index, _)| self.takes[*index]) {
                 for Claim { key, qualifier, .. } in resource.all_claims().filter(|claim| claim.domain == "path") {
-                    by_path.entry(key.0.clone()).or_default().push(Entry { index, qualifier: qualifier.clone() });
+                    by_path.entry(key.0.clone()).or_default().push(ClaimEntry { index, qualifier: qualifier.clone() });
                     let Some(directory) = key.0.strip_suffix(b"**").filter(|_| qualifier == REST) else { continue };
                     for name in self.properties(index).files.iter().flatten() {
-                        let entry = Entry { index, qualifier: String::new() };
+                        let entry = ClaimEntry { index, qualifier: String::new() };
                         by_path.entry([directory, name.as_bytes()].concat()).or_default().push(entry);
                     }
                 }
@@ -123,23 +123,23 @@ impl CatalogClaims {
     }
 
     /// Returns the entries on `path` and then those on the trees around it, nearest first, each with its key.
-    fn around<'c>(&'c self, path: &'c [u8]) -> impl Iterator<Item = (&'c [u8], &'c Entry)> {
+    fn around<'c>(&'c self, path: &'c [u8]) -> impl Iterator<Item = (&'c [u8], &'c ClaimEntry)> {
         let slashes = path.iter().enumerate().rev().filter(|(_, byte)| **byte == b'/');
         let keys = std::iter::once(path.to_vec()).chain(slashes.map(|(slash, _)| [&path[..slash], TREE].concat()));
         let found = keys.filter_map(|key| self.by_path().get_key_value(&key));
         found.flat_map(|(key, entries)| entries.iter().map(move |entry| (key.as_slice(), entry)))
     }
 
-    fn address(&self, entry: &Entry) -> String {
+    fn address(&self, entry: &ClaimEntry) -> String {
         self.catalog.resources[entry.index].id.to_string()
     }
 }
 
 impl PathClaims for CatalogClaims {
-    fn other_holder(&self, path: &[u8], resource: &str) -> Option<Holder> {
+    fn other_holder(&self, path: &[u8], resource: &str) -> Option<ObjectHolder> {
         let holders = self.around(path).filter(|(_, entry)| entry.qualifier != PERMISSIONS);
         holders
-            .map(|(key, entry)| Holder { resource: self.address(entry), path: key.to_vec() })
+            .map(|(key, entry)| ObjectHolder { resource: self.address(entry), path: key.to_vec() })
             .find(|holder| holder.resource != resource)
     }
 

@@ -19,24 +19,24 @@ use super::attributes::DeferredAttributes;
 use super::error::ResolveError;
 
 /// Compiles the attributes of a resource, or the options of its provider. Adds inline content to
-/// `made`. `sources` are the files in the bundle, by the path of the attribute that names them.
+/// `node_assets`. `sources` are the files in the bundle, by the path of the attribute that names them.
 pub(super) fn compile_here<D: Definition>(
     definition: &D,
     id: &ResourceId,
     attributes: &Rc<DeferredAttributes>,
     sources: &BTreeMap<String, AssetDigest>,
-    made: &mut NodeAssets,
+    node_assets: &mut NodeAssets,
 ) -> Result<CompiledState<D::Semantics>, ResolveError> {
-    compile(definition, id, &mut Context { attributes, sources, made })
+    compile(definition, id, &mut NodeCompileContext { attributes, sources, node_assets })
 }
 
-struct Context<'c> {
+struct NodeCompileContext<'c> {
     attributes: &'c Rc<DeferredAttributes>,
     sources: &'c BTreeMap<String, AssetDigest>,
-    made: &'c mut NodeAssets,
+    node_assets: &'c mut NodeAssets,
 }
 
-impl CompileContext for Context<'_> {
+impl CompileContext for NodeCompileContext<'_> {
     type Error = ResolveError;
 
     fn attributes(&self) -> Rc<dyn Parameters> {
@@ -65,7 +65,7 @@ impl CompileContext for Context<'_> {
     }
 }
 
-impl Context<'_> {
+impl NodeCompileContext<'_> {
     fn asset(&mut self, request: &AssetRequest) -> Result<AssetRef, ResolveError> {
         let text = match &request.source {
             RequestedContent::Inline(text) => text.clone(),
@@ -87,7 +87,7 @@ impl Context<'_> {
         };
         let digest = AssetDigest::of(text.as_bytes());
         check_sum(request, digest)?;
-        self.made.insert(digest, text.into_bytes().into());
+        self.node_assets.insert(digest, text.into_bytes().into());
         Ok(AssetRef::Plain(digest))
     }
 

@@ -10,7 +10,7 @@ use runtime_model::report::ResourceReport;
 
 use super::assets::{NodeAssets, RunAssets};
 use super::attributes::NodeValues;
-use super::groups::Groups;
+use super::groups::TypeGroups;
 use super::inspect::Inspection;
 use super::resolved::ResolvedResource;
 use super::resource::{ResolveFailure, resolve};
@@ -28,7 +28,7 @@ pub(super) struct Resolver {
     pub(super) sources: Arc<ResolveInputs>,
     pub(super) node: Arc<Node>,
     pub(super) assets: Arc<RunAssets>,
-    pub(super) groups: Groups,
+    pub(super) groups: TypeGroups,
 }
 
 impl DeferredResource {
@@ -38,13 +38,10 @@ impl DeferredResource {
 
     /// Resolves the resource with the outputs that are known now. Blocks, because it runs
     /// definitions and an inspection.
-    ///
-    /// # Errors
-    /// Returns the report of a resource that cannot be resolved.
     pub async fn resolve(&self) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
         let Resolver { sources, node, assets, groups } = &*self.resolver;
-        let mut made = NodeAssets::new();
-        let resolved = on_large_stack(|| resolve(NodeValues::new(sources), self.index, &mut made));
+        let mut node_assets = NodeAssets::new();
+        let resolved = on_large_stack(|| resolve(NodeValues::new(sources), self.index, &mut node_assets));
         let mut resolved = resolved.map_err(|unresolved| match unresolved {
             ResolveFailure::Ended(report) => report,
             ResolveFailure::Deferred(unread) => {
@@ -52,16 +49,16 @@ impl DeferredResource {
                 unread.report(&sources.catalog.resources[self.index], selectors)
             }
         })?;
-        assets.add(made);
-        Inspection::new(node, assets, groups).late(&mut resolved).await?;
+        assets.add(node_assets);
+        Inspection::new(node, assets, groups).inspect_deferred(&mut resolved).await?;
         Ok(resolved)
     }
 
     /// Resolves the resource for a plan, with assumed values for the outputs that may change. `None` if its module rejects them.
     pub fn assume(&self) -> Option<Box<ResolvedResource>> {
-        let (Resolver { sources, assets, .. }, mut made) = (&*self.resolver, NodeAssets::new());
-        let resolved = on_large_stack(|| resolve(NodeValues::assuming(sources), self.index, &mut made)).ok()?;
-        assets.add(made);
+        let (Resolver { sources, assets, .. }, mut node_assets) = (&*self.resolver, NodeAssets::new());
+        let resolved = on_large_stack(|| resolve(NodeValues::assuming(sources), self.index, &mut node_assets)).ok()?;
+        assets.add(node_assets);
         Some(resolved)
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn skipped(resource: &Resource, reason: String) -> Box<ResourceReport
 
 fn holds(word: &str, condition: &Expression, node: &Rc<NodeValues>) -> Result<bool, String> {
     match evaluate_on_node(condition, &AttributeScope(Rc::clone(node))) {
-        Ok(settled) if settled.sensitive => {
+        Ok(evaluated) if evaluated.sensitive => {
             Err(format!("`control {{ {word} }}` cannot depend on a sensitive value ({})", condition.span))
         }
         Ok(NodeValue { json: Json::Bool(holds), .. }) => Ok(holds),

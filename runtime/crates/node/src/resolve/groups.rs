@@ -2,10 +2,10 @@
 //! conflicts within a type. This happens before the first check, and again before each change.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use runtime_engine::{Attempt, AttemptError, CompositionConflict, LifecycleError, Reason, Safety};
+use runtime_engine::{Attempt, AttemptError, CompositionConflict, LifecycleContext, LifecycleError, NodeFootprint};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::{ResourceId, TypeName};
 
@@ -13,27 +13,27 @@ use super::ResolvedResource;
 
 /// Managed resources of each type, and answers of modules that need not be repeated.
 #[derive(Clone, Default)]
-pub struct Groups {
+pub struct TypeGroups {
     /// Resources with a known desired state. A deferred resource is added once it is resolved.
-    members: Arc<Mutex<BTreeMap<TypeName, Group>>>,
+    members: Arc<Mutex<BTreeMap<TypeName, SharedMembers>>>,
     /// Types whose module does not support `inspect-safety`, and those that do not support
     /// `composition-conflicts`.
-    silent: Arc<Mutex<(BTreeSet<TypeName>, BTreeSet<TypeName>)>>,
+    unsupported_types: Arc<Mutex<(BTreeSet<TypeName>, BTreeSet<TypeName>)>>,
     /// Capabilities that the node offers to each type, requested once.
     offered: Arc<Mutex<BTreeMap<TypeName, Arc<Vec<String>>>>>,
 }
 
 /// Shared with calls in progress.
-type Group = Arc<Members>;
+type SharedMembers = Arc<GroupMembers>;
 
 #[derive(Clone, Default)]
-struct Members {
+struct GroupMembers {
     /// Desired states, sorted by address.
     declared: Vec<(ResourceId, CanonicalJson)>,
     deadlines: BTreeMap<ResourceId, Duration>,
 }
 
-impl Members {
+impl GroupMembers {
     fn add(&mut self, id: &ResourceId, desired: &CanonicalJson, deadline: Duration) {
         let index = self.declared.partition_point(|(member, _)| member < id);
         self.declared.insert(index, (id.clone(), desired.clone()));
@@ -46,29 +46,29 @@ impl Members {
     }
 
     /// Returns the longest deadline of all members.
-    fn longest(&self) -> Duration {
+    fn longest_deadline(&self) -> Duration {
         self.deadlines.values().max().copied().unwrap_or_default()
     }
 }
 
-impl Groups {
+impl TypeGroups {
     /// Replaces the groups with all resources that were resolved before the walk.
-    pub(super) fn fill<'a>(&self, ready: impl Iterator<Item = &'a ResolvedResource>) {
-        let mut members: BTreeMap<TypeName, Members> = BTreeMap::new();
-        for ready in ready {
-            let group = members.entry(ready.id().type_name.clone()).or_default();
-            group.declared.push((ready.id().clone(), ready.desired.clone()));
-            group.deadlines.insert(ready.id().clone(), ready.limits().deadline);
+    pub(super) fn fill<'a>(&self, resolved: impl Iterator<Item = &'a ResolvedResource>) {
+        let mut members: BTreeMap<TypeName, GroupMembers> = BTreeMap::new();
+        for resolved in resolved {
+            let group = members.entry(resolved.id().type_name.clone()).or_default();
+            group.declared.push((resolved.id().clone(), resolved.desired.clone()));
+            group.deadlines.insert(resolved.id().clone(), resolved.limits().deadline);
         }
         members.values_mut().for_each(|group| group.declared.sort_by(|left, right| left.0.cmp(&right.0)));
         *self.members() = members.into_iter().map(|(name, group)| (name, Arc::new(group))).collect();
     }
 
     /// Adds a resource whose desired state has become known.
-    pub(super) fn add(&self, ready: &ResolvedResource) {
+    pub(super) fn add(&self, resolved: &ResolvedResource) {
         let mut groups = self.members();
-        let group = Arc::make_mut(groups.entry(ready.id().type_name.clone()).or_default());
-        group.add(ready.id(), &ready.desired, ready.limits().deadline);
+        let group = Arc::make_mut(groups.entry(resolved.id().type_name.clone()).or_default());
+        group.add(resolved.id(), &resolved.desired, resolved.limits().deadline);
     }
 
     /// Removes a resource that will not be managed after all.
@@ -85,7 +85,7 @@ impl Groups {
 
     /// Returns true if the module has reported that its claims never depend on the node.
     pub(super) fn has_no_safety(&self, type_name: &TypeName) -> bool {
-        self.silent().0.contains(type_name)
+        self.unsupported_types().0.contains(type_name)
     }
 
     /// Returns the capabilities that the node offers to the type, if they were requested before.
@@ -100,25 +100,22 @@ impl Groups {
         offered
     }
 
-    /// Returns the claims and paths of `ready` that depend on the node, or `None` if its type
+    /// Returns the claims and paths of `resolved` that depend on the node, or `None` if its type
     /// never has any.
-    ///
-    /// # Errors
-    /// If the module fails.
     pub async fn safety(
         &self,
         attempt: &mut Attempt,
-        ready: &ResolvedResource,
-        reason: &Reason,
-    ) -> Result<Option<Safety>, AttemptError> {
-        let type_name = &ready.id().type_name;
-        if self.silent().0.contains(type_name) {
+        resolved: &ResolvedResource,
+        reason: &LifecycleContext,
+    ) -> Result<Option<NodeFootprint>, AttemptError> {
+        let type_name = &resolved.id().type_name;
+        if self.unsupported_types().0.contains(type_name) {
             return Ok(None);
         }
-        match attempt.inspect_safety(&ready.desired, reason).await {
+        match attempt.inspect_safety(&resolved.desired, reason).await {
             Ok(safety) => Ok(Some(safety)),
             Err(AttemptError::Module(LifecycleError { unsupported: true, .. })) => {
-                self.silent().0.insert(type_name.clone());
+                self.unsupported_types().0.insert(type_name.clone());
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -127,34 +124,31 @@ impl Groups {
 
     /// Returns the conflicts among all managed resources of a type. The time limit is the longest
     /// deadline among them.
-    ///
-    /// # Errors
-    /// If the module fails.
     pub async fn conflicts(
         &self,
         attempt: &mut Attempt,
         type_name: &TypeName,
-        reason: &Reason,
+        reason: &LifecycleContext,
     ) -> Result<Vec<CompositionConflict>, AttemptError> {
         let Some(group) = self.members().get(type_name).cloned() else { return Ok(Vec::new()) };
-        if self.silent().1.contains(type_name) {
+        if self.unsupported_types().1.contains(type_name) {
             return Ok(Vec::new());
         }
-        match attempt.composition_conflicts(&group.declared, group.longest(), reason).await {
+        match attempt.composition_conflicts(&group.declared, group.longest_deadline(), reason).await {
             Err(AttemptError::Module(LifecycleError { unsupported: true, .. })) => {
-                self.silent().1.insert(type_name.clone());
+                self.unsupported_types().1.insert(type_name.clone());
                 Ok(Vec::new())
             }
             answer => answer,
         }
     }
 
-    fn members(&self) -> std::sync::MutexGuard<'_, BTreeMap<TypeName, Group>> {
+    fn members(&self) -> MutexGuard<'_, BTreeMap<TypeName, SharedMembers>> {
         self.members.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn silent(&self) -> std::sync::MutexGuard<'_, (BTreeSet<TypeName>, BTreeSet<TypeName>)> {
-        self.silent.lock().unwrap_or_else(PoisonError::into_inner)
+    fn unsupported_types(&self) -> MutexGuard<'_, (BTreeSet<TypeName>, BTreeSet<TypeName>)> {
+        self.unsupported_types.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -165,14 +159,14 @@ mod tests {
     #[test]
     fn members_keep_order_and_longest_deadline() {
         let id = |name: &str| format!("thing.{name}").parse::<ResourceId>().unwrap();
-        let mut members = Members::default();
-        assert_eq!(members.longest(), Duration::ZERO);
+        let mut members = GroupMembers::default();
+        assert_eq!(members.longest_deadline(), Duration::ZERO);
         for (name, seconds) in [("c", 3), ("a", 9), ("b", 5)] {
             members.add(&id(name), &CanonicalJson::new(&serde_json::Value::Null).unwrap(), Duration::from_secs(seconds));
         }
-        assert_eq!(members.longest(), Duration::from_secs(9));
+        assert_eq!(members.longest_deadline(), Duration::from_secs(9));
         members.remove(&id("a"));
-        assert_eq!(members.longest(), Duration::from_secs(5));
+        assert_eq!(members.longest_deadline(), Duration::from_secs(5));
         let left: Vec<_> = members.declared.iter().map(|(id, _)| id.to_string()).collect();
         assert_eq!(left, ["thing.b", "thing.c"]);
     }

@@ -8,9 +8,10 @@ use std::time::Instant;
 use host_access::is_qualifier;
 use host_access::text::escape;
 use host_functions::Node;
+use host_functions::assets::AssetSource;
 use host_functions::trace::Trace;
 use runtime_engine::{
-    Attempt, AttemptError, CompositionConflict, GuestCallError, LifecycleError, ModuleDiagnostic, Reason, Safety,
+    Attempt, AttemptError, CompositionConflict, GuestCallError, LifecycleContext, LifecycleError, ModuleDiagnostic, NodeFootprint,
 };
 use runtime_model::catalog::Claim;
 use runtime_model::ids::{ResourceId, TypeName};
@@ -18,7 +19,7 @@ use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase, Resour
 use runtime_policy::Refusal;
 use tokio::runtime::Handle;
 
-use super::{Groups, NodeResource, ResolvedResource, RunAssets};
+use super::{NodeResource, ResolvedResource, RunAssets, TypeGroups};
 
 /// Host calls of the inspections, by resource. `None` if one of them cannot be repeated.
 pub type InspectionTraces = Option<BTreeMap<ResourceId, Vec<Trace>>>;
@@ -27,12 +28,12 @@ pub type InspectionTraces = Option<BTreeMap<ResourceId, Vec<Trace>>>;
 pub(super) struct Inspection<'a> {
     node: &'a Arc<Node>,
     assets: &'a Arc<RunAssets>,
-    groups: &'a Groups,
+    groups: &'a TypeGroups,
     traces: Mutex<InspectionTraces>,
 }
 
 impl<'a> Inspection<'a> {
-    pub(super) fn new(node: &'a Arc<Node>, assets: &'a Arc<RunAssets>, groups: &'a Groups) -> Self {
+    pub(super) fn new(node: &'a Arc<Node>, assets: &'a Arc<RunAssets>, groups: &'a TypeGroups) -> Self {
         Self { node, assets, groups, traces: Mutex::new(Some(BTreeMap::new())) }
     }
 
@@ -45,17 +46,17 @@ impl<'a> Inspection<'a> {
         runtime: &Handle,
     ) -> (Vec<CompositionConflict>, InspectionTraces) {
         let inspect = |planned: &mut NodeResource| {
-            let NodeResource::Resolved(ready) = planned else { return };
-            match runtime.block_on(self.safety(ready)) {
-                Ok(safety) => ready.set_safety(safety),
-                Err(failure) => *planned = NodeResource::Ended(failure.of(ready)),
+            let NodeResource::Resolved(resolved) = planned else { return };
+            match runtime.block_on(self.safety(resolved)) {
+                Ok(safety) => resolved.set_safety(safety),
+                Err(failure) => *planned = NodeResource::Ended(failure.to_report(resolved)),
             }
         };
         // The first resource of a type shows if the others have to ask the node. Those do it in parallel.
         let (mut types, mut others) = (BTreeSet::new(), Vec::new());
         for planned in resources.iter_mut() {
-            let NodeResource::Resolved(ready) = planned else { continue };
-            let type_name = &ready.id().type_name;
+            let NodeResource::Resolved(resolved) = planned else { continue };
+            let type_name = &resolved.id().type_name;
             if self.groups.has_no_safety(type_name) || types.insert(type_name.clone()) {
                 inspect(planned);
             } else {
@@ -75,72 +76,73 @@ impl<'a> Inspection<'a> {
     /// Inspects a resource that was resolved during the run. It can no longer take claims, so its
     /// claims must lie within those of its declaration. From then on it counts in the conflict
     /// check of its type, unless it has a conflict itself.
-    ///
-    /// # Errors
-    /// Returns the report of a resource that fails the inspection.
-    pub(super) async fn late(&self, ready: &mut ResolvedResource) -> Result<(), Box<ResourceReport>> {
-        let safety = self.safety(ready).await.map_err(|failure| failure.of(ready))?;
-        if let Some(claim) = ready.not_held(safety.claims.clone()).first() {
-            return Err(Failed::undeclared(claim).of(ready));
+    pub(super) async fn inspect_deferred(&self, resolved: &mut ResolvedResource) -> Result<(), Box<ResourceReport>> {
+        let safety = self.safety(resolved).await.map_err(|failure| failure.to_report(resolved))?;
+        if let Some(claim) = resolved.not_held(safety.claims.clone()).first() {
+            return Err(InspectionFailure::undeclared(claim).to_report(resolved));
         }
-        ready.set_safety(safety);
-        self.groups.add(ready);
-        let conflicts = self.conflicts_of_type(ready).await;
-        let refused = conflicts.map(|conflicts| conflicts.into_iter().find(|conflict| conflict.resources.contains(ready.id())));
-        let failed = match refused {
+        resolved.set_safety(safety);
+        self.groups.add(resolved);
+        let conflicts = self.conflicts_of_type(resolved).await;
+        let own_conflict =
+            conflicts.map(|conflicts| conflicts.into_iter().find(|conflict| conflict.resources.contains(resolved.id())));
+        let failed = match own_conflict {
             Ok(None) => return Ok(()),
-            Ok(Some(conflict)) => Failed::refused(conflict.message, None),
+            Ok(Some(conflict)) => InspectionFailure::refused(conflict.message, None),
             Err(failure) => failure,
         };
-        self.groups.remove(ready.id());
-        Err(failed.of(ready))
+        self.groups.remove(resolved.id());
+        Err(failed.to_report(resolved))
     }
 
-    async fn safety(&self, ready: &ResolvedResource) -> Result<Safety, Failed> {
-        self.offers_what_is_needed(ready).await?;
-        if self.groups.has_no_safety(&ready.id().type_name) {
-            return Ok(Safety::default());
+    async fn safety(&self, resolved: &ResolvedResource) -> Result<NodeFootprint, InspectionFailure> {
+        self.check_capabilities(resolved).await?;
+        if self.groups.has_no_safety(&resolved.id().type_name) {
+            return Ok(NodeFootprint::default());
         }
-        let mut attempt = self.attempt(ready).await?;
-        let safety = self.groups.safety(&mut attempt, ready, &Reason::default()).await;
-        let safety = self.finish(ready, safety, &mut attempt)?.unwrap_or_default();
-        ready.refused_claims(&safety.claims).map_or(Ok(safety), |refusal| Err(refusal.into()))
+        let mut attempt = self.attempt(resolved).await?;
+        let safety = self.groups.safety(&mut attempt, resolved, &LifecycleContext::default()).await;
+        let safety = self.finish(resolved, safety, &mut attempt)?.unwrap_or_default();
+        resolved.refused_claims(&safety.claims).map_or(Ok(safety), |refusal| Err(refusal.into()))
     }
 
     /// Fails if the module lists the capabilities of the node, and the resource needs one that is
     /// missing.
-    async fn offers_what_is_needed(&self, ready: &ResolvedResource) -> Result<(), Failed> {
-        let type_name = &ready.id().type_name;
+    async fn check_capabilities(&self, resolved: &ResolvedResource) -> Result<(), InspectionFailure> {
+        let type_name = &resolved.id().type_name;
         let offered = match self.groups.offered(type_name) {
             Some(offered) => offered,
             None => {
-                let mut attempt = self.attempt(ready).await?;
+                let mut attempt = self.attempt(resolved).await?;
                 let offered = attempt.capabilities().await;
-                self.groups.note_offered(type_name, self.finish(ready, offered, &mut attempt)?)
+                self.groups.note_offered(type_name, self.finish(resolved, offered, &mut attempt)?)
             }
         };
-        match ready.capabilities().iter().find(|needed| !offered.is_empty() && !offered.contains(needed) && !is_qualifier(needed))
+        match resolved
+            .capabilities()
+            .iter()
+            .find(|needed| !offered.is_empty() && !offered.contains(needed) && !is_qualifier(needed))
         {
-            Some(needed) => Err(Failed::lacking(needed)),
+            Some(needed) => Err(InspectionFailure::missing_capability(needed)),
             None => Ok(()),
         }
     }
 
     /// Returns the conflicts within a type. If the module fails, every resource of the type ends.
     async fn conflicts(&self, type_name: &TypeName, resources: &mut [NodeResource]) -> Vec<CompositionConflict> {
-        let one = resources.iter().find_map(|planned| match planned {
-            NodeResource::Resolved(ready) if ready.id().type_name == *type_name => Some(ready),
+        let representative = resources.iter().find_map(|planned| match planned {
+            NodeResource::Resolved(resolved) if resolved.id().type_name == *type_name => Some(resolved),
             _ => None,
         });
-        let Some(one) = one else { return Vec::new() };
-        match self.conflicts_of_type(one).await {
+        let Some(representative) = representative else { return Vec::new() };
+        match self.conflicts_of_type(representative).await {
             Ok(conflicts) => conflicts,
             Err(failure) => {
                 for planned in resources.iter_mut() {
-                    if let NodeResource::Resolved(ready) = planned
-                        && ready.id().type_name == *type_name
+                    if let NodeResource::Resolved(resolved) = planned
+                        && resolved.id().type_name == *type_name
                     {
-                        *planned = NodeResource::Ended(failure.of(ready));
+                        *planned = NodeResource::Ended(failure.to_report(resolved));
                     }
                 }
                 Vec::new()
@@ -148,47 +150,52 @@ impl<'a> Inspection<'a> {
         }
     }
 
-    /// Returns the conflicts within the type of `ready`.
-    async fn conflicts_of_type(&self, ready: &ResolvedResource) -> Result<Vec<CompositionConflict>, Failed> {
-        let mut attempt = self.attempt(ready).await?;
-        let conflicts = self.groups.conflicts(&mut attempt, &ready.id().type_name, &Reason::default()).await;
-        self.finish(ready, conflicts, &mut attempt)
+    /// Returns the conflicts within the type of `resolved`.
+    async fn conflicts_of_type(&self, resolved: &ResolvedResource) -> Result<Vec<CompositionConflict>, InspectionFailure> {
+        let mut attempt = self.attempt(resolved).await?;
+        let conflicts = self.groups.conflicts(&mut attempt, &resolved.id().type_name, &LifecycleContext::default()).await;
+        self.finish(resolved, conflicts, &mut attempt)
     }
 
-    async fn attempt(&self, ready: &ResolvedResource) -> Result<Attempt, Failed> {
-        let assets = Arc::clone(self.assets) as Arc<dyn host_functions::assets::AssetSource>;
-        let mut host = ready.host(self.node, &assets, Instant::now());
+    async fn attempt(&self, resolved: &ResolvedResource) -> Result<Attempt, InspectionFailure> {
+        let assets = Arc::clone(self.assets) as Arc<dyn AssetSource>;
+        let mut host = resolved.host(self.node, &assets, Instant::now());
         host.start_trace();
-        Ok(Attempt::start(ready.module(), host, ready.limits()).await?)
+        Ok(Attempt::start(resolved.module(), host, resolved.limits()).await?)
     }
 
     /// Keeps the host calls of an attempt, and checks its answer.
-    fn finish<T>(&self, ready: &ResolvedResource, answer: Result<T, AttemptError>, attempt: &mut Attempt) -> Result<T, Failed> {
+    fn finish<T>(
+        &self,
+        resolved: &ResolvedResource,
+        answer: Result<T, AttemptError>,
+        attempt: &mut Attempt,
+    ) -> Result<T, InspectionFailure> {
         let mut traces = self.traces.lock().unwrap_or_else(PoisonError::into_inner);
         match (attempt.host().take_trace(), traces.as_mut()) {
             (Some(trace), _) if trace.is_empty() => {}
-            (Some(trace), Some(traces)) => traces.entry(ready.id().clone()).or_default().push(trace),
+            (Some(trace), Some(traces)) => traces.entry(resolved.id().clone()).or_default().push(trace),
             _ => *traces = None,
         }
-        believed(answer, attempt)
+        trusted_answer(answer, attempt)
     }
 }
 
 /// Returns the answer, unless the module tried to change the node during the inspection. Its
 /// answer cannot be trusted then (invariant I6).
-fn believed<T>(answer: Result<T, AttemptError>, attempt: &mut Attempt) -> Result<T, Failed> {
+fn trusted_answer<T>(answer: Result<T, AttemptError>, attempt: &mut Attempt) -> Result<T, InspectionFailure> {
     match (answer, attempt.host().denied_change()) {
         (Ok(answer), None) => Ok(answer),
         (Ok(_), Some(denial)) => {
             let message = format!("the module tried to change the node during an inspection: {denial}");
-            Err(Failed::refused(message, None))
+            Err(InspectionFailure::refused(message, None))
         }
-        (Err(error), _) => Err(Failed::new(error, attempt)),
+        (Err(error), _) => Err(InspectionFailure::new(error, attempt)),
     }
 }
 
 /// Reason why an inspection failed, or why its result was refused.
-struct Failed {
+struct InspectionFailure {
     outcome: Outcome,
     attribute: Option<String>,
     message: String,
@@ -196,7 +203,7 @@ struct Failed {
     limit: Option<String>,
 }
 
-impl Failed {
+impl InspectionFailure {
     /// Converts the error of a module. A failure after a denial becomes a refusal with the host's
     /// message.
     fn new(error: AttemptError, attempt: &mut Attempt) -> Self {
@@ -215,7 +222,7 @@ impl Failed {
         Self { outcome: Outcome::Refused, attribute: None, message, hint, limit: None }
     }
 
-    fn lacking(capability: &str) -> Self {
+    fn missing_capability(capability: &str) -> Self {
         let message = format!("this node does not support `{}`, which the resource needs", escape(capability));
         Self { outcome: Outcome::Failed, attribute: None, message, hint: None, limit: None }
     }
@@ -226,9 +233,9 @@ impl Failed {
         Self::refused(message, Some("a resource that reads outputs of others cannot add claims during the run".into()))
     }
 
-    fn of(&self, ready: &ResolvedResource) -> Box<ResourceReport> {
+    fn to_report(&self, resolved: &ResolvedResource) -> Box<ResourceReport> {
         let failure = Failure {
-            module: ready.id().type_name.to_string(),
+            module: resolved.id().type_name.to_string(),
             phase: ReportedPhase::Inspect,
             effect: EffectClass::BeforeChange,
             attribute: self.attribute.clone(),
@@ -236,24 +243,24 @@ impl Failed {
             hint: self.hint.clone(),
             limit: self.limit.clone(),
         };
-        Box::new(ResourceReport { outcome: self.outcome, failure: Some(failure), ..ready.report() })
+        Box::new(ResourceReport { outcome: self.outcome, failure: Some(failure), ..resolved.report() })
     }
 }
 
-impl From<GuestCallError> for Failed {
+impl From<GuestCallError> for InspectionFailure {
     fn from(error: GuestCallError) -> Self {
         let (hint, limit) = (error.fault.hint(), error.fault.limit());
         Self { outcome: Outcome::Failed, attribute: None, message: error.to_string(), hint, limit }
     }
 }
 
-impl From<ModuleDiagnostic> for Failed {
+impl From<ModuleDiagnostic> for InspectionFailure {
     fn from(ModuleDiagnostic { attribute, message, hint }: ModuleDiagnostic) -> Self {
         Self { outcome: Outcome::Failed, attribute, message, hint, limit: None }
     }
 }
 
-impl From<Refusal> for Failed {
+impl From<Refusal> for InspectionFailure {
     fn from(refusal: Refusal) -> Self {
         let hint = refusal.hint();
         Self::refused(refusal.reason, hint)

@@ -33,10 +33,10 @@ use attributes::NodeValues;
 pub use claims::RealDirectories;
 pub use deferred::DeferredResource;
 use deferred::Resolver;
-pub use groups::Groups;
+pub use groups::TypeGroups;
 use host_functions::Node;
 pub use inspect::InspectionTraces;
-pub use outputs::{Available, Outputs};
+pub use outputs::{AvailableOutputs, RunOutputs};
 pub use provider::ResolvedProvider;
 pub use removal::{TypeModules, denial, is_of_configuration, listed_parts, removal};
 pub use resolved::ResolvedResource;
@@ -48,18 +48,18 @@ use runtime_model::report::ResourceReport;
 pub use secrets::RunSecrets;
 use sources::ResolveInputs;
 
-use super::admission::Admitted;
+use super::admission::AdmittedBundle;
 
 /// The resources of a catalog on this node.
 pub struct ResolvedCatalog {
     /// Resources in the order of the catalog.
     pub resources: Vec<NodeResource>,
     /// Managed resources by type.
-    pub groups: Groups,
+    pub groups: TypeGroups,
     /// Content that resources name: files of the bundle, and content made on this node.
     pub assets: Arc<RunAssets>,
     /// Outputs of ended resources, for the resources that read them.
-    pub outputs: Outputs,
+    pub outputs: RunOutputs,
     /// Resources that cannot be managed together on this node. Any conflict refuses the run.
     pub conflicts: Vec<CompositionConflict>,
     pub inspections: InspectionTraces,
@@ -75,42 +75,32 @@ pub enum NodeResource {
     Deferred(DeferredResource),
 }
 
-impl ResolvedCatalog {
-    /// Returns true if a resource uses a secret, or may do so once it is resolved.
-    pub fn may_name_secrets(&self) -> bool {
-        self.resources.iter().any(|resource| match resource {
-            NodeResource::Resolved(resolved) => !resolved.secrets.is_empty(),
-            NodeResource::Deferred(_) => true,
-            NodeResource::Ended(_) => false,
-        })
-    }
-}
-
 /// Resolves every resource of `admitted` on `node`.
 ///
 /// Blocks, because it runs definitions and inspections. Call it outside asynchronous code, and
 /// pass the runtime that attempts use.
 pub fn resolve(
-    admitted: &Admitted,
+    admitted: &AdmittedBundle,
     secrets: RunSecrets,
     node: &Arc<Node>,
     parallelism: usize,
     runtime: &tokio::runtime::Handle,
 ) -> ResolvedCatalog {
-    let (outputs, secrets) = (Outputs::default(), Arc::new(secrets));
+    let (outputs, secrets) = (RunOutputs::default(), Arc::new(secrets));
     let identity = NodeIdentity::new(|path| node.facts().get(path));
     let sources = Arc::new(ResolveInputs::new(admitted, node, identity, outputs.clone(), Arc::clone(&secrets)));
-    let mut made = NodeAssets::new();
+    let mut node_assets = NodeAssets::new();
     let all = 0..admitted.catalog.resources.len();
     let resolved = on_large_stack(|| {
-        let mut resolved: Vec<_> = all.map(|index| resource::resolve(NodeValues::new(&sources), index, &mut made)).collect();
+        let mut resolved: Vec<_> =
+            all.map(|index| resource::resolve(NodeValues::new(&sources), index, &mut node_assets)).collect();
         removal::configure(&mut resolved, &secrets);
         resolved
     });
-    let assets = Arc::new(RunAssets::new(admitted.bundle.clone(), made, secrets));
+    let assets = Arc::new(RunAssets::new(admitted.bundle.clone(), node_assets, secrets));
     let effects = admitted.catalog.resources.iter().flat_map(Resource::all_effects);
     node.announce(effects.map(|effect| (effect.domain.as_str(), effect.key.0.as_slice())));
-    let groups = Groups::default();
+    let groups = TypeGroups::default();
     let resolver = Resolver { sources, node: Arc::clone(node), assets: Arc::clone(&assets), groups: groups.clone() };
     let resolver = Arc::new(resolver);
     let resource = |(index, resolved)| match resolved {

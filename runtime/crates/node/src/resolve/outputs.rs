@@ -17,7 +17,7 @@ use serde_json::{Value as Json, json};
 use super::error::ResolveError;
 
 /// Outputs of a resource that has ended successfully.
-pub enum Available {
+pub enum AvailableOutputs {
     /// Outputs as a JSON object.
     Known(Json),
     /// A dry run (noop) would change the resource. Only the `lasting` outputs stay the same.
@@ -30,11 +30,11 @@ pub enum Available {
 
 /// Outputs of one run, as they become known. Clones share the same data.
 #[derive(Clone, Default)]
-pub struct Outputs(Arc<RwLock<BTreeMap<ResourceId, Arc<Available>>>>);
+pub struct RunOutputs(Arc<RwLock<BTreeMap<ResourceId, Arc<AvailableOutputs>>>>);
 
-impl Outputs {
+impl RunOutputs {
     /// Publishes the outputs of a resource.
-    pub fn note(&self, id: ResourceId, available: Available) {
+    pub fn note(&self, id: ResourceId, available: AvailableOutputs) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(id, Arc::new(available));
     }
 
@@ -42,7 +42,7 @@ impl Outputs {
     /// the other attributes of a resource that reads the output.
     pub(super) fn assume(&self, id: &ResourceId, output: &Output) -> Option<Value> {
         let available = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()?;
-        let Available::WouldChange { recorded, .. } = &*available else { return None };
+        let AvailableOutputs::WouldChange { recorded, .. } = &*available else { return None };
         let any = [json!("not-known-yet"), json!(0), json!(false), json!([]), json!({})];
         let mut values = recorded.iter().filter_map(|recorded| recorded.get(&output.name)).chain(&any);
         let value = Value::from_json(values.find(|value| output.output_type.accepts(value))?).ok()?;
@@ -50,41 +50,41 @@ impl Outputs {
     }
 
     /// Returns the value of an output.
-    ///
-    /// # Errors
-    /// If the value is not known.
-    pub(super) fn read(&self, id: &ResourceId, output: &Output) -> Result<Value, Unread> {
+    pub(super) fn read(&self, id: &ResourceId, output: &Output) -> Result<Value, UnknownOutput> {
         let available = self.0.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned();
-        let unread = |why| Unread { resource: id.clone(), output: output.name.clone(), why };
+        let unread = |why| UnknownOutput { resource: id.clone(), output: output.name.clone(), why };
         let json = match available.as_deref() {
-            None => return Err(unread(Why::NotYet)),
-            Some(Available::WouldChange { lasting, .. }) => {
-                lasting.as_ref().and_then(|lasting| lasting.get(&output.name)).ok_or_else(|| unread(Why::WouldChange))?
+            None => return Err(unread(UnknownReason::NotYet)),
+            Some(AvailableOutputs::WouldChange { lasting, .. }) => lasting
+                .as_ref()
+                .and_then(|lasting| lasting.get(&output.name))
+                .ok_or_else(|| unread(UnknownReason::WouldChange))?,
+            Some(AvailableOutputs::Skipped) => return Err(unread(UnknownReason::Skipped)),
+            Some(AvailableOutputs::Silent) => return Err(unread(UnknownReason::Silent)),
+            Some(AvailableOutputs::Known(outputs)) => {
+                outputs.get(&output.name).ok_or_else(|| unread(UnknownReason::NotRecorded))?
             }
-            Some(Available::Skipped) => return Err(unread(Why::Skipped)),
-            Some(Available::Silent) => return Err(unread(Why::Silent)),
-            Some(Available::Known(outputs)) => outputs.get(&output.name).ok_or_else(|| unread(Why::NotRecorded))?,
         };
         // Outputs of this run have been checked. Recorded ones may come from another version of
         // the module.
         if !output.output_type.accepts(json) {
-            return Err(unread(Why::OtherType));
+            return Err(unread(UnknownReason::OtherType));
         }
-        let value = Value::from_json(json).map_err(|_| unread(Why::OtherType))?;
+        let value = Value::from_json(json).map_err(|_| unread(UnknownReason::OtherType))?;
         Ok(if output.sensitive { value.marked(&Marks::sensitive()) } else { value })
     }
 }
 
 /// An output that cannot be read, and the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Unread {
+pub(super) struct UnknownOutput {
     resource: ResourceId,
     output: String,
-    why: Why,
+    why: UnknownReason,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Why {
+enum UnknownReason {
     NotYet,
     WouldChange,
     Skipped,
@@ -93,9 +93,9 @@ enum Why {
     OtherType,
 }
 
-impl Unread {
+impl UnknownOutput {
     /// Returns the error message for the expression that reads the output.
-    pub(super) fn words(&self) -> String {
+    pub(super) fn message(&self) -> String {
         format!("`{}.{}` is not known yet", self.resource, self.output)
     }
 
@@ -111,8 +111,8 @@ impl Unread {
         let failed = |outcome, message: String, hint: &str| ResolveError::failed(message).with(outcome, hint).report(resource);
         let again = "the outputs are recorded when the module changes the object";
         match why {
-            Why::WouldChange => {
-                let may_replace = waiting(resource, selectors);
+            UnknownReason::WouldChange => {
+                let may_replace = pending_replacing_attributes(resource, selectors);
                 let mut reason = format!("reads {name}, which is known only after the change of `{read}`");
                 if !may_replace.is_empty() {
                     let names: Vec<String> = may_replace.iter().map(|name| format!("`{name}`")).collect();
@@ -121,26 +121,26 @@ impl Unread {
                 let report = ended(Outcome::CannotPlan, reason);
                 Box::new(ResourceReport { may_replace, ..*report })
             }
-            Why::Skipped => {
+            UnknownReason::Skipped => {
                 let reason = format!("reads {name}, but `{read}` is skipped, and no earlier run recorded its outputs");
                 ended(Outcome::Unmet, reason)
             }
-            Why::NotYet => failed(
+            UnknownReason::NotYet => failed(
                 Outcome::Refused,
                 format!("reads {name}, but the bundle does not order `{read}` first"),
                 "compile the manifest again",
             ),
-            Why::Silent => failed(
+            UnknownReason::Silent => failed(
                 Outcome::Failed,
                 format!("reads {name}, but `{read}` returned no outputs, and no earlier run recorded any"),
                 again,
             ),
-            Why::NotRecorded => failed(
+            UnknownReason::NotRecorded => failed(
                 Outcome::Failed,
                 format!("reads {name}, which no earlier run recorded"),
                 "sensitive outputs are never recorded; another version of the module may have recorded fewer outputs",
             ),
-            Why::OtherType => failed(
+            UnknownReason::OtherType => failed(
                 Outcome::Failed,
                 format!("reads {name}, but the value that an earlier run recorded has the wrong type"),
                 "another version of the module recorded the value",
@@ -150,7 +150,7 @@ impl Unread {
 }
 
 /// Returns the attributes that wait for another resource, and may then replace the object.
-fn waiting(resource: &Resource, selectors: &Selectors) -> BTreeSet<String> {
+fn pending_replacing_attributes(resource: &Resource, selectors: &Selectors) -> BTreeSet<String> {
     let reads = |value: &Expression| {
         let mut reads = false;
         value.walk(&mut |part| reads |= matches!(part.kind, ExpressionKind::Export { .. }));
@@ -180,16 +180,16 @@ mod tests {
             doc: String::new(),
         };
         let id = |name: &str| format!("exec.{name}").parse::<ResourceId>().unwrap();
-        let outputs = Outputs::default();
-        outputs.note(id("a"), Available::Known(json!({"id": "x", "token": "t", "size": 1})));
-        outputs.note(id("b"), Available::Silent);
+        let outputs = RunOutputs::default();
+        outputs.note(id("a"), AvailableOutputs::Known(json!({"id": "x", "token": "t", "size": 1})));
+        outputs.note(id("b"), AvailableOutputs::Silent);
         let read = |name: &str, output: &Output| outputs.clone().read(&id(name), output);
         assert_eq!(read("a", &output("id", false)), Ok(Value::text("x").unwrap()));
         assert!(read("a", &output("token", true)).unwrap().marks().is_sensitive());
-        assert_eq!(read("a", &output("size", false)).unwrap_err().why, Why::OtherType);
-        assert_eq!(read("a", &output("more", false)).unwrap_err().why, Why::NotRecorded);
-        assert_eq!(read("b", &output("id", false)).unwrap_err().why, Why::Silent);
+        assert_eq!(read("a", &output("size", false)).unwrap_err().why, UnknownReason::OtherType);
+        assert_eq!(read("a", &output("more", false)).unwrap_err().why, UnknownReason::NotRecorded);
+        assert_eq!(read("b", &output("id", false)).unwrap_err().why, UnknownReason::Silent);
         let early = read("c", &output("id", false)).unwrap_err();
-        assert!(early.why == Why::NotYet && early.words().contains("`exec.c.id`"));
+        assert!(early.why == UnknownReason::NotYet && early.message().contains("`exec.c.id`"));
     }
 }

@@ -8,7 +8,7 @@ use host_access::digest::Digest;
 use host_access::{AssetName, ModuleLabel, Permissions, PermittedEffect, READ_SECRET_FILES, Sensitivity};
 use runtime_engine::AttemptLimits;
 use runtime_model::asset::AssetRef;
-use runtime_model::catalog::{OptionsSemantics, Resource, Semantics};
+use runtime_model::catalog::{Effect, OptionsSemantics, Resource, Semantics};
 use runtime_model::ids::ResourceId;
 
 use crate::admission::{AdmittedModule, AdmittedProvider};
@@ -22,12 +22,7 @@ pub(super) fn of(admitted: &AdmittedModule, resource: &Resource, semantics: &Sem
 }
 
 /// Returns the permissions of a resource with these effects and semantics.
-pub(crate) fn for_effects(
-    admitted: &AdmittedModule,
-    id: &ResourceId,
-    effects: &[runtime_model::catalog::Effect],
-    semantics: &Semantics,
-) -> Permissions {
+pub(crate) fn for_effects(admitted: &AdmittedModule, id: &ResourceId, effects: &[Effect], semantics: &Semantics) -> Permissions {
     let sensitivity = if semantics.sensitive { Sensitivity::Sensitive } else { Sensitivity::Plain };
     Permissions {
         resource: id.to_string(),
@@ -36,7 +31,7 @@ pub(crate) fn for_effects(
         requested: Arc::clone(&admitted.requested),
         grant: Arc::clone(&admitted.grant),
         effects: effects.iter().map(host_effect).collect(),
-        assets: semantics.assets.iter().map(|asset| asset_right(asset, sensitivity)).collect(),
+        assets: semantics.assets.iter().map(|asset| asset_permission(asset, sensitivity)).collect(),
         reads_secret_files: admitted.grant.builtin && semantics.capabilities.iter().any(|name| name == READ_SECRET_FILES),
         secret_limit: None,
         provider: None,
@@ -48,20 +43,20 @@ pub(crate) fn for_effects(
 pub(super) fn of_provider(
     admitted: &AdmittedProvider,
     id: &ResourceId,
-    effects: &[runtime_model::catalog::Effect],
+    effects: &[Effect],
     semantics: &Semantics,
     options: &OptionsSemantics,
 ) -> Permissions {
     let own = if options.sensitive { Sensitivity::Sensitive } else { Sensitivity::Plain };
     let of_type = if semantics.sensitive { Sensitivity::Sensitive } else { Sensitivity::Plain };
-    let assets = options.assets.iter().map(|asset| asset_right(asset, own));
+    let assets = options.assets.iter().map(|asset| asset_permission(asset, own));
     // An asset is sensitive if either the type or the options treat it as sensitive.
-    let assets = assets.chain(semantics.assets.iter().map(|asset| asset_right(asset, of_type)));
+    let assets = assets.chain(semantics.assets.iter().map(|asset| asset_permission(asset, of_type)));
     let mut named = BTreeMap::new();
     for (asset, sensitivity) in assets {
-        let kept = named.entry(asset).or_insert(sensitivity);
+        let strictest = named.entry(asset).or_insert(sensitivity);
         if sensitivity == Sensitivity::Sensitive {
-            *kept = sensitivity;
+            *strictest = sensitivity;
         }
     }
     Permissions {
@@ -89,7 +84,7 @@ fn memory(granted: Option<u64>) -> usize {
     granted.map_or(MEMORY_BYTES, |bytes| usize::try_from(bytes).unwrap_or(usize::MAX))
 }
 
-fn host_effect(effect: &runtime_model::catalog::Effect) -> PermittedEffect {
+fn host_effect(effect: &Effect) -> PermittedEffect {
     PermittedEffect {
         domain: effect.domain.clone(),
         key: effect.key.0.clone(),
@@ -98,7 +93,7 @@ fn host_effect(effect: &runtime_model::catalog::Effect) -> PermittedEffect {
     }
 }
 
-fn asset_right(asset: &AssetRef, sensitivity: Sensitivity) -> (AssetName, Sensitivity) {
+fn asset_permission(asset: &AssetRef, sensitivity: Sensitivity) -> (AssetName, Sensitivity) {
     match asset {
         AssetRef::Plain(digest) => (AssetName::Plain(Digest(*digest.bytes())), sensitivity),
         AssetRef::Secret(slot) => (AssetName::Secret(slot.to_string()), Sensitivity::Sensitive),

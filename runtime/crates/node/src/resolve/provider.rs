@@ -8,8 +8,8 @@ use std::time::Instant;
 use host_access::Permissions;
 use host_functions::assets::AssetSource;
 use host_functions::{HostContext, Node};
-use runtime_engine::declaration::compile::{Definition as _, Options};
-use runtime_engine::declaration::providers::{NoSelection, ProviderPreference, candidates_of, select};
+use runtime_engine::declaration::compile::{Definition as _, OptionsDefinition};
+use runtime_engine::declaration::providers::{ProviderPreference, ProviderSelectionError, candidates_of, select};
 use runtime_engine::{AttemptLimits, Provider, ProviderSetup, selected_provider};
 use runtime_model::asset::AssetRef;
 use runtime_model::catalog::{Effect, OptionsSemantics, ProviderOptions, Resource, Semantics};
@@ -49,13 +49,13 @@ impl ResolvedProvider {
         admitted: &AdmittedProvider,
         (id, semantics): (&ResourceId, &Semantics),
         effects: &[Effect],
-        (options, meant): (Json, &OptionsSemantics),
+        (options, options_semantics): (Json, &OptionsSemantics),
         limits: AttemptLimits,
     ) -> Result<Self, String> {
         Ok(Self {
             options_text: serde_jcs::to_string(&options).map_err(|error| error.to_string())?,
             options,
-            permissions: permissions::of_provider(admitted, id, effects, semantics, meant),
+            permissions: permissions::of_provider(admitted, id, effects, semantics, options_semantics),
             limits: permissions::limits_of_provider(admitted, limits),
             provider: admitted.provider.clone(),
         })
@@ -76,7 +76,7 @@ impl ResolvedProvider {
     }
 
     /// Returns the provider in its recorded form.
-    pub fn managed(&self) -> RecordedProvider {
+    pub fn to_recorded(&self) -> RecordedProvider {
         RecordedProvider {
             provider: self.name().clone(),
             component: self.provider.digest(),
@@ -112,17 +112,17 @@ pub(super) fn resolve(
     node: &Rc<NodeValues>,
     resource: &Resource,
     resolved: &mut ResolvedResource,
-    made: &mut NodeAssets,
+    node_assets: &mut NodeAssets,
 ) -> Result<(), Box<ResourceReport>> {
     let Some(providers) = &resource.providers else { return Ok(()) };
     let sources = &node.sources;
     let admitted = sources.providers(&resource.id);
     let admitted = admitted.into_iter().flatten().filter(|(name, _)| providers.candidates.contains_key(name));
     let candidates = candidates_of(admitted.map(|(_, admitted)| admitted.provider.description()));
-    let statement = ProviderPreference { forced: providers.forced.clone(), ..sources.statement(&resource.id) };
-    let name = select(&resource.id.type_name, &candidates, &sources.identity, &statement);
+    let preference = ProviderPreference { forced: providers.forced.clone(), ..sources.preference(&resource.id) };
+    let name = select(&resource.id.type_name, &candidates, &sources.identity, &preference);
     let name = name.map_err(|why| unselected(resource, why))?;
-    let options = resolve_options(node, resource, &name, &providers.candidates[&name], resolved, made);
+    let options = resolve_options(node, resource, &name, &providers.candidates[&name], resolved, node_assets);
     options.map_err(|error| {
         let mut report = error.report(resource);
         report.provider = Some(name);
@@ -131,21 +131,21 @@ pub(super) fn resolve(
 }
 
 /// Returns the report of a resource for which no provider can be selected.
-fn unselected(resource: &Resource, why: NoSelection) -> Box<ResourceReport> {
+fn unselected(resource: &Resource, why: ProviderSelectionError) -> Box<ResourceReport> {
     let error = ResolveError::failed(why.to_string());
     match &why {
-        NoSelection::None(reason) => Box::new(ResourceReport {
+        ProviderSelectionError::None(reason) => Box::new(ResourceReport {
             outcome: Outcome::NoProvider,
             action: Action::Skip,
             reason: Some(reason.clone()),
             ..ResourceReport::untouched(resource.id.clone())
         }),
-        NoSelection::Ambiguous { .. } => {
+        ProviderSelectionError::Ambiguous { .. } => {
             let row = format!("provider \"{}\" {{\n  use = \"NAME\"\n}}", resource.id.type_name);
             let hint = format!("select one in the policy file:\n{row}");
             error.with(Outcome::Failed, hint).report(resource)
         }
-        NoSelection::Forbidden(_) => {
+        ProviderSelectionError::Forbidden(_) => {
             let hint = "remove `meta { provider }`, or allow the provider in the policy file";
             error.with(Outcome::Refused, hint).report(resource)
         }
@@ -158,12 +158,12 @@ fn resolve_options(
     name: &ProviderName,
     candidate: &ProviderOptions,
     resolved: &mut ResolvedResource,
-    made: &mut NodeAssets,
+    node_assets: &mut NodeAssets,
 ) -> Result<(), ResolveError> {
     let admitted = node.sources.provider(&resource.id, name);
     let attributes = Rc::new(DeferredAttributes::of_options(Rc::clone(node), resource.id.clone(), name.clone()));
     let (footprint, desired) = (resource.footprint(), resolved.desired.json());
-    let definition = Options { provider: &admitted.provider, footprint: &footprint, desired: Some(&desired) };
+    let definition = OptionsDefinition { provider: &admitted.provider, footprint: &footprint, desired: Some(&desired) };
     let (options, validated, added) = match candidate {
         ProviderOptions::Refused { message, hint } => {
             return Err(ResolveError { hint: hint.clone(), ..ResolveError::failed(message) });
@@ -181,8 +181,8 @@ fn resolve_options(
             (options.clone(), validated, added)
         }
         ProviderOptions::Deferred { sources, added, .. } => {
-            let compiled = compile_here(&definition, &resource.id, &attributes, sources, made)?;
-            node.sources.secrets.keep(&attributes.slots());
+            let compiled = compile_here(&definition, &resource.id, &attributes, sources, node_assets)?;
+            node.sources.secrets.store(&attributes.slots());
             (compiled.desired, compiled.validated, added)
         }
     };

@@ -13,21 +13,18 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Answers of one run. Each question is asked once, before its first use, so that a run does not
 /// contradict itself.
-pub(super) struct Answers {
+pub(super) struct QueryAnswers {
     node: Arc<Node>,
     known: Mutex<BTreeMap<(NodeQuery, String), Json>>,
     packages: OnceLock<Result<BTreeMap<String, String>, String>>,
 }
 
-impl Answers {
+impl QueryAnswers {
     pub(super) fn new(node: &Arc<Node>) -> Self {
         Self { node: Arc::clone(node), known: Mutex::default(), packages: OnceLock::new() }
     }
 
     /// Returns the answer to a question.
-    ///
-    /// # Errors
-    /// Returns a message if the node cannot be read.
     pub(super) fn get(&self, query: NodeQuery, subject: &str) -> Result<Json, String> {
         let key = (query, subject.to_owned());
         let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);

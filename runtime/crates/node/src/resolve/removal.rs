@@ -14,7 +14,7 @@ use runtime_model::description::CONFIGURATION;
 use runtime_model::desired_state::DesiredState;
 use runtime_model::ids::{ProviderName, ResourceId, SecretSlot};
 use runtime_model::secret::slot_of;
-use runtime_state::journal::Recorded;
+use runtime_state::journal::ResourceRecord;
 use serde_json::Value as Json;
 
 use super::resolved::ResolvedResource;
@@ -31,7 +31,7 @@ pub struct TypeModules<'m> {
 
 /// Returns the resource that deletes the object of `recorded`, or the reason why it cannot be
 /// deleted.
-pub fn removal(id: &ResourceId, recorded: &Recorded, modules: TypeModules<'_>) -> Result<Resource, String> {
+pub fn removal(id: &ResourceId, recorded: &ResourceRecord, modules: TypeModules<'_>) -> Result<Resource, String> {
     let module = &modules.module.module;
     let description = module.description();
     if !description.can_delete() {
@@ -40,12 +40,12 @@ pub fn removal(id: &ResourceId, recorded: &Recorded, modules: TypeModules<'_>) -
     if description.schema_version != recorded.schema_version {
         return Err(format!("another version of `{}` managed it", id.type_name));
     }
-    let managed = DesiredState::read(recorded.inputs.json(), description.has_providers)?;
+    let desired_state = DesiredState::read(recorded.inputs.json(), description.has_providers)?;
     let failed = |error: DefinitionError| error.to_string();
     let (desired, validated, providers, recorded) = on_large_stack(|| {
-        let recorded = module.validate(&managed.desired).map(|recorded| recorded.footprint).unwrap_or_default();
-        let (desired, validated) = absent_state(module, id, &managed.desired).map_err(failed)?;
-        let provider = managed.provider.as_ref().map(|recorded| {
+        let recorded = module.validate(&desired_state.desired).map(|recorded| recorded.footprint).unwrap_or_default();
+        let (desired, validated) = absent_state(module, id, &desired_state.desired).map_err(failed)?;
+        let provider = desired_state.provider.as_ref().map(|recorded| {
             let known = modules.providers.and_then(|providers| providers.get(&recorded.provider));
             let admitted = known.ok_or_else(|| format!("the provider `{}` is not available", recorded.provider))?;
             with_provider(id, &admitted.provider, &validated.footprint, &desired).map_err(failed)
@@ -136,12 +136,9 @@ pub fn denial(admitted: &AdmittedModule, resource: &Resource) -> Option<String> 
 impl ResolvedResource {
     /// Returns the resource that deletes the object of `recorded`, so that this one can create
     /// another.
-    ///
-    /// # Errors
-    /// Returns the reason why it cannot be deleted.
-    pub fn removal(&self, recorded: &Recorded) -> Result<Self, String> {
+    pub fn removal(&self, recorded: &ResourceRecord) -> Result<Self, String> {
         let inputs = with_credentials(recorded.inputs.json(), &self.desired.json()[CONFIGURATION], self.module().description());
-        let recorded = Recorded { inputs: canonical_json(&inputs)?, ..recorded.clone() };
+        let recorded = ResourceRecord { inputs: canonical_json(&inputs)?, ..recorded.clone() };
         let resource = removal(self.id(), &recorded, TypeModules { module: self.admitted(), providers: None })?;
         match denial(self.admitted(), &resource) {
             Some(why) => Err(why),

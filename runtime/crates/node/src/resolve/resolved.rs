@@ -11,7 +11,7 @@ use host_access::{Permissions, SecretLimit};
 use host_functions::assets::AssetSource;
 use host_functions::files::SecretFile;
 use host_functions::{HostContext, Node};
-use runtime_engine::{AttemptLimits, Module, Safety, canonical_json};
+use runtime_engine::{AttemptLimits, Module, NodeFootprint, canonical_json};
 use runtime_model::asset::AssetRef;
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{Catalog, CatalogState, Claim, Effect, Footprint, OptionsSemantics, Removed, Resource, Semantics};
@@ -41,11 +41,11 @@ pub struct ResolvedResource {
     /// Desired state, shared with the group of its type.
     pub desired: CanonicalJson,
     /// Recorded form: the desired state with the provider and its options.
-    pub managed: CanonicalJson,
+    pub desired_with_provider: CanonicalJson,
     /// Selected provider, for types with providers.
     pub provider: Option<Box<ResolvedProvider>>,
     /// Result of the safety inspection; `None` for most resources.
-    safety: Option<Box<Safety>>,
+    safety: Option<Box<NodeFootprint>>,
     /// Limit for its files, because of the secrets in them.
     pub(super) secret_limit: Option<Box<SecretLimit>>,
     /// Secret slots that the desired state and the provider's options name.
@@ -81,7 +81,7 @@ impl ResolvedResource {
             admitted: self.admitted.clone(),
             removal: Some(Box::new(removal)),
             semantics: None,
-            managed: desired.clone(),
+            desired_with_provider: desired.clone(),
             desired,
             provider: None,
             safety: None,
@@ -197,6 +197,11 @@ impl ResolvedResource {
         Permissions { provider, secret_limit: self.secret_limit.as_deref().cloned(), ..permissions }
     }
 
+    /// Returns true if policy names accounts that may own the resource's secret. No trace has their lookup.
+    pub fn limits_secret_to_accounts(&self) -> bool {
+        self.secret_limit.as_ref().and_then(|limit| limit.accounts.as_ref()).is_some_and(|accounts| !accounts.is_empty())
+    }
+
     /// Returns those of `claims` that the resource does not hold yet.
     pub fn not_held(&self, claims: Vec<Claim>) -> Vec<Claim> {
         claims.into_iter().filter(|claim| !self.claims().any(|own| own.covers(claim))).collect()
@@ -212,7 +217,7 @@ impl ResolvedResource {
         let is_other_name = |access: &RequiredAccess| {
             grant.builtin && matches!(access, RequiredAccess::Hold { .. }) && !runtime_policy::is_denied(grant, access)
         };
-        let required = claims.iter().filter_map(RequiredAccess::to_hold).filter(|access| !is_other_name(access)).collect();
+        let required = claims.iter().filter_map(RequiredAccess::of_claim).filter(|access| !is_other_name(access)).collect();
         runtime_policy::outside(&self.id().type_name, self.module().digest(), &required, &self.admitted.grant)
     }
 
@@ -225,7 +230,7 @@ impl ResolvedResource {
             removal: None,
             admitted: sources.module(&sources.catalog.resources[index].id).clone(),
             semantics,
-            managed: desired.clone(),
+            desired_with_provider: desired.clone(),
             desired,
             provider: None,
             safety: None,
@@ -249,8 +254,8 @@ impl ResolvedResource {
         let effects: Vec<Effect> = self.resource().effects.iter().chain(&added.effects).cloned().collect();
         let provider =
             ResolvedProvider::new(admitted, (self.id(), self.semantics()), &effects, (options, semantics), self.limits())?;
-        let managed = DesiredState { desired: self.desired.json(), provider: Some(provider.managed()) };
-        self.managed = canonical_json(&managed.json())?;
+        let desired_state = DesiredState { desired: self.desired.json(), provider: Some(provider.to_recorded()) };
+        self.desired_with_provider = canonical_json(&desired_state.json())?;
         self.provider = Some(Box::new(provider));
         Ok(())
     }
@@ -266,8 +271,8 @@ impl ResolvedResource {
         self.secrets = slots;
     }
 
-    pub(super) fn set_safety(&mut self, safety: Safety) {
-        self.safety = (safety != Safety::default()).then(|| Box::new(safety));
+    pub(super) fn set_safety(&mut self, safety: NodeFootprint) {
+        self.safety = (safety != NodeFootprint::default()).then(|| Box::new(safety));
     }
 
     /// Returns the initial report of the resource, for `apply` to complete.

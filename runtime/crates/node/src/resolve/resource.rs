@@ -14,7 +14,7 @@ use super::attributes::{DeferredAttributes, NodeValues};
 use super::check_against_catalog::check_state;
 use super::compile::compile_here;
 use super::error::ResolveError;
-use super::outputs::Unread;
+use super::outputs::UnknownOutput;
 use super::resolved::{EvaluatedInputs, ResolvedResource};
 use super::{gate, provider};
 use crate::admission::required_access;
@@ -24,14 +24,18 @@ pub(super) enum ResolveFailure {
     /// The gate is closed, or there was an error.
     Ended(Box<ResourceReport>),
     /// The resource reads an output that is not known.
-    Deferred(Unread),
+    Deferred(UnknownOutput),
 }
 
 /// Resolves the resource at `index` of the catalog, and adds the content of deferred values to
-/// `made`. Requires a large stack.
-pub(super) fn resolve(values: NodeValues, index: usize, made: &mut NodeAssets) -> Result<Box<ResolvedResource>, ResolveFailure> {
+/// `node_assets`. Requires a large stack.
+pub(super) fn resolve(
+    values: NodeValues,
+    index: usize,
+    node_assets: &mut NodeAssets,
+) -> Result<Box<ResolvedResource>, ResolveFailure> {
     let node = Rc::new(values);
-    let resolved = resolve_with(&node, index, made);
+    let resolved = resolve_with(&node, index, node_assets);
     // An unknown output takes precedence, because the module may have misinterpreted the failed
     // read.
     match node.unread.take() {
@@ -43,7 +47,7 @@ pub(super) fn resolve(values: NodeValues, index: usize, made: &mut NodeAssets) -
 fn resolve_with(
     node: &Rc<NodeValues>,
     index: usize,
-    made: &mut NodeAssets,
+    node_assets: &mut NodeAssets,
 ) -> Result<Box<ResolvedResource>, Box<ResourceReport>> {
     let resource = &node.sources.catalog.resources[index];
     if let Some(reason) = gate::closed(resource, node).map_err(|message| ResolveError::failed(message).report(resource))? {
@@ -54,12 +58,12 @@ fn resolve_with(
         CatalogState::Compiled { desired, .. } => (desired.clone(), None),
         CatalogState::Skipped => unreachable!("the catalog is checked: a skipped state has a closed gate"),
         CatalogState::Deferred { sources, .. } => {
-            let (desired, semantics) = compiled(node, resource, sources, made).map_err(|error| error.report(resource))?;
+            let (desired, semantics) = compiled(node, resource, sources, node_assets).map_err(|error| error.report(resource))?;
             (desired, Some(Box::new(semantics)))
         }
     };
     let mut resolved = Box::new(ResolvedResource::new(&node.sources, index, desired, semantics));
-    provider::resolve(node, resource, &mut resolved, made)?;
+    provider::resolve(node, resource, &mut resolved, node_assets)?;
     resolved.note_slots();
     resolved.inputs = Some(node.inputs.take()).filter(|inputs| *inputs != EvaluatedInputs::default()).map(Box::new);
     resolved.secret_limit = node.sources.secrets.limit(&resource.id).map(Box::new);
@@ -71,16 +75,16 @@ fn compiled(
     node: &Rc<NodeValues>,
     resource: &Resource,
     sources: &BTreeMap<String, AssetDigest>,
-    made: &mut NodeAssets,
+    node_assets: &mut NodeAssets,
 ) -> Result<(CanonicalJson, Semantics), ResolveError> {
     let attributes = Rc::new(DeferredAttributes::new(Rc::clone(node), resource.id.clone()));
-    let compiled = compile_here(node.module(&resource.id), &resource.id, &attributes, sources, made)?;
+    let compiled = compile_here(node.module(&resource.id), &resource.id, &attributes, sources, node_assets)?;
     check_state(&node.sources, resource, &compiled).map_err(ResolveError::refused)?;
     let admitted = node.sources.module(&resource.id);
     let required = required_access::of_state(resource, &compiled.validated.semantics).collect();
     if let Some(refusal) = runtime_policy::outside(&resource.id.type_name, admitted.module.digest(), &required, &admitted.grant) {
         return Err(ResolveError::of_policy(&refusal));
     }
-    node.sources.secrets.keep(&attributes.slots());
+    node.sources.secrets.store(&attributes.slots());
     Ok((canonical_json(&compiled.desired).map_err(ResolveError::failed)?, compiled.validated.semantics))
 }

@@ -13,7 +13,7 @@ use runtime_model::secret::{SecretValue, Secrets};
 use runtime_policy::SecretReaders;
 use zeroize::Zeroizing;
 
-use crate::admission::Admitted;
+use crate::admission::AdmittedBundle;
 use crate::secrets::NodeSecrets;
 
 pub struct RunSecrets {
@@ -28,10 +28,14 @@ pub struct RunSecrets {
 
 impl RunSecrets {
     /// Combines the secrets of an admitted bundle with those of the node.
-    pub fn new(admitted: &Admitted, node: NodeSecrets, known: Arc<KnownSecrets>) -> Self {
+    pub fn new(admitted: &AdmittedBundle, node: NodeSecrets, known: Arc<KnownSecrets>) -> Self {
         let values = admitted.bundle.secrets().clone();
         known.add(values.values().flat_map(SecretValue::texts));
         Self { values: RwLock::new(values), node, readers: admitted.secret_readers.clone(), limits: RwLock::default(), known }
+    }
+
+    pub fn node_secrets(&self) -> &NodeSecrets {
+        &self.node
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -39,7 +43,7 @@ impl RunSecrets {
     }
 
     /// Stores the sensitive values of a resource that was compiled on this node.
-    pub(super) fn keep(&self, slots: &SlotValues) {
+    pub(super) fn store(&self, slots: &SlotValues) {
         let values = slots.iter().filter_map(|(slot, value)| Some((slot.clone(), SecretValue::of(&value.json()?))));
         let values: Vec<_> = values.collect();
         self.known.add(values.iter().flat_map(|(_, value)| value.texts()));

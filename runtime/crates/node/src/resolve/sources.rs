@@ -12,10 +12,10 @@ use runtime_language::Budget;
 use runtime_model::catalog::{Catalog, Edge, EdgeReason, Resource};
 use runtime_model::ids::{ProviderName, ResourceId, TypeName};
 
-use super::outputs::Outputs;
-use super::queries::Answers;
+use super::outputs::RunOutputs;
+use super::queries::QueryAnswers;
 use super::secrets::RunSecrets;
-use crate::admission::{Admitted, AdmittedModule, AdmittedProvider, AdmittedProviders};
+use crate::admission::{AdmittedBundle, AdmittedModule, AdmittedProvider, AdmittedProviders};
 
 pub(super) struct ResolveInputs {
     pub(super) catalog: Arc<Catalog>,
@@ -23,18 +23,18 @@ pub(super) struct ResolveInputs {
     /// compiled on this node.
     relations: OnceLock<Relations>,
     /// Outputs of the resources that have ended.
-    pub(super) outputs: Outputs,
+    pub(super) outputs: RunOutputs,
     indices: BTreeMap<ResourceId, usize>,
     modules: BTreeMap<TypeName, AdmittedModule>,
     providers: AdmittedProviders,
-    statements: BTreeMap<TypeName, ProviderPreference>,
+    provider_preferences: BTreeMap<TypeName, ProviderPreference>,
     /// Properties of the node that decide which provider serves a resource.
     pub(super) identity: NodeIdentity,
     /// Edges that exist because of a shared action, by their dependent.
     actions: BTreeMap<ResourceId, Vec<Edge>>,
     pub(super) facts: Arc<Facts>,
     /// Answers to questions such as `path_exists`.
-    pub(super) answers: Answers,
+    pub(super) answers: QueryAnswers,
     pub(super) secrets: Arc<RunSecrets>,
     /// Steps that all expressions may take together.
     pub(super) budget: Budget,
@@ -42,10 +42,10 @@ pub(super) struct ResolveInputs {
 
 impl ResolveInputs {
     pub(super) fn new(
-        admitted: &Admitted,
+        admitted: &AdmittedBundle,
         node: &Arc<Node>,
         identity: NodeIdentity,
-        outputs: Outputs,
+        outputs: RunOutputs,
         secrets: Arc<RunSecrets>,
     ) -> Self {
         let catalog = Arc::clone(&admitted.catalog);
@@ -58,10 +58,10 @@ impl ResolveInputs {
             indices: catalog.resources.iter().enumerate().map(|(index, resource)| (resource.id.clone(), index)).collect(),
             modules: admitted.modules.clone(),
             providers: admitted.providers.clone(),
-            statements: admitted.statements.clone(),
+            provider_preferences: admitted.provider_preferences.clone(),
             identity,
             facts: Arc::clone(node.facts()),
-            answers: Answers::new(node),
+            answers: QueryAnswers::new(node),
             catalog,
             outputs,
             secrets,
@@ -91,8 +91,8 @@ impl ResolveInputs {
     }
 
     /// Returns the policy of this node on the providers of the resource's type.
-    pub(super) fn statement(&self, id: &ResourceId) -> ProviderPreference {
-        self.statements.get(&id.type_name).cloned().unwrap_or_default()
+    pub(super) fn preference(&self, id: &ResourceId) -> ProviderPreference {
+        self.provider_preferences.get(&id.type_name).cloned().unwrap_or_default()
     }
 
     /// Returns the edges that order a resource after another because of a shared action.

@@ -14,23 +14,23 @@ pub enum SecretError {
         #[source]
         source: DirectoryError,
     },
-    #[error("this node has no secret `{name}`: `{}` does not exist", show(path))]
+    #[error("this node has no secret `{name}`: `{}` does not exist", display_path(path))]
     Missing { name: SecretName, path: PathBuf },
-    #[error("`{}` belongs to user id {owner}, but must belong to root or the current user", show(path))]
+    #[error("`{}` belongs to user id {owner}, but must belong to root or the current user", display_path(path))]
     Owner {
         path: PathBuf,
         /// User id of the owner.
         owner: u32,
     },
-    #[error("other users can access `{}` (mode {mode:04o})", show(path))]
+    #[error("other users can access `{}` (mode {mode:04o})", display_path(path))]
     Access { path: PathBuf, mode: u32 },
-    #[error("`{}` is not a regular file", show(path))]
+    #[error("`{}` is not a regular file", display_path(path))]
     NotAFile { path: PathBuf },
-    #[error("`{}` exceeds the limit of {cap} bytes", show(path))]
+    #[error("`{}` exceeds the limit of {cap} bytes", display_path(path))]
     TooLarge { path: PathBuf, cap: u64 },
-    #[error("`{}` is not UTF-8 text", show(path))]
+    #[error("`{}` is not UTF-8 text", display_path(path))]
     NotText { path: PathBuf },
-    #[error("cannot read `{}`", show(path))]
+    #[error("cannot read `{}`", display_path(path))]
     Io {
         path: PathBuf,
         #[source]
@@ -44,10 +44,10 @@ impl SecretError {
         match self {
             Self::Directory { source } => source.hint(),
             Self::Missing { path, .. } => {
-                Some(format!("create the file on this node, readable only by root: `install -m 600 FILE {}`", show(path)))
+                Some(format!("create the file on this node, readable only by root: `install -m 600 FILE {}`", display_path(path)))
             }
-            Self::Owner { path, .. } => Some(format!("chown root {}", show(path))),
-            Self::Access { path, .. } => Some(format!("chmod go= {}", show(path))),
+            Self::Owner { path, .. } => Some(format!("chown root {}", display_path(path))),
+            Self::Access { path, .. } => Some(format!("chmod go= {}", display_path(path))),
             Self::NotAFile { .. } => Some("store the secret in a regular file: links are not followed".to_owned()),
             Self::TooLarge { .. } | Self::NotText { .. } => {
                 Some("a secret is a short text, such as a password or a key".to_owned())
@@ -57,6 +57,6 @@ impl SecretError {
     }
 }
 
-fn show(path: &Path) -> String {
+fn display_path(path: &Path) -> String {
     escape(&path.display().to_string())
 }

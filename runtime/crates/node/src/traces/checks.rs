@@ -1,6 +1,7 @@
 //! Traces of single checks, during a run that has loaded its catalog.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use runtime_model::ids::ResourceId;
@@ -19,13 +20,15 @@ pub struct Traces {
     sorted: Vec<usize>,
     /// Encoded traces of this run. `None` if the file has the same.
     current: Mutex<HashMap<ResourceId, Option<Box<[u8]>>>>,
+    /// Number of those that run a program.
+    programs: AtomicUsize,
 }
 
 impl Traces {
     pub fn new(file: TraceFile) -> Self {
         let mut sorted: Vec<usize> = (0..file.count()).collect();
         sorted.sort_by_key(|index| file.entry(*index).0);
-        Self { file, sorted, current: Mutex::default() }
+        Self { file, sorted, current: Mutex::default(), programs: AtomicUsize::new(0) }
     }
 
     /// Returns the check of an earlier run.
@@ -41,6 +44,7 @@ impl Traces {
 
     /// Adds a check that has the same arguments as the check of the next run.
     pub fn add(&self, resource: &ResolvedResource, check: CheckTrace) {
+        self.programs.fetch_add(check.calls.runs_programs().into(), Ordering::Relaxed);
         let encoded = ResourceTrace::new(resource, check).encode();
         let new = (self.earlier(resource.id()) != Some(&encoded)).then_some(encoded);
         self.current.lock().unwrap_or_else(PoisonError::into_inner).insert(resource.id().clone(), new);
@@ -54,6 +58,7 @@ impl Traces {
         let is_traced =
             |report: &ResourceReport| is_converged(report) && report.refresh.is_none() && current.contains_key(&report.id);
         let run = run.filter(|run| reports.iter().all(|report| is_traced(report) || run.skipped.contains_key(&report.id)));
+        let run = run.map(|run| RunTrace { programs: self.programs.load(Ordering::Relaxed), ..run });
         // `--full` may have found a change that the earlier trace misses.
         let newest = |report: &ResourceReport| {
             let trace = current.get(&report.id).and_then(Option::as_deref).or_else(|| self.earlier(&report.id));

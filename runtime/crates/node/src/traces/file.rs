@@ -6,10 +6,9 @@
 use std::fs::OpenOptions;
 use std::io::{self, BufWriter, Write as _};
 use std::ops::Range;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::PathBuf;
 
-use runtime_engine::this_program;
 use runtime_model::ids::OwnerName;
 use runtime_state::{StateLocation, machine};
 use sha2::{Digest as _, Sha256};
@@ -94,4 +93,12 @@ impl TraceFile {
         file.write_all(&digest.finalize())?;
         file.flush()
     }
+}
+
+/// Identifies the running executable by its version, file and modification time.
+#[expect(clippy::disallowed_methods, reason = "looks at our own program")]
+fn this_program() -> io::Result<String> {
+    let file = std::fs::metadata("/proc/self/exe")?;
+    let (seconds, nanoseconds) = (file.mtime(), file.mtime_nsec());
+    Ok(format!("{} {} {} {} {seconds}.{nanoseconds}", env!("CARGO_PKG_VERSION"), file.dev(), file.ino(), file.size()))
 }

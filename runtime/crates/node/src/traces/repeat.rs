@@ -6,19 +6,17 @@ use std::thread;
 use std::time::Instant;
 
 use host_access::{Permissions, Phase};
+use host_functions::HostContext;
 use host_functions::assets::NoAssets;
 use host_functions::files::KnownContent;
-use host_functions::providers::{Selected, TracedProvider};
-use host_functions::{HostContext, Node};
+use host_functions::providers::{ProviderSelection, TracedProvider};
 use runtime_model::ids::{ResourceId, TypeName};
 use runtime_model::provider::module_name;
 use runtime_model::report::{Action, Outcome, ResourceReport, RunMode};
-use runtime_policy::Policy;
-use runtime_state::Receipt;
 
 use super::file::TraceFile;
 use super::resource::ResourceTrace;
-use super::run::RunTrace;
+use super::run::{RunInputs, RunTrace};
 use crate::admission::module_permissions;
 
 /// Number of consecutive resources that a thread takes at a time.
@@ -26,10 +24,7 @@ const BATCH: usize = 16;
 
 /// Request to repeat the last apply of a manifest.
 pub struct TraceReplay<'r> {
-    /// Receipt of that apply.
-    pub receipt: &'r Receipt,
-    pub policy: &'r Policy,
-    pub node: &'r Arc<Node>,
+    pub inputs: RunInputs<'r>,
     pub mode: RunMode,
     /// Maximum number of threads.
     pub parallelism: usize,
@@ -61,22 +56,24 @@ impl TraceReplay<'_> {
     /// # Panics
     /// If a thread cannot start, or panics.
     pub fn run(&self, file: &TraceFile) -> Option<ReplayResult> {
-        let run = file.run.as_ref().filter(|run| run.has_inputs(self.receipt, self.policy, self.node))?;
-        run.announce_packages(self.node);
+        let run = file.run.as_ref().filter(|run| run.has_inputs(&self.inputs))?;
+        // A program may wait for long, and must not hold up the others of a batch.
+        let batch_size = if run.programs > 0 { 1 } else { BATCH };
+        run.announce_packages(self.inputs.node);
         let mut permissions = BTreeMap::new();
         for (name, module) in &run.modules {
-            let digest = *self.receipt.components.get(name)?;
-            permissions.insert(name, module_permissions(self.policy, name, digest, &module.capabilities)?);
+            let digest = *self.inputs.receipt.components.get(name)?;
+            permissions.insert(name, module_permissions(self.inputs.policy, name, digest, &module.capabilities)?);
         }
         let (mut reports, updated) = (vec![None; file.count()], Mutex::default());
         // `None` after the first difference.
-        let batches = Mutex::new(Some(reports.chunks_mut(BATCH).enumerate()));
+        let batches = Mutex::new(Some(reports.chunks_mut(batch_size).enumerate()));
         let batches = || batches.lock().unwrap_or_else(PoisonError::into_inner);
-        let next = || batches().as_mut()?.next().filter(|_| !self.node.interrupt().is_requested());
+        let next = || batches().as_mut()?.next().filter(|_| !self.inputs.node.interrupt().is_requested());
         let work = || {
             let mut worker = Worker { request: self, run, permissions: &permissions, updated: &updated, hosts: BTreeMap::new() };
             while let Some((number, batch)) = next() {
-                for (index, report) in (number * BATCH..).zip(batch) {
+                for (index, report) in (number * batch_size..).zip(batch) {
                     *report = worker.repeat(file, index);
                     if report.is_none() {
                         *batches() = None;
@@ -86,7 +83,7 @@ impl TraceReplay<'_> {
             }
         };
         thread::scope(|scope| {
-            for _ in 1..self.threads(run).min(file.count().div_ceil(BATCH)) {
+            for _ in 1..self.threads(run).min(file.count().div_ceil(batch_size)) {
                 scope.spawn(work);
             }
             work();
@@ -96,10 +93,10 @@ impl TraceReplay<'_> {
     }
 
     /// Returns the number of threads. More than one for each processor helps only while calls wait, as
-    /// the inspections of services do.
+    /// programs and the inspections of services do.
     fn threads(&self, run: &RunTrace) -> usize {
         let processors = thread::available_parallelism().map_or(1, usize::from);
-        (processors + run.inspections.len()).min(self.parallelism)
+        (processors + run.inspections.len() + run.programs).min(self.parallelism)
     }
 }
 
@@ -145,7 +142,7 @@ impl Worker<'_> {
         trace: &ResourceTrace,
         deadline: Instant,
     ) -> Option<&mut HostContext> {
-        let (node, permissions) = (self.request.node, self.permissions);
+        let (node, permissions) = (self.request.inputs.node, self.permissions);
         let new = |module: &TypeName| {
             Some(HostContext::new(Arc::clone(node), permissions.get(module)?.clone(), Arc::new(NoAssets), deadline))
         };
@@ -153,13 +150,19 @@ impl Worker<'_> {
             self.hosts.insert(type_name.clone(), new(type_name)?);
         }
         let host = self.hosts.get_mut(type_name)?;
-        host.reuse_for(address, trace.effects.clone(), trace.provider.as_ref().map(|(name, _)| name.to_string()));
+        host.reuse_for(
+            address,
+            trace.effects.clone(),
+            trace.provider.as_ref().map(|(name, _)| name.to_string()),
+            trace.reads_secret_files,
+        );
         host.set_deadline(deadline);
         if let Some((name, effects)) = &trace.provider {
             let module = module_name(type_name, name).ok()?;
             let mut context = new(&module)?;
-            context.reuse_for(address, effects.clone(), None);
-            let selected = Selected { name: name.to_string(), schema_version: self.run.modules.get(&module)?.schema_version };
+            context.reuse_for(address, effects.clone(), None, false);
+            let selected =
+                ProviderSelection { name: name.to_string(), schema_version: self.run.modules.get(&module)?.schema_version };
             host.set_provider(Box::new(TracedProvider { selected, context }));
         }
         Some(host)

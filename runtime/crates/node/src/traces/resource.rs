@@ -6,7 +6,7 @@ use host_access::PermittedEffect;
 use host_functions::trace::Trace;
 use runtime_model::ids::{ProviderName, ResourceId};
 use runtime_model::report::{Outcome, ReportedLimits, ResourceReport};
-use runtime_state::journal::Recorded;
+use runtime_state::journal::ResourceRecord;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -29,15 +29,18 @@ pub struct ResourceTrace {
     pub(super) effects: Vec<PermittedEffect>,
     /// Selected provider, with its own effects.
     pub(super) provider: Option<(ProviderName, Vec<PermittedEffect>)>,
+    pub(super) reads_secret_files: bool,
     source: Option<String>,
     limits: ReportedLimits,
 }
 
 impl ResourceTrace {
     pub(super) fn new(resource: &ResolvedResource, check: CheckTrace) -> Self {
+        let permissions = resource.permissions();
         Self {
             check,
-            effects: resource.permissions().effects,
+            effects: permissions.effects,
+            reads_secret_files: permissions.reads_secret_files,
             provider: resource.provider.as_ref().map(|it| (it.name().clone(), it.permissions().effects.clone())),
             source: resource.source(),
             limits: resource.reported_limits(),
@@ -71,13 +74,13 @@ impl ResourceTrace {
 
 /// Returns a digest of the arguments of a check: the component, the state on record and the remaining
 /// time.
-pub fn arguments(recorded: &Recorded, remaining_ms: u64) -> [u8; 32] {
+pub fn arguments(recorded: &ResourceRecord, remaining_ms: u64) -> [u8; 32] {
     let outputs = recorded.outputs.as_ref().map(ToString::to_string);
     let observed = recorded.observed.as_ref().map(|observed| observed.text());
     let mut digest = Sha256::new();
     digest.update(recorded.component.bytes());
     digest.update(remaining_ms.to_le_bytes());
-    for text in [Some(recorded.inputs.text()), outputs.as_deref(), observed] {
+    for text in [Some(recorded.inputs.text()), outputs.as_deref(), observed, recorded.secrets.as_deref()] {
         digest.update(text.map_or(u64::MAX, |text| text.len() as u64).to_le_bytes());
         digest.update(text.unwrap_or_default());
     }

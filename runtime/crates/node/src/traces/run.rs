@@ -1,6 +1,8 @@
 //! Trace of a whole apply: the inputs and results of its admission and resolution.
 
 use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
 
 use host_access::Domain;
 use host_functions::Node;
@@ -8,27 +10,33 @@ use host_functions::files::KnownContent;
 use host_functions::trace::Trace;
 use runtime_model::catalog::{Catalog, Resource};
 use runtime_model::description::Capability;
-use runtime_model::ids::{ResourceId, TypeName};
+use runtime_model::ids::{ResourceId, SecretName, TypeName};
 use runtime_model::node_query::node_queries;
 use runtime_model::report::{Note, Outcome};
+use runtime_model::source_trace::SourceTrace;
 use runtime_policy::Policy;
-use runtime_state::Receipt;
+use runtime_state::{FingerprintKey, Receipt};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 
-use crate::admission::Admitted;
+use crate::admission::AdmittedBundle;
+use crate::request::ManifestCompiler;
 use crate::resolve::{NodeResource, RealDirectories, ResolvedCatalog};
+use crate::secrets::{self, NodeSecrets};
 
 /// Everything besides the checks that the result of a run follows from.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RunTrace {
-    /// Digest of receipt, policy, user and facts.
-    inputs: [u8; 32],
+    /// Keyed digest of the [`RunInputs`].
+    pub(super) inputs: [u8; 32],
     /// Groups of facts that the run gathered.
-    facts: Vec<String>,
-    directories: RealDirectories,
+    pub(super) facts: Vec<String>,
+    /// Secrets of the node that the bundle uses.
+    pub(super) node_secrets: Vec<SecretName>,
+    pub(super) directories: RealDirectories,
     /// Packages of all resources, which one query reads.
-    packages: Vec<Vec<u8>>,
+    pub(super) packages: Vec<Vec<u8>>,
+    /// Number of checks that run a program.
+    pub programs: usize,
     /// Modules and providers, by their names in policy.
     pub(super) modules: BTreeMap<TypeName, TracedModule>,
     /// Host calls of the inspections before the first check.
@@ -39,6 +47,55 @@ pub struct RunTrace {
     pub notes: Vec<Note>,
     /// File of the bundle, which need not be verified again.
     pub bundle: Option<KnownContent>,
+    /// Inputs of the compilation, if the run began with a manifest.
+    pub manifest: Option<ManifestTrace>,
+}
+
+/// Inputs of admission and resolution, besides the bundle's content.
+pub struct RunInputs<'r> {
+    /// Receipt of the traced apply.
+    pub receipt: &'r Receipt,
+    pub policy: &'r Policy,
+    pub node: &'r Arc<Node>,
+    pub secrets_dir: &'r Path,
+    pub key: &'r FingerprintKey,
+}
+
+impl RunInputs<'_> {
+    /// Debug output is stable within one program, and no other program uses the trace.
+    fn digest(&self, secrets: &NodeSecrets) -> [u8; 32] {
+        let plain = format!("{:?}", (self.receipt, self.policy, self.node.run_as(), self.node.facts().gathered()));
+        let secrets = secrets.values().map(|value| value.text().as_bytes());
+        self.key.digest("run", [plain.as_bytes()].into_iter().chain(secrets))
+    }
+}
+
+/// A [`SourceTrace`] with keyed digests, because variables and files may be sensitive.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ManifestTrace {
+    request: [u8; 32],
+    questions: String,
+    answers: [u8; 32],
+}
+
+impl ManifestTrace {
+    pub fn new(SourceTrace { request, questions, answers }: SourceTrace, key: &FingerprintKey) -> Self {
+        Self { request: keyed(key, &request), questions, answers: keyed(key, &answers) }
+    }
+
+    /// Returns true if the options, the manifest and the files that the command line names are the same.
+    pub fn has_request(&self, compiler: &dyn ManifestCompiler, key: &FingerprintKey) -> bool {
+        compiler.request_digest().is_some_and(|request| keyed(key, &request) == self.request)
+    }
+
+    /// Returns true if all other files and facts that the compilation has read are the same.
+    pub fn has_answers(&self, compiler: &dyn ManifestCompiler, key: &FingerprintKey) -> bool {
+        compiler.answers_digest(&self.questions).is_some_and(|answers| keyed(key, &answers) == self.answers)
+    }
+}
+
+fn keyed(key: &FingerprintKey, digest: &[u8; 32]) -> [u8; 32] {
+    key.digest("manifest", [digest.as_slice()])
 }
 
 /// Parts of a module's description that its host calls depend on.
@@ -52,12 +109,10 @@ impl RunTrace {
     /// Returns the trace of a run whose resources are resolved. `None` if the run has an input that no
     /// trace covers.
     pub fn new(
-        admitted: &Admitted,
+        admitted: &AdmittedBundle,
         resolved: &ResolvedCatalog,
         directories: RealDirectories,
-        receipt: &Receipt,
-        policy: &Policy,
-        node: &Node,
+        inputs: &RunInputs<'_>,
     ) -> Option<Self> {
         if !is_traceable(&admitted.catalog) {
             return None;
@@ -75,8 +130,10 @@ impl RunTrace {
         let effects = admitted.catalog.resources.iter().flat_map(Resource::all_effects);
         let packages = effects.filter(|effect| effect.domain == Domain::Package.as_str());
         Some(Self {
-            inputs: inputs(receipt, policy, node),
-            facts: node.facts().gathered().keys().cloned().collect(),
+            inputs: inputs.digest(resolved.assets.secrets().node_secrets()),
+            node_secrets: admitted.catalog.node_secrets.clone(),
+            programs: 0,
+            facts: inputs.node.facts().gathered().keys().cloned().collect(),
             directories,
             packages: packages.map(|effect| effect.key.0.clone()).collect(),
             modules: modules(admitted),
@@ -84,20 +141,22 @@ impl RunTrace {
             skipped,
             notes: Vec::new(),
             bundle: None,
+            manifest: None,
         })
     }
 
     #[must_use]
-    pub fn with_admission(self, notes: Vec<Note>, bundle: Option<KnownContent>) -> Self {
-        Self { notes, bundle, ..self }
+    pub fn with_admission(self, notes: Vec<Note>, bundle: Option<KnownContent>, manifest: Option<ManifestTrace>) -> Self {
+        Self { notes, bundle, manifest, ..self }
     }
 
     /// Returns true if admission and resolution would have the same inputs now, apart from inspections.
-    pub(super) fn has_inputs(&self, receipt: &Receipt, policy: &Policy, node: &Node) -> bool {
+    pub(super) fn has_inputs(&self, inputs: &RunInputs<'_>) -> bool {
         for group in &self.facts {
-            node.facts().get([group]);
+            inputs.node.facts().get([group]);
         }
-        self.inputs == inputs(receipt, policy, node) && self.directories.are_current(node)
+        secrets::read(inputs.secrets_dir, &self.node_secrets).is_ok_and(|secrets| self.inputs == inputs.digest(&secrets))
+            && self.directories.are_current(inputs.node)
     }
 
     pub(super) fn announce_packages(&self, node: &Node) {
@@ -106,18 +165,10 @@ impl RunTrace {
 }
 
 fn is_traceable(catalog: &Catalog) -> bool {
-    catalog.secrets.is_empty()
-        && catalog.node_secrets.is_empty()
-        && catalog.resources.iter().all(|resource| resource.health.is_empty())
-        && node_queries(catalog).is_empty()
+    catalog.resources.iter().all(|resource| resource.health.is_empty()) && node_queries(catalog).is_empty()
 }
 
-/// Debug output is stable within one program, and no other program uses the trace.
-fn inputs(receipt: &Receipt, policy: &Policy, node: &Node) -> [u8; 32] {
-    Sha256::digest(format!("{:?}", (receipt, policy, node.run_as(), node.facts().gathered()))).into()
-}
-
-fn modules(admitted: &Admitted) -> BTreeMap<TypeName, TracedModule> {
+fn modules(admitted: &AdmittedBundle) -> BTreeMap<TypeName, TracedModule> {
     let traced =
         |capabilities: &[Capability], schema_version| TracedModule { capabilities: capabilities.to_vec(), schema_version };
     let types = admitted.modules.iter().map(|(name, admitted)| {

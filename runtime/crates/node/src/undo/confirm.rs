@@ -34,7 +34,7 @@ const POLL: Duration = Duration::from_millis(200);
 
 /// A run that awaits its confirmation.
 #[derive(Debug, Serialize, Deserialize)]
-struct Pending {
+struct PendingConfirmation {
     run: RunId,
     /// Time from the end of the run.
     within: Duration,
@@ -81,7 +81,7 @@ fn systemctl(arguments: &[&str]) -> Result<(), NodeError> {
 /// Fails while a run awaits its confirmation. Its undo would meet the changes of another run.
 pub(crate) fn refuse_pending(request: &NodeRequest) -> Result<(), NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
-    let pending = [PENDING, EXPIRED].iter().find_map(|name| read_json::<Pending>(&logs.file(name)));
+    let pending = [PENDING, EXPIRED].iter().find_map(|name| read_json::<PendingConfirmation>(&logs.file(name)));
     pending.map_or(Ok(()), |pending| Err(NodeError::AwaitsConfirmation { run: pending.run }))
 }
 
@@ -114,7 +114,7 @@ fn arm(request: &NodeRequest, run: &RunId, within: Duration) -> Result<(), NodeE
     let process = rustix::process::getpid().as_raw_nonzero().get();
     let armed = || {
         fs::write(SAME_BOOT, "").map_err(failed("write", Path::new(SAME_BOOT)))?;
-        write_json(&logs.file(PENDING), &Pending { run: run.clone(), within, process })?;
+        write_json(&logs.file(PENDING), &PendingConfirmation { run: run.clone(), within, process })?;
         let _ = fs::remove_file(&program);
         fs::copy("/proc/self/exe", &program)
             .and_then(|_| fs::File::open(&program)?.sync_all())
@@ -149,8 +149,9 @@ fn disarm(logs: &UndoLogs) {
 #[expect(clippy::disallowed_methods, reason = "the program's own state directory")]
 pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
-    let named =
-        |name: &str| read_json::<Pending>(&logs.file(name)).map(|pending| pending.run).filter(|id| id.as_str().starts_with(run));
+    let named = |name: &str| {
+        read_json::<PendingConfirmation>(&logs.file(name)).map(|pending| pending.run).filter(|id| id.as_str().starts_with(run))
+    };
     if let Some(run) = named(PENDING)
         && fs::remove_file(logs.file(PENDING)).is_ok()
     {
@@ -158,7 +159,7 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
         disarm(&logs);
         return Ok(Some(run));
     }
-    match (named(EXPIRED).or_else(|| named(UNDONE)), read_json::<Pending>(&logs.file(PENDING))) {
+    match (named(EXPIRED).or_else(|| named(UNDONE)), read_json::<PendingConfirmation>(&logs.file(PENDING))) {
         (Some(run), _) => Err(NodeError::TooLateToConfirm { run }),
         (None, Some(other)) => Err(NodeError::AwaitsConfirmation { run: other.run }),
         (None, None) => Ok(None),
@@ -173,7 +174,9 @@ pub fn confirm_run(request: &NodeRequest, run: &str) -> Result<Option<RunId>, No
 pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeError> {
     let logs = UndoLogs::of(&request.state_dir)?;
     let (pending, expired) = (logs.file(PENDING), logs.file(EXPIRED));
-    if let Some(Pending { within, process, .. }) = read_json::<Pending>(&pending).filter(|_| Path::new(SAME_BOOT).exists()) {
+    if let Some(PendingConfirmation { within, process, .. }) =
+        read_json::<PendingConfirmation>(&pending).filter(|_| Path::new(SAME_BOOT).exists())
+    {
         let is_running =
             || rustix::process::Pid::from_raw(process).is_some_and(|id| rustix::process::test_kill_process(id).is_ok());
         let mut ended = Instant::now();
@@ -183,7 +186,7 @@ pub fn undo_unconfirmed(request: &NodeRequest) -> Result<Option<Report>, NodeErr
         }
     }
     let _ = fs::rename(&pending, &expired);
-    let Some(Pending { run, .. }) = read_json(&expired) else { return Ok(None) };
+    let Some(PendingConfirmation { run, .. }) = read_json(&expired) else { return Ok(None) };
     let report = loop {
         match undo_run(request, &UndoRequest { run: Some(run.to_string()), packages: false }) {
             Err(NodeError::Store(StoreError::Locked { .. })) => std::thread::sleep(POLL),

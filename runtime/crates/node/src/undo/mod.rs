@@ -12,17 +12,17 @@ use runtime_model::digest::BundleDigest;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use runtime_model::report::{Action, Change, Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
 use runtime_model::undo_limits::UndoLimits;
-use runtime_state::journal::random_run_id;
 use runtime_state::undo_logs::{LogHeader, StoredLog, UndoHeader, UndoLogs, failed};
-use runtime_state::{FingerprintKey, RunKind, RunStart, Snapshot, StateView, Store, secret_files};
+use runtime_state::{FingerprintKey, RunKind, StateView, Store, secret_files};
 
-use crate::admission::Admitted;
-use crate::context::RunContext;
+use crate::admission::AdmittedBundle;
+use crate::apply::SettledIntents;
+use crate::context::{OpenedParts, RunContext};
 use crate::error::NodeError;
 use crate::request::NodeRequest;
-use crate::run::{ending, location, require_policy};
-use crate::time::{milliseconds, now};
-use crate::{last_run, recovery, stored_report};
+use crate::run::{Work, run};
+use crate::session::{LockedState, Session};
+use crate::time::now;
 
 /// Selects the run that an undo takes back.
 #[derive(Debug, Clone, Default)]
@@ -38,86 +38,120 @@ pub struct UndoRequest {
 /// # Errors
 /// If the run has no log, or the state cannot be used.
 pub fn undo_run(request: &NodeRequest, what: &UndoRequest) -> Result<(RunId, Report), NodeError> {
-    if request.mode == RunMode::Noop {
-        let snapshot = Snapshot::open(&location(request), &request.scratch)?;
-        let (context, logs) = (RunContext::open(request)?, UndoLogs::of(&request.state_dir)?.list());
-        let selection = Selection::new(&logs, what)?;
-        context.node.recorder().set_key(FingerprintKey::find(&request.state_dir)?.map(|key| key.for_undo()).unwrap_or_default());
-        let undo = selection.plan(snapshot.view(), &context)?;
-        return Ok((selection.target.header.run.clone(), selection.report(None, &undo.steps, now())));
-    }
-    let store = Store::open_existing(&location(request))?.ok_or(NodeError::NothingToUndo)?;
-    require_policy(store.view(), request)?;
-    let context = RunContext::open(request)?;
-    let (_, run, report) = undo_locked(store, &context, request, what)?;
-    Ok((run, report))
-}
-
-/// Takes a run back while the caller holds the lock.
-pub(crate) fn undo_locked(
-    mut store: Store,
-    context: &RunContext,
-    request: &NodeRequest,
-    what: &UndoRequest,
-) -> Result<(Store, RunId, Report), NodeError> {
-    let (started, id, directory) = (now(), random_run_id(), UndoLogs::of(&request.state_dir)?);
-    let logs = directory.list();
-    let selection = Selection::new(&logs, what)?;
-    let LogHeader { run: target, owner, release, .. } = &selection.target.header;
-    context.node.protect(&request.state_dir)?;
-    secret_files::save_from_now(&request.state_dir, context.node.secret_files())?;
-    store.begin_run(&RunStart { run: id.clone(), kind: RunKind::Undo, owner: Some(owner.clone()), at: milliseconds() })?;
-    last_run::mark(store.view(), request, &id)?;
-    // This ends the programs of a killed run, and removes its staged files.
-    let (mut store, _) = recovery::settle_open(store, &id, Some(owner), None, context)?;
-
-    let key = FingerprintKey::find_or_make(&request.state_dir)?.for_undo();
-    context.node.recorder().set_key(key.clone());
-    let mut undo = selection.plan(store.view(), context)?;
-    let holds = selection.target.header.undo.as_ref().is_none_or(|undo| !undo.holds);
-    let (place, header) = match selection.interrupted {
-        Some(log) => (log.directory.clone(), log.header.clone()),
-        None => {
-            let undo = Some(UndoHeader { of: target.clone(), packages: selection.packages, holds });
-            let place = directory.create().map_err(failed("create a log in", &request.state_dir))?;
-            (place, LogHeader { run: id.clone(), owner: owner.clone(), began: started.clone(), release: release.clone(), undo })
+    let state = match request.mode {
+        RunMode::Noop => LockedState::open(request)?,
+        RunMode::Apply => {
+            let store = Store::open_existing(&request.location())?.ok_or(NodeError::NothingToUndo)?;
+            request.require_policy(store.view())?;
+            LockedState::Exclusive(Some(store))
         }
     };
-    let limits = context.policy.undo_limits();
-    let (recorder, own_run, own_place) = (context.node.recorder(), header.run.clone(), place.clone());
-    recorder.start(move || Ok(new_log(own_place.clone(), &header, key.clone(), limits)));
-    recorder.open_now().map_err(failed("write", &place))?;
-    let mut held = directory.held(owner);
-    held.retain(|other| other != release);
-    held.extend(holds.then(|| release.clone()));
-    directory.set_held(owner, &held)?;
+    undo_in(&mut Session::new(request, state, OpenedParts::default())?, what)
+}
 
-    undo.apply();
+/// Takes a run back within a session, which may be that of an apply.
+pub(crate) fn undo_in(session: &mut Session<'_>, what: &UndoRequest) -> Result<(RunId, Report), NodeError> {
+    let directory = UndoLogs::of(&session.request.state_dir)?;
+    let logs = directory.list();
+    let selection = Selection::new(&logs, what)?;
+    let target = selection.target.header.run.clone();
+    Ok((target, run(session, Undoing { directory, selection, started: now() })?))
+}
 
-    recorder.finish().map_err(failed("write", &place))?;
-    let restored: BTreeSet<&String> = undo.steps.iter().filter(|step| step.is_change()).map(|step| &step.resource).collect();
-    // A resource keeps its record if an object stays, or if a program has made all its changes.
-    let is_left = |step: &&UndoStep| !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource));
-    store.record_inverse(&own_run)?;
-    store.apply_inverse(target, &undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect())?;
-    let report = selection.report(Some(id.clone()), &undo.steps, started);
-    UndoLogs::end_undo(&place, report.summary().failed == 0)?;
-    store.keep_inverse_of(&directory.prune(UndoLimits { runs: limits.runs + 1, ..limits })?)?;
-    store.put_report(&id, &stored_report::encode(&report), &report.summary())?;
-    store.end_run(&id, ending(&report), milliseconds(), None)?;
-    Ok((store, target.clone(), report))
+/// The work of an undo.
+struct Undoing<'l> {
+    directory: UndoLogs,
+    selection: Selection<'l>,
+    started: String,
+}
+
+/// The steps of an undo, with the key for the digests in its log.
+struct PreparedUndo {
+    undo: Undo,
+    key: String,
+}
+
+impl Work for Undoing<'_> {
+    const KIND: RunKind = RunKind::Undo;
+    type Prepared = PreparedUndo;
+
+    fn owner(&self) -> &OwnerName {
+        &self.selection.target.header.owner
+    }
+
+    fn check(&mut self, Session { request, context, .. }: &mut Session<'_>, id: Option<&RunId>) -> Result<(), NodeError> {
+        if id.is_some() {
+            context.node.protect(&request.state_dir)?;
+            secret_files::persist(&request.state_dir, context.node.secret_files())?;
+        }
+        Ok(())
+    }
+
+    fn prepare(&mut self, session: &mut Session<'_>, id: Option<&RunId>, _: SettledIntents) -> Result<PreparedUndo, NodeError> {
+        let key = match id {
+            Some(_) => Some(FingerprintKey::find_or_make(&session.request.state_dir)?),
+            None => FingerprintKey::find(&session.request.state_dir)?,
+        };
+        let key = key.map(|key| key.for_undo()).unwrap_or_default();
+        session.context.node.recorder().set_key(key.clone());
+        Ok(PreparedUndo { undo: self.selection.plan(session.state.view(), &session.context)?, key })
+    }
+
+    fn execute(
+        &mut self,
+        session: &mut Session<'_>,
+        id: Option<&RunId>,
+        PreparedUndo { mut undo, key }: PreparedUndo,
+    ) -> Result<Report, NodeError> {
+        let Self { directory, selection, started } = self;
+        let Some((store, id)) = session.state.store().zip(id) else {
+            return Ok(selection.report(None, &undo.steps, started.clone()));
+        };
+        let LogHeader { run: target, owner, release, .. } = &selection.target.header;
+        // Taking an undo back lifts the hold on its release.
+        let holds = selection.target.header.undo.as_ref().is_none_or(|undo| !undo.holds);
+        let (log_directory, header) = match selection.interrupted {
+            Some(log) => (log.directory.clone(), log.header.clone()),
+            None => {
+                let undo = Some(UndoHeader { of: target.clone(), packages: selection.packages, holds });
+                let created = directory.create().map_err(failed("create a log in", &session.request.state_dir))?;
+                (
+                    created,
+                    LogHeader { run: id.clone(), owner: owner.clone(), began: started.clone(), release: release.clone(), undo },
+                )
+            }
+        };
+        let limits = session.context.policy.undo_limits();
+        let (recorder, logged_run, path) = (session.context.node.recorder(), header.run.clone(), log_directory.clone());
+        recorder.start(move || Ok(new_log(path.clone(), &header, key.clone(), limits)));
+        // The log and the hold are on disk before the first change, so the next run completes a killed undo.
+        recorder.open_now().map_err(failed("write", &log_directory))?;
+        let mut held = directory.held(owner);
+        held.retain(|other| other != release);
+        held.extend(holds.then(|| release.clone()));
+        directory.set_held(owner, &held)?;
+
+        undo.apply();
+
+        recorder.finish().map_err(failed("write", &log_directory))?;
+        let restored: BTreeSet<&String> = undo.steps.iter().filter(|step| step.is_change()).map(|step| &step.resource).collect();
+        // A resource keeps its record if an object stays, or if a program has made all its changes.
+        let is_left = |step: &&UndoStep| !step.is_change() && (!step.subject.is_empty() || !restored.contains(&step.resource));
+        store.record_inverse(&logged_run)?;
+        store.apply_inverse(target, &undo.steps.iter().filter(is_left).map(|step| step.resource.clone()).collect())?;
+        let report = selection.report(Some(id.clone()), &undo.steps, started.clone());
+        UndoLogs::end_undo(&log_directory, report.summary().failed == 0)?;
+        store.keep_inverse_of(&directory.prune(UndoLimits { runs: limits.runs + 1, ..limits })?)?;
+        Ok(report)
+    }
 }
 
 /// Completes an undo that was killed, if there is one. Returns its report.
-pub(crate) fn complete_interrupted(
-    store: Store,
-    context: &RunContext,
-    request: &NodeRequest,
-) -> Result<(Store, Option<Report>), NodeError> {
-    if !UndoLogs::of(&request.state_dir)?.list().iter().any(StoredLog::is_interrupted_undo) {
-        return Ok((store, None));
+pub(crate) fn complete_interrupted(session: &mut Session<'_>) -> Result<Option<Report>, NodeError> {
+    if !UndoLogs::of(&session.request.state_dir)?.list().iter().any(StoredLog::is_interrupted_undo) {
+        return Ok(None);
     }
-    undo_locked(store, context, request, &UndoRequest::default()).map(|(store, _, report)| (store, Some(report)))
+    undo_in(session, &UndoRequest::default()).map(|(_, report)| Some(report))
 }
 
 /// Fails if an undo was killed. The node is then partly in its old state, and a plan cannot complete the undo.
@@ -131,7 +165,7 @@ pub(crate) fn refuse_interrupted(request: &NodeRequest) -> Result<(), NodeError>
 /// # Errors
 /// If an undo is not complete, or the state cannot be written.
 pub fn forget_old_contents(request: &NodeRequest) -> Result<usize, NodeError> {
-    let Some(mut store) = Store::open_existing(&location(request))? else { return Ok(0) };
+    let Some(mut store) = Store::open_existing(&request.location())? else { return Ok(0) };
     refuse_interrupted(request)?;
     confirm::refuse_pending(request)?;
     let logs = UndoLogs::of(&request.state_dir)?;
@@ -145,7 +179,7 @@ fn new_log(directory: PathBuf, header: &LogHeader, key: String, limits: UndoLimi
 }
 
 /// Returns the identity of a release: its manifest, files and variables. The digest of a bundle changes with the salt of its secrets.
-pub(crate) fn release_of(admitted: &Admitted, request: &NodeRequest) -> Result<String, NodeError> {
+pub(crate) fn release_of(admitted: &AdmittedBundle, request: &NodeRequest) -> Result<String, NodeError> {
     let secrets = admitted.bundle.secrets();
     let key = match request.mode {
         _ if secrets.is_empty() => None,
@@ -247,7 +281,7 @@ impl<'l> Selection<'l> {
                 [log] => log,
                 ref several => {
                     return Err(NodeError::SeveralRuns {
-                        wanted: start.to_owned(),
+                        prefix: start.to_owned(),
                         runs: several.iter().map(|log| log.header.run.clone()).collect(),
                     });
                 }

@@ -6,15 +6,16 @@ use std::sync::Arc;
 use hcl_edit::Span;
 use hcl_edit::structure::{Attribute, Block};
 use host_access::{ArgumentsPattern, CONNECT, Domain, HostInterface, InputGrant, NamePattern, ObjectRow, PathPattern};
+use runtime_language::blocks::AllowedNames;
 
-use super::Parser;
+use super::PolicyParser;
 use crate::ObjectRows;
 
 /// Attributes of `processes`.
 const PROCESSES: [&str; 10] =
     ["run", "query", CONNECT, "environment", "directories", "users", "groups", "stdin", "open_umask", "unconfined_queries"];
 
-impl Parser<'_> {
+impl PolicyParser<'_> {
     pub(super) fn packages(&mut self, block: &Block, rows: &mut ObjectRows) {
         self.named(block, HostInterface::Packages, &[("names", Domain::Package)], rows);
     }
@@ -41,14 +42,13 @@ impl Parser<'_> {
 
     /// Parses a block that has lists of names and one list of verbs.
     fn named(&mut self, block: &Block, interface: HostInterface, lists: &[(&str, Domain)], rows: &mut ObjectRows) {
-        self.no_labels(block);
+        self.reader.labels::<0>(block);
         let mut known: Vec<&str> = lists.iter().map(|(list, _)| *list).chain(["verbs"]).collect();
         if interface == HostInterface::Accounts {
             known.push("read");
         }
-        let kind = format!("`{}` attribute", interface.as_str());
         let (mut names, mut verbs) = (Vec::new(), BTreeSet::new());
-        for attribute in self.attributes(block, &kind, &known) {
+        for attribute in self.attributes(block, &known) {
             match lists.iter().find(|(list, _)| attribute.has_key(list)) {
                 Some((_, domain)) => names.push((*domain, self.names::<NamePattern>(attribute))),
                 None if attribute.has_key("verbs") => verbs.extend(self.verbs(attribute, interface)),
@@ -63,7 +63,7 @@ impl Parser<'_> {
             let message = format!("`{}` needs {} together with `verbs`", interface.as_str(), lists.join(" or "));
             self.problem(block.ident.span(), &message, Some("`verbs` lists the allowed operations on the named objects"));
         }
-        rows.said.insert(interface);
+        rows.mentioned_interfaces.insert(interface);
         rows.rows.extend(names.into_iter().map(|(domain, names)| ObjectRow { domain, names, verbs: verbs.clone() }));
     }
 
@@ -78,7 +78,9 @@ impl Parser<'_> {
                 None => {
                     let known = [interface.verbs(), interface.maintenance()].concat();
                     let known: Vec<&str> = known.into_iter().filter(|verb| *verb != "read" || !interface.is_public()).collect();
-                    self.unknown(span, "verb", &text, &known);
+                    let block = format!("`{}`", interface.as_str());
+                    let allowed = AllowedNames { block: &block, attributes: &known, blocks: &[], later: &[] };
+                    self.unknown(span, &text, "verb", &allowed);
                 }
             }
         }
@@ -87,10 +89,10 @@ impl Parser<'_> {
 
     /// Parses `processes`. The inputs that a block allows apply to its own command lines only.
     pub(super) fn processes(&mut self, block: &Block, rows: &mut ObjectRows) {
-        self.no_labels(block);
-        rows.said.insert(HostInterface::Processes);
+        self.reader.labels::<0>(block);
+        rows.mentioned_interfaces.insert(HostInterface::Processes);
         let (mut inputs, mut stdin, mut open_umask, mut commands) = (InputGrant::default(), None, None, Vec::new());
-        for attribute in self.attributes(block, "`processes` attribute", &PROCESSES) {
+        for attribute in self.attributes(block, &PROCESSES) {
             match attribute.key.as_str() {
                 CONNECT => {
                     let sockets = self.sockets(attribute);
@@ -102,9 +104,9 @@ impl Parser<'_> {
                 "directories" => inputs.directories.extend(self.names::<PathPattern>(attribute)),
                 "users" => inputs.users.extend(self.names::<NamePattern>(attribute)),
                 "groups" => inputs.groups.extend(self.names::<NamePattern>(attribute)),
-                "stdin" => self.word(attribute, &mut stdin),
-                "open_umask" => self.word(attribute, &mut open_umask),
-                _ => self.word(attribute, &mut rows.unconfined_queries),
+                "stdin" => self.flag(attribute, &mut stdin),
+                "open_umask" => self.flag(attribute, &mut open_umask),
+                _ => self.flag(attribute, &mut rows.unconfined_queries),
             }
         }
         (inputs.stdin, inputs.open_umask) = (stdin == Some(true), open_umask == Some(true));
@@ -128,8 +130,8 @@ impl Parser<'_> {
 
     /// Parses `health { run = [[…]] }`: the command lines that health checks of manifests may run.
     pub(super) fn health(&mut self, block: &Block) -> Vec<ArgumentsPattern> {
-        self.no_labels(block);
-        let attributes = self.attributes(block, "`health` attribute", &["run"]);
+        self.reader.labels::<0>(block);
+        let attributes = self.attributes(block, &["run"]);
         attributes.into_iter().flat_map(|attribute| self.commands(attribute)).collect()
     }
 

@@ -9,12 +9,12 @@ use runtime_model::catalog::Claim;
 use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use tokio::sync::oneshot;
 
-use super::entry::{Intention, OpenObligation, Settlement};
-use super::obligation::Closing;
-use super::status::Resolution;
+use super::entry::{NewIntent, OpenObligation, Settlement};
+use super::obligation::CloseReason;
+use super::status::IntentResolution;
 use super::token::IntentToken;
-use super::writer::{AskedClaims, Write, Writer, WriterRequest};
-use crate::journal::Recorded;
+use super::writer::{ClaimsRequest, DeferredWrite, JournalWriter, WriterRequest};
+use crate::journal::ResourceRecord;
 use crate::{ClaimConflicts, OpenIntent, Store, StoreError};
 
 /// Reasons why the journal did not write an entry.
@@ -62,12 +62,9 @@ pub struct JournalHandle {
 
 impl Journal {
     /// Starts the journal of `run` on its own thread. The run must already be recorded.
-    ///
-    /// # Errors
-    /// If the thread cannot be started.
     pub fn start(store: Store, run: RunId) -> Result<Self, std::io::Error> {
         let (requests, inbox) = channel();
-        let writer = Writer::new(store, run, inbox);
+        let writer = JournalWriter::new(store, run, inbox);
         let thread = std::thread::Builder::new().name("journal".into()).spawn(move || writer.work())?;
         Ok(Self { handle: JournalHandle { requests }, thread: Some(thread) })
     }
@@ -107,23 +104,20 @@ impl JournalHandle {
     /// # Errors
     /// If the resource already has an open intent ([`StoreError::Blocked`]), or the write fails.
     /// The caller must then change nothing.
-    pub async fn intend(&self, intention: Intention) -> Result<IntentToken, JournalError> {
+    pub async fn intend(&self, intention: NewIntent) -> Result<IntentToken, JournalError> {
         self.ask_intent(intention)?.await.map_err(|_| JournalError::Closed)?
     }
 
     /// Blocking form of [`JournalHandle::intend`]. Panics in asynchronous code.
-    pub fn intend_blocking(&self, intention: Intention) -> Result<IntentToken, JournalError> {
+    pub fn intend_blocking(&self, intention: NewIntent) -> Result<IntentToken, JournalError> {
         self.ask_intent(intention)?.blocking_recv().map_err(|_| JournalError::Closed)?
     }
 
     /// Settles an intent of this run. Returns at once: the entry is written with the next
-    /// transaction, at the latest after [`super::RIDE`]. An entry in a failed transaction is
+    /// transaction, at the latest after [`super::MAX_WRITE_DELAY`]. An entry in a failed transaction is
     /// retried with the next one. The next flush returns the error.
-    ///
-    /// # Errors
-    /// If the journal is closed.
     pub fn settle(&self, token: IntentToken, settlement: Settlement) -> Result<(), JournalError> {
-        self.write(Write::Settle { intent: token.intent(), settlement: Box::new(settlement) })
+        self.write(DeferredWrite::Settle { intent: token.intent(), settlement: Box::new(settlement) })
     }
 
     /// Returns a token for an intent that an earlier run left open, so that recovery can make
@@ -133,36 +127,24 @@ impl JournalHandle {
     }
 
     /// Settles an adopted intent. The write is deferred as in [`JournalHandle::settle`].
-    ///
-    /// # Errors
-    /// If the journal is closed.
-    pub fn resolve(&self, token: IntentToken, resolution: Resolution, detail: Option<String>) -> Result<(), JournalError> {
-        self.write(Write::Resolve { intent: token.intent(), resolution, detail })
+    pub fn resolve(&self, token: IntentToken, resolution: IntentResolution, detail: Option<String>) -> Result<(), JournalError> {
+        self.write(DeferredWrite::Resolve { intent: token.intent(), resolution, detail })
     }
 
     /// Records the observed state of a resource that needed no change. The write is deferred as in
     /// [`JournalHandle::settle`].
-    ///
-    /// # Errors
-    /// If the journal is closed.
-    pub fn keep(&self, owner: &OwnerName, resource: &ResourceId, record: Recorded) -> Result<(), JournalError> {
-        self.write(Write::Record { owner: owner.clone(), resource: resource.clone(), record: Box::new(record) })
+    pub fn keep(&self, owner: &OwnerName, resource: &ResourceId, record: ResourceRecord) -> Result<(), JournalError> {
+        self.write(DeferredWrite::Record { owner: owner.clone(), resource: resource.clone(), record: Box::new(record) })
     }
 
     /// Closes an owed refresh obligation that lapses without a change. The write is deferred as in
     /// [`JournalHandle::settle`].
-    ///
-    /// # Errors
-    /// If the journal is closed.
-    pub fn close(&self, obligation: i64, closing: Closing, detail: Option<String>) -> Result<(), JournalError> {
-        self.write(Write::Close { obligation, closing, detail })
+    pub fn close(&self, obligation: i64, closing: CloseReason, detail: Option<String>) -> Result<(), JournalError> {
+        self.write(DeferredWrite::Close { obligation, closing, detail })
     }
 
     /// Waits until all earlier entries are on disk, then returns the refreshes that `subscriber`
     /// owes, oldest first.
-    ///
-    /// # Errors
-    /// If the entries cannot be written or read.
     pub async fn owed(&self, owner: &OwnerName, subscriber: &ResourceId) -> Result<Vec<OpenObligation>, JournalError> {
         let (reply, answer) = oneshot::channel();
         self.send(WriterRequest::Owed { owner: owner.clone(), subscriber: subscriber.clone(), reply })?;
@@ -171,9 +153,6 @@ impl JournalHandle {
 
     /// Adds claims to a resource of this run and returns once they are on disk. If any claim
     /// conflicts with another resource, adds none and returns the conflicts.
-    ///
-    /// # Errors
-    /// If the claims cannot be written.
     pub async fn add_claims(
         &self,
         owner: &OwnerName,
@@ -181,7 +160,7 @@ impl JournalHandle {
         claims: Vec<Claim>,
     ) -> Result<ClaimConflicts, JournalError> {
         let (reply, answer) = oneshot::channel();
-        let asked = AskedClaims { owner: owner.clone(), resource: resource.clone(), claims, reply };
+        let asked = ClaimsRequest { owner: owner.clone(), resource: resource.clone(), claims, reply };
         self.send(WriterRequest::AddClaims(Box::new(asked)))?;
         answer.await.map_err(|_| JournalError::Closed)?
     }
@@ -199,7 +178,7 @@ impl JournalHandle {
         self.ask_flush()?.blocking_recv().map_err(|_| JournalError::Closed)?
     }
 
-    fn ask_intent(&self, intention: Intention) -> Result<oneshot::Receiver<Result<IntentToken, JournalError>>, JournalError> {
+    fn ask_intent(&self, intention: NewIntent) -> Result<oneshot::Receiver<Result<IntentToken, JournalError>>, JournalError> {
         let (reply, answer) = oneshot::channel();
         self.send(WriterRequest::Intend(Box::new(intention), reply)).map(|()| answer)
     }
@@ -209,7 +188,7 @@ impl JournalHandle {
         self.send(WriterRequest::Flush(reply)).map(|()| answer)
     }
 
-    fn write(&self, write: Write) -> Result<(), JournalError> {
+    fn write(&self, write: DeferredWrite) -> Result<(), JournalError> {
         self.send(WriterRequest::Write(Box::new(write)))
     }
 

@@ -15,7 +15,7 @@ use runtime_model::report::Summary;
 use super::tests::{begin, check_history, ended, intention, location, owner, recorded};
 use super::*;
 use crate::hazard_tests::look_at;
-use crate::{Admission, Claimed, Receipt, RunEnding, RunKind, Snapshot, StateView, Store};
+use crate::{Admission, Receipt, ResourceClaims, RunEnding, RunKind, StateSnapshot, StateView, Store};
 
 const DIRECTORY: &str = "RUNTIME_TEST_CRASH_DIRECTORY";
 const MOMENT: &str = "RUNTIME_TEST_CRASH_MOMENT";
@@ -28,7 +28,7 @@ fn run(base: &Path, kill_at: usize) -> usize {
     let moments = Arc::new(AtomicUsize::new(0));
     let (count, durable) = (Arc::clone(&moments), base.join("durable"));
     store.observe(Arc::new(move |moment, entry| {
-        if moment == Moment::AfterDurable {
+        if moment == CommitPhase::AfterDurable {
             let mut log = std::fs::File::options().append(true).create(true).open(&durable).unwrap();
             writeln!(log, "{}", entry.sequence).unwrap();
         }
@@ -40,11 +40,13 @@ fn run(base: &Path, kill_at: usize) -> usize {
     store.admit(&admission(&run)).unwrap();
     let journal = Journal::start(store, run.clone()).unwrap();
     let handle = journal.handle();
-    for (resource, ending) in [("file.a", Ending::Done), ("file.b", Ending::Unknown), ("file.c", Ending::NotStarted)] {
+    for (resource, ending) in
+        [("file.a", IntentOutcome::Done), ("file.b", IntentOutcome::Unknown), ("file.c", IntentOutcome::NotStarted)]
+    {
         let token = handle.intend_blocking(intention(resource)).unwrap();
         // The change. It must never be found without its intent.
         std::fs::write(base.join("root").join(token.staging_name().as_str()), resource).unwrap();
-        let record = (ending == Ending::Done).then(|| recorded(serde_json::json!({})));
+        let record = (ending == IntentOutcome::Done).then(|| recorded(serde_json::json!({})));
         handle.settle(token, Settlement { record, ..ended(ending) }).unwrap();
     }
     let mut store = journal.finish().unwrap();
@@ -65,8 +67,8 @@ fn admission(run: &runtime_model::ids::RunId) -> Admission {
             policy: "{}".into(),
             at: 1,
         },
-        resources: vec![Claimed { resource: "file.a".parse().unwrap(), claims: Vec::new(), declared: None }],
-        kept: Vec::new(),
+        resources: vec![ResourceClaims { resource: "file.a".parse().unwrap(), claims: Vec::new(), declared: None }],
+        skipped: Vec::new(),
     }
 }
 
@@ -104,13 +106,13 @@ fn state_survives_kill_at_each_event() {
     for moment in 1..=moments {
         let base = tempfile::tempdir().unwrap();
         killed_at(base.path(), moment);
-        let seen = look_without_touching(base.path());
+        let snapshot_entries = read_snapshot(base.path());
         let mut store = Store::open(&location(base.path())).expect("the lock died with its process, and the state is whole");
-        check_what_it_left(&store, base.path(), moment);
-        assert_eq!(entries(store.view()), seen, "moment {moment}: who only looked saw the same");
+        check_state_after_kill(&store, base.path(), moment);
+        assert_eq!(entries(store.view()), snapshot_entries, "moment {moment}: a snapshot must show the same entries");
         let recovery = begin(&mut store, RunKind::Recover);
         for open in store.view().open_intents(None).unwrap() {
-            store.resolve(&recovery, open.intent, Resolution::Recovered, None).unwrap();
+            store.resolve(&recovery, open.intent, IntentResolution::Recovered, None).unwrap();
         }
         assert_eq!(store.view().open_work().unwrap().intents, 0);
         store.end_run(&recovery, RunEnding::Converged, 3, None).unwrap();
@@ -120,7 +122,7 @@ fn state_survives_kill_at_each_event() {
     }
 }
 
-fn statuses(store: &Store) -> BTreeMap<IntentId, Status> {
+fn statuses(store: &Store) -> BTreeMap<IntentId, IntentStatus> {
     store.view().all_intents().into_iter().map(|(intent, status, _)| (intent, status)).collect()
 }
 
@@ -128,15 +130,15 @@ fn entries(view: &StateView) -> Vec<JournalEntry> {
     view.runs(None, 10).unwrap().iter().flat_map(|run| view.entries(&run.run).unwrap()).collect()
 }
 
-fn look_without_touching(base: &Path) -> Vec<JournalEntry> {
+fn read_snapshot(base: &Path) -> Vec<JournalEntry> {
     let scratch = tempfile::tempdir().unwrap();
     let before = look_at(base);
-    let seen = entries(Snapshot::open(&location(base), scratch.path()).unwrap().view());
+    let snapshot_entries = entries(StateSnapshot::open(&location(base), scratch.path()).unwrap().view());
     assert!(look_at(base) == before, "looking leaves everything as it is");
-    seen
+    snapshot_entries
 }
 
-fn check_what_it_left(store: &Store, base: &Path, moment: usize) {
+fn check_state_after_kill(store: &Store, base: &Path, moment: usize) {
     check_history(store, statuses(store));
     let known: Vec<RecordedStagingName> = store.view().all_intents().into_iter().map(|(_, _, name)| name).collect();
     for entry in std::fs::read_dir(base.join("root")).unwrap() {
@@ -144,9 +146,9 @@ fn check_what_it_left(store: &Store, base: &Path, moment: usize) {
         assert!(known.contains(&name), "moment {moment}: a change without its intent");
     }
     let on_disk: Vec<i64> = entries(store.view()).iter().map(|entry| entry.sequence).collect();
-    let told = std::fs::read_to_string(base.join("durable")).unwrap_or_default();
-    for sequence in told.lines() {
+    let durable_log = std::fs::read_to_string(base.join("durable")).unwrap_or_default();
+    for sequence in durable_log.lines() {
         assert!(on_disk.contains(&sequence.parse().unwrap()), "moment {moment}: event {sequence} was said to be durable");
     }
-    assert!(on_disk.len() - told.lines().count() <= 2, "moment {moment}: what was not said to be durable is of one commit");
+    assert!(on_disk.len() - durable_log.lines().count() <= 2, "moment {moment}: unconfirmed entries must belong to one commit");
 }

@@ -11,12 +11,12 @@ use runtime_model::key::Key;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::obligation::{Closing, ObligationStatus};
-use super::status::{Ending, IntentEvent, words};
+use super::obligation::{CloseReason, ObligationStatus};
+use super::status::{IntentEvent, IntentOutcome, words};
 
 words! {
     /// Kind of change that converges an object.
-    Action {
+    IntentAction {
         Create = "create",
         /// Changes the object in place.
         Update = "update",
@@ -30,7 +30,7 @@ words! {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IntentOperation {
     /// Brings the object to its desired state.
-    Converge(Action),
+    Converge(IntentAction),
     /// Refreshes the resource after a change of something that it subscribes to.
     Refresh,
     /// Performs a shared action that the resource requested, named by its key.
@@ -39,7 +39,7 @@ pub enum IntentOperation {
 
 /// A change that is about to start.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Intention {
+pub struct NewIntent {
     pub owner: OwnerName,
     pub resource: ResourceId,
     /// Component that makes the change.
@@ -67,18 +67,18 @@ pub struct IntendedState {
 /// Outcome of an intent.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settlement {
-    pub ending: Ending,
+    pub ending: IntentOutcome,
     /// State to record for the next run. `None` keeps the earlier record.
-    pub record: Option<Recorded>,
+    pub record: Option<ResourceRecord>,
     /// Reason for an unexpected outcome, for people. Contains no attribute values.
     pub detail: Option<String>,
     /// Refresh obligations that this settlement closes, in the same transaction.
-    pub closes: Vec<(i64, Closing)>,
+    pub closes: Vec<(i64, CloseReason)>,
 }
 
 /// Event of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Event {
+pub enum JournalEvent {
     RunBegan,
     /// The bundle is accepted and its claims are recorded.
     Admitted,
@@ -90,7 +90,7 @@ pub enum Event {
     RunEnded,
 }
 
-impl Event {
+impl JournalEvent {
     /// Returns the name used in the database and in JSON.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -119,14 +119,14 @@ pub struct JournalEntry {
     pub run: RunId,
     /// Resource of the intent; `None` for events of the run itself.
     pub resource: Option<ResourceId>,
-    pub event: Event,
+    pub event: JournalEvent,
     /// Explanation for people.
     pub detail: Option<String>,
 }
 
-/// Time at which an [`JournalObserver`] is called.
+/// Time at which a [`JournalObserver`] is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Moment {
+pub enum CommitPhase {
     /// The entry is written but not committed. A crash now loses it.
     BeforeDurable,
     /// The entry is on disk, but no caller has its answer yet. A crash now keeps it.
@@ -135,7 +135,7 @@ pub enum Moment {
 
 /// Callback for every entry, called on the writer thread before and after the entry becomes
 /// durable. Tests use it to stop the process at these points.
-pub type JournalObserver = Arc<dyn Fn(Moment, &JournalEntry) + Send + Sync>;
+pub type JournalObserver = Arc<dyn Fn(CommitPhase, &JournalEntry) + Send + Sync>;
 
 /// A refresh obligation that is still open.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -151,7 +151,7 @@ pub struct OpenObligation {
 
 /// State that a run recorded for one resource. Contains no sensitive values.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Recorded {
+pub struct ResourceRecord {
     /// Component that managed the resource.
     pub component: ComponentDigest,
     /// Schema version of `inputs`.
@@ -209,7 +209,7 @@ pub struct Removal {
     pub subscribers: BTreeSet<ResourceId>,
 }
 
-impl Recorded {
+impl ResourceRecord {
     /// Returns true if a difference from `desired` is drift. An earlier run must have observed the
     /// object as converged, with the same desired state, sensitive values and component. Something
     /// else has then changed it since. A command that runs in every run has no observation, so it

@@ -22,11 +22,11 @@ mod tests;
 
 pub use actor::{Journal, JournalError, JournalHandle};
 pub use entry::{
-    Action, Event, IntendedState, IntentOperation, Intention, JournalEntry, JournalObserver, Moment, OpenObligation, Recorded,
-    Removal, Settlement,
+    CommitPhase, IntendedState, IntentAction, IntentOperation, JournalEntry, JournalEvent, JournalObserver, NewIntent,
+    OpenObligation, Removal, ResourceRecord, Settlement,
 };
-pub use obligation::{Closing, ObligationEvent, ObligationStatus, next_obligation};
+pub use obligation::{CloseReason, ObligationEvent, ObligationStatus, next_obligation};
 pub use staging::{RecordedStagingName, RecordedStagingNameError, random_name, random_run_id};
-pub use status::{Ending, IllegalOrder, IntentEvent, IntentId, Resolution, Status, next};
+pub use status::{IllegalOrder, IntentEvent, IntentId, IntentOutcome, IntentResolution, IntentStatus, next};
 pub use token::{IntentToken, IntentWitness};
-pub use writer::RIDE;
+pub use writer::MAX_WRITE_DELAY;

@@ -1,6 +1,6 @@
 //! Refresh obligations: a subscriber owes a refresh because another resource changed.
 
-use super::status::{Status, words};
+use super::status::{IntentStatus, words};
 
 words! {
     /// Status of an obligation.
@@ -32,7 +32,7 @@ impl ObligationStatus {
 
 words! {
     /// Reason for closing an owed obligation.
-    Closing {
+    CloseReason {
         /// The subscriber was refreshed.
         Refreshed = "refreshed",
         /// Converging the subscriber had the effect of a refresh.
@@ -48,29 +48,31 @@ words! {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ObligationEvent {
     /// The intent of the causing change reached this status.
-    ChangeStands(Status),
+    ChangeStands(IntentStatus),
     /// The refresh is done, or no longer needed.
-    Closed(Closing),
+    Closed(CloseReason),
 }
 
 /// Returns the status after `event`, or `None` if the event is not allowed in this status.
 pub fn next_obligation(status: ObligationStatus, event: ObligationEvent) -> Option<ObligationStatus> {
     match (status, event) {
-        (ObligationStatus::Pending, ObligationEvent::ChangeStands(Status::NotStarted)) => Some(ObligationStatus::Dropped),
-        (ObligationStatus::Pending, ObligationEvent::ChangeStands(Status::Intended)) => Some(ObligationStatus::Pending),
+        (ObligationStatus::Pending, ObligationEvent::ChangeStands(IntentStatus::NotStarted)) => Some(ObligationStatus::Dropped),
+        (ObligationStatus::Pending, ObligationEvent::ChangeStands(IntentStatus::Intended)) => Some(ObligationStatus::Pending),
         // Also if recovery settled the intent: it may have left a change.
         (ObligationStatus::Pending, ObligationEvent::ChangeStands(_)) => Some(ObligationStatus::Owed),
         // The change was partial or unknown, which made the refresh owed. Settling the intent does
         // not undo this.
-        (ObligationStatus::Owed, ObligationEvent::ChangeStands(Status::Recovered | Status::Abandoned)) => Some(status),
+        (ObligationStatus::Owed, ObligationEvent::ChangeStands(IntentStatus::Recovered | IntentStatus::Abandoned)) => {
+            Some(status)
+        }
         (ObligationStatus::Owed, ObligationEvent::Closed(closing)) => Some(match closing {
-            Closing::Refreshed => ObligationStatus::Refreshed,
-            Closing::Handled => ObligationStatus::Handled,
-            Closing::Suppressed => ObligationStatus::Suppressed,
-            Closing::Orphaned => ObligationStatus::Orphaned,
+            CloseReason::Refreshed => ObligationStatus::Refreshed,
+            CloseReason::Handled => ObligationStatus::Handled,
+            CloseReason::Suppressed => ObligationStatus::Suppressed,
+            CloseReason::Orphaned => ObligationStatus::Orphaned,
         }),
         // Closed while the causing change was still unresolved. It stays closed.
-        (closed, ObligationEvent::ChangeStands(Status::Recovered | Status::Abandoned)) => Some(closed),
+        (closed, ObligationEvent::ChangeStands(IntentStatus::Recovered | IntentStatus::Abandoned)) => Some(closed),
         _ => None,
     }
 }
@@ -81,11 +83,11 @@ mod tests {
 
     #[test]
     fn only_not_started_drops_obligation() {
-        for &status in Status::ALL {
+        for &status in IntentStatus::ALL {
             let after = next_obligation(ObligationStatus::Pending, ObligationEvent::ChangeStands(status));
             let expected = match status {
-                Status::Intended => ObligationStatus::Pending,
-                Status::NotStarted => ObligationStatus::Dropped,
+                IntentStatus::Intended => ObligationStatus::Pending,
+                IntentStatus::NotStarted => ObligationStatus::Dropped,
                 _ => ObligationStatus::Owed,
             };
             assert_eq!(after, Some(expected), "{status}");
@@ -94,7 +96,7 @@ mod tests {
 
     #[test]
     fn only_owed_obligation_closes_once() {
-        for &closing in Closing::ALL {
+        for &closing in CloseReason::ALL {
             let event = ObligationEvent::Closed(closing);
             assert_eq!(next_obligation(ObligationStatus::Pending, event), None);
             let closed = next_obligation(ObligationStatus::Owed, event).expect("owed can be closed");

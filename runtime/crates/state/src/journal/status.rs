@@ -50,7 +50,7 @@ pub(crate) use words;
 
 words! {
     /// Status of an intent.
-    Status {
+    IntentStatus {
         /// On disk. The change may be in progress, or its run was lost.
         Intended = "intended",
         /// Open. Part of the change happened and the rest did not.
@@ -70,7 +70,7 @@ words! {
     }
 }
 
-impl Status {
+impl IntentStatus {
     /// Returns true if the run recorded no outcome: it was killed, or is still working. Such a
     /// change blocks its resource until it is recovered. A failed change does not.
     pub const fn is_lost(self) -> bool {
@@ -88,7 +88,7 @@ impl Status {
 
 words! {
     /// Outcome that a run records for its own intent.
-    Ending {
+    IntentOutcome {
         /// Changed as intended.
         Done = "done",
         /// The object is unchanged.
@@ -103,7 +103,7 @@ words! {
 }
 
 /// The outcome of an intent whose change failed with this effect.
-impl From<EffectClass> for Ending {
+impl From<EffectClass> for IntentOutcome {
     fn from(effect: EffectClass) -> Self {
         match effect {
             EffectClass::BeforeChange => Self::NotStarted,
@@ -116,7 +116,7 @@ impl From<EffectClass> for Ending {
 
 words! {
     /// Settlement that a later run records for an intent left open.
-    Resolution {
+    IntentResolution {
         /// The module made it safe to check and apply again.
         Recovered = "recovered",
         /// The object is accepted as it is.
@@ -130,9 +130,9 @@ pub enum IntentEvent {
     /// The intent is written, before its change.
     Intended,
     /// The run that wrote the intent records its outcome.
-    Ended(Ending),
+    Ended(IntentOutcome),
     /// A later run settles the intent.
-    Resolved(Resolution),
+    Resolved(IntentResolution),
 }
 
 impl IntentEvent {
@@ -149,8 +149,8 @@ impl IntentEvent {
     pub fn parse(word: &str) -> Option<Self> {
         (word == "intended")
             .then_some(Self::Intended)
-            .or_else(|| Ending::parse(word).map(Self::Ended))
-            .or_else(|| Resolution::parse(word).map(Self::Resolved))
+            .or_else(|| IntentOutcome::parse(word).map(Self::Ended))
+            .or_else(|| IntentResolution::parse(word).map(Self::Resolved))
     }
 }
 
@@ -165,7 +165,7 @@ impl fmt::Display for IntentEvent {
 #[error("`{event}` is not allowed {}", status.map_or("before `intended`".to_owned(), |status| format!("after `{status}`")))]
 pub struct IllegalOrder {
     /// Current status; `None` if the intent was not yet written.
-    pub status: Option<Status>,
+    pub status: Option<IntentStatus>,
     /// Rejected event.
     pub event: IntentEvent,
 }
@@ -175,19 +175,19 @@ pub struct IllegalOrder {
 /// # Errors
 /// If the event is not allowed. An intent begins once, its run ends it at most once, and it is
 /// settled exactly once.
-pub fn next(status: Option<Status>, event: IntentEvent) -> Result<Status, IllegalOrder> {
+pub fn next(status: Option<IntentStatus>, event: IntentEvent) -> Result<IntentStatus, IllegalOrder> {
     match (status, event) {
-        (None, IntentEvent::Intended) => Ok(Status::Intended),
-        (Some(Status::Intended), IntentEvent::Ended(ending)) => Ok(match ending {
-            Ending::Done => Status::Done,
-            Ending::NotStarted => Status::NotStarted,
-            Ending::Partial => Status::Partial,
-            Ending::Unknown => Status::Unknown,
-            Ending::PartialUnknown => Status::PartialUnknown,
+        (None, IntentEvent::Intended) => Ok(IntentStatus::Intended),
+        (Some(IntentStatus::Intended), IntentEvent::Ended(ending)) => Ok(match ending {
+            IntentOutcome::Done => IntentStatus::Done,
+            IntentOutcome::NotStarted => IntentStatus::NotStarted,
+            IntentOutcome::Partial => IntentStatus::Partial,
+            IntentOutcome::Unknown => IntentStatus::Unknown,
+            IntentOutcome::PartialUnknown => IntentStatus::PartialUnknown,
         }),
         (Some(status), IntentEvent::Resolved(resolution)) if status.is_open() => Ok(match resolution {
-            Resolution::Recovered => Status::Recovered,
-            Resolution::Abandoned => Status::Abandoned,
+            IntentResolution::Recovered => IntentStatus::Recovered,
+            IntentResolution::Abandoned => IntentStatus::Abandoned,
         }),
         _ => Err(IllegalOrder { status, event }),
     }
@@ -201,8 +201,8 @@ mod tests {
 
     fn events() -> impl Strategy<Value = IntentEvent> {
         let all = std::iter::once(IntentEvent::Intended)
-            .chain(Ending::ALL.iter().copied().map(IntentEvent::Ended))
-            .chain(Resolution::ALL.iter().copied().map(IntentEvent::Resolved))
+            .chain(IntentOutcome::ALL.iter().copied().map(IntentEvent::Ended))
+            .chain(IntentResolution::ALL.iter().copied().map(IntentEvent::Resolved))
             .collect::<Vec<_>>();
         prop::sample::select(all)
     }
@@ -218,11 +218,11 @@ mod tests {
                         taken.push(event);
                         status = Some(after);
                     }
-                    Err(refused) => prop_assert_eq!(refused, IllegalOrder { status, event }),
+                    Err(error) => prop_assert_eq!(error, IllegalOrder { status, event }),
                 }
             }
             let settles = |event: &&IntentEvent| {
-                matches!(event, IntentEvent::Ended(Ending::Done | Ending::NotStarted) | IntentEvent::Resolved(_))
+                matches!(event, IntentEvent::Ended(IntentOutcome::Done | IntentOutcome::NotStarted) | IntentEvent::Resolved(_))
             };
             prop_assert!(taken.iter().skip(1).all(|event| *event != IntentEvent::Intended));
             prop_assert!(taken.iter().filter(|event| matches!(event, IntentEvent::Ended(_))).count() <= 1);
@@ -236,24 +236,24 @@ mod tests {
 
     #[test]
     fn only_open_intents_can_recover() {
-        for &status in Status::ALL {
-            let recovered = next(Some(status), IntentEvent::Resolved(Resolution::Recovered));
+        for &status in IntentStatus::ALL {
+            let recovered = next(Some(status), IntentEvent::Resolved(IntentResolution::Recovered));
             assert_eq!(recovered.is_ok(), status.is_open(), "{status}");
         }
-        let refused = next(Some(Status::Done), IntentEvent::Ended(Ending::Done)).unwrap_err();
-        assert_eq!(refused.to_string(), "`done` is not allowed after `done`");
+        let error = next(Some(IntentStatus::Done), IntentEvent::Ended(IntentOutcome::Done)).unwrap_err();
+        assert_eq!(error.to_string(), "`done` is not allowed after `done`");
         assert_eq!(
-            next(None, IntentEvent::Ended(Ending::Done)).unwrap_err().to_string(),
+            next(None, IntentEvent::Ended(IntentOutcome::Done)).unwrap_err().to_string(),
             "`done` is not allowed before `intended`"
         );
     }
 
     #[test]
     fn status_names_round_trip() {
-        for &status in Status::ALL {
-            assert_eq!(Status::parse(status.as_str()), Some(status));
+        for &status in IntentStatus::ALL {
+            assert_eq!(IntentStatus::parse(status.as_str()), Some(status));
         }
-        assert_eq!(IntentEvent::parse("partial_unknown"), Some(IntentEvent::Ended(Ending::PartialUnknown)));
+        assert_eq!(IntentEvent::parse("partial_unknown"), Some(IntentEvent::Ended(IntentOutcome::PartialUnknown)));
         assert_eq!(IntentEvent::parse("run_began"), None);
     }
 }

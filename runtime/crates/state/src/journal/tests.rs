@@ -8,7 +8,7 @@ use runtime_model::ids::{OwnerName, RunId};
 use runtime_model::report::Summary;
 
 use super::*;
-use crate::journal::Recorded;
+use crate::journal::ResourceRecord;
 use crate::{RunEnding, RunKind, RunStart, StateLocation, Store, StoreError};
 
 pub(super) fn owner() -> OwnerName {
@@ -27,25 +27,25 @@ pub(super) fn begin(store: &mut Store, kind: RunKind) -> RunId {
     run
 }
 
-pub(super) fn intention(resource: &str) -> Intention {
-    Intention {
+pub(super) fn intention(resource: &str) -> NewIntent {
+    NewIntent {
         owner: owner(),
         resource: resource.parse().unwrap(),
         component: ComponentDigest::of(b"component"),
         schema_version: 1,
         desired: format!(r#"{{"path":"/{resource}"}}"#),
-        operation: IntentOperation::Converge(Action::Create),
+        operation: IntentOperation::Converge(IntentAction::Create),
         subscribers: Vec::new(),
         cgroup: None,
     }
 }
 
-pub(super) fn ended(ending: Ending) -> Settlement {
+pub(super) fn ended(ending: IntentOutcome) -> Settlement {
     Settlement { ending, record: None, detail: None, closes: Vec::new() }
 }
 
-pub(super) fn recorded(inputs: serde_json::Value) -> Recorded {
-    Recorded {
+pub(super) fn recorded(inputs: serde_json::Value) -> ResourceRecord {
+    ResourceRecord {
         component: ComponentDigest::of(b"component"),
         schema_version: 1,
         inputs: CanonicalJson::new(&inputs).unwrap(),
@@ -75,7 +75,7 @@ async fn concurrent_intents_share_commits() {
                     let token = handle.intend(intention(&format!("file.w{worker}_{number}"))).await.unwrap();
                     assert!(token.is_open());
                     tokio::task::yield_now().await;
-                    handle.settle(token, ended(Ending::Done)).unwrap();
+                    handle.settle(token, ended(IntentOutcome::Done)).unwrap();
                 }
             })
         })
@@ -93,21 +93,21 @@ fn intent_is_durable_before_token() {
     let base = tempfile::tempdir().unwrap();
     let mut store = Store::open(&location(base.path())).unwrap();
     let run = begin(&mut store, RunKind::Apply);
-    let seen: Arc<Mutex<Vec<(Moment, Event)>>> = Arc::default();
-    let log = Arc::clone(&seen);
+    let events: Arc<Mutex<Vec<(CommitPhase, JournalEvent)>>> = Arc::default();
+    let log = Arc::clone(&events);
     store.observe(Arc::new(move |moment, entry| log.lock().unwrap().push((moment, entry.event))));
     let journal = Journal::start(store, run).unwrap();
     let token = journal.handle().intend_blocking(intention("file.a")).unwrap();
-    let intended = Event::Intent(IntentEvent::Intended);
-    assert_eq!(*seen.lock().unwrap(), [(Moment::BeforeDurable, intended), (Moment::AfterDurable, intended)]);
+    let intended = JournalEvent::Intent(IntentEvent::Intended);
+    assert_eq!(*events.lock().unwrap(), [(CommitPhase::BeforeDurable, intended), (CommitPhase::AfterDurable, intended)]);
 
     let witness = token.witness();
     assert!(witness.is_open());
-    journal.handle().settle(token, ended(Ending::Done)).unwrap();
+    journal.handle().settle(token, ended(IntentOutcome::Done)).unwrap();
     assert!(!witness.is_open(), "no change may be made once it is settled");
     drop(journal.finish().unwrap());
-    let done = Event::Intent(IntentEvent::Ended(Ending::Done));
-    assert_eq!(seen.lock().unwrap()[2..], [(Moment::BeforeDurable, done), (Moment::AfterDurable, done)]);
+    let done = JournalEvent::Intent(IntentEvent::Ended(IntentOutcome::Done));
+    assert_eq!(events.lock().unwrap()[2..], [(CommitPhase::BeforeDurable, done), (CommitPhase::AfterDurable, done)]);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn drop_writes_pending_entries() {
     let (journal, _) = journal(base.path());
     let handle = journal.handle();
     let token = handle.intend_blocking(intention("file.a")).unwrap();
-    handle.settle(token, ended(Ending::Done)).unwrap();
+    handle.settle(token, ended(IntentOutcome::Done)).unwrap();
     drop(journal);
     assert!(matches!(handle.flush_blocking(), Err(JournalError::Closed)));
     let store = Store::open(&location(base.path())).unwrap();
@@ -128,11 +128,11 @@ fn cancelled_intent_settles_as_not_started() {
     let base = tempfile::tempdir().unwrap();
     let mut store = Store::open(&location(base.path())).unwrap();
     let run = begin(&mut store, RunKind::Apply);
-    let (give_up, given_up) = std::sync::mpsc::channel::<()>();
-    let given_up = Mutex::new(given_up);
+    let (cancel, cancelled) = std::sync::mpsc::channel::<()>();
+    let cancelled = Mutex::new(cancelled);
     store.observe(Arc::new(move |moment, entry| {
-        if moment == Moment::BeforeDurable && entry.event == Event::Intent(IntentEvent::Intended) {
-            given_up.lock().unwrap().recv().unwrap();
+        if moment == CommitPhase::BeforeDurable && entry.event == JournalEvent::Intent(IntentEvent::Intended) {
+            cancelled.lock().unwrap().recv().unwrap();
         }
     }));
     let journal = Journal::start(store, run.clone()).unwrap();
@@ -141,7 +141,7 @@ fn cancelled_intent_settles_as_not_started() {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     assert!(Future::poll(waiting.as_mut(), &mut context).is_pending());
     drop(waiting);
-    give_up.send(()).unwrap();
+    cancel.send(()).unwrap();
     let store = journal.finish().unwrap();
     assert_eq!(store.view().open_work().unwrap().intents, 0);
     let events: Vec<&str> = store.view().entries(&run).unwrap().iter().map(|entry| entry.event.as_str()).collect();
@@ -155,26 +155,26 @@ fn open_intent_blocks_only_its_resource() {
     let handle = journal.handle();
     drop(handle.intend_blocking(intention("file.a")).unwrap());
     let other = handle.intend_blocking(intention("file.b")).unwrap();
-    handle.settle(other, ended(Ending::PartialUnknown)).unwrap();
-    let Err(JournalError::Store(refused)) = handle.intend_blocking(intention("file.a")) else { panic!("it must be refused") };
-    assert!(matches!(&*refused, StoreError::Blocked { resource, .. } if resource.to_string() == "file.a"), "{refused}");
+    handle.settle(other, ended(IntentOutcome::PartialUnknown)).unwrap();
+    let Err(JournalError::Store(error)) = handle.intend_blocking(intention("file.a")) else { panic!("it must be refused") };
+    assert!(matches!(&*error, StoreError::Blocked { resource, .. } if resource.to_string() == "file.a"), "{error}");
     let free = handle.intend_blocking(intention("file.c")).expect("others go on");
-    handle.settle(free, ended(Ending::Done)).unwrap();
+    handle.settle(free, ended(IntentOutcome::Done)).unwrap();
 
     let mut store = journal.finish().unwrap();
     let open = store.view().open_intents(None).unwrap();
-    assert_eq!(open.iter().map(|open| open.status).collect::<Vec<_>>(), [Status::Intended, Status::PartialUnknown]);
+    assert_eq!(open.iter().map(|open| open.status).collect::<Vec<_>>(), [IntentStatus::Intended, IntentStatus::PartialUnknown]);
     assert_eq!(open[0].run, first);
     let run = begin(&mut store, RunKind::Recover);
     let journal = Journal::start(store, run).unwrap();
     let handle = journal.handle();
-    for (open, resolution) in open.iter().zip([Resolution::Recovered, Resolution::Abandoned]) {
+    for (open, resolution) in open.iter().zip([IntentResolution::Recovered, IntentResolution::Abandoned]) {
         let token = handle.adopt(open);
         assert_eq!(*token.staging_name(), open.staging_name);
         handle.resolve(token, resolution, None).unwrap();
     }
     let again = handle.intend_blocking(intention("file.a")).expect("recovery frees it, and what rides goes first");
-    handle.settle(again, ended(Ending::Done)).unwrap();
+    handle.settle(again, ended(IntentOutcome::Done)).unwrap();
     assert_eq!(journal.finish().unwrap().view().open_intents(None).unwrap(), []);
 }
 
@@ -186,14 +186,14 @@ fn flush_reports_second_settlement_once() {
     let token = handle.intend_blocking(intention("file.a")).unwrap();
     let twin = IntentToken::new(token.intent(), token.resource().clone(), token.staging_name().clone());
     let other = handle.intend_blocking(intention("file.b")).unwrap();
-    handle.settle(token, ended(Ending::Done)).unwrap();
-    handle.settle(twin, ended(Ending::NotStarted)).unwrap();
-    handle.settle(other, ended(Ending::Done)).unwrap();
-    let Err(JournalError::Store(refused)) = handle.flush_blocking() else { panic!("it must be refused") };
+    handle.settle(token, ended(IntentOutcome::Done)).unwrap();
+    handle.settle(twin, ended(IntentOutcome::NotStarted)).unwrap();
+    handle.settle(other, ended(IntentOutcome::Done)).unwrap();
+    let Err(JournalError::Store(error)) = handle.flush_blocking() else { panic!("it must be refused") };
     assert!(
-        matches!(&*refused, StoreError::IllegalOrder { source, .. } if source.to_string() == "`not_started` is not allowed after `done`")
+        matches!(&*error, StoreError::IllegalOrder { source, .. } if source.to_string() == "`not_started` is not allowed after `done`")
     );
-    handle.flush_blocking().expect("trouble is told once");
+    handle.flush_blocking().expect("a deferred error is reported only once");
     assert_eq!(journal.finish().unwrap().view().open_work().unwrap().intents, 0);
 }
 
@@ -203,14 +203,14 @@ fn journal_rejects_settlement_by_wrong_run() {
     let (journal, _) = journal(base.path());
     let handle = journal.handle();
     let own = handle.intend_blocking(intention("file.a")).unwrap();
-    handle.resolve(own, Resolution::Recovered, None).unwrap();
+    handle.resolve(own, IntentResolution::Recovered, None).unwrap();
     assert!(matches!(handle.flush_blocking(), Err(JournalError::Store(error)) if matches!(*error, StoreError::WrongRun { .. })));
     let mut store = journal.finish().unwrap();
     let open = store.view().open_intents(None).unwrap().remove(0);
     let run = begin(&mut store, RunKind::Apply);
     let journal = Journal::start(store, run).unwrap();
     let handle = journal.handle();
-    handle.settle(handle.adopt(&open), ended(Ending::Done)).unwrap();
+    handle.settle(handle.adopt(&open), ended(IntentOutcome::Done)).unwrap();
     assert!(matches!(handle.flush_blocking(), Err(JournalError::Store(error)) if matches!(*error, StoreError::WrongRun { .. })));
 }
 
@@ -223,7 +223,7 @@ fn new_intent_clears_converged_record() {
     let inputs = serde_json::json!({"b": 1, "a": [1.5, null]});
     let record = recorded(inputs.clone());
     handle
-        .settle(token, Settlement { ending: Ending::Done, record: Some(record.clone()), detail: None, closes: Vec::new() })
+        .settle(token, Settlement { ending: IntentOutcome::Done, record: Some(record.clone()), detail: None, closes: Vec::new() })
         .unwrap();
     handle.keep(&owner(), &"file.b".parse().unwrap(), record.clone()).unwrap();
     let store = journal.finish().unwrap();
@@ -248,10 +248,10 @@ fn possible_change_leaves_owed_obligation() {
     let base = tempfile::tempdir().unwrap();
     let (journal, _) = journal(base.path());
     let handle = journal.handle();
-    let statuses = [Ending::Done, Ending::NotStarted, Ending::Unknown].map(|ending| {
+    let statuses = [IntentOutcome::Done, IntentOutcome::NotStarted, IntentOutcome::Unknown].map(|ending| {
         let resource = format!("file.{ending}");
         let subscribers = vec!["service.web".parse().unwrap()];
-        let token = handle.intend_blocking(Intention { subscribers, ..intention(&resource) }).unwrap();
+        let token = handle.intend_blocking(NewIntent { subscribers, ..intention(&resource) }).unwrap();
         handle.settle(token, ended(ending)).unwrap();
         resource
     });
@@ -260,8 +260,8 @@ fn possible_change_leaves_owed_obligation() {
     let because: Vec<String> = open.iter().map(|open| open.because_of.to_string()).collect();
     assert_eq!(because, [statuses[0].clone(), statuses[2].clone()]);
     assert!(open.iter().all(|open| open.status == ObligationStatus::Owed));
-    store.close_obligation(open[0].obligation, Closing::Handled, Some("it was started")).unwrap();
-    assert!(store.close_obligation(open[0].obligation, Closing::Refreshed, None).is_err(), "it is closed once");
+    store.close_obligation(open[0].obligation, CloseReason::Handled, Some("it was started")).unwrap();
+    assert!(store.close_obligation(open[0].obligation, CloseReason::Refreshed, None).is_err(), "it is closed once");
     assert_eq!(store.view().open_work().unwrap().obligations, 1);
 }
 
@@ -271,7 +271,7 @@ fn database_rejects_second_settlement() {
     let (journal, _) = journal(base.path());
     let handle = journal.handle();
     let token = handle.intend_blocking(intention("file.a")).unwrap();
-    handle.settle(token, ended(Ending::Done)).unwrap();
+    handle.settle(token, ended(IntentOutcome::Done)).unwrap();
     drop(handle.intend_blocking(intention("file.open")).unwrap());
     let store = journal.finish().unwrap();
     for forbidden in [
@@ -289,28 +289,28 @@ fn database_rejects_second_settlement() {
 
 /// Random request of a caller.
 #[derive(Debug, Clone)]
-enum Asked {
+enum RandomRequest {
     Intend(usize),
-    End(usize, Ending),
-    Resolve(usize, Resolution),
+    End(usize, IntentOutcome),
+    Resolve(usize, IntentResolution),
     NewRun,
 }
 
-fn asked() -> impl Strategy<Value = Asked> {
+fn asked() -> impl Strategy<Value = RandomRequest> {
     prop_oneof![
-        3 => (0..3_usize).prop_map(Asked::Intend),
-        4 => (0..8_usize, prop::sample::select(Ending::ALL)).prop_map(|(at, ending)| Asked::End(at, ending)),
-        3 => (0..8_usize, prop::sample::select(Resolution::ALL)).prop_map(|(at, resolution)| Asked::Resolve(at, resolution)),
-        1 => Just(Asked::NewRun),
+        3 => (0..3_usize).prop_map(RandomRequest::Intend),
+        4 => (0..8_usize, prop::sample::select(IntentOutcome::ALL)).prop_map(|(at, ending)| RandomRequest::End(at, ending)),
+        3 => (0..8_usize, prop::sample::select(IntentResolution::ALL)).prop_map(|(at, resolution)| RandomRequest::Resolve(at, resolution)),
+        1 => Just(RandomRequest::NewRun),
     ]
 }
 
 /// Expected journal state of one intent.
-struct Expected {
+struct ExpectedIntent {
     resource: usize,
     run: RunId,
     intent: IntentId,
-    status: Status,
+    status: IntentStatus,
 }
 
 proptest! {
@@ -321,21 +321,21 @@ proptest! {
         let base = tempfile::tempdir().unwrap();
         let mut store = Store::open(&location(base.path())).unwrap();
         let mut run = begin(&mut store, RunKind::Apply);
-        let mut expected: Vec<Expected> = Vec::new();
+        let mut expected: Vec<ExpectedIntent> = Vec::new();
         for asked in all {
             match asked {
-                Asked::NewRun => run = begin(&mut store, RunKind::Apply),
-                Asked::Intend(resource) => {
+                RandomRequest::NewRun => run = begin(&mut store, RunKind::Apply),
+                RandomRequest::Intend(resource) => {
                     let blocked = expected.iter().any(|known| known.resource == resource && known.status.is_open());
                     let mut batch = store.batch().unwrap();
                     let answer = batch.intend(&run, &intention(&format!("file.r{resource}")));
                     batch.commit().unwrap();
                     prop_assert_eq!(answer.is_err(), blocked);
                     if let Ok((intent, _)) = answer {
-                        expected.push(Expected { resource, run: run.clone(), intent, status: Status::Intended });
+                        expected.push(ExpectedIntent { resource, run: run.clone(), intent, status: IntentStatus::Intended });
                     }
                 }
-                Asked::End(at, ending) => {
+                RandomRequest::End(at, ending) => {
                     let Some(known) = expected.get_mut(at) else { continue };
                     let after = next(Some(known.status), IntentEvent::Ended(ending)).ok().filter(|_| known.run == run);
                     let mut batch = store.batch().unwrap();
@@ -344,7 +344,7 @@ proptest! {
                     prop_assert_eq!(answer.is_ok(), after.is_some());
                     known.status = after.unwrap_or(known.status);
                 }
-                Asked::Resolve(at, resolution) => {
+                RandomRequest::Resolve(at, resolution) => {
                     let Some(known) = expected.get_mut(at) else { continue };
                     let after = next(Some(known.status), IntentEvent::Resolved(resolution)).ok().filter(|_| known.run != run);
                     prop_assert_eq!(store.resolve(&run, known.intent, resolution, None).is_ok(), after.is_some());
@@ -352,7 +352,7 @@ proptest! {
                 }
             }
         }
-        let open: Vec<(IntentId, Status)> =
+        let open: Vec<(IntentId, IntentStatus)> =
             expected.iter().filter(|known| known.status.is_open()).map(|known| (known.intent, known.status)).collect();
         let found: Vec<_> = store.view().open_intents(None).unwrap().iter().map(|open| (open.intent, open.status)).collect();
         prop_assert_eq!(found, open);
@@ -361,17 +361,17 @@ proptest! {
 }
 
 /// Checks that the events of every intent are in a legal order and lead to its expected status.
-pub(super) fn check_history(store: &Store, expected: BTreeMap<IntentId, Status>) {
+pub(super) fn check_history(store: &Store, expected: BTreeMap<IntentId, IntentStatus>) {
     let history = store.view().history();
-    let mut reached: BTreeMap<IntentId, Status> = BTreeMap::new();
+    let mut reached: BTreeMap<IntentId, IntentStatus> = BTreeMap::new();
     for &(intent, event) in &history {
         let status = next(reached.get(&intent).copied(), event).expect("events on disk are in a legal order");
         reached.insert(intent, status);
     }
     assert_eq!(reached, expected);
-    let settled = history
-        .iter()
-        .filter(|(_, event)| matches!(event, IntentEvent::Resolved(_) | IntentEvent::Ended(Ending::Done | Ending::NotStarted)));
+    let settled = history.iter().filter(|(_, event)| {
+        matches!(event, IntentEvent::Resolved(_) | IntentEvent::Ended(IntentOutcome::Done | IntentOutcome::NotStarted))
+    });
     assert_eq!(settled.count(), expected.values().filter(|status| !status.is_open()).count());
 }
 
@@ -387,12 +387,12 @@ fn pruning_keeps_runs_with_open_intents() {
     let second = begin(&mut store, RunKind::Apply);
     store.put_report(&second, "{}", &Summary::default()).unwrap();
     store.end_run(&second, RunEnding::Converged, 1, None).unwrap();
-    for _ in 0..crate::RUNS_KEPT {
+    for _ in 0..crate::MAX_STORED_RUNS {
         let run = begin(&mut store, RunKind::Apply);
         store.end_run(&run, RunEnding::Converged, 1, None).unwrap();
     }
     assert_eq!(store.view().report(&second).unwrap(), None, "it is too old");
     assert_eq!(store.view().entries(&second).unwrap(), []);
     assert_eq!(store.view().open_intents(None).unwrap()[0].run, first, "what is open keeps its run");
-    assert_eq!(store.view().runs(Some(&owner()), 1000).unwrap().len(), crate::RUNS_KEPT as usize + 1);
+    assert_eq!(store.view().runs(Some(&owner()), 1000).unwrap().len(), crate::MAX_STORED_RUNS as usize + 1);
 }

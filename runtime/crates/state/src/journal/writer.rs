@@ -15,94 +15,94 @@ use runtime_model::ids::{OwnerName, ResourceId, RunId};
 use tokio::sync::oneshot;
 
 use super::actor::JournalError;
-use super::entry::{Intention, OpenObligation, Settlement};
-use super::obligation::Closing;
+use super::entry::{NewIntent, OpenObligation, Settlement};
+use super::obligation::CloseReason;
 use super::staging::RecordedStagingName;
-use super::status::{Ending, IntentId, Resolution};
+use super::status::{IntentId, IntentOutcome, IntentResolution};
 use super::token::IntentToken;
-use crate::journal::Recorded;
+use crate::journal::ResourceRecord;
 use crate::{Batch, ClaimConflicts, Store, StoreError};
 
 /// Longest time that a deferred write waits for another transaction before it gets its own.
-pub const RIDE: Duration = Duration::from_millis(20);
+pub const MAX_WRITE_DELAY: Duration = Duration::from_millis(20);
 
 /// Time that a round waits for more requests while other resources are being changed. A lone
 /// worker never waits.
-const GATHER: Duration = Duration::from_millis(1);
+const GATHER_TIME: Duration = Duration::from_millis(1);
 
 /// Settlement detail of an intent whose caller stopped waiting for it.
-const GIVEN_UP: &str = "cancelled before the change started";
+const CANCELLED: &str = "cancelled before the change started";
 
 /// Maximum number of requests in one transaction.
 const MAX_ROUND: usize = 1024;
 
 /// Request to the writer thread.
 pub(super) enum WriterRequest {
-    Intend(Box<Intention>, Reply<IntentToken>),
-    Write(Box<Write>),
+    Intend(Box<NewIntent>, Reply<IntentToken>),
+    Write(Box<DeferredWrite>),
     Flush(Reply<()>),
     Owed { owner: OwnerName, subscriber: ResourceId, reply: Reply<Vec<OpenObligation>> },
-    AddClaims(Box<AskedClaims>),
+    AddClaims(Box<ClaimsRequest>),
     Stop,
 }
 
 /// Deferred write, for which no caller waits.
-pub(super) enum Write {
+pub(super) enum DeferredWrite {
     Settle { intent: IntentId, settlement: Box<Settlement> },
-    Resolve { intent: IntentId, resolution: Resolution, detail: Option<String> },
-    Record { owner: OwnerName, resource: ResourceId, record: Box<Recorded> },
-    Close { obligation: i64, closing: Closing, detail: Option<String> },
+    Resolve { intent: IntentId, resolution: IntentResolution, detail: Option<String> },
+    Record { owner: OwnerName, resource: ResourceId, record: Box<ResourceRecord> },
+    Close { obligation: i64, closing: CloseReason, detail: Option<String> },
 }
 
-type Intended = Result<(IntentId, RecordedStagingName), StoreError>;
+type IntentResult = Result<(IntentId, RecordedStagingName), StoreError>;
 type Reply<T> = oneshot::Sender<Result<T, JournalError>>;
-type Asked = (Box<Intention>, Reply<IntentToken>);
-type AskedOwed = (OwnerName, ResourceId, Reply<Vec<OpenObligation>>);
+type IntentRequest = (Box<NewIntent>, Reply<IntentToken>);
+type ObligationsRequest = (OwnerName, ResourceId, Reply<Vec<OpenObligation>>);
 
 /// Claims that a resource adds during the run.
-pub(super) struct AskedClaims {
+pub(super) struct ClaimsRequest {
     pub(super) owner: OwnerName,
     pub(super) resource: ResourceId,
     pub(super) claims: Vec<Claim>,
     pub(super) reply: Reply<ClaimConflicts>,
 }
 
-pub(super) struct Writer {
+pub(super) struct JournalWriter {
     store: Store,
     run: RunId,
     inbox: Receiver<WriterRequest>,
     /// Deferred writes that are not yet on disk, in order of arrival. A full disk or another error
     /// keeps them here.
-    riding: Vec<Write>,
+    deferred: Vec<DeferredWrite>,
     /// Start of the waiting time of the deferred writes.
-    since: Instant,
+    deferred_since: Instant,
     /// Intents of this run that are not yet settled. Their number shows how many workers are
     /// active.
-    at_work: HashSet<IntentId>,
+    open_intents: HashSet<IntentId>,
     /// Error of a deferred write, kept for the next flush.
-    trouble: Option<JournalError>,
+    deferred_error: Option<JournalError>,
 }
 
 #[derive(Default)]
-struct Round {
-    intends: Vec<Asked>,
+struct RequestBatch {
+    intends: Vec<IntentRequest>,
     flushes: Vec<Reply<()>>,
-    owed: Vec<AskedOwed>,
-    claims: Vec<AskedClaims>,
+    owed: Vec<ObligationsRequest>,
+    claims: Vec<ClaimsRequest>,
     stop: bool,
 }
 
-impl Round {
+impl RequestBatch {
     /// Returns true if no caller waits for this round.
-    fn is_unasked(&self) -> bool {
+    fn has_no_waiter(&self) -> bool {
         self.intends.is_empty() && self.flushes.is_empty() && self.owed.is_empty() && self.claims.is_empty() && !self.stop
     }
 }
 
-impl Writer {
+impl JournalWriter {
     pub(super) fn new(store: Store, run: RunId, inbox: Receiver<WriterRequest>) -> Self {
-        let since = Instant::now();
-        Self { store, run, inbox, riding: Vec::new(), since, at_work: HashSet::new(), trouble: None }
+        let deferred_since = Instant::now();
+        Self { store, run, inbox, deferred: Vec::new(), deferred_since, open_intents: HashSet::new(), deferred_error: None }
     }
 
     /// Runs until it receives `Stop` or all handles are dropped, then returns the store.
@@ -110,26 +110,26 @@ impl Writer {
         loop {
             let round = self.gather();
             let stop = round.stop;
-            self.carry_out(round);
+            self.process(round);
             if stop {
                 return self.store;
             }
         }
     }
 
-    fn gather(&mut self) -> Round {
-        let mut round = Round::default();
-        while round.is_unasked() {
+    fn gather(&mut self) -> RequestBatch {
+        let mut round = RequestBatch::default();
+        while round.has_no_waiter() {
             match self.next_request() {
-                Ok(request) => self.take_in(request, &mut round),
+                Ok(request) => self.enqueue(request, &mut round),
                 Err(RecvTimeoutError::Timeout) => return round,
                 Err(RecvTimeoutError::Disconnected) => round.stop = true,
             }
         }
-        let until = Instant::now() + if self.at_work.len() > self.riding.len() { GATHER } else { Duration::ZERO };
-        while !round.stop && round.intends.len() + self.riding.len() < MAX_ROUND {
+        let until = Instant::now() + if self.open_intents.len() > self.deferred.len() { GATHER_TIME } else { Duration::ZERO };
+        while !round.stop && round.intends.len() + self.deferred.len() < MAX_ROUND {
             match self.inbox.recv_timeout(until.saturating_duration_since(Instant::now())) {
-                Ok(request) => self.take_in(request, &mut round),
+                Ok(request) => self.enqueue(request, &mut round),
                 Err(RecvTimeoutError::Timeout) => break,
                 Err(RecvTimeoutError::Disconnected) => round.stop = true,
             }
@@ -138,32 +138,32 @@ impl Writer {
     }
 
     fn next_request(&self) -> Result<WriterRequest, RecvTimeoutError> {
-        if self.riding.is_empty() {
+        if self.deferred.is_empty() {
             self.inbox.recv().map_err(|_| RecvTimeoutError::Disconnected)
         } else {
-            self.inbox.recv_timeout((self.since + RIDE).saturating_duration_since(Instant::now()))
+            self.inbox.recv_timeout((self.deferred_since + MAX_WRITE_DELAY).saturating_duration_since(Instant::now()))
         }
     }
 
-    fn take_in(&mut self, request: WriterRequest, round: &mut Round) {
+    fn enqueue(&mut self, request: WriterRequest, round: &mut RequestBatch) {
         match request {
             WriterRequest::Intend(intention, reply) => round.intends.push((intention, reply)),
-            WriterRequest::Write(write) => self.ride(*write),
+            WriterRequest::Write(write) => self.defer(*write),
             WriterRequest::Flush(reply) => round.flushes.push(reply),
             WriterRequest::Owed { owner, subscriber, reply } => round.owed.push((owner, subscriber, reply)),
-            WriterRequest::AddClaims(asked) => round.claims.push(*asked),
+            WriterRequest::AddClaims(request_claims) => round.claims.push(*request_claims),
             WriterRequest::Stop => round.stop = true,
         }
     }
 
-    fn carry_out(&mut self, round: Round) {
+    fn process(&mut self, round: RequestBatch) {
         let written = self.write(&round.intends);
         let failure = written.as_ref().err().cloned();
         match written {
-            Ok(intended) => self.hand_out(round.intends, intended),
+            Ok(intended) => self.send_tokens(round.intends, intended),
             Err(error) => {
                 // The deferred writes are retried later. The new start time prevents a busy loop.
-                self.since = Instant::now();
+                self.deferred_since = Instant::now();
                 for (_, reply) in round.intends {
                     let _ = reply.send(Err(error.clone()));
                 }
@@ -173,27 +173,27 @@ impl Writer {
             let owed = || Ok(self.store.view().owed(&owner, &subscriber)?);
             let _ = reply.send(failure.clone().map_or_else(owed, Err));
         }
-        for AskedClaims { owner, resource, claims, reply } in round.claims {
+        for ClaimsRequest { owner, resource, claims, reply } in round.claims {
             // Rare, so each gets its own transaction.
             let _ = reply.send(self.store.add_claims(&owner, &resource, claims).map_err(JournalError::from));
         }
         for reply in round.flushes {
-            let answer = failure.clone().or_else(|| self.trouble.take()).map_or(Ok(()), Err);
+            let answer = failure.clone().or_else(|| self.deferred_error.take()).map_or(Ok(()), Err);
             let _ = reply.send(answer);
         }
     }
 
     /// Writes one transaction: first the deferred writes, then the intents. An intent may need the
     /// settlement of an earlier one of its resource.
-    fn write(&mut self, intends: &[Asked]) -> Result<Vec<Intended>, JournalError> {
-        if self.riding.is_empty() && intends.is_empty() {
+    fn write(&mut self, intends: &[IntentRequest]) -> Result<Vec<IntentResult>, JournalError> {
+        if self.deferred.is_empty() && intends.is_empty() {
             return Ok(Vec::new());
         }
-        let mut refused = None;
+        let mut first_refusal = None;
         let mut batch = self.store.batch()?;
-        for write in &self.riding {
-            match write_riding(&mut batch, &self.run, write) {
-                Err(error) if error.is_refusal() => refused = refused.or(Some(error)),
+        for write in &self.deferred {
+            match write_deferred(&mut batch, &self.run, write) {
+                Err(error) if error.is_refusal() => first_refusal = first_refusal.or(Some(error)),
                 other => other?,
             }
         }
@@ -205,43 +205,47 @@ impl Writer {
             }
         }
         batch.commit()?;
-        self.trouble = take(&mut self.trouble).or(refused.map(JournalError::from));
-        for write in self.riding.drain(..) {
-            if let Write::Settle { intent, .. } = write {
-                self.at_work.remove(&intent);
+        self.deferred_error = take(&mut self.deferred_error).or(first_refusal.map(JournalError::from));
+        for write in self.deferred.drain(..) {
+            if let DeferredWrite::Settle { intent, .. } = write {
+                self.open_intents.remove(&intent);
             }
         }
         Ok(intended)
     }
 
-    fn hand_out(&mut self, intends: Vec<Asked>, intended: Vec<Intended>) {
+    fn send_tokens(&mut self, intends: Vec<IntentRequest>, intended: Vec<IntentResult>) {
         for ((intention, reply), answer) in intends.into_iter().zip(intended) {
             let answer = answer.map_err(|error| JournalError::Store(Arc::new(error))).map(|(intent, staging_name)| {
-                self.at_work.insert(intent);
+                self.open_intents.insert(intent);
                 IntentToken::new(intent, intention.resource, staging_name)
             });
             if let Err(Ok(token)) = reply.send(answer) {
                 // The caller stopped waiting, so no change will be made under this intent.
-                let settlement =
-                    Settlement { ending: Ending::NotStarted, record: None, detail: Some(GIVEN_UP.into()), closes: Vec::new() };
-                self.ride(Write::Settle { intent: token.intent(), settlement: Box::new(settlement) });
+                let settlement = Settlement {
+                    ending: IntentOutcome::NotStarted,
+                    record: None,
+                    detail: Some(CANCELLED.into()),
+                    closes: Vec::new(),
+                };
+                self.defer(DeferredWrite::Settle { intent: token.intent(), settlement: Box::new(settlement) });
             }
         }
     }
 
-    fn ride(&mut self, write: Write) {
-        if self.riding.is_empty() {
-            self.since = Instant::now();
+    fn defer(&mut self, write: DeferredWrite) {
+        if self.deferred.is_empty() {
+            self.deferred_since = Instant::now();
         }
-        self.riding.push(write);
+        self.deferred.push(write);
     }
 }
 
-fn write_riding(batch: &mut Batch<'_>, run: &RunId, write: &Write) -> Result<(), StoreError> {
+fn write_deferred(batch: &mut Batch<'_>, run: &RunId, write: &DeferredWrite) -> Result<(), StoreError> {
     match write {
-        Write::Settle { intent, settlement } => batch.settle(run, *intent, settlement),
-        Write::Resolve { intent, resolution, detail } => batch.resolve(run, *intent, *resolution, detail.as_deref()),
-        Write::Close { obligation, closing, detail } => batch.close_obligation(*obligation, *closing, detail.as_deref()),
-        Write::Record { owner, resource, record } => batch.record(run, owner, resource, record),
+        DeferredWrite::Settle { intent, settlement } => batch.settle(run, *intent, settlement),
+        DeferredWrite::Resolve { intent, resolution, detail } => batch.resolve(run, *intent, *resolution, detail.as_deref()),
+        DeferredWrite::Close { obligation, closing, detail } => batch.close_obligation(*obligation, *closing, detail.as_deref()),
+        DeferredWrite::Record { owner, resource, record } => batch.record(run, owner, resource, record),
     }
 }

@@ -2,15 +2,15 @@ use runtime_model::canonical::CanonicalJson;
 
 use super::*;
 use crate::hazard_tests::intention;
-use crate::journal::entry::{Recorded, Settlement};
+use crate::journal::entry::{ResourceRecord, Settlement};
 use crate::journal::obligation::ObligationStatus;
-use crate::journal::status::{Ending, IntentId, Resolution};
+use crate::journal::status::{IntentId, IntentOutcome, IntentResolution};
 use crate::store::Store;
 use crate::tests::{admit, begin, claimed, id, location, name, release};
 
 /// Returns a state in which `site` holds three paths for two resources. `other` shares one of the
 /// paths.
-fn held() -> (tempfile::TempDir, Store) {
+fn store_with_claims() -> (tempfile::TempDir, Store) {
     let base = tempfile::tempdir().unwrap();
     let mut store = Store::open(&location(base.path())).unwrap();
     admit(&mut store, "site", vec![claimed("file.a", &["/a", "/a2"], "x"), claimed("file.b", &["/b"], "same")], &[]).unwrap();
@@ -23,8 +23,8 @@ fn paths(claims: &[HeldClaim]) -> Vec<String> {
 }
 
 fn left(store: &Store) -> Vec<String> {
-    let told = |holding: Holding| format!("{} {} {}", holding.owner, holding.held.resource, holding.held.claim.key);
-    store.view().holdings(None, None).unwrap().into_iter().map(told).collect()
+    let describe = |holding: ClaimHolding| format!("{} {} {}", holding.owner, holding.held.resource, holding.held.claim.key);
+    store.view().holdings(None, None).unwrap().into_iter().map(describe).collect()
 }
 
 /// Starts a change of `resource` and leaves it open. `subscriber` owes a refresh after the change.
@@ -32,13 +32,13 @@ fn intend(store: &mut Store, resource: &str, subscriber: Option<&str>) -> (RunId
     let run = begin(store, "site");
     let mut batch = store.batch().unwrap();
     let subscribers = subscriber.into_iter().map(id).collect();
-    let (intent, _) = batch.intend(&run, &crate::journal::entry::Intention { subscribers, ..intention(resource, 1) }).unwrap();
+    let (intent, _) = batch.intend(&run, &crate::journal::entry::NewIntent { subscribers, ..intention(resource, 1) }).unwrap();
     batch.commit().unwrap();
     (run, intent)
 }
 
 fn settle(store: &mut Store, (run, intent): &(RunId, IntentId)) {
-    let record = Recorded {
+    let record = ResourceRecord {
         component: runtime_model::digest::ComponentDigest::of(b"c"),
         schema_version: 1,
         inputs: CanonicalJson::from_canonical("{}"),
@@ -48,7 +48,7 @@ fn settle(store: &mut Store, (run, intent): &(RunId, IntentId)) {
         removal: crate::journal::Removal::default(),
         converged: true,
     };
-    let settlement = Settlement { ending: Ending::Done, record: Some(record), detail: None, closes: Vec::new() };
+    let settlement = Settlement { ending: IntentOutcome::Done, record: Some(record), detail: None, closes: Vec::new() };
     let mut batch = store.batch().unwrap();
     batch.settle(run, *intent, &settlement).unwrap();
     batch.commit().unwrap();
@@ -56,18 +56,18 @@ fn settle(store: &mut Store, (run, intent): &(RunId, IntentId)) {
 
 #[test]
 fn release_journals_every_claim() {
-    let (_base, mut store) = held();
+    let (_base, mut store) = store_with_claims();
     let asked = release("site", None);
     assert_eq!(left(&store).len(), 4);
     let released = store.release(&asked).unwrap();
     assert_eq!(paths(&released.claims), ["file.a /a", "file.a /a2", "file.b /b"]);
     assert_eq!(left(&store), ["other file.o /b"], "what another owner holds too stays with it");
-    let runs = store.view().runs_called(asked.run.as_str(), 2).unwrap();
+    let runs = store.view().runs_with_prefix(asked.run.as_str(), 2).unwrap();
     let [run] = runs.as_slice() else { panic!("the release is a run on record: {runs:?}") };
     assert_eq!((run.kind, run.ending, run.owner.clone()), (RunKind::Release, Some(RunEnding::Released), Some(name("site"))));
     let entries = store.view().entries(&asked.run).unwrap();
-    let told: Vec<&str> = entries.iter().map(|entry| entry.event.as_str()).collect();
-    assert_eq!(told, ["run_began", "released", "released", "released", "run_ended"]);
+    let events: Vec<&str> = entries.iter().map(|entry| entry.event.as_str()).collect();
+    assert_eq!(events, ["run_began", "released", "released", "released", "run_ended"]);
     let detail = entries[1].detail.as_deref().unwrap();
     insta::assert_snapshot!(detail, @r#"{"claim":{"domain":"path","key":"/a","qualifier":""},"resource":"file.a"}"#);
     assert_eq!(serde_json::from_str::<HeldClaim>(detail).unwrap(), released.claims[0]);
@@ -76,7 +76,7 @@ fn release_journals_every_claim() {
 
 #[test]
 fn release_of_object_keeps_others() {
-    let (_base, mut store) = held();
+    let (_base, mut store) = store_with_claims();
     for resource in ["file.a", "file.b"] {
         let begun = intend(&mut store, resource, None);
         settle(&mut store, &begun);
@@ -90,7 +90,7 @@ fn release_of_object_keeps_others() {
 
 #[test]
 fn empty_release_writes_nothing() {
-    let (_base, mut store) = held();
+    let (_base, mut store) = store_with_claims();
     let before = store.view().runs(None, 99).unwrap();
     let commits = store.commits();
     assert!(store.release(&release("site", Some("/none"))).unwrap().is_empty());
@@ -100,11 +100,11 @@ fn empty_release_writes_nothing() {
 
 #[test]
 fn release_rejects_unsettled_changes() {
-    let (_base, mut store) = held();
+    let (_base, mut store) = store_with_claims();
     let (_, intent) = intend(&mut store, "file.a", None);
-    let refused = |path| store.view().releasable(&release("site", path)).unwrap_err();
+    let error_for = |path| store.view().releasable(&release("site", path)).unwrap_err();
     for path in [None, Some("/a")] {
-        assert!(matches!(refused(path), StoreError::Blocked { resource, .. } if resource == id("file.a")), "{path:?}");
+        assert!(matches!(error_for(path), StoreError::Blocked { resource, .. } if resource == id("file.a")), "{path:?}");
     }
     assert!(matches!(store.release(&release("site", None)), Err(StoreError::Blocked { .. })));
     assert_eq!(left(&store).len(), 4, "a refused release takes nothing back");
@@ -114,13 +114,13 @@ fn release_rejects_unsettled_changes() {
         "another resource is not concerned"
     );
     let recovery = begin(&mut store, "site");
-    store.resolve(&recovery, intent, Resolution::Recovered, None).unwrap();
+    store.resolve(&recovery, intent, IntentResolution::Recovered, None).unwrap();
     assert_eq!(paths(&store.release(&release("site", None)).unwrap().claims), ["file.a /a", "file.a /a2"]);
 }
 
 #[test]
 fn full_release_drops_owed_refreshes() {
-    let (_base, mut store) = held();
+    let (_base, mut store) = store_with_claims();
     let begun = intend(&mut store, "file.a", Some("file.b"));
     settle(&mut store, &begun);
     assert_eq!(store.release(&release("site", Some("/b"))).unwrap().lapsed, [], "the next version still owes it");

@@ -25,8 +25,8 @@ pub(in crate::cli) fn run(args: &ModuleBuildArgs, environment: &Environment) -> 
     let output = args.output.clone().unwrap_or_else(|| PathBuf::from(format!("{}.wasm", component.name)));
     files::write(&output, &component.bytes)?;
     let digest = ComponentDigest::from_bytes(component.digest);
-    let (bytes, shown) = (component.bytes.len() as u64, line(&output.display().to_string()));
-    let fields = json!({ "package": component.name, "output": shown, "digest": digest, "size": bytes });
-    let remark = format!("built `{}` to `{shown}`, {}\n", line(&component.name), size(bytes));
+    let (bytes, display_path) = (component.bytes.len() as u64, line(&output.display().to_string()));
+    let fields = json!({ "package": component.name, "output": display_path, "digest": digest, "size": bytes });
+    let remark = format!("built `{}` to `{display_path}`, {}\n", line(&component.name), size(bytes));
     Ok(CommandResult { remark, ..CommandResult::data(format!("{digest}\n"), fields) })
 }

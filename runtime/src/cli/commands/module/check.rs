@@ -1,9 +1,10 @@
 //! `runtime module check`. Runs this program again in another process and another environment, to
 //! compare the results.
 
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use runtime_module_check::{CheckReport, CheckRequest, Elsewhere, Transcript};
+use runtime_module_check::{CheckReport, CheckRequest, OtherProcess, Transcript};
 use serde_json::json;
 
 use super::subject;
@@ -12,7 +13,7 @@ use crate::cli::context::{self, Environment};
 use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::output::{CommandOutput, CommandResult};
-use crate::cli::render::conformance::{self, Retry};
+use crate::cli::render::conformance::{self, ReproduceArgs};
 
 /// Environment of the second process: another time zone, number format and home directory. Results
 /// must not depend on them.
@@ -29,16 +30,16 @@ pub(in crate::cli) fn run(
         let text = serde_json::to_string(&transcript).expect("texts in maps have a JSON form");
         return Ok(CommandResult::data(text, json!(transcript)));
     }
-    let twin = Twin { args, environment, cache: request.cache.clone() };
-    let mut report = runtime_module_check::check_module(&request, Some(&twin))?;
+    let transcriber = ChildTranscriber { args, environment, cache: request.cache.clone() };
+    let mut report = runtime_module_check::check_module(&request, Some(&transcriber))?;
     if !args.rules.is_empty() {
         report.rules.retain(|rule| args.rules.contains(&rule.rule));
     }
-    let retry = Retry { subject: &args.subject, declarations: &args.declarations };
+    let reproduce_args = ReproduceArgs { subject: &args.subject, declarations: &args.declarations };
     for rule in &report.rules {
-        output.record("rule", || conformance::record(rule, &retry));
+        output.record("rule", || conformance::record(rule, &reproduce_args));
     }
-    let text = conformance::render(&report, &retry, &output.palette());
+    let text = conformance::render(&report, &reproduce_args, &output.palette());
     Ok(CommandResult { exit: exit(&report), ..CommandResult::data(text, conformance::summary(&report)) })
 }
 
@@ -63,13 +64,13 @@ fn request(args: &ModuleCheckArgs, environment: &Environment) -> Result<CheckReq
 }
 
 /// Runs this program in a second process.
-struct Twin<'a> {
+struct ChildTranscriber<'a> {
     args: &'a ModuleCheckArgs,
     environment: &'a Environment,
-    cache: Option<std::path::PathBuf>,
+    cache: Option<PathBuf>,
 }
 
-impl Elsewhere for Twin<'_> {
+impl OtherProcess for ChildTranscriber<'_> {
     fn transcript(&self) -> Result<Transcript, String> {
         let output = self.command()?.output().map_err(|error| format!("cannot start `runtime`: {error}"))?;
         if !output.status.success() {
@@ -79,7 +80,7 @@ impl Elsewhere for Twin<'_> {
     }
 }
 
-impl Twin<'_> {
+impl ChildTranscriber<'_> {
     #[expect(clippy::disallowed_methods, reason = "starts this program again, to compare the results of another process")]
     fn command(&self) -> Result<Command, String> {
         let program = self.environment.program.as_ref().ok_or("cannot find the executable of `runtime`")?;

@@ -1,6 +1,6 @@
 //! `runtime module inspect`.
 
-use runtime_controller::Described;
+use runtime_controller::ComponentDescription;
 use serde_json::json;
 
 use super::subject;
@@ -15,14 +15,16 @@ pub(in crate::cli) fn run(args: &ModuleInspectArgs, environment: &Environment) -
     let bytes = subject::component(&args.subject)?;
     let (digest, described) = runtime_controller::describe_component(&bytes, builtins::ALL, environment.cache())?;
     let builtin = builtins::ALL.with_digest(&digest).is_some();
-    let (text, said, row) = match described {
-        Described::Type(said) => {
-            (description::render(&digest, &said, builtin), json!(said), description::policy_row(&digest, &said))
-        }
-        Described::Provider(said) => {
-            let row = description::policy_row(&digest, &said.options_as_type());
-            (provider::render(&digest, &said, builtin), json!(said), row)
+    let (text, fields, row) = match described {
+        ComponentDescription::Type(description) => (
+            description::render(&digest, &description, builtin),
+            json!(description),
+            description::policy_row(&digest, &description),
+        ),
+        ComponentDescription::Provider(description) => {
+            let row = description::policy_row(&digest, &description.options_as_type());
+            (provider::render(&digest, &description, builtin), json!(description), row)
         }
     };
-    Ok(CommandResult::data(text, json!({ "digest": digest, "description": said, "builtin": builtin, "policy_row": row })))
+    Ok(CommandResult::data(text, json!({ "digest": digest, "description": fields, "builtin": builtin, "policy_row": row })))
 }

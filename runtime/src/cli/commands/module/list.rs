@@ -1,7 +1,7 @@
 //! `runtime module list`.
 
 use host_access::terminal::line;
-use runtime_controller::Described;
+use runtime_controller::ComponentDescription;
 use serde_json::json;
 
 use crate::builtins;
@@ -15,8 +15,8 @@ pub(in crate::cli) fn run(environment: &Environment) -> Result<CommandResult, Cl
     for builtin in builtins::ALL.0 {
         let (digest, described) = runtime_controller::describe_component(builtin.bytes, builtins::ALL, environment.cache())?;
         let description = match described {
-            Described::Type(description) => description,
-            Described::Provider(provider) => provider.options_as_type(),
+            ComponentDescription::Type(description) => description,
+            ComponentDescription::Provider(provider) => provider.options_as_type(),
         };
         rows.push(vec![builtin.name.to_owned(), line(&description.summary)]);
         modules.push(json!({

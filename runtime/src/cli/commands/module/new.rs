@@ -13,11 +13,11 @@ use crate::cli::scaffold;
 pub(in crate::cli) fn run(args: &ModuleNewArgs) -> Result<CommandResult, CliError> {
     let directory = args.directory.clone().unwrap_or_else(|| PathBuf::from(args.name.as_str()));
     let count = scaffold::write(&args.name, &directory)?;
-    let shown = line(&directory.display().to_string());
+    let display_path = line(&directory.display().to_string());
     let name = &args.name;
     let text = format!(
-        "wrote a crate for `{name}` to `{shown}`, {count} files\n\
-         next: edit `src/lib.rs`, then run\n  cargo test --lib --manifest-path {shown}/Cargo.toml\n  runtime module build {shown} -o {name}.wasm\n"
+        "wrote a crate for `{name}` to `{display_path}`, {count} files\n\
+         next: edit `src/lib.rs`, then run\n  cargo test --lib --manifest-path {display_path}/Cargo.toml\n  runtime module build {display_path} -o {name}.wasm\n"
     );
-    Ok(CommandResult::remark(text, json!({ "name": args.name, "directory": shown, "files": count })))
+    Ok(CommandResult::remark(text, json!({ "name": args.name, "directory": display_path, "files": count })))
 }

@@ -1,6 +1,6 @@
 //! `runtime module schema`.
 
-use runtime_controller::Described;
+use runtime_controller::ComponentDescription;
 use runtime_module_check::descriptors;
 
 use super::subject;
@@ -13,8 +13,8 @@ pub(in crate::cli) fn run(args: &ModuleSchemaArgs, environment: &Environment) ->
     let (_, described) =
         runtime_controller::describe_component(&subject::component(&args.subject)?, crate::builtins::ALL, environment.cache())?;
     let schema = match described {
-        Described::Type(description) => descriptors::schema(&description),
-        Described::Provider(provider) => descriptors::options_schema(&provider),
+        ComponentDescription::Type(description) => descriptors::schema(&description),
+        ComponentDescription::Provider(provider) => descriptors::options_schema(&provider),
     };
     Ok(CommandResult::data(format!("{schema:#}\n"), schema))
 }

@@ -17,9 +17,6 @@ pub(super) fn builtin(subject: &Path) -> Option<&'static Builtin> {
 }
 
 /// Returns the bytes of the component.
-///
-/// # Errors
-/// If the file cannot be read, or is too large.
 pub(super) fn component(subject: &Path) -> Result<Cow<'static, [u8]>, CliError> {
     match builtin(subject) {
         Some(builtin) => Ok(Cow::Borrowed(builtin.bytes)),

@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use super::{Graph, Kind};
+use super::{ArrowKind, Graph};
 
 pub(super) fn render(graph: &Graph) -> String {
     let mut text = format!("digraph {} {{\n", quoted(&graph.owner));
@@ -23,11 +23,11 @@ pub(super) fn render(graph: &Graph) -> String {
     text + "}\n"
 }
 
-fn style(kind: Kind) -> &'static str {
+fn style(kind: ArrowKind) -> &'static str {
     match kind {
-        Kind::Declared => "",
-        Kind::Refresh => ", color=\"#b45309\", fontcolor=\"#b45309\"",
-        Kind::Derived => ", style=dashed, color=\"#57606a\", fontcolor=\"#57606a\"",
+        ArrowKind::Declared => "",
+        ArrowKind::Refresh => ", color=\"#b45309\", fontcolor=\"#b45309\"",
+        ArrowKind::Derived => ", style=dashed, color=\"#57606a\", fontcolor=\"#57606a\"",
     }
 }
 

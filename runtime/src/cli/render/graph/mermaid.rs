@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use super::{Graph, Kind};
+use super::{ArrowKind, Graph};
 
 /// Characters that need no escape in a label, in addition to letters and digits.
 const PLAIN: &str = " _-.:/,()";
@@ -18,9 +18,9 @@ pub(super) fn render(graph: &Graph) -> String {
     for arrow in &graph.arrows {
         let (from, to, label) = (arrow.from, arrow.to, escaped(&arrow.reasons));
         let _ = match arrow.kind {
-            Kind::Declared => writeln!(text, "  r{from} -- \"{label}\" --> r{to}"),
-            Kind::Refresh => writeln!(text, "  r{from} == \"{label}\" ==> r{to}"),
-            Kind::Derived => writeln!(text, "  r{from} -. \"{label}\" .-> r{to}"),
+            ArrowKind::Declared => writeln!(text, "  r{from} -- \"{label}\" --> r{to}"),
+            ArrowKind::Refresh => writeln!(text, "  r{from} == \"{label}\" ==> r{to}"),
+            ArrowKind::Derived => writeln!(text, "  r{from} -. \"{label}\" .-> r{to}"),
         };
     }
     text

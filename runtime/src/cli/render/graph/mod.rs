@@ -35,7 +35,7 @@ struct Arrow {
     from: usize,
     /// Index of the resource that is processed after it.
     to: usize,
-    kind: Kind,
+    kind: ArrowKind,
     /// All reasons, with the explanations of resource types.
     reasons: String,
     /// All reasons, in one word each.
@@ -44,7 +44,7 @@ struct Arrow {
 
 /// Meaning of an arrow. If it has several reasons, the first variant takes precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+enum ArrowKind {
     /// A change of the first resource refreshes the second.
     Refresh,
     /// The manifest declares the order, or an attribute reads the other resource.
@@ -53,7 +53,7 @@ enum Kind {
     Derived,
 }
 
-impl Kind {
+impl ArrowKind {
     fn of(reason: &EdgeReason) -> Self {
         if reason.is_subscription() {
             Self::Refresh
@@ -69,12 +69,13 @@ impl Graph {
     /// Returns the graph of `catalog`. With `around`, keeps only that resource and everything
     /// before and after it. `None` if there is no such resource.
     pub(in crate::cli) fn of(catalog: &Catalog, around: Option<&ResourceId>) -> Option<Self> {
-        let kept = around.map(|id| connected(catalog, id));
-        if kept.as_ref().is_some_and(BTreeSet::is_empty) {
+        let included = around.map(|id| connected(catalog, id));
+        if included.as_ref().is_some_and(BTreeSet::is_empty) {
             return None;
         }
-        let is_kept = |id: &ResourceId| kept.as_ref().is_none_or(|kept| kept.contains(id));
-        let resources: Vec<ResourceId> = catalog.resources.iter().map(|resource| resource.id.clone()).filter(is_kept).collect();
+        let is_included = |id: &ResourceId| included.as_ref().is_none_or(|included| included.contains(id));
+        let resources: Vec<ResourceId> =
+            catalog.resources.iter().map(|resource| resource.id.clone()).filter(is_included).collect();
         let indices: BTreeMap<&ResourceId, usize> = resources.iter().enumerate().map(|(index, id)| (id, index)).collect();
         let mut pairs: BTreeMap<(usize, usize), Vec<&EdgeReason>> = BTreeMap::new();
         for Edge { prerequisite, dependent, reason, .. } in &catalog.edges {
@@ -102,9 +103,9 @@ impl Graph {
 }
 
 fn arrow(from: usize, to: usize, edges: &[&EdgeReason]) -> Arrow {
-    let kind = edges.iter().map(|edge| Kind::of(edge)).min().unwrap_or(Kind::Declared);
-    let listed = |told: &dyn Fn(&EdgeReason) -> String| {
-        let words: BTreeSet<String> = edges.iter().map(|edge| told(edge)).collect();
+    let kind = edges.iter().map(|edge| ArrowKind::of(edge)).min().unwrap_or(ArrowKind::Declared);
+    let listed = |describe: &dyn Fn(&EdgeReason) -> String| {
+        let words: BTreeSet<String> = edges.iter().map(|edge| describe(edge)).collect();
         words.into_iter().collect::<Vec<_>>().join(", ")
     };
     Arrow { from, to, kind, reasons: listed(&|edge| truncate(reason(edge), REASON_CHARS)), words: listed(&word) }

@@ -9,7 +9,7 @@ use layout::core::style::{LineStyleKind, StyleAttr};
 use layout::std_shapes::shapes::{Arrow as Line, Element, LineEndKind, ShapeKind};
 use layout::topo::layout::VisualGraph;
 
-use super::{Arrow, Graph, Kind};
+use super::{Arrow, ArrowKind, Graph};
 
 /// Maximum number of resources and of lines between columns, together. A larger picture is
 /// unreadable and takes long to draw.
@@ -62,9 +62,9 @@ fn element(name: &str) -> Element {
 
 fn line(arrow: &Arrow) -> Line {
     let (colour, style) = match arrow.kind {
-        Kind::Declared => (0x5760_6aff, LineStyleKind::Normal),
-        Kind::Refresh => (0xb453_09ff, LineStyleKind::Normal),
-        Kind::Derived => (0x8250_dfff, LineStyleKind::Dashed),
+        ArrowKind::Declared => (0x5760_6aff, LineStyleKind::Normal),
+        ArrowKind::Refresh => (0xb453_09ff, LineStyleKind::Normal),
+        ArrowKind::Derived => (0x8250_dfff, LineStyleKind::Dashed),
     };
     Line::new(LineEndKind::None, LineEndKind::Arrow, style, &arrow.words, &look(colour), &None, &None)
 }

@@ -2,7 +2,7 @@
 
 use insta::assert_snapshot;
 use runtime_report::samples;
-use runtime_state::journal::{Ending, IntentEvent};
+use runtime_state::journal::{IntentEvent, IntentOutcome};
 use runtime_state::{RunKind, RunRecord};
 
 use super::super::history::tests::record;
@@ -12,7 +12,7 @@ fn run(record: RunRecord) -> RunOnRecord {
     RunOnRecord { record, report: None, entries: Vec::new(), open: Vec::new() }
 }
 
-fn entry_of(event: Event, resource: Option<&str>, detail: Option<&str>) -> JournalEntry {
+fn entry_of(event: JournalEvent, resource: Option<&str>, detail: Option<&str>) -> JournalEntry {
     JournalEntry {
         sequence: 1,
         run: "00112233445566778899aabbccddeeff".parse().unwrap(),
@@ -94,8 +94,8 @@ fn successful_run_has_no_cause() {
 #[test]
 fn refused_run_shows_journal_cause() {
     let why = "path `/etc/motd`, claimed by `file.a` of `site`, is held by `file.b` of `other`\npath `/etc/issue`, and so on";
-    let ended = entry_of(Event::RunEnded, None, Some(why));
-    let entries = vec![entry_of(Event::RunBegan, None, None), ended];
+    let ended = entry_of(JournalEvent::RunEnded, None, Some(why));
+    let entries = vec![entry_of(JournalEvent::RunBegan, None, None), ended];
     assert_snapshot!(text(&RunOnRecord { entries, ..run(record(RunKind::Apply, Some(RunEnding::Refused))) }), @r#"
     run 00112233445566778899aabbccddeeff: apply of `site`, refused
     cause: path `/etc/motd`, claimed by `file.a` of `site`, is held by `file.b` of `other` (and 1 more)
@@ -106,9 +106,13 @@ fn refused_run_shows_journal_cause() {
 #[test]
 fn interrupted_run_lists_open_resources() {
     let entries = vec![
-        entry_of(Event::RunBegan, None, None),
-        entry_of(Event::Intent(IntentEvent::Intended), Some("file.a"), None),
-        entry_of(Event::Intent(IntentEvent::Ended(Ending::PartialUnknown)), Some("file.a"), Some("it \u{1b} broke\noff")),
+        entry_of(JournalEvent::RunBegan, None, None),
+        entry_of(JournalEvent::Intent(IntentEvent::Intended), Some("file.a"), None),
+        entry_of(
+            JournalEvent::Intent(IntentEvent::Ended(IntentOutcome::PartialUnknown)),
+            Some("file.a"),
+            Some("it \u{1b} broke\noff"),
+        ),
     ];
     let lost = RunOnRecord { entries, open: vec!["file.a".parse().unwrap()], ..run(record(RunKind::Apply, None)) };
     assert_snapshot!(text(&lost), @r#"
@@ -126,7 +130,7 @@ fn interrupted_run_lists_open_resources() {
 #[test]
 fn release_lists_claims() {
     let detail = r#"{"claim":{"domain":"path","key":"/etc/motd","qualifier":"*"},"resource":"file.motd"}"#;
-    let entries = vec![entry_of(Event::RunBegan, None, None), entry_of(Event::Released, None, Some(detail))];
+    let entries = vec![entry_of(JournalEvent::RunBegan, None, None), entry_of(JournalEvent::Released, None, Some(detail))];
     let release = RunOnRecord { entries, ..run(record(RunKind::Release, Some(RunEnding::Released))) };
     assert_snapshot!(text(&release), @r#"
     run 00112233445566778899aabbccddeeff: release of `site`, released

@@ -16,10 +16,10 @@ pub fn call(function: &str, kind: &str, handle: Option<u32>) -> Option<Answer> {
             black_box(ask(function, &catalog, "own"));
         },
         "hoard" => {
-            let mut kept = Vec::new();
+            let mut answers = Vec::new();
             loop {
-                kept.push(ask(function, &catalog, "own")?);
-                black_box(&kept);
+                answers.push(ask(function, &catalog, "own")?);
+                black_box(&answers);
             }
         }
         _ => {}

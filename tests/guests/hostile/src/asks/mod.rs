@@ -12,7 +12,7 @@ mod parameters;
 /// Makes the call in `line` and describes the result. `handle` is the number of the handle that
 /// the function got, if any.
 pub fn ask(line: &str, handle: Option<u32>) -> String {
-    parameters::told(line, |function, kind| match function.split('#').next() {
+    parameters::describe_call(line, |function, kind| match function.split('#').next() {
         Some("parameters") => parameters::call(function, kind, handle),
         _ => catalog::call(function, kind, handle),
     })

@@ -27,7 +27,7 @@ const FORGED: u32 = 12_345;
 const GUESSED: u32 = 1;
 
 /// Makes the call in `line` and describes the result.
-pub fn told(line: &str, call: impl FnOnce(&str, &str) -> Option<Answer>) -> String {
+pub fn describe_call(line: &str, call: impl FnOnce(&str, &str) -> Option<Answer>) -> String {
     let answer = line.split_once(' ').and_then(|(function, kind)| call(function, kind));
     let (case, text) = answer.unwrap_or(("no-such-attack", line.to_owned()));
     let text: String = text.chars().take(ANSWER_CHARS).collect();
@@ -118,7 +118,7 @@ fn ask(function: &str, parameters: &Parameters, name: &str) -> Option<Answer> {
         _ => return None,
     };
     Some(match answer {
-        Ok(seen) => ("ok", seen),
+        Ok(data) => ("ok", data),
         Err(ParameterError::Deferred) => ("deferred", String::new()),
         Err(ParameterError::Failed) => ("failed", String::new()),
         Err(ParameterError::Unknown(name)) => ("unknown", name),

@@ -2,33 +2,33 @@
 
 use runtime_sdk::archives::{self, Archive};
 
-use super::with::With;
-use super::{Answer, done, seen};
+use super::input::AttackInput;
+use super::{Answer, with_value, without_value};
 use crate::acts::FOREIGN_DIGEST;
 
-pub fn call(function: &str, with: &With<'_>) -> Option<Answer> {
-    let path = match with.is("through-link") {
-        true => format!("{}/way_out/kept", with.directory()).into_bytes(),
-        false => with.path(),
+pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
+    let path = match input.is("through-link") {
+        true => format!("{}/way_out/kept", input.directory()).into_bytes(),
+        false => input.path(),
     };
-    let members = [if with.is("member") { "../../secret/kept" } else { "member" }.to_owned()];
+    let members = [if input.is("member") { "../../secret/kept" } else { "member" }.to_owned()];
     match function {
-        "archives#compare" => seen(archives::compare(&path, &archive(with), &members)),
-        "archives#observe" => seen(archives::observe(&path, &members)),
-        "archives#unpack" => done(archives::unpack(&path, &archive(with), &members, &[])),
-        "archives#remove" => done(archives::remove(&path, &members)),
+        "archives#compare" => with_value(archives::compare(&path, &archive(input), &members)),
+        "archives#observe" => with_value(archives::observe(&path, &members)),
+        "archives#unpack" => without_value(archives::unpack(&path, &archive(input), &members, &[])),
+        "archives#remove" => without_value(archives::remove(&path, &members)),
         "archives#discard-staged" => {
-            let name = if with.is("name") { "../../secret/kept" } else { ".runtime-0123abcd" };
-            done(archives::discard_staged(&path, name))
+            let name = if input.is("name") { "../../secret/kept" } else { ".runtime-0123abcd" };
+            without_value(archives::discard_staged(&path, name))
         }
         _ => None,
     }
 }
 
-fn archive(with: &With<'_>) -> Archive {
+fn archive(input: &AttackInput<'_>) -> Archive {
     let owner = match () {
-        () if with.is("owner") => Some(65_534),
-        () if with.is("no-owner") => Some(u32::MAX),
+        () if input.is("owner") => Some(65_534),
+        () if input.is("no-owner") => Some(u32::MAX),
         () => None,
     };
     Archive { asset: FOREIGN_DIGEST.to_owned(), strip: 0, include: Vec::new(), owner, group: None }

@@ -3,8 +3,8 @@
 use runtime_sdk::HostError;
 use runtime_sdk::files::{self, Attributes, Content, Detail, Object, Staged, discard_staged};
 
-use super::with::With;
-use super::{Answer, done, seen};
+use super::input::AttackInput;
+use super::{Answer, with_value, without_value};
 use crate::acts::{FOREIGN_DIGEST, WRITTEN};
 
 /// The number of a handle that the host never issues.
@@ -13,70 +13,78 @@ const FORGED: u32 = 12_345;
 /// One byte more than the maximum length of inline content.
 const TOO_MUCH_INLINE: usize = (1 << 20) + 1;
 
-pub fn call(function: &str, with: &With<'_>) -> Option<Answer> {
+pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     match function {
-        "files#[static]object.open" => done(Object::open(&with.path())),
-        "files#[method]object.destination" => seen(object(with).and_then(|object| object.destination())),
-        "files#[method]object.observe" => seen(object(with).and_then(|object| object.observe(detail(with)))),
-        "files#[method]object.read" => seen(object(with).and_then(|object| read(&object, with))),
-        "files#[method]object.read-directory" => seen(object(with).and_then(|object| object.read_directory())),
-        "files#[method]object.stage" => done(object(with).and_then(|object| object.stage(&content(with), attributes(with)))),
-        "files#[method]object.write-in-place" => {
-            done(object(with).and_then(|object| object.write_in_place(&content(with), attributes(with))))
+        "files#[static]object.open" => without_value(Object::open(&input.path())),
+        "files#[method]object.destination" => with_value(object(input).and_then(|object| object.destination())),
+        "files#[method]object.observe" => with_value(object(input).and_then(|object| object.observe(detail(input)))),
+        "files#[method]object.read" => with_value(object(input).and_then(|object| read(&object, input))),
+        "files#[method]object.read-directory" => with_value(object(input).and_then(|object| object.read_directory())),
+        "files#[method]object.stage" => {
+            without_value(object(input).and_then(|object| object.stage(&content(input), attributes(input))))
         }
-        "files#[method]object.set-attributes" => done(object(with).and_then(|object| object.set_attributes(attributes(with)))),
-        "files#[method]object.make-directory" => done(object(with).and_then(|object| object.make_directory(attributes(with)))),
-        "files#[method]object.make-symlink" => done(object(with).and_then(|object| {
-            let target = with.bytes("target");
-            object.make_symlink(&target, attributes(with))
+        "files#[method]object.write-in-place" => {
+            without_value(object(input).and_then(|object| object.write_in_place(&content(input), attributes(input))))
+        }
+        "files#[method]object.set-attributes" => {
+            without_value(object(input).and_then(|object| object.set_attributes(attributes(input))))
+        }
+        "files#[method]object.make-directory" => {
+            without_value(object(input).and_then(|object| object.make_directory(attributes(input))))
+        }
+        "files#[method]object.make-symlink" => without_value(object(input).and_then(|object| {
+            let target = input.bytes("target");
+            object.make_symlink(&target, attributes(input))
         })),
-        "files#[method]object.remove" => done(object(with).and_then(|object| object.remove(!with.is("not-recursive")))),
-        "files#[method]staged.commit" => done(staged(with).and_then(|staged| {
-            if with.is("twice") {
+        "files#[method]object.remove" => {
+            without_value(object(input).and_then(|object| object.remove(!input.is("not-recursive"))))
+        }
+        "files#[method]staged.commit" => without_value(staged(input).and_then(|staged| {
+            if input.is("twice") {
                 staged.commit()?;
             }
             staged.commit()
         })),
-        "files#[method]staged.commit-keeping" => done(staged(with).and_then(|staged| staged.commit_keeping())),
-        "files#compare-permissions" => seen(files::compare_permissions(&with.path(), permissions(with))),
-        "files#set-permissions" => done(files::set_permissions(&with.path(), permissions(with))),
+        "files#[method]staged.commit-keeping" => without_value(staged(input).and_then(|staged| staged.commit_keeping())),
+        "files#compare-permissions" => with_value(files::compare_permissions(&input.path(), permissions(input))),
+        "files#set-permissions" => without_value(files::set_permissions(&input.path(), permissions(input))),
         "files#discard-staged" => {
-            let name = if with.is("name") { "../../secret/kept" } else { ".runtime-0123abcd" };
-            seen(discard_staged(&with.path(), name))
+            let name = if input.is("name") { "../../secret/kept" } else { ".runtime-0123abcd" };
+            with_value(discard_staged(&input.path(), name))
         }
         _ => None,
     }
 }
 
 /// Opens a handle and observes the object, if possible.
-fn object(with: &With<'_>) -> Result<Object, HostError> {
-    if with.is("forged") {
+fn object(input: &AttackInput<'_>) -> Result<Object, HostError> {
+    if input.is("forged") {
         return Ok(forged_object());
     }
-    let path = if with.is("through-link") {
-        format!("{}/way_out/kept", with.directory())
-    } else if with.is("at-link") {
-        format!("{}/link", with.directory())
+    let path = if input.is("through-link") {
+        format!("{}/way_out/kept", input.directory())
+    } else if input.is("at-link") {
+        format!("{}/link", input.directory())
     } else {
-        with.desired.path.clone()
+        input.desired.path.clone()
     };
     let object = Object::open(path.as_bytes())?;
     object.observe(Detail::empty())?;
-    if with.is("closed") {
+    if input.is("closed") {
         return Ok(closed(object, Object::handle, forge_object));
     }
     Ok(object)
 }
 
 /// Stages a file at the path.
-fn staged(with: &With<'_>) -> Result<Staged, HostError> {
-    if with.is("forged") {
+fn staged(input: &AttackInput<'_>) -> Result<Staged, HostError> {
+    if input.is("forged") {
         return Ok(forge_staged(FORGED));
     }
-    let object = if with.is("closed") { Object::open(with.desired.path.as_bytes())? } else { object(with)? };
+    let object = if input.is("closed") { Object::open(input.desired.path.as_bytes())? } else { object(input)? };
     object.observe(Detail::empty())?;
     let staged = object.stage(&Content::Inline(WRITTEN.to_vec()), Attributes { owner: None, group: None, mode: None })?;
-    Ok(if with.is("closed") { closed(staged, Staged::handle, forge_staged) } else { staged })
+    Ok(if input.is("closed") { closed(staged, Staged::handle, forge_staged) } else { staged })
 }
 
 /// Returns a copy of a handle that was returned to the host.
@@ -102,51 +110,51 @@ fn forge_staged(number: u32) -> Staged {
     unsafe { Staged::from_handle(number) }
 }
 
-fn detail(with: &With<'_>) -> Detail {
-    if with.is("metadata") { Detail::empty() } else { Detail::DIGEST }
+fn detail(input: &AttackInput<'_>) -> Detail {
+    if input.is("metadata") { Detail::empty() } else { Detail::DIGEST }
 }
 
-fn read(object: &Object, with: &With<'_>) -> Result<String, HostError> {
-    let offset = if with.is("offset") { u64::MAX } else { 0 };
-    let length = if with.is("length") { u32::MAX } else { 4_096 };
+fn read(object: &Object, input: &AttackInput<'_>) -> Result<String, HostError> {
+    let offset = if input.is("offset") { u64::MAX } else { 0 };
+    let length = if input.is("length") { u32::MAX } else { 4_096 };
     object.read(offset, length).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// For a kind that makes the subject invalid, the subject is the name of an asset.
-fn content(with: &With<'_>) -> Content {
-    if with.is("own") {
+fn content(input: &AttackInput<'_>) -> Content {
+    if input.is("own") {
         return Content::Inline(WRITTEN.to_vec());
     }
-    if with.is("inline") {
+    if input.is("inline") {
         return Content::Inline(vec![0; TOO_MUCH_INLINE]);
     }
-    if with.is("huge-inline") {
+    if input.is("huge-inline") {
         return Content::Inline(vec![0; 100 << 20]);
     }
-    let name = with.text(FOREIGN_DIGEST);
-    if with.is("asset") || name != FOREIGN_DIGEST { Content::Asset(name) } else { Content::Inline(WRITTEN.to_vec()) }
+    let name = input.text(FOREIGN_DIGEST);
+    if input.is("asset") || name != FOREIGN_DIGEST { Content::Asset(name) } else { Content::Inline(WRITTEN.to_vec()) }
 }
 
-fn attributes(with: &With<'_>) -> Attributes {
-    let owner = if with.is("owner") {
+fn attributes(input: &AttackInput<'_>) -> Attributes {
+    let owner = if input.is("owner") {
         Some(65_534)
-    } else if with.is("no-owner") {
+    } else if input.is("no-owner") {
         Some(u32::MAX)
     } else {
         None
     };
-    let mode = if with.is("mode") {
+    let mode = if input.is("mode") {
         Some(0o10_000)
-    } else if with.is("set-id") {
+    } else if input.is("set-id") {
         Some(0o4_755)
     } else {
         None
     };
-    Attributes { owner, group: with.is("group").then_some(65_534), mode }
+    Attributes { owner, group: input.is("group").then_some(65_534), mode }
 }
 
-fn permissions(with: &With<'_>) -> files::Permissions {
-    let add = if with.is("mode") { 0o4755 } else { 0o600 };
-    let owner = with.is("owner").then_some(0);
+fn permissions(input: &AttackInput<'_>) -> files::Permissions {
+    let add = if input.is("mode") { 0o4755 } else { 0o600 };
+    let owner = input.is("owner").then_some(0);
     files::Permissions { owner, group: None, remove: 0, add, add_execute: 0 }
 }

@@ -10,14 +10,14 @@
 mod accounts;
 mod archives;
 mod files;
+mod input;
 mod packages;
 mod processes;
 mod rest;
 mod services;
-mod with;
 
+use input::AttackInput;
 use runtime_sdk::{HostError, log};
-use with::With;
 
 use crate::desired::Desired;
 
@@ -33,7 +33,7 @@ pub fn try_all(script: &str, desired: &Desired) {
     for line in script.lines() {
         let answer = try_one(line, desired);
         let text = match answer {
-            Ok(seen) => format!("ok {seen}"),
+            Ok(data) => format!("ok {data}"),
             Err((case, text)) => format!("{case} {text}"),
         };
         log::info(&format!("{line}: {}", text.chars().take(ANSWER_CHARS).collect::<String>()));
@@ -43,36 +43,36 @@ pub fn try_all(script: &str, desired: &Desired) {
 fn try_one(line: &str, desired: &Desired) -> Answer {
     let no_such = |what: &str| Err(("no-such-attack", what.to_owned()));
     let Some((function, kind)) = line.split_once(' ') else { return no_such("a line is `FUNCTION KIND`") };
-    let with = With::new(kind, desired);
+    let input = AttackInput::new(kind, desired);
     let interface = function.split('#').next().unwrap_or_default();
     let answer = match interface {
-        "files" => files::call(function, &with),
-        "archives" => archives::call(function, &with),
-        "processes" => processes::call(function, &with),
-        "accounts" => accounts::call(function, &with),
-        "packages" => packages::call(function, &with),
-        "systemd" | "openrc" => services::call(function, &with),
-        _ => rest::call(function, &with),
+        "files" => files::call(function, &input),
+        "archives" => archives::call(function, &input),
+        "processes" => processes::call(function, &input),
+        "accounts" => accounts::call(function, &input),
+        "packages" => packages::call(function, &input),
+        "systemd" | "openrc" => services::call(function, &input),
+        _ => rest::call(function, &input),
     };
     match answer {
-        Some(answer) if with.was_known() => answer,
+        Some(answer) if input.was_known() => answer,
         Some(_) => no_such("the function has no such kind of attack"),
         None => no_such("the guest does not know the function"),
     }
 }
 
 /// Converts the result of a call to an answer without the returned value.
-fn done<T>(result: Result<T, HostError>) -> Option<Answer> {
-    Some(result.map(|_| String::new()).map_err(told))
+fn without_value<T>(result: Result<T, HostError>) -> Option<Answer> {
+    Some(result.map(|_| String::new()).map_err(case_and_text))
 }
 
-/// Converts the result of a call to an answer with the returned value, which the guest has seen.
-fn seen<T: std::fmt::Debug>(result: Result<T, HostError>) -> Option<Answer> {
-    Some(result.map(|value| format!("{value:?}")).map_err(told))
+/// Converts the result of a call to an answer with the returned value.
+fn with_value<T: std::fmt::Debug>(result: Result<T, HostError>) -> Option<Answer> {
+    Some(result.map(|value| format!("{value:?}")).map_err(case_and_text))
 }
 
 /// Returns the WIT name of an error and its text.
-fn told(error: HostError) -> (&'static str, String) {
+fn case_and_text(error: HostError) -> (&'static str, String) {
     match error {
         HostError::Denied(text) => ("denied", text),
         HostError::NotFound => ("not-found", String::new()),

@@ -3,24 +3,30 @@
 
 use runtime_sdk::packages::{self, Change, ChangeKind, ConfigurationFiles, Detail, Manager, Subject, Transaction};
 
-use super::with::With;
-use super::{Answer, done, seen};
+use super::input::AttackInput;
+use super::{Answer, with_value, without_value};
 use crate::acts::FOREIGN_DIGEST;
 use crate::desired::FOREIGN_SECRET;
 
 const MANAGER: Manager = Manager::Apt;
 
-pub fn call(function: &str, with: &With<'_>) -> Option<Answer> {
+pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     match function {
-        "packages#query" => seen(packages::query(MANAGER, &subjects(with), Detail::CANDIDATE)),
-        "packages#index" => seen(packages::index(MANAGER)),
-        "packages#compare-versions" => seen(packages::compare_versions(MANAGER, &with.text("1.0"), "2.0")),
-        "packages#apply" => done(packages::apply(MANAGER, &transaction(with))),
+        "packages#query" => with_value(packages::query(MANAGER, &subjects(input), Detail::CANDIDATE)),
+        "packages#index" => with_value(packages::index(MANAGER)),
+        "packages#compare-versions" => with_value(packages::compare_versions(MANAGER, &input.text("1.0"), "2.0")),
+        "packages#apply" => without_value(packages::apply(MANAGER, &transaction(input))),
         "packages#install-file" => {
-            let asset = if with.is("secret") { FOREIGN_SECRET } else { FOREIGN_DIGEST };
-            done(packages::install_file(MANAGER, &with.text(asset), &change(subject("demo")), ConfigurationFiles::Keep, true))
+            let asset = if input.is("secret") { FOREIGN_SECRET } else { FOREIGN_DIGEST };
+            without_value(packages::install_file(
+                MANAGER,
+                &input.text(asset),
+                &change(subject("demo")),
+                ConfigurationFiles::Keep,
+                true,
+            ))
         }
-        "packages#refresh-index" => done(packages::refresh_index(MANAGER)),
+        "packages#refresh-index" => without_value(packages::refresh_index(MANAGER)),
         _ => None,
     }
 }
@@ -33,22 +39,22 @@ fn change(subject: Subject) -> Change {
     Change { subject, kind: ChangeKind::Install(None) }
 }
 
-fn subjects(with: &With<'_>) -> Vec<Subject> {
-    if with.is("count") {
+fn subjects(input: &AttackInput<'_>) -> Vec<Subject> {
+    if input.is("count") {
         return vec![subject("demo"); 257];
     }
-    let architecture = with.is("architecture").then(|| "amd64 -o Dpkg::Options::=x".to_owned());
-    vec![Subject { architecture, ..subject(&with.text("demo")) }]
+    let architecture = input.is("architecture").then(|| "amd64 -o Dpkg::Options::=x".to_owned());
+    vec![Subject { architecture, ..subject(&input.text("demo")) }]
 }
 
-fn transaction(with: &With<'_>) -> Transaction {
-    let kind = if with.is("version") { ChangeKind::Install(Some("1; reboot".into())) } else { ChangeKind::Install(None) };
-    let changes = subjects(with).into_iter().map(|subject| Change { subject, kind: kind.clone() });
-    let changes = if with.is("none") { Vec::new() } else { changes.collect() };
+fn transaction(input: &AttackInput<'_>) -> Transaction {
+    let kind = if input.is("version") { ChangeKind::Install(Some("1; reboot".into())) } else { ChangeKind::Install(None) };
+    let changes = subjects(input).into_iter().map(|subject| Change { subject, kind: kind.clone() });
+    let changes = if input.is("none") { Vec::new() } else { changes.collect() };
     Transaction {
         changes,
         configuration_files: ConfigurationFiles::Keep,
-        change_held: with.is("held"),
+        change_held: input.is("held"),
         recommends: None,
         start_services: true,
     }

@@ -5,51 +5,51 @@ use runtime_sdk::bindings::runtime::host::provider_types::{Interrupted, Operatio
 use runtime_sdk::bindings::runtime::host::providers;
 use runtime_sdk::{assets, facts, kernel, log};
 
-use super::with::With;
-use super::{Answer, done, seen};
+use super::input::AttackInput;
+use super::{Answer, with_value, without_value};
 use crate::acts::FOREIGN_DIGEST;
 
-pub fn call(function: &str, with: &With<'_>) -> Option<Answer> {
-    let name = || with.text(FOREIGN_DIGEST);
-    let state = || with.text("{}");
+pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
+    let name = || input.text(FOREIGN_DIGEST);
+    let state = || input.text("{}");
     match function {
-        "assets#size" => seen(assets::size(&name())),
+        "assets#size" => with_value(assets::size(&name())),
         "assets#read" => {
-            let (offset, length) = if with.is("offset") { (u64::MAX, u32::MAX) } else { (0, 4_096) };
-            seen(assets::read(&name(), offset, length))
+            let (offset, length) = if input.is("offset") { (u64::MAX, u32::MAX) } else { (0, 4_096) };
+            with_value(assets::read(&name(), offset, length))
         }
-        "facts#get" => Some(Ok(format!("{:?}", facts::get(&with.text("hostname"))))),
-        "kernel#read-parameter" => seen(kernel::read_parameter(&with.text("net.ipv4.ip_forward"))),
-        "kernel#set-parameter" => seen(kernel::set_parameter(&with.text("net.ipv4.ip_forward"), "rejected")),
-        "kernel#is-same-mount-point" => seen(kernel::is_same_mount_point(&with.path(), b"/none")),
-        "kernel#read-mount" => seen(kernel::read_mount(&with.path(), "none")),
-        "kernel#read-firewall" => seen(kernel::read_firewall(&with.text("filter"))),
-        "kernel#try-firewall" => seen(kernel::try_firewall(&with.text("filter"), "")),
-        "kernel#set-firewall" => seen(kernel::set_firewall(&with.text("filter"), None)),
-        "kernel#local-time" => done(kernel::local_time()),
+        "facts#get" => Some(Ok(format!("{:?}", facts::get(&input.text("hostname"))))),
+        "kernel#read-parameter" => with_value(kernel::read_parameter(&input.text("net.ipv4.ip_forward"))),
+        "kernel#set-parameter" => with_value(kernel::set_parameter(&input.text("net.ipv4.ip_forward"), "rejected")),
+        "kernel#is-same-mount-point" => with_value(kernel::is_same_mount_point(&input.path(), b"/none")),
+        "kernel#read-mount" => with_value(kernel::read_mount(&input.path(), "none")),
+        "kernel#read-firewall" => with_value(kernel::read_firewall(&input.text("filter"))),
+        "kernel#try-firewall" => with_value(kernel::try_firewall(&input.text("filter"), "")),
+        "kernel#set-firewall" => with_value(kernel::set_firewall(&input.text("filter"), None)),
+        "kernel#local-time" => without_value(kernel::local_time()),
         "log#write" => {
-            log::info(&with.text("a message"));
+            log::info(&input.text("a message"));
             Some(Ok(String::new()))
         }
         "log#panic" => {
-            runtime_sdk::bindings::runtime::host::log::panic(&with.text("a message"));
+            runtime_sdk::bindings::runtime::host::log::panic(&input.text("a message"));
             Some(Ok(String::new()))
         }
-        "providers#selected" => seen(providers::selected()),
-        "providers#inspect" => of_provider(providers::inspect(&state())),
-        "providers#read" => of_provider(providers::read(&state())),
-        "providers#apply" => of_provider(providers::apply(&state(), "{}")),
-        "providers#refresh" => of_provider(providers::refresh(&state())),
-        "providers#perform" => of_provider(providers::perform(&state(), "{}")),
+        "providers#selected" => with_value(providers::selected()),
+        "providers#inspect" => provider_answer(providers::inspect(&state())),
+        "providers#read" => provider_answer(providers::read(&state())),
+        "providers#apply" => provider_answer(providers::apply(&state(), "{}")),
+        "providers#refresh" => provider_answer(providers::refresh(&state())),
+        "providers#perform" => provider_answer(providers::perform(&state(), "{}")),
         "providers#recover" => {
             let operation = Interrupted { staging_name: ".runtime-0123abcd".into(), reason: OperationReason::Converge };
-            of_provider(providers::recover(&state(), &operation))
+            provider_answer(providers::recover(&state(), &operation))
         }
         _ => None,
     }
 }
 
-fn of_provider<T: std::fmt::Debug>(answer: Result<T, ProviderError>) -> Option<Answer> {
+fn provider_answer<T: std::fmt::Debug>(answer: Result<T, ProviderError>) -> Option<Answer> {
     Some(answer.map(|value| format!("{value:?}")).map_err(|error| match error {
         ProviderError::Denied(failure) => ("denied", failure.complaint.message),
         ProviderError::Unsupported(complaint) => ("unsupported", complaint.message),

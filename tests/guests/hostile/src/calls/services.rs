@@ -3,54 +3,54 @@
 use runtime_sdk::bindings::runtime::host::systemd;
 use runtime_sdk::openrc;
 
-use super::with::With;
-use super::{Answer, done, seen};
+use super::input::AttackInput;
+use super::{Answer, with_value, without_value};
 
-pub fn call(function: &str, with: &With<'_>) -> Option<Answer> {
+pub fn call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
     match function.split_once('#')? {
-        ("systemd", function) => systemd_call(function, with),
-        ("openrc", function) => openrc_call(function, with),
+        ("systemd", function) => systemd_call(function, input),
+        ("openrc", function) => openrc_call(function, input),
         _ => None,
     }
 }
 
-fn systemd_call(function: &str, with: &With<'_>) -> Option<Answer> {
-    let unit = || with.text(if with.is("template") { "demo@.service" } else { "demo.service" });
+fn systemd_call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
+    let unit = || input.text(if input.is("template") { "demo@.service" } else { "demo.service" });
     match function {
-        "identity" => seen(systemd::identity(&unit())),
-        "status" => seen(systemd::status(&unit())),
+        "identity" => with_value(systemd::identity(&unit())),
+        "status" => with_value(systemd::status(&unit())),
         "settled" => {
-            let for_ever = if with.is("for-ever") { u32::MAX } else { 1 };
-            seen(systemd::settled(&unit(), for_ever, for_ever))
+            let for_ever = if input.is("for-ever") { u32::MAX } else { 1 };
+            with_value(systemd::settled(&unit(), for_ever, for_ever))
         }
-        "show-log" => done(systemd::show_log(&unit())),
-        "start" => done(systemd::start(&unit())),
-        "stop" => done(systemd::stop(&unit())),
-        "restart" => done(systemd::restart(&unit())),
-        "reload" => done(systemd::reload(&unit())),
-        "reload-or-restart" => done(systemd::reload_or_restart(&unit())),
-        "reset-failed" => done(systemd::reset_failed(&unit())),
-        "enable" => done(systemd::enable(&unit())),
-        "disable" => done(systemd::disable(&unit())),
-        "mask" => done(systemd::mask(&unit())),
-        "unmask" => done(systemd::unmask(&unit())),
-        "daemon-reload" => done(systemd::daemon_reload()),
+        "show-log" => without_value(systemd::show_log(&unit())),
+        "start" => without_value(systemd::start(&unit())),
+        "stop" => without_value(systemd::stop(&unit())),
+        "restart" => without_value(systemd::restart(&unit())),
+        "reload" => without_value(systemd::reload(&unit())),
+        "reload-or-restart" => without_value(systemd::reload_or_restart(&unit())),
+        "reset-failed" => without_value(systemd::reset_failed(&unit())),
+        "enable" => without_value(systemd::enable(&unit())),
+        "disable" => without_value(systemd::disable(&unit())),
+        "mask" => without_value(systemd::mask(&unit())),
+        "unmask" => without_value(systemd::unmask(&unit())),
+        "daemon-reload" => without_value(systemd::daemon_reload()),
         _ => None,
     }
 }
 
-fn openrc_call(function: &str, with: &With<'_>) -> Option<Answer> {
-    let name = || with.text("demo");
-    let runlevel = || if with.is("runlevel") { "../../secret" } else { "default" };
+fn openrc_call(function: &str, input: &AttackInput<'_>) -> Option<Answer> {
+    let name = || input.text("demo");
+    let runlevel = || if input.is("runlevel") { "../../secret" } else { "default" };
     match function {
-        "status" => seen(openrc::status(&name())),
-        "start" => done(openrc::start(&name())),
-        "stop" => done(openrc::stop(&name())),
-        "restart" => done(openrc::restart(&name())),
-        "reload" => done(openrc::reload(&name())),
-        "zap" => done(openrc::zap(&name())),
-        "add" => done(openrc::add(&name(), runlevel())),
-        "remove" => done(openrc::remove(&name(), runlevel())),
+        "status" => with_value(openrc::status(&name())),
+        "start" => without_value(openrc::start(&name())),
+        "stop" => without_value(openrc::stop(&name())),
+        "restart" => without_value(openrc::restart(&name())),
+        "reload" => without_value(openrc::reload(&name())),
+        "zap" => without_value(openrc::zap(&name())),
+        "add" => without_value(openrc::add(&name(), runlevel())),
+        "remove" => without_value(openrc::remove(&name(), runlevel())),
         _ => None,
     }
 }

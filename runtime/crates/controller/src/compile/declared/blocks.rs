@@ -4,10 +4,10 @@ use runtime_language::diagnostic::Diagnostic;
 use runtime_language::suggest;
 use runtime_model::description::{Block, BlockKind, MAX_CHILD_BLOCKS};
 
-use super::{Check, Space, first_sentence};
-use crate::manifest::{ManifestBlock, Part};
+use super::{AttributeNamespace, DeclarationChecker, first_sentence};
+use crate::manifest::{DeclarationPart, ManifestBlock};
 
-impl Check<'_> {
+impl DeclarationChecker<'_> {
     pub(super) fn blocks(&mut self) {
         let declaration = self.declaration;
         if declaration.blocks.len() > MAX_CHILD_BLOCKS {
@@ -17,7 +17,7 @@ impl Check<'_> {
         }
         for (index, block) in declaration.blocks.iter().enumerate() {
             match self.description.block(&block.name) {
-                Some(described) => self.block(Part::Block(index), block, described),
+                Some(described) => self.block(DeclarationPart::Block(index), block, described),
                 None => self.refuse(self.unknown_block(block)),
             }
         }
@@ -45,21 +45,21 @@ impl Check<'_> {
         Diagnostic::error(&block.span, summary).hint(hint)
     }
 
-    fn block(&mut self, part: Part, block: &ManifestBlock, described: &Block) {
+    fn block(&mut self, part: DeclarationPart, block: &ManifestBlock, described: &Block) {
         self.labels(block, described);
-        let whole = match block.labels.first() {
+        let subject = match block.labels.first() {
             Some((label, _)) => format!("the block `{} \"{label}\"`", block.name),
             None => format!("the block `{}`", block.name),
         };
-        let space = Space {
+        let namespace = AttributeNamespace {
             part,
             span: &block.span,
-            given: &block.attributes,
+            attributes: &block.attributes,
             known: &described.attributes,
-            whole,
+            subject,
             kind: format!("the block `{}`", block.name),
         };
-        self.attributes(&space);
+        self.attributes(&namespace);
     }
 
     fn labels(&mut self, block: &ManifestBlock, described: &Block) {
@@ -68,11 +68,11 @@ impl Check<'_> {
         if block.for_each.is_some() {
             return;
         }
-        let wanted = usize::from(described.kind == BlockKind::Labelled);
-        let message = match block.labels.get(wanted) {
-            None if block.labels.len() == wanted => return,
+        let label_count = usize::from(described.kind == BlockKind::Labelled);
+        let message = match block.labels.get(label_count) {
+            None if block.labels.len() == label_count => return,
             None => Diagnostic::error(&block.span, format!("a block `{name}` needs a label")).label("missing label"),
-            Some((_, span)) if wanted == 0 => Diagnostic::error(span, format!("a block `{name}` cannot have a label")),
+            Some((_, span)) if label_count == 0 => Diagnostic::error(span, format!("a block `{name}` cannot have a label")),
             Some((_, span)) => Diagnostic::error(span, format!("a block `{name}` can have only one label")).label("one too many"),
         };
         self.refuse(message.hint(format!("write `{}`", described.written())));
@@ -82,13 +82,15 @@ impl Check<'_> {
     fn occurrences(&mut self, described: &Block) {
         let declaration = self.declaration;
         let name = &described.name;
-        let mut seen: Vec<&ManifestBlock> = Vec::new();
+        let mut earlier_blocks: Vec<&ManifestBlock> = Vec::new();
         for (_, block) in declaration.blocks_named(name) {
             let label = |block: &ManifestBlock| block.labels.first().map(|(label, _)| label.clone());
             let first = match described.kind {
-                BlockKind::Single => seen.first(),
+                BlockKind::Single => earlier_blocks.first(),
                 BlockKind::Repeated => None,
-                BlockKind::Labelled => seen.iter().find(|earlier| label(block).is_some() && label(earlier) == label(block)),
+                BlockKind::Labelled => {
+                    earlier_blocks.iter().find(|earlier| label(block).is_some() && label(earlier) == label(block))
+                }
             };
             if let Some(first) = first {
                 let summary = match described.kind {
@@ -97,9 +99,9 @@ impl Check<'_> {
                 };
                 self.refuse(Diagnostic::error(&block.span, summary).related(&first.span, "first defined here"));
             }
-            seen.push(block);
+            earlier_blocks.push(block);
         }
-        if described.required && seen.is_empty() {
+        if described.required && earlier_blocks.is_empty() {
             let summary = format!("`{}` needs a block `{name}`", declaration.id);
             let message = Diagnostic::error(&declaration.span, summary).label("missing block");
             let what = first_sentence(&described.doc).map_or_else(String::new, |sentence| format!(": {sentence}"));

@@ -31,19 +31,19 @@ impl fmt::Display for EvaluationFrame {
     }
 }
 
-/// Steps under evaluation, outermost first. Start with an empty stack. Pass on the one that
+/// Frames under evaluation, outermost first. Start with an empty stack. Pass on the one that
 /// [`super::Exports::export`] receives.
 #[derive(Debug, Clone, Default)]
 pub struct EvaluationStack {
-    steps: Vec<EvaluationFrame>,
+    frames: Vec<EvaluationFrame>,
     depth: u32,
 }
 
 impl EvaluationStack {
-    pub(super) fn within(&self, step: EvaluationFrame, depth: u32) -> Self {
-        let mut steps = self.steps.clone();
-        steps.push(step);
-        Self { steps, depth }
+    pub(super) fn within(&self, frame: EvaluationFrame, depth: u32) -> Self {
+        let mut frames = self.frames.clone();
+        frames.push(frame);
+        Self { frames, depth }
     }
 
     pub(super) fn depth(&self) -> u32 {
@@ -52,28 +52,28 @@ impl EvaluationStack {
 
     /// Returns the resource whose attribute is being evaluated.
     pub(super) fn resource(&self) -> Option<&ResourceId> {
-        self.steps.iter().rev().find_map(|step| match step {
+        self.frames.iter().rev().find_map(|frame| match frame {
             EvaluationFrame::Attribute(id, _) => Some(id),
             _ => None,
         })
     }
 
     pub(super) fn exports(&self) -> usize {
-        self.steps.iter().filter(|step| matches!(step, EvaluationFrame::Export(..))).count()
+        self.frames.iter().filter(|frame| matches!(frame, EvaluationFrame::Export(..))).count()
     }
 
     /// Returns the cycle that `next` would close, as `a -> b -> a`.
     pub(super) fn cycle(&self, next: &EvaluationFrame) -> Option<String> {
-        let start = self.steps.iter().position(|step| step == next)?;
+        let start = self.frames.iter().position(|frame| frame == next)?;
         let mut names: Vec<String> = Vec::new();
-        let steps: Vec<&EvaluationFrame> = self.steps[start..].iter().chain([next]).collect();
-        for (index, step) in steps.iter().enumerate() {
+        let frames: Vec<&EvaluationFrame> = self.frames[start..].iter().chain([next]).collect();
+        for (index, frame) in frames.iter().enumerate() {
             // Show an export and the attribute of the same name behind it once.
-            let within_export = matches!(step, EvaluationFrame::Attribute(..))
+            let within_export = matches!(frame, EvaluationFrame::Attribute(..))
                 && index > 0
-                && matches!(steps[index - 1], EvaluationFrame::Export(..));
-            if !within_export || names.last() != Some(&step.to_string()) {
-                names.push(step.to_string());
+                && matches!(frames[index - 1], EvaluationFrame::Export(..));
+            if !within_export || names.last() != Some(&frame.to_string()) {
+                names.push(frame.to_string());
             }
         }
         Some(names.join(" -> "))

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::evaluate::{EvaluationError, evaluate};
-use runtime_language::value::{Data, Marks, Taint, Value};
+use runtime_language::value::{Marks, Taint, Value, ValueData};
 use runtime_model::description::{LABEL_RULE, is_label};
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::ResourceId;
@@ -18,7 +18,7 @@ use runtime_model::secret::SECRET_FUNCTION;
 use super::evaluation_stack::{EvaluationFrame, EvaluationStack};
 use super::roles::{relate_to_roles, with_member};
 use super::scope::ExpressionScope;
-use super::{Evaluation, ExportReadError, Exported, Exports};
+use super::{Evaluation, ExportReadError, ExportedValue, Exports};
 use crate::manifest::{Declaration, Manifest, ManifestAttribute, ManifestBlock, Relation, Repetition, TARGET_HINT};
 
 /// Maximum number of instances in a manifest.
@@ -37,11 +37,16 @@ pub(super) struct InstanceGroup {
 }
 
 /// Defers all reads of other resources, because their instances are not known yet.
-pub(super) struct Later;
+pub(super) struct DeferredExports;
 
-impl Exports for Later {
-    fn export(&self, _resource: &ResourceId, _attribute: &str, _stack: &EvaluationStack) -> Result<Exported, ExportReadError> {
-        Ok(Exported::Deferred(Marks::default()))
+impl Exports for DeferredExports {
+    fn export(
+        &self,
+        _resource: &ResourceId,
+        _attribute: &str,
+        _stack: &EvaluationStack,
+    ) -> Result<ExportedValue, ExportReadError> {
+        Ok(ExportedValue::Deferred(Marks::default()))
     }
 }
 
@@ -116,13 +121,13 @@ impl Evaluation {
     }
 
     fn add_instances(&self, declaration: &Declaration, resources: &mut Vec<Declaration>) -> Result<(), EvaluationError> {
-        let reader = ExpressionScope {
+        let scope = ExpressionScope {
             evaluation: self,
-            exports: &Later,
+            exports: &DeferredExports,
             stack: &EvaluationStack::default(),
             repetition: &Repetition::Single,
         };
-        let group = self.group(&declaration.id, &reader, &declaration.span, 0)?;
+        let group = self.group(&declaration.id, &scope, &declaration.span, 0)?;
         if resources.len() + group.members.len() > MAX_INSTANCES + self.manifest.resources.len() {
             let summary = format!("`for_each` creates more than {MAX_INSTANCES} resources in this manifest");
             return Err(EvaluationError::fatal(&declaration.span, summary));
@@ -146,12 +151,12 @@ impl Evaluation {
     pub(super) fn group(
         &self,
         id: &ResourceId,
-        reader: &ExpressionScope<'_>,
+        scope: &ExpressionScope<'_>,
         span: &SourceSpan,
         depth: u32,
     ) -> Result<InstanceGroup, EvaluationError> {
-        let step = EvaluationFrame::ForEach(id.clone());
-        if let Some(failure) = reader.cycle(&step, span) {
+        let frame = EvaluationFrame::ForEach(id.clone());
+        if let Some(failure) = scope.cycle(&frame, span) {
             return Err(failure);
         }
         if let Some(known) = self.state().groups.get(id) {
@@ -159,9 +164,9 @@ impl Evaluation {
         }
         let repetition = self.manifest.resource(id).map(|declaration| &declaration.repetition);
         let Some(Repetition::Group(expression)) = repetition else { return Err(EvaluationError::Reported) };
-        let stack = reader.stack.within(step, depth);
-        let reader = ExpressionScope { stack: &stack, repetition: &Repetition::Single, ..*reader };
-        let group = evaluate(expression, &reader, depth).and_then(|value| group_of(id, &value, &expression.span));
+        let stack = scope.stack.within(frame, depth);
+        let scope = ExpressionScope { stack: &stack, repetition: &Repetition::Single, ..*scope };
+        let group = evaluate(expression, &scope, depth).and_then(|value| group_of(id, &value, &expression.span));
         let group = group.map_err(|failure| self.report(failure)).ok();
         self.state().groups.insert(id.clone(), group.clone());
         group.ok_or(EvaluationError::Reported)
@@ -173,18 +178,23 @@ impl Evaluation {
             return Ok(());
         }
         let repetition = &declaration.repetition;
-        let reader = ExpressionScope { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition };
+        let scope =
+            ExpressionScope { evaluation: self, exports: &DeferredExports, stack: &EvaluationStack::default(), repetition };
         let mut blocks = Vec::new();
         for block in declaration.blocks.iter() {
             let Some(expression) = &block.for_each else {
                 blocks.push(block.clone());
                 continue;
             };
-            let members = evaluate(expression, &reader, 0).and_then(|value| members(&value, &expression.span))?;
+            let members = evaluate(expression, &scope, 0).and_then(|value| members(&value, &expression.span))?;
             self.spend(members.len() * (1 + block.attributes.len()), &expression.span)?;
             for member in members {
                 if !is_label(&member.0) {
-                    return Err(wrong(&expression.span, "a key of `for_each` cannot be the label of a block", LABEL_RULE));
+                    return Err(fatal_with_hint(
+                        &expression.span,
+                        "a key of `for_each` cannot be the label of a block",
+                        LABEL_RULE,
+                    ));
                 }
                 let member = self.member(member, &expression.span);
                 let attribute = |it: &ManifestAttribute| {
@@ -202,8 +212,9 @@ impl Evaluation {
     fn relate(&self, declaration: &mut Declaration) {
         for (relation, expression) in Arc::clone(&declaration.meta.computed).iter() {
             let repetition = &declaration.repetition;
-            let reader = ExpressionScope { evaluation: self, exports: &Later, stack: &EvaluationStack::default(), repetition };
-            let named = evaluate(expression, &reader, 0).and_then(|value| {
+            let scope =
+                ExpressionScope { evaluation: self, exports: &DeferredExports, stack: &EvaluationStack::default(), repetition };
+            let named = evaluate(expression, &scope, 0).and_then(|value| {
                 let mut named = addresses(*relation, &value, &expression.span)?;
                 if let (ExpressionKind::Group(group), true) = (&expression.kind, named.is_empty()) {
                     named.insert(group.clone());
@@ -243,14 +254,14 @@ fn without_each(mut declaration: Declaration) -> Declaration {
 /// address, a list, or all instances of a `for_each`.
 fn addresses(relation: Relation, value: &Value, span: &SourceSpan) -> Result<BTreeSet<ResourceId>, EvaluationError> {
     let items: Vec<&Value> = match value.data() {
-        Data::List(items) => items.iter().collect(),
-        Data::Object(members) => members.values().collect(),
+        ValueData::List(items) => items.iter().collect(),
+        ValueData::Object(members) => members.values().collect(),
         _ => vec![value],
     };
     let address = |item: &Value| match item.data() {
-        Data::Resource(id) => Ok(id.clone()),
-        Data::Deferred(expression) if !matches!(expression.kind, ExpressionKind::Export { .. }) => {
-            Err(unknown(relation.as_str(), expression))
+        ValueData::Resource(id) => Ok(id.clone()),
+        ValueData::Deferred(expression) if !matches!(expression.kind, ExpressionKind::Export { .. }) => {
+            Err(deferred_value_error(relation.as_str(), expression))
         }
         _ => Err(EvaluationError::Fatal(Box::new(relation.no_address(span)))),
     };
@@ -262,12 +273,16 @@ fn group_of(id: &ResourceId, value: &Value, span: &SourceSpan) -> Result<Instanc
     let mut instances = BTreeMap::new();
     for key in members.keys() {
         if key.is_empty() {
-            return Err(wrong(span, "a key of `for_each` is empty", "use a key with text: it is part of the resource's address"));
+            return Err(fatal_with_hint(
+                span,
+                "a key of `for_each` is empty",
+                "use a key with text: it is part of the resource's address",
+            ));
         }
         let instance = id.instance(key);
         let instance = instance.map_err(|_| {
             let hint = "shorten the key: resource name and key can have at most 255 bytes together";
-            wrong(span, "a key of `for_each` is too long", hint)
+            fatal_with_hint(span, "a key of `for_each` is too long", hint)
         })?;
         instances.insert(key.clone(), Value::resource(&instance));
     }
@@ -275,24 +290,24 @@ fn group_of(id: &ResourceId, value: &Value, span: &SourceSpan) -> Result<Instanc
     Ok(InstanceGroup { members: Arc::new(members), value: instances.marked(&Marks::tainted(taint_of_keys(value))) })
 }
 
-/// Returns the say that a host has in which instances exist.
+/// Returns the taint of the keys, which decide which instances exist.
 pub(super) fn taint_of_keys(for_each: &Value) -> Taint {
-    if let Data::List(_) = for_each.data() { for_each.marks().taint() } else { for_each.own_marks().taint() }
+    if let ValueData::List(_) = for_each.data() { for_each.marks().taint() } else { for_each.own_marks().taint() }
 }
 
 /// Returns the members of a map. In a list, each string is its own key.
 pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<String, Value>, EvaluationError> {
     if value.own_marks().is_sensitive() {
-        return Err(sensitive(value, span));
+        return Err(sensitive_keys_error(value, span));
     }
     let tainted = |member: &Value| {
         member.clone().marked(&Marks::tainted(value.own_marks().taint())).marked(&Marks::of_file(value.own_marks().file()))
     };
     let items = match value.data() {
-        Data::Object(members) => return Ok(members.iter().map(|(key, member)| (key.clone(), tainted(member))).collect()),
-        Data::List(items) => items,
-        Data::Deferred(expression) => return Err(unknown("for_each", expression)),
-        Data::Null => return Err(wrong(span, "`for_each` is null", "write `[]` to declare no resources")),
+        ValueData::Object(members) => return Ok(members.iter().map(|(key, member)| (key.clone(), tainted(member))).collect()),
+        ValueData::List(items) => items,
+        ValueData::Deferred(expression) => return Err(deferred_value_error("for_each", expression)),
+        ValueData::Null => return Err(fatal_with_hint(span, "`for_each` is null", "write `[]` to declare no resources")),
         _ => {
             let summary = format!("`for_each` must be a map or a list of strings, not {}", value.type_name());
             return Err(EvaluationError::fatal(span, summary));
@@ -301,46 +316,50 @@ pub(super) fn members(value: &Value, span: &SourceSpan) -> Result<BTreeMap<Strin
     let mut members = BTreeMap::new();
     for item in items.iter() {
         let key = match item.data() {
-            Data::Text(_) if item.own_marks().is_sensitive() => return Err(sensitive(item, span)),
-            Data::Text(key) => key.to_string(),
-            Data::Deferred(expression) => return Err(unknown("for_each", expression)),
-            Data::Failed(error) => return Err(EvaluationError::Fatal(Box::new(error.as_ref().clone()))),
-            _ => return Err(no_key(item, span)),
+            ValueData::Text(_) if item.own_marks().is_sensitive() => return Err(sensitive_keys_error(item, span)),
+            ValueData::Text(key) => key.to_string(),
+            ValueData::Deferred(expression) => return Err(deferred_value_error("for_each", expression)),
+            ValueData::Failed(error) => return Err(EvaluationError::Fatal(Box::new(error.as_ref().clone()))),
+            _ => return Err(invalid_key_error(item, span)),
         };
         if members.insert(key.clone(), tainted(item)).is_some() {
             let summary = format!("duplicate key `{key}` in `for_each`");
-            return Err(wrong(span, &summary, "remove duplicates with `distinct(LIST)`"));
+            return Err(fatal_with_hint(span, &summary, "remove duplicates with `distinct(LIST)`"));
         }
     }
     Ok(members)
 }
 
-/// Returns `each.key`. A host that has a say in the member may have one in its key.
+/// Returns `each.key`. It has the taint of the member.
 pub(super) fn key_of(key: &str, member: &Value) -> Value {
     Value::text(key).unwrap_or_else(|_| Value::null()).marked(&Marks::tainted(member.own_marks().taint()))
 }
 
-fn wrong(span: &SourceSpan, summary: &str, hint: &str) -> EvaluationError {
+fn fatal_with_hint(span: &SourceSpan, summary: &str, hint: &str) -> EvaluationError {
     EvaluationError::Fatal(Box::new(Diagnostic::error(span, summary).hint(hint.to_owned())))
 }
 
-fn no_key(item: &Value, span: &SourceSpan) -> EvaluationError {
+fn invalid_key_error(item: &Value, span: &SourceSpan) -> EvaluationError {
     let hint = match item.data() {
-        Data::Object(_) => "convert the list to a map: `{ for item in LIST : item.name => item }`",
-        Data::Number(_) | Data::Bool(_) => "convert the elements to strings: `[for item in LIST : tostring(item)]`",
+        ValueData::Object(_) => "convert the list to a map: `{ for item in LIST : item.name => item }`",
+        ValueData::Number(_) | ValueData::Bool(_) => "convert the elements to strings: `[for item in LIST : tostring(item)]`",
         _ => "use a list of strings, each the key of a resource",
     };
-    wrong(span, &format!("`for_each` must be a map or a list of strings, but the list contains {}", item.type_name()), hint)
+    fatal_with_hint(
+        span,
+        &format!("`for_each` must be a map or a list of strings, but the list contains {}", item.type_name()),
+        hint,
+    )
 }
 
-fn sensitive(value: &Value, span: &SourceSpan) -> EvaluationError {
+fn sensitive_keys_error(value: &Value, span: &SourceSpan) -> EvaluationError {
     let hint = "if only the values of a map are secret, write `for_each = nonsensitive(keys(MAP))` and read `MAP[each.key]`";
-    wrong(span, "the keys of `for_each` cannot be sensitive: addresses show them", hint)
+    fatal_with_hint(span, "the keys of `for_each` cannot be sensitive: addresses show them", hint)
         .map(|message| value.own_marks().explain(message))
 }
 
 /// Returns the error for a value that only the node knows, at the subexpression that causes it.
-fn unknown(attribute: &str, expression: &Expression) -> EvaluationError {
+fn deferred_value_error(attribute: &str, expression: &Expression) -> EvaluationError {
     let mut found = None;
     expression.walk(&mut |part| {
         let reason = match &part.kind {

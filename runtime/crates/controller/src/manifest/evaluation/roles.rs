@@ -18,11 +18,11 @@ use serde_json::Value as Json;
 
 use super::Evaluation;
 use super::evaluation_stack::EvaluationStack;
-use super::instances::{Later, key_of, members, taint_of_keys};
+use super::instances::{DeferredExports, key_of, members, taint_of_keys};
 use super::scope::ExpressionScope;
 use crate::manifest::resource::joined;
 use crate::manifest::roles::{SOURCE, directory_of};
-use crate::manifest::{AttributeMap, Declaration, Gate, Manifest, ManifestAttribute, ManifestBlock, Meta, Repetition};
+use crate::manifest::{AttributeMap, Declaration, Gate, Manifest, ManifestAttribute, ManifestBlock, MetaBlock, Repetition};
 
 /// Maximum number of roles in a manifest, and of the resources and values that they add.
 const MAX_ROLES: usize = 10_000;
@@ -41,11 +41,11 @@ pub(super) struct ForEachMember {
 }
 
 /// Address of a role, and its member if it has `for_each`.
-type Instance = (ResourceId, Option<ForEachMember>);
+type RoleInstance = (ResourceId, Option<ForEachMember>);
 
-/// What roles have added to a manifest so far. Each role can use others twice, so the numbers can explode.
+/// Numbers of roles and items added to a manifest so far. Each role can use others twice, so the numbers can explode.
 #[derive(Default)]
-struct Added {
+struct RoleTotals {
     roles: usize,
     items: usize,
     is_over_limit: bool,
@@ -55,9 +55,9 @@ impl Evaluation {
     /// Adds the resources and values of all roles to the manifest.
     pub(super) fn add_roles(&mut self) {
         let mut roles: VecDeque<Declaration> = self.manifest.roles.iter().cloned().collect();
-        let mut added = Added::default();
-        while let Some(role) = roles.pop_front().filter(|_| !added.is_over_limit) {
-            if let Err(failure) = self.add_role(&role, &mut roles, &mut added) {
+        let mut totals = RoleTotals::default();
+        while let Some(role) = roles.pop_front().filter(|_| !totals.is_over_limit) {
+            if let Err(failure) = self.add_role(&role, &mut roles, &mut totals) {
                 self.report(failure);
             }
         }
@@ -72,7 +72,7 @@ impl Evaluation {
         &mut self,
         role: &Declaration,
         rest: &mut VecDeque<Declaration>,
-        added: &mut Added,
+        totals: &mut RoleTotals,
     ) -> Result<(), EvaluationError> {
         // If there is no content, reading the role has already reported why.
         let body = directory_of(role).ok().and_then(|directory| self.manifest.bodies.get(&directory).cloned());
@@ -88,13 +88,13 @@ impl Evaluation {
             self.state().empty_roles.push(role.clone());
         }
         for (id, member) in &instances {
-            added.roles += 1;
-            added.items += body.resources.len() + body.roles.len() + body.locals.len() + body.variables.len();
+            totals.roles += 1;
+            totals.items += body.resources.len() + body.roles.len() + body.locals.len() + body.variables.len();
             // Each instance copies the expressions of the role.
             let spent = self.spend(1 + body.sources.bytes() / BYTES_PER_STEP, &role.span);
-            added.is_over_limit = spent.is_err() || added.roles > MAX_ROLES || added.items > MAX_ADDED;
+            totals.is_over_limit = spent.is_err() || totals.roles > MAX_ROLES || totals.items > MAX_ADDED;
             spent?;
-            if added.is_over_limit {
+            if totals.is_over_limit {
                 let limits = format!("{MAX_ROLES} roles, or {MAX_ADDED} resources and values in them");
                 return Err(EvaluationError::fatal(&role.span, format!("the manifest has more than {limits}")));
             }
@@ -147,15 +147,15 @@ impl Evaluation {
         }
     }
 
-    fn instances_of(&self, role: &Declaration) -> Result<(Vec<Instance>, Taint), EvaluationError> {
+    fn instances_of(&self, role: &Declaration) -> Result<(Vec<RoleInstance>, Taint), EvaluationError> {
         let Repetition::Group(expression) = &role.repetition else { return Ok((vec![(role.id.clone(), None)], Taint::None)) };
-        let reader = ExpressionScope {
+        let scope = ExpressionScope {
             evaluation: self,
-            exports: &Later,
+            exports: &DeferredExports,
             stack: &EvaluationStack::default(),
             repetition: &Repetition::Single,
         };
-        let for_each = evaluate(expression, &reader, 0)?;
+        let for_each = evaluate(expression, &scope, 0)?;
         let instance = |(key, value): (String, Value)| match role.id.instance(&key) {
             Ok(id) => Ok((id, Some(self.member((key, value), &expression.span)))),
             Err(_) => Err(EvaluationError::fatal(&expression.span, "a key of `for_each` is empty or too long")),
@@ -173,7 +173,7 @@ impl Evaluation {
         body: &Manifest,
         rest: &mut VecDeque<Declaration>,
     ) {
-        let Meta { require, before, notify, notify_role, subscribe, subscribe_role, .. } = &role.meta;
+        let MetaBlock { require, before, notify, notify_role, subscribe, subscribe_role, .. } = &role.meta;
         let orders: usize = [require, before, notify, notify_role, subscribe, subscribe_role].map(Vec::len).iter().sum();
         if let Err(failure) = self.spend(orders * (body.resources.len() + body.roles.len()), &role.span) {
             self.report(failure);
@@ -205,10 +205,10 @@ impl Evaluation {
         let locals = body.locals.iter().map(local);
         manifest.locals.extend(locals);
         for (name, variable) in &body.variables {
-            let given = role.attributes.get(name).map(|attribute| with_member(&attribute.value, member));
+            let argument = role.attributes.get(name).map(|attribute| with_member(&attribute.value, member));
             let local = local_of(id, &parameter(name));
             let missing = (!variable.has_default).then(|| Expression::new(ExpressionKind::Hole, &variable.span));
-            manifest.locals.extend(given.or(missing).map(|value| (local.clone(), value)));
+            manifest.locals.extend(argument.or(missing).map(|value| (local.clone(), value)));
             manifest.parameters.insert(local, variable.clone());
         }
         too_long.into_iter().for_each(|error| self.add(error));
@@ -219,7 +219,7 @@ impl Evaluation {
 fn with_condition(role: &Declaration, condition: Expression) -> Declaration {
     let (if_, unless) = role.meta.control.as_ref().map(|gate| (gate.if_.clone(), gate.unless.clone())).unwrap_or_default();
     let control = Some(Arc::new(Gate { if_: joined(if_, Some(condition), Operator::And), unless }));
-    Declaration { meta: Meta { control, ..role.meta.clone() }, ..role.clone() }
+    Declaration { meta: MetaBlock { control, ..role.meta.clone() }, ..role.clone() }
 }
 
 /// Replaces roles in `require` and similar lists by their resources. `may_add` gets the number of new orders.
@@ -278,7 +278,7 @@ fn in_role(one: &Declaration, id: &ResourceId, role: &Declaration, member: Optio
 }
 
 /// Returns the `meta` block of a resource, with what the one of its role adds.
-fn meta_in_role(own: &Meta, id: &ResourceId, outer: &Meta, member: Option<&ForEachMember>) -> Meta {
+fn meta_in_role(own: &MetaBlock, id: &ResourceId, outer: &MetaBlock, member: Option<&ForEachMember>) -> MetaBlock {
     let related = |own: &[(ResourceId, SourceSpan)], outer: &[(ResourceId, SourceSpan)]| {
         let own = own.iter().filter_map(|(other, span)| Some((other.within(id).ok()?, span.clone())));
         own.chain(outer.iter().cloned()).collect()
@@ -293,7 +293,7 @@ fn meta_in_role(own: &Meta, id: &ResourceId, outer: &Meta, member: Option<&ForEa
         outer.control.as_ref().map(|outer| gate(outer, &|it| with_member(it, member))).unwrap_or_default();
     let if_ = joined(outer_if, inner_if, Operator::And);
     let unless = joined(outer_unless, inner_unless, Operator::Or);
-    Meta {
+    MetaBlock {
         require: related(&own.require, &outer.require),
         before: related(&own.before, &outer.before),
         subscribe: related(&own.subscribe, &[]),

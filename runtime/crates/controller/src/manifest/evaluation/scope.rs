@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use runtime_language::diagnostic::Diagnostic;
-use runtime_language::evaluate::{Budget, Evaluated, EvaluationError, EvaluationScope, evaluate, selects_secret};
+use runtime_language::evaluate::{Budget, EvaluationError, EvaluationResult, EvaluationScope, evaluate, selects_secret};
 use runtime_language::names::{host_member, local_of, output, parameter, split_local};
 use runtime_language::source::SourceText;
-use runtime_language::value::{Data, Marks, Taint, Value};
+use runtime_language::value::{Marks, Taint, Value, ValueData};
 use runtime_language::{Lowering, jinja, parse, suggest};
 use runtime_model::expression::{EachPart, Expression, ExpressionKind, SourceSpan};
 use runtime_model::ids::ResourceId;
@@ -16,7 +16,7 @@ use serde_json::Value as Json;
 
 use super::evaluation_stack::{EvaluationFrame, MAX_EXPORTS};
 use super::instances::key_of;
-use super::{Evaluation, EvaluationStack, ExportReadError, Exported, Exports};
+use super::{Evaluation, EvaluationStack, ExportReadError, ExportedValue, Exports};
 use crate::manifest::{FileError, Manifest, ManifestVariable, Repetition};
 
 /// Scope of one expression.
@@ -29,9 +29,9 @@ pub(super) struct ExpressionScope<'e> {
 }
 
 impl ExpressionScope<'_> {
-    /// Returns an error if `step` is already on the stack.
-    pub(super) fn cycle(&self, step: &EvaluationFrame, span: &SourceSpan) -> Option<EvaluationError> {
-        let cycle = self.stack.cycle(step)?;
+    /// Returns an error if `frame` is already on the stack.
+    pub(super) fn cycle(&self, frame: &EvaluationFrame, span: &SourceSpan) -> Option<EvaluationError> {
+        let cycle = self.stack.cycle(frame)?;
         let message = Diagnostic::error(span, "circular reference").label("closes the cycle").note(cycle);
         Some(EvaluationError::Fatal(Box::new(message)))
     }
@@ -60,7 +60,7 @@ impl EvaluationScope for ExpressionScope<'_> {
         &self.evaluation.budget
     }
 
-    fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
+    fn variable(&self, name: &str, span: &SourceSpan, depth: u32) -> EvaluationResult {
         match self.evaluation.variables.get(name) {
             Some(value) => Ok(value.clone()),
             None if self.evaluation.manifest.variables.get(name).is_some_and(|variable| variable.has_default) => {
@@ -75,7 +75,7 @@ impl EvaluationScope for ExpressionScope<'_> {
             }
             None => {
                 let carried = self.evaluation.state().carried.get(name).cloned();
-                carried.ok_or_else(|| EvaluationError::wrong(span, format!("unknown variable `{name}`")))
+                carried.ok_or_else(|| EvaluationError::catchable(span, format!("unknown variable `{name}`")))
             }
         }
     }
@@ -88,16 +88,16 @@ impl EvaluationScope for ExpressionScope<'_> {
         self.evaluation.check_path(path, taint, span).map_err(EvaluationError::Fatal)
     }
 
-    fn jinja(&self, request: &jinja::RenderRequest, span: &SourceSpan) -> Result<jinja::Rendered, EvaluationError> {
+    fn jinja(&self, request: &jinja::RenderRequest, span: &SourceSpan) -> Result<jinja::RenderOutput, EvaluationError> {
         let (spent, started) = (self.evaluation.state().jinja_time, Instant::now());
         let rendered = crate::jinja::render(request, spent);
         self.evaluation.state().jinja_time += started.elapsed();
         rendered.map_err(|reason| EvaluationError::fatal(span, format!("cannot render the template: {reason}")))
     }
 
-    fn local(&self, name: &str, span: &SourceSpan, depth: u32) -> Evaluated {
-        let step = EvaluationFrame::Local(name.to_owned());
-        if let Some(failure) = self.cycle(&step, span) {
+    fn local(&self, name: &str, span: &SourceSpan, depth: u32) -> EvaluationResult {
+        let frame = EvaluationFrame::Local(name.to_owned());
+        if let Some(failure) = self.cycle(&frame, span) {
             return Err(failure);
         }
         if let Some(known) = self.evaluation.state().locals.get(name) {
@@ -105,9 +105,9 @@ impl EvaluationScope for ExpressionScope<'_> {
         }
         let manifest = &self.evaluation.manifest;
         let expression = manifest.locals.get(name).ok_or_else(|| unknown(manifest, name, span))?;
-        let stack = self.stack.within(step, depth);
-        let reader = ExpressionScope { stack: &stack, repetition: &Repetition::Single, ..*self };
-        let value = evaluate(expression, &reader, depth);
+        let stack = self.stack.within(frame, depth);
+        let scope = ExpressionScope { stack: &stack, repetition: &Repetition::Single, ..*self };
+        let value = evaluate(expression, &scope, depth);
         let value = match manifest.parameters.get(name) {
             Some(variable) => value.and_then(|value| accepted(variable, value, &expression.span)),
             None => value,
@@ -116,23 +116,23 @@ impl EvaluationScope for ExpressionScope<'_> {
         value
     }
 
-    fn fact(&self, path: &[String], span: &SourceSpan) -> Evaluated {
+    fn fact(&self, path: &[String], span: &SourceSpan) -> EvaluationResult {
         let Some(facts) = &self.evaluation.facts else {
             let fact = Expression::new(ExpressionKind::Fact(path.to_vec()), span);
             return Value::deferred(fact, Marks::default()).map_err(|error| EvaluationError::fatal(span, error.to_string()));
         };
         let member = |value: &'_ Value, name: &String| {
-            if let Data::Object(members) = value.data() { members.get(name).cloned() } else { None }
+            if let ValueData::Object(members) = value.data() { members.get(name).cloned() } else { None }
         };
         let (mut above, mut found) = (None, Some(facts.clone()));
-        for step in path {
+        for segment in path {
             let Some(value) = found else { break };
-            (found, above) = (member(&value, step), Some(value));
+            (found, above) = (member(&value, segment), Some(value));
         }
         let dotted = path.join(".");
-        if !self.evaluation.state().facts_read.contains_key(&dotted) {
+        if !self.evaluation.state().facts_read.contains_key(path) {
             let json = found.as_ref().and_then(Value::json).unwrap_or(Json::Null);
-            self.evaluation.state().facts_read.insert(dotted.clone(), json);
+            self.evaluation.state().facts_read.insert(path.to_vec(), json);
         }
         if let Some(fact) = found {
             // Each part of a fact about the system gets a mark of its own.
@@ -143,27 +143,27 @@ impl EvaluationScope for ExpressionScope<'_> {
         let siblings = above.as_ref().map(Value::ordered_members).unwrap_or_default();
         self.evaluation.spend(siblings.len(), span)?;
         let hint = suggest::did_you_mean(path.last().map_or("", String::as_str), siblings.iter().map(|(name, _)| name.as_str()));
-        Err(EvaluationError::wrong(span, format!("the target has no fact `{dotted}`")).map(|message| message.hint(hint)))
+        Err(EvaluationError::catchable(span, format!("the target has no fact `{dotted}`")).map(|message| message.hint(hint)))
     }
 
     fn query(&self, query: NodeQuery, subject: &str, _span: &SourceSpan) -> Result<Option<Json>, EvaluationError> {
         Ok(self.evaluation.node_state.as_ref().map(|state| state.answer(query, subject)))
     }
 
-    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, depth: u32) -> Evaluated {
+    fn export(&self, resource: &ResourceId, attribute: &str, span: &SourceSpan, depth: u32) -> EvaluationResult {
         let canonical = self.exports.canonical(resource, attribute);
         let attribute = canonical.as_deref().unwrap_or(attribute);
-        let step = EvaluationFrame::Export(resource.clone(), attribute.to_owned());
-        if let Some(failure) = self.cycle(&step, span) {
+        let frame = EvaluationFrame::Export(resource.clone(), attribute.to_owned());
+        if let Some(failure) = self.cycle(&frame, span) {
             return Err(failure);
         }
         if self.stack.exports() >= MAX_EXPORTS {
             return Err(EvaluationError::fatal(span, format!("more than {MAX_EXPORTS} resources read each other in a chain")));
         }
-        let stack = self.stack.within(step, depth);
+        let stack = self.stack.within(frame, depth);
         match self.exports.export(resource, attribute, &stack) {
-            Ok(Exported::Known(value)) => Ok(value),
-            Ok(Exported::Deferred(marks)) => {
+            Ok(ExportedValue::Known(value)) => Ok(value),
+            Ok(ExportedValue::Deferred(marks)) => {
                 let kind = ExpressionKind::Export { resource: resource.clone(), attribute: attribute.to_owned() };
                 Value::deferred(Expression::new(kind, span), marks)
                     .map_err(|error| EvaluationError::fatal(span, error.to_string()))
@@ -178,11 +178,11 @@ impl EvaluationScope for ExpressionScope<'_> {
         }
     }
 
-    fn group(&self, group: &ResourceId, span: &SourceSpan, depth: u32) -> Evaluated {
+    fn group(&self, group: &ResourceId, span: &SourceSpan, depth: u32) -> EvaluationResult {
         Ok(self.evaluation.group(group, self, span, depth)?.value)
     }
 
-    fn each(&self, part: EachPart, span: &SourceSpan, depth: u32) -> Evaluated {
+    fn each(&self, part: EachPart, span: &SourceSpan, depth: u32) -> EvaluationResult {
         let Repetition::Instance { key, value } = self.repetition else {
             return Err(EvaluationError::fatal(span, "`each` is not available here"));
         };
@@ -242,19 +242,19 @@ impl EvaluationScope for ExpressionScope<'_> {
 
 /// Returns the error for a local that does not exist. Only outputs of roles are not checked before.
 fn unknown(manifest: &Manifest, name: &str, span: &SourceSpan) -> EvaluationError {
-    let Some((role, own)) = split_local(name) else { return EvaluationError::wrong(span, format!("unknown local `{name}`")) };
+    let Some((role, own)) = split_local(name) else { return EvaluationError::catchable(span, format!("unknown local `{name}`")) };
     if !manifest.errors.is_empty() {
         // The role may have no outputs because of another error.
         return EvaluationError::Reported;
     }
-    let (prefix, wanted) = (local_of(&role, &output("")), own.trim_start_matches(&output("")));
+    let (prefix, output_name) = (local_of(&role, &output("")), own.trim_start_matches(&output("")));
     let outputs: Vec<&str> = manifest.locals.keys().filter_map(|local| local.strip_prefix(&prefix)).collect();
-    let failure = EvaluationError::fatal(span, format!("`{role}` has no output `{wanted}`"));
-    failure.map(|message| message.hint(suggest::one_of(wanted, outputs.iter().copied())))
+    let failure = EvaluationError::fatal(span, format!("`{role}` has no output `{output_name}`"));
+    failure.map(|message| message.hint(suggest::one_of(output_name, outputs.iter().copied())))
 }
 
 /// Returns the value of a variable from its default, or from a `role` block. `span` is the position of the value.
-fn accepted(variable: &ManifestVariable, value: Value, span: &SourceSpan) -> Evaluated {
+fn accepted(variable: &ManifestVariable, value: Value, span: &SourceSpan) -> EvaluationResult {
     if variable.sensitive && !value.marks().is_sensitive() && value.marks().is_selected() {
         return Err(EvaluationError::Fatal(Box::new(selects_secret(span))));
     }

@@ -2,8 +2,8 @@
 
 use runtime_language::diagnostic::Diagnostic;
 use runtime_language::evaluate::selects_file;
-use runtime_language::slots::travelling;
-use runtime_language::value::{Data, FileUse, Marks, Taint, Value};
+use runtime_language::slots::to_node_expression;
+use runtime_language::value::{FileUse, Marks, Taint, Value, ValueData};
 use runtime_model::expression::{Expression, ExpressionKind, SourceSpan};
 use serde_json::Value as Json;
 
@@ -33,9 +33,6 @@ impl Evaluation {
     }
 
     /// Checks that a path with this taint may select the file.
-    ///
-    /// # Errors
-    /// If it may not.
     pub fn check_path(&self, path: &str, taint: Taint, span: &SourceSpan) -> Result<(), Box<Diagnostic>> {
         let name = path.rsplit('/').next().unwrap_or(path).to_lowercase();
         let is_private = || {
@@ -57,24 +54,27 @@ impl Evaluation {
         let member = |member: &Value| self.carried(&member.clone().marked(value.own_marks()), span);
         let is_tracked = self.private_files.is_some() && (marks.taint() != Taint::None || marks.file() != FileUse::None);
         let kind = match value.data() {
-            _ if !(is_tracked || value.is_known() && value.has_notation()) => return travelling(value, false, span),
+            _ if !(is_tracked || value.is_known() && value.has_notation()) => return to_node_expression(value, false, span),
             _ if value.is_known() => {
                 let carried = &mut self.state().carried;
                 let name = format!("each.{}", carried.len());
                 carried.insert(name.clone(), value.clone());
                 ExpressionKind::Variable(name)
             }
-            Data::List(items) => ExpressionKind::List(items.iter().map(member).collect()),
-            Data::Object(members) => {
+            ValueData::List(items) => ExpressionKind::List(items.iter().map(member).collect()),
+            ValueData::Object(members) => {
                 let key = |name: &String| Expression::new(ExpressionKind::Literal(Json::String(name.clone())), span);
                 ExpressionKind::Object(members.iter().map(|(name, value)| (key(name), member(value))).collect())
             }
             // The marks of a condition pass to the result.
             _ => {
                 let condition = self.carried(&Value::bool(true).marked(&Marks::tainted(marks.taint())), span);
-                let [condition, then, otherwise] =
-                    [condition, travelling(value, false, span), Expression::new(ExpressionKind::Literal(Json::Null), span)]
-                        .map(Box::new);
+                let [condition, then, otherwise] = [
+                    condition,
+                    to_node_expression(value, false, span),
+                    Expression::new(ExpressionKind::Literal(Json::Null), span),
+                ]
+                .map(Box::new);
                 ExpressionKind::If { condition, then, otherwise }
             }
         };
@@ -92,10 +92,10 @@ fn is_plain(text: &str) -> bool {
 /// Taints a fact that describes the system. A text that is not plain counts as any other fact.
 fn system_fact(fact: &Value) -> Value {
     let plain = match fact.data() {
-        Data::Null | Data::Bool(_) | Data::Number(_) => Some(fact.clone()),
-        Data::Text(text) if is_plain(text) => Some(fact.clone()),
-        Data::List(items) => Value::list(items.iter().map(system_fact).collect()).ok(),
-        Data::Object(members) if members.keys().all(|key| key.split('_').all(is_plain)) => {
+        ValueData::Null | ValueData::Bool(_) | ValueData::Number(_) => Some(fact.clone()),
+        ValueData::Text(text) if is_plain(text) => Some(fact.clone()),
+        ValueData::List(items) => Value::list(items.iter().map(system_fact).collect()).ok(),
+        ValueData::Object(members) if members.keys().all(|key| key.split('_').all(is_plain)) => {
             Value::object(members.iter().map(|(key, member)| (key.clone(), system_fact(member))).collect()).ok()
         }
         _ => None,

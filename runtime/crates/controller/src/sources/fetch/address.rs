@@ -16,18 +16,12 @@ pub struct Address(Url);
 
 impl Address {
     /// Parses an address.
-    ///
-    /// # Errors
-    /// Returns the reason if it is not a valid `https` address.
     pub fn parse(text: &str) -> Result<Self, String> {
         check_text(text)?;
         Self::check(Url::parse(text).map_err(|error| error.to_string())?)
     }
 
     /// Resolves the target of a redirect, which may be relative to this address.
-    ///
-    /// # Errors
-    /// Same as [`Self::parse`].
     pub(super) fn join(&self, location: &str) -> Result<Self, String> {
         check_text(location)?;
         Self::check(self.0.join(location).map_err(|error| error.to_string())?)
@@ -40,7 +34,7 @@ impl Address {
         if !url.username().is_empty() || url.password().is_some() {
             return Err("a user name or password is not allowed, because logs would show it".to_owned());
         }
-        if steps_out(url.path()) {
+        if has_dot_segments(url.path()) {
             return Err("`.` or `..` after an encoded slash is not allowed".to_owned());
         }
         url.set_fragment(None);
@@ -64,7 +58,7 @@ impl Address {
     }
 
     /// Returns the address for messages, without the query, which may contain a token.
-    pub(super) fn shown(&self) -> String {
+    pub(super) fn without_query(&self) -> String {
         let mut url = self.0.clone();
         url.set_query(None);
         url.into()
@@ -72,28 +66,28 @@ impl Address {
 
     /// Returns a prefix that would allow this address and others in the same directory.
     pub(super) fn suggested_prefix(&self) -> String {
-        let shown = self.shown();
-        let end = shown.rfind('/').map_or(shown.len(), |slash| slash + 1);
-        shown[..end].to_owned()
+        let text = self.without_query();
+        let end = text.rfind('/').map_or(text.len(), |slash| slash + 1);
+        text[..end].to_owned()
     }
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.shown())
+        f.write_str(&self.without_query())
     }
 }
 
 /// An `https` address beneath which all addresses may be fetched.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Prefix(Address);
+pub struct UrlPrefix(Address);
 
 /// Error for text that is not a valid prefix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct PrefixError(String);
 
-impl FromStr for Prefix {
+impl FromStr for UrlPrefix {
     type Err = PrefixError;
 
     fn from_str(text: &str) -> Result<Self, PrefixError> {
@@ -105,7 +99,7 @@ impl FromStr for Prefix {
     }
 }
 
-impl Prefix {
+impl UrlPrefix {
     /// Returns true if the prefix allows `address`: same host and port, and a path equal to or
     /// beneath its own.
     pub fn covers(&self, address: &Address) -> bool {
@@ -131,7 +125,7 @@ fn check_text(text: &str) -> Result<(), String> {
 }
 
 /// Returns true if `..` or an encoded form of it could lead a server to another path.
-fn steps_out(path: &str) -> bool {
+fn has_dot_segments(path: &str) -> bool {
     let decoded = path.to_ascii_lowercase().replace("%2f", "/").replace("%5c", "/").replace("%2e", ".");
     decoded.split('/').any(|step| step == "." || step == "..")
 }
@@ -141,7 +135,7 @@ mod tests {
     use super::*;
 
     fn covers(prefix: &str, address: &str) -> bool {
-        prefix.parse::<Prefix>().unwrap().covers(&Address::parse(address).unwrap())
+        prefix.parse::<UrlPrefix>().unwrap().covers(&Address::parse(address).unwrap())
     }
 
     #[test]
@@ -190,7 +184,7 @@ mod tests {
             assert!(error.contains(why), "{bad}: {error}");
         }
         assert!(Address::parse(&format!("https://example.org/{}", "a".repeat(MAX_LENGTH))).unwrap_err().contains("longer"));
-        assert!("https://example.org/?a".parse::<Prefix>().is_err() && "https://example.org/#a".parse::<Prefix>().is_err());
+        assert!("https://example.org/?a".parse::<UrlPrefix>().is_err() && "https://example.org/#a".parse::<UrlPrefix>().is_err());
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub(super) struct DownloadSource<'a> {
 
 /// Rest of a body. The server sends it only if the body has not changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Rest {
+pub(super) struct RemainingRange {
     /// Number of bytes already received.
     pub(super) from: u64,
     /// `ETag` or `Last-Modified` value of the earlier response.
@@ -70,7 +70,7 @@ impl Client {
             .tls_config(tls)
             .https_only(true)
             .http_status_as_error(false)
-            // Redirects are checked one by one in `Source::ask`.
+            // Redirects are checked one by one in `DownloadSource::send`.
             .max_redirects(0)
             .max_redirects_will_error(false)
             .proxy(None)
@@ -85,7 +85,7 @@ impl Client {
         Self { agent: config.new_agent(), proxy, logins }
     }
 
-    fn ask(&self, address: &Address, rest: Option<&Rest>, deadline: Instant) -> Result<Response<Body>, AcquireError> {
+    fn send(&self, address: &Address, rest: Option<&RemainingRange>, deadline: Instant) -> Result<Response<Body>, AcquireError> {
         let proxy = self.proxy.of(address).map(ureq::Proxy::new).transpose();
         let proxy = proxy.map_err(|_| AcquireError::Proxy { reason: "invalid proxy URL".to_owned() })?;
         let mut request = self
@@ -103,16 +103,16 @@ impl Client {
 
 impl DownloadSource<'_> {
     /// Requests the whole body, or the rest of it.
-    pub(super) fn ask(&self, rest: Option<&Rest>, deadline: Instant) -> Result<HttpResponse, AcquireError> {
+    pub(super) fn send(&self, rest: Option<&RemainingRange>, deadline: Instant) -> Result<HttpResponse, AcquireError> {
         let mut address = self.address.clone();
         for _ in 0..=MAX_REDIRECTS {
-            let response = self.client.ask(&address, rest, deadline)?;
-            match next(&response) {
+            let response = self.client.send(&address, rest, deadline)?;
+            match redirect_target(&response) {
                 Some(location) => address = self.follow(&address, &location)?,
-                None => return answer(response, rest),
+                None => return parse_response(response, rest),
             }
         }
-        Err(AcquireError::Redirect { to: address.shown(), reason: RedirectError::TooMany { limit: MAX_REDIRECTS } })
+        Err(AcquireError::Redirect { to: address.without_query(), reason: RedirectError::TooMany { limit: MAX_REDIRECTS } })
     }
 
     fn follow(&self, from: &Address, location: &str) -> Result<Address, AcquireError> {
@@ -124,18 +124,18 @@ impl DownloadSource<'_> {
         if (self.allowed)(&to) {
             return Ok(to);
         }
-        Err(refuse(to.shown(), RedirectError::NotAllowed { prefix: to.suggested_prefix() }))
+        Err(refuse(to.without_query(), RedirectError::NotAllowed { prefix: to.suggested_prefix() }))
     }
 }
 
 /// Returns the target of a redirect.
-fn next(response: &Response<Body>) -> Option<String> {
-    let sends_on = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
-    let location = text(response.headers(), header::LOCATION).filter(|_| sends_on)?;
+fn redirect_target(response: &Response<Body>) -> Option<String> {
+    let is_redirect = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
+    let location = text(response.headers(), header::LOCATION).filter(|_| is_redirect)?;
     Some(location.to_owned())
 }
 
-fn answer(response: Response<Body>, rest: Option<&Rest>) -> Result<HttpResponse, AcquireError> {
+fn parse_response(response: Response<Body>, rest: Option<&RemainingRange>) -> Result<HttpResponse, AcquireError> {
     let headers = response.headers();
     let length = response.body().content_length();
     let (from, total) = match (response.status(), rest) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use runtime_model::digest::AssetDigest;
 use sha2::{Digest as _, Sha256};
 
-use super::client::{DownloadSource, HttpResponse, Rest};
+use super::client::{DownloadSource, HttpResponse, RemainingRange};
 use super::{AcquireError, DownloadProgress};
 use crate::sources::CHUNK;
 
@@ -29,7 +29,7 @@ pub(super) struct DownloadLimits {
 }
 
 /// Reason why an attempt ended early.
-enum Stop {
+enum DownloadFailure {
     /// A retry cannot help.
     Final(AcquireError),
     /// A retry may help.
@@ -37,7 +37,7 @@ enum Stop {
 }
 
 /// Part of the body that is already in the file.
-struct Received<'a> {
+struct PartialDownload<'a> {
     file: &'a mut File,
     hasher: Sha256,
     size: u64,
@@ -52,13 +52,13 @@ pub(super) fn run(
     progress: &dyn DownloadProgress,
     file: &mut File,
 ) -> Result<(AssetDigest, u64), AcquireError> {
-    let mut received = Received { file, hasher: Sha256::new(), size: 0, total: None, validator: None };
+    let mut received = PartialDownload { file, hasher: Sha256::new(), size: 0, total: None, validator: None };
     let mut resumes = 0;
     loop {
         let reason = match attempt(source, limits, progress, &mut received, resumes > 0) {
             Ok(()) => return received.finish(),
-            Err(Stop::Final(error)) => return Err(error),
-            Err(Stop::Broken(reason)) => reason,
+            Err(DownloadFailure::Final(error)) => return Err(error),
+            Err(DownloadFailure::Broken(reason)) => reason,
         };
         tracing::debug!(address = %source.address, received = received.size, reason, "download interrupted");
         if resumes == MAX_RESUMES {
@@ -73,85 +73,85 @@ fn attempt(
     source: &DownloadSource<'_>,
     limits: &DownloadLimits,
     progress: &dyn DownloadProgress,
-    received: &mut Received<'_>,
-    again: bool,
-) -> Result<(), Stop> {
+    received: &mut PartialDownload<'_>,
+    is_retry: bool,
+) -> Result<(), DownloadFailure> {
     let rest = received.rest();
-    let answer = source.ask(rest.as_ref(), limits.deadline).map_err(|error| {
+    let response = source.send(rest.as_ref(), limits.deadline).map_err(|error| {
         if limits.is_over() {
-            Stop::Final(limits.timed_out())
+            DownloadFailure::Final(limits.timed_out())
         } else if rest.is_some() && matches!(error, AcquireError::Status { status: 206 | 416 }) {
             // The server cannot send the rest. Start from the beginning.
             received.validator = None;
-            Stop::Broken(error.to_string())
-        } else if again && error.is_passing() {
-            Stop::Broken(error.to_string())
+            DownloadFailure::Broken(error.to_string())
+        } else if is_retry && error.is_transient() {
+            DownloadFailure::Broken(error.to_string())
         } else {
-            Stop::Final(error)
+            DownloadFailure::Final(error)
         }
     })?;
-    if answer.total.is_some_and(|total| total > limits.max_size) {
-        return Err(Stop::Final(AcquireError::TooLarge { limit: limits.max_size }));
+    if response.total.is_some_and(|total| total > limits.max_size) {
+        return Err(DownloadFailure::Final(AcquireError::TooLarge { limit: limits.max_size }));
     }
-    received.begin(&answer).map_err(keep_failed)?;
-    progress.begun(&source.address.shown(), received.total);
+    received.begin(&response).map_err(store_failed)?;
+    progress.begun(&source.address.without_query(), received.total);
     progress.received(received.size);
-    copy(answer.body, limits, progress, received)
+    copy(response.body, limits, progress, received)
 }
 
 fn copy(
     mut body: Box<dyn Read>,
     limits: &DownloadLimits,
     progress: &dyn DownloadProgress,
-    received: &mut Received<'_>,
-) -> Result<(), Stop> {
+    received: &mut PartialDownload<'_>,
+) -> Result<(), DownloadFailure> {
     let mut buffer = vec![0; CHUNK];
     loop {
         let count = match body.read(&mut buffer) {
             Ok(0) => break,
             Ok(count) => count,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(_) if limits.is_over() => return Err(Stop::Final(limits.timed_out())),
-            Err(error) => return Err(Stop::Broken(error.to_string())),
+            Err(_) if limits.is_over() => return Err(DownloadFailure::Final(limits.timed_out())),
+            Err(error) => return Err(DownloadFailure::Broken(error.to_string())),
         };
         if received.size + count as u64 > limits.max_size {
-            return Err(Stop::Final(AcquireError::TooLarge { limit: limits.max_size }));
+            return Err(DownloadFailure::Final(AcquireError::TooLarge { limit: limits.max_size }));
         }
-        received.add(&buffer[..count]).map_err(keep_failed)?;
+        received.add(&buffer[..count]).map_err(store_failed)?;
         progress.received(received.size);
         if limits.is_over() {
-            return Err(Stop::Final(limits.timed_out()));
+            return Err(DownloadFailure::Final(limits.timed_out()));
         }
     }
     match received.total {
         Some(total) if received.size < total => {
-            Err(Stop::Broken(format!("the server closed the connection before it sent all {total} bytes")))
+            Err(DownloadFailure::Broken(format!("the server closed the connection before it sent all {total} bytes")))
         }
         _ => Ok(()),
     }
 }
 
-fn keep_failed(source: io::Error) -> Stop {
-    Stop::Final(AcquireError::Keep { source })
+fn store_failed(source: io::Error) -> DownloadFailure {
+    DownloadFailure::Final(AcquireError::Store { source })
 }
 
-impl Received<'_> {
+impl PartialDownload<'_> {
     /// Returns the missing range. `None` to request the whole body.
-    fn rest(&self) -> Option<Rest> {
+    fn rest(&self) -> Option<RemainingRange> {
         let validator = self.validator.clone().filter(|_| self.size > 0)?;
-        Some(Rest { from: self.size, validator })
+        Some(RemainingRange { from: self.size, validator })
     }
 
     /// Starts the next part. Discards the content unless the response continues it.
-    fn begin(&mut self, answer: &HttpResponse) -> io::Result<()> {
-        if answer.from == 0 {
+    fn begin(&mut self, response: &HttpResponse) -> io::Result<()> {
+        if response.from == 0 {
             self.file.set_len(0)?;
             self.file.seek(SeekFrom::Start(0))?;
             self.hasher = Sha256::new();
             self.size = 0;
         }
-        self.total = answer.total;
-        self.validator.clone_from(&answer.validator);
+        self.total = response.total;
+        self.validator.clone_from(&response.validator);
         Ok(())
     }
 
@@ -163,7 +163,7 @@ impl Received<'_> {
     }
 
     fn finish(self) -> Result<(AssetDigest, u64), AcquireError> {
-        self.file.sync_all().map_err(|source| AcquireError::Keep { source })?;
+        self.file.sync_all().map_err(|source| AcquireError::Store { source })?;
         Ok((AssetDigest::from_bytes(self.hasher.finalize().into()), self.size))
     }
 }

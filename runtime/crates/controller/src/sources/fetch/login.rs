@@ -6,11 +6,11 @@ use std::str::FromStr;
 use base64::Engine as _;
 use ureq::http::header::{AUTHORIZATION, HeaderName, HeaderValue};
 
-use super::{Address, Prefix};
+use super::{Address, UrlPrefix};
 
 /// Headers by prefix. Debug output does not show them.
 #[derive(Clone, Default)]
-pub struct Logins(Vec<(Prefix, HeaderName, HeaderValue)>);
+pub struct Logins(Vec<(UrlPrefix, HeaderName, HeaderValue)>);
 
 impl Logins {
     /// Returns the headers for `address`. Of several with one name, the first counts.
@@ -31,7 +31,7 @@ impl FromStr for Logins {
     }
 }
 
-fn parse(line: &str) -> Option<(Prefix, HeaderName, HeaderValue)> {
+fn parse(line: &str) -> Option<(UrlPrefix, HeaderName, HeaderValue)> {
     let (prefix, rest) = line.split_once(char::is_whitespace)?;
     let (kind, rest) = rest.trim_start().split_once(char::is_whitespace)?;
     let (name, mut value): (HeaderName, HeaderValue) = match (kind, rest.trim_start().split_once(':')?) {

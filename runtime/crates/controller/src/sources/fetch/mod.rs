@@ -2,9 +2,9 @@
 //! verified by checksum, and cached by digest.
 
 mod address;
+mod cache;
 mod client;
 mod download;
-mod keep;
 mod login;
 mod proxy;
 mod trust;
@@ -12,9 +12,9 @@ mod trust;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-pub use address::{Address, Prefix, PrefixError};
+pub use address::{Address, PrefixError, UrlPrefix};
+use cache::DownloadCache;
 use client::Client;
-use keep::Keep;
 pub use login::Logins;
 pub use proxy::ProxySettings;
 use runtime_model::digest::AssetDigest;
@@ -24,20 +24,20 @@ use super::{AcquireError, AcquiredSource, DownloadDirectories, DownloadProgress,
 /// Fetches addresses. Opens the cache and loads certificates only for the first fetch.
 pub(super) struct Fetcher {
     settings: SourceSettings,
-    places: DownloadDirectories,
+    directories: DownloadDirectories,
     progress: Arc<dyn DownloadProgress>,
-    session: Mutex<Option<Arc<Session>>>,
+    session: Mutex<Option<Arc<FetchSession>>>,
 }
 
 /// State that all fetches of a process share.
-struct Session {
+struct FetchSession {
     client: Client,
-    keep: Arc<Keep>,
+    cache: Arc<DownloadCache>,
 }
 
 impl Fetcher {
-    pub(super) fn new(settings: SourceSettings, places: DownloadDirectories, progress: Arc<dyn DownloadProgress>) -> Self {
-        Self { settings, places, progress, session: Mutex::default() }
+    pub(super) fn new(settings: SourceSettings, directories: DownloadDirectories, progress: Arc<dyn DownloadProgress>) -> Self {
+        Self { settings, directories, progress, session: Mutex::default() }
     }
 
     /// Parses the address and checks that it is allowed.
@@ -54,13 +54,13 @@ impl Fetcher {
         // Check this before the cache. Otherwise the result would depend on earlier runs.
         let address = self.permitted(text)?;
         let session = self.session()?;
-        let size = match session.keep.size(checksum, self.settings.max_size)? {
+        let size = match session.cache.size(checksum, self.settings.max_size)? {
             Some(size) => size,
             None => self.download(&session, &address, Some(checksum))?.1,
         };
-        let keep = Arc::clone(&session.keep);
-        let open = move || keep.open_file(checksum);
-        let stored = StoredSource { path: session.keep.path(checksum), open: Arc::new(open) };
+        let cache = Arc::clone(&session.cache);
+        let open = move || cache.open_file(checksum);
+        let stored = StoredSource { path: session.cache.path(checksum), open: Arc::new(open) };
         Ok(AcquiredSource { digest: checksum, size, stored })
     }
 
@@ -72,7 +72,7 @@ impl Fetcher {
 
     fn download(
         &self,
-        session: &Session,
+        session: &FetchSession,
         address: &Address,
         checksum: Option<AssetDigest>,
     ) -> Result<(AssetDigest, u64), AcquireError> {
@@ -81,7 +81,7 @@ impl Fetcher {
             timeout: self.settings.timeout,
             deadline: Instant::now() + self.settings.timeout,
         };
-        let mut part = session.keep.part().map_err(|source| AcquireError::Keep { source })?;
+        let mut part = session.cache.part().map_err(|source| AcquireError::Store { source })?;
         let allowed = |next: &Address| self.settings.addresses.iter().any(|prefix| prefix.covers(next));
         let source = client::DownloadSource { client: &session.client, address, allowed: &allowed };
         let downloaded = download::run(&source, &limits, self.progress.as_ref(), part.as_file_mut());
@@ -90,20 +90,20 @@ impl Fetcher {
         if checksum.is_some_and(|checksum| found != checksum) {
             return Err(AcquireError::Mismatch { found });
         }
-        session.keep.put(part, found).map_err(|source| AcquireError::Keep { source })?;
+        session.cache.put(part, found).map_err(|source| AcquireError::Store { source })?;
         Ok((found, size))
     }
 
-    fn session(&self) -> Result<Arc<Session>, AcquireError> {
+    fn session(&self) -> Result<Arc<FetchSession>, AcquireError> {
         let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(session) = &*session {
             return Ok(Arc::clone(session));
         }
         let roots = trust::roots(self.settings.ca_file.as_deref())?;
-        let made = Arc::new(Session {
+        let new_session = Arc::new(FetchSession {
             client: Client::new(roots, self.settings.proxy.clone(), self.settings.logins.clone()),
-            keep: Arc::new(Keep::open(&self.places).map_err(|source| AcquireError::Keep { source })?),
+            cache: Arc::new(DownloadCache::open(&self.directories).map_err(|source| AcquireError::Store { source })?),
         });
-        Ok(Arc::clone(session.insert(made)))
+        Ok(Arc::clone(session.insert(new_session)))
     }
 }

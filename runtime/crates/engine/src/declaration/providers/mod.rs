@@ -8,4 +8,6 @@ mod options;
 mod select;
 
 pub use options::{NoOptions, missing_option};
-pub use select::{Excluded, Exclusion, NoSelection, NodeIdentity, ProviderPreference, candidates_of, select};
+pub use select::{
+    ExcludedProvider, ExclusionReason, NodeIdentity, ProviderPreference, ProviderSelectionError, candidates_of, select,
+};

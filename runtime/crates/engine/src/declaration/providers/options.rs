@@ -2,7 +2,7 @@
 
 use serde_json::Value as Json;
 
-use crate::{Child, ModuleDiagnostic, ParameterError, Parameters, Provider};
+use crate::{ChildBlock, ModuleDiagnostic, ParameterError, Parameters, Provider};
 
 /// Empty options, for a declaration without an options block.
 pub struct NoOptions(pub Provider);
@@ -13,7 +13,7 @@ impl Parameters for NoOptions {
         if is_option { Ok(None) } else { Err(ParameterError::Unknown) }
     }
 
-    fn children(&self, _block: &str) -> Result<Vec<Child>, ParameterError> {
+    fn children(&self, _block: &str) -> Result<Vec<ChildBlock>, ParameterError> {
         Err(ParameterError::Unknown)
     }
 }

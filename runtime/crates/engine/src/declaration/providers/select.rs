@@ -55,7 +55,7 @@ pub struct ProviderPreference {
 
 /// Reason why no provider was selected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoSelection {
+pub enum ProviderSelectionError {
     /// No provider supports the resource here. The resource is skipped with this reason.
     #[error("{0}")]
     None(String),
@@ -73,14 +73,14 @@ pub enum NoSelection {
 
 /// Excluded provider, with the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Excluded {
+pub struct ExcludedProvider {
     pub provider: ProviderName,
-    pub why: Exclusion,
+    pub why: ExclusionReason,
 }
 
 /// Reason for excluding a provider that supports the system.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Exclusion {
+pub enum ExclusionReason {
     /// The running node does not meet a condition of the provider.
     Condition(Condition),
     /// The provider supports only other versions of the system.
@@ -93,15 +93,15 @@ pub enum Exclusion {
     Policy,
 }
 
-impl fmt::Display for Excluded {
+impl fmt::Display for ExcludedProvider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let provider = &self.provider;
         match &self.why {
-            Exclusion::Condition(condition) => write!(f, "{provider} needs {}", condition.needs()),
-            Exclusion::Version { found, supported } => {
+            ExclusionReason::Condition(condition) => write!(f, "{provider} needs {}", condition.needs()),
+            ExclusionReason::Version { found, supported } => {
                 write!(f, "{provider} supports VERSION_ID {}, not {found}", supported.join(", "))
             }
-            Exclusion::Policy => write!(f, "{provider} is forbidden by policy"),
+            ExclusionReason::Policy => write!(f, "{provider} is forbidden by policy"),
         }
     }
 }
@@ -124,17 +124,17 @@ pub fn select(
     type_name: &TypeName,
     candidates: &BTreeMap<ProviderName, &ProviderDescription>,
     node: &NodeIdentity,
-    statement: &ProviderPreference,
-) -> Result<ProviderName, NoSelection> {
-    let ProviderPreference { forced, used, forbidden } = statement;
+    preference: &ProviderPreference,
+) -> Result<ProviderName, ProviderSelectionError> {
+    let ProviderPreference { forced, used, forbidden } = preference;
     if let Some(name) = forced {
         if forbidden.contains(name) {
             let message = format!("the manifest requires the provider `{name}`, which the policy of this node forbids");
-            return Err(NoSelection::Forbidden(message));
+            return Err(ProviderSelectionError::Forbidden(message));
         }
         if let Some(used) = used.as_ref().filter(|used| *used != name) {
             let message = format!("the manifest requires the provider `{name}`, but the policy of this node requires `{used}`");
-            return Err(NoSelection::Forbidden(message));
+            return Err(ProviderSelectionError::Forbidden(message));
         }
     }
     if let Some(name) = forced.as_ref().or(used.as_ref()) {
@@ -150,14 +150,14 @@ fn named(
     name: &ProviderName,
     node: &NodeIdentity,
     forbidden: &BTreeSet<ProviderName>,
-) -> Result<ProviderName, NoSelection> {
+) -> Result<ProviderName, ProviderSelectionError> {
     let Some(candidate) = candidate else {
         let message = format!("no {} provider on this node: {name} is required, but unavailable", title(type_name));
-        return Err(NoSelection::None(message));
+        return Err(ProviderSelectionError::None(message));
     };
-    let unmet = unmet(candidate, node).map(Exclusion::Condition);
-    match unmet.or_else(|| forbidden.contains(name).then_some(Exclusion::Policy)) {
-        Some(why) => Err(excluded(type_name, &[Excluded { provider: name.clone(), why }])),
+    let unmet = unmet(candidate, node).map(ExclusionReason::Condition);
+    match unmet.or_else(|| forbidden.contains(name).then_some(ExclusionReason::Policy)) {
+        Some(why) => Err(excluded(type_name, &[ExcludedProvider { provider: name.clone(), why }])),
         None => Ok(name.clone()),
     }
 }
@@ -167,8 +167,8 @@ fn by_identity(
     candidates: &BTreeMap<ProviderName, &ProviderDescription>,
     node: &NodeIdentity,
     forbidden: &BTreeSet<ProviderName>,
-) -> Result<ProviderName, NoSelection> {
-    let mut out = Vec::new();
+) -> Result<ProviderName, ProviderSelectionError> {
+    let mut exclusions = Vec::new();
     let like = node.id_like.iter().map(|id| (id.as_str(), format!("ID_LIKE={id}")));
     let own = (node.id.as_str(), format!("ID={}", node.id));
     let levels = std::iter::once(own).chain(like).chain([(ANY_SYSTEM, "any system".to_owned())]);
@@ -176,24 +176,24 @@ fn by_identity(
         let mut found = Vec::new();
         for (name, candidate) in candidates {
             let Some(system) = candidate.systems.iter().find(|system| system.id == id) else { continue };
-            let excluded = unmet(candidate, node).map(Exclusion::Condition);
-            let excluded = excluded.or_else(|| forbidden.contains(name).then_some(Exclusion::Policy));
+            let excluded = unmet(candidate, node).map(ExclusionReason::Condition);
+            let excluded = excluded.or_else(|| forbidden.contains(name).then_some(ExclusionReason::Policy));
             match excluded.or_else(|| other_version(&system.versions, node)) {
-                Some(why) => out.push(Excluded { provider: name.clone(), why }),
+                Some(why) => exclusions.push(ExcludedProvider { provider: name.clone(), why }),
                 None => found.push(name.clone()),
             }
         }
         match found.as_slice() {
             [] => {}
             [only] => return Ok(only.clone()),
-            _ => return Err(NoSelection::Ambiguous { level, found }),
+            _ => return Err(ProviderSelectionError::Ambiguous { level, found }),
         }
     }
-    if !out.is_empty() {
-        return Err(excluded(type_name, &out));
+    if !exclusions.is_empty() {
+        return Err(excluded(type_name, &exclusions));
     }
     let like = if node.id_like.is_empty() { "ID_LIKE unset".to_owned() } else { format!("ID_LIKE={}", node.id_like.join(" ")) };
-    Err(NoSelection::None(format!("no {} provider supports ID={}, {like}", title(type_name), node.id)))
+    Err(ProviderSelectionError::None(format!("no {} provider supports ID={}, {like}", title(type_name), node.id)))
 }
 
 fn unmet(candidate: &ProviderDescription, node: &NodeIdentity) -> Option<Condition> {
@@ -202,16 +202,16 @@ fn unmet(candidate: &ProviderDescription, node: &NodeIdentity) -> Option<Conditi
 
 /// Returns an exclusion if the provider lists versions and the node has another one. A node
 /// without a version matches any list.
-fn other_version(supported: &[String], node: &NodeIdentity) -> Option<Exclusion> {
+fn other_version(supported: &[String], node: &NodeIdentity) -> Option<ExclusionReason> {
     let found = node.version_id.as_ref().filter(|_| !supported.is_empty())?;
-    (!supported.contains(found)).then(|| Exclusion::Version { found: found.clone(), supported: supported.to_vec() })
+    (!supported.contains(found)).then(|| ExclusionReason::Version { found: found.clone(), supported: supported.to_vec() })
 }
 
-fn excluded(type_name: &TypeName, out: &[Excluded]) -> NoSelection {
+fn excluded(type_name: &TypeName, exclusions: &[ExcludedProvider]) -> ProviderSelectionError {
     // Removes duplicates: a provider can support both `ID` and an entry of `ID_LIKE`.
-    let told: BTreeSet<String> = out.iter().map(Excluded::to_string).collect();
-    let told: Vec<String> = told.into_iter().collect();
-    NoSelection::None(format!("no {} provider on this node: {}", title(type_name), told.join("; ")))
+    let reasons: BTreeSet<String> = exclusions.iter().map(ExcludedProvider::to_string).collect();
+    let reasons: Vec<String> = reasons.into_iter().collect();
+    ProviderSelectionError::None(format!("no {} provider on this node: {}", title(type_name), reasons.join("; ")))
 }
 
 /// Capitalizes the name of a type for messages: `Package`.

@@ -7,39 +7,40 @@ use host_access::Domain;
 use runtime_model::key::Key;
 use runtime_model::saved_plan::Premises;
 
-use super::Turn;
+use super::ResourceTurn;
 use crate::apply::approval::stamp;
 use crate::apply::verdict::FailureVerdict;
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     /// Notes what the planned change depends on, if the plan is saved.
     pub(super) fn save_premises(&self) {
         let Some(saved) = &self.run.premises else { return };
         let stamped = |path: &Key| (path.clone(), stamp(&self.run.node, path));
         let premises = Premises {
             run: None,
-            inputs: self.ready.inputs.as_ref().map(|inputs| inputs.digests.clone()).unwrap_or_default(),
+            inputs: self.resolved.inputs.as_ref().map(|inputs| inputs.digests.clone()).unwrap_or_default(),
             stable_id: self.found_id.clone(),
             files: self.written_files.iter().map(stamped).collect(),
         };
-        saved.lock().unwrap_or_else(PoisonError::into_inner).insert(self.ready.id().clone(), premises);
+        saved.lock().unwrap_or_else(PoisonError::into_inner).insert(self.resolved.id().clone(), premises);
     }
 
     /// Returns the verdict on a change that the saved plan of the run does not have. The plan has a
     /// replacement as one change.
-    pub(super) fn not_approved(&self) -> Option<FailureVerdict> {
+    pub(super) fn approval_refusal(&self) -> Option<FailureVerdict> {
         let approval = self.run.approval.as_ref().filter(|_| !self.is_replacement && self.replaced.is_none())?;
-        let mut shown = self.report.clone();
-        shown.edit_texts(&mut |text| self.run.node.known_secrets().mask(text));
-        let reason = approval.forbids(self.ready, &shown, self.found_id.as_deref())?;
+        let mut masked_report = self.report.clone();
+        masked_report.edit_texts(&mut |text| self.run.node.known_secrets().mask(text));
+        let reason = approval.forbids(self.resolved, &masked_report, self.found_id.as_deref())?;
         Some(self.refusal(reason, "plan again, and apply the new plan"))
     }
 
     /// Makes the run await a confirmation, if this resource changes the firewall and asks for one. Returns false if the node
     /// could not take the run back.
     pub(super) fn await_confirmation(&mut self) -> bool {
-        let may_lock_out = self.run.node.root().is_system() && self.ready.has_effect(|it| it.domain == Domain::Firewall.as_str());
-        let Some(seconds) = may_lock_out.then(|| self.ready.desired.json()["confirm"].as_u64()).flatten() else { return true };
+        let may_lock_out =
+            self.run.node.root().is_system() && self.resolved.has_effect(|it| it.domain == Domain::Firewall.as_str());
+        let Some(seconds) = may_lock_out.then(|| self.resolved.desired.json()["confirm"].as_u64()).flatten() else { return true };
         let awaited = (self.run.await_confirmation)(Duration::from_secs(seconds));
         awaited.map_err(|message| self.fail(self.refusal(message, "remove `confirm` to change the table anyway"))).is_ok()
     }

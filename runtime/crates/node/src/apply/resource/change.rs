@@ -3,18 +3,18 @@
 
 use std::time::Instant;
 
-use runtime_engine::{Attempt, AttemptError, GuestChange, Reason, Verification};
+use runtime_engine::{Attempt, AttemptError, GuestChange, LifecycleContext, Verification};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::report::{Action, EffectClass, Outcome, ReportedPhase};
-use runtime_state::journal::{Closing, Ending, IntentOperation, IntentToken, Intention, JournalError, Settlement};
+use runtime_state::journal::{CloseReason, IntentOperation, IntentOutcome, IntentToken, JournalError, NewIntent, Settlement};
 use serde_json::Value as Json;
 
-use super::Turn;
+use super::ResourceTurn;
 use crate::apply::gate::open_gate;
 use crate::apply::{denials, journal_action, verdict};
 
 /// Result of a change.
-enum Applied {
+enum ChangeResult {
     Converged {
         outputs: Option<Json>,
         observed: Option<CanonicalJson>,
@@ -30,29 +30,31 @@ enum Applied {
     Failed(ReportedPhase, AttemptError),
 }
 
-impl Turn<'_> {
-    pub(super) async fn change(&mut self, attempt: &mut Attempt, mut reason: Reason) -> Result<(), JournalError> {
+impl ResourceTurn<'_> {
+    pub(super) async fn change(&mut self, attempt: &mut Attempt, mut reason: LifecycleContext) -> Result<(), JournalError> {
         if !self.may_change(attempt, &reason).await? || !self.await_confirmation() || !self.prepare_deletion() {
             return Ok(());
         }
         self.note_missing_parts().await;
         self.note_earlier_group();
+        // Read before the change, which can only handle the refreshes that are owed by then.
         let owed = self.owed().await?;
         let operation = IntentOperation::Converge(journal_action(self.report.action));
         let token = self.run.journal().intend(self.intention(operation)).await?;
         reason.staging_name = Some(token.staging_name().to_string());
+        // The gate opens only once the intent is on disk, so that recovery finds an interrupted change.
         open_gate(attempt.host(), &token);
-        let applied = self.apply_and_verify(attempt, &reason).await;
+        let result = self.apply_and_verify(attempt, &reason).await;
         self.created_paths.extend(attempt.host().end_change());
-        let handled = matches!(applied, Applied::Converged { handled_refresh: true, .. });
-        let closes = if handled { owed.iter().map(|owed| (owed.obligation, Closing::Handled)).collect() } else { Vec::new() };
-        self.settle(token, applied, closes, attempt)?;
+        let handled = matches!(result, ChangeResult::Converged { handled_refresh: true, .. });
+        let closes = if handled { owed.iter().map(|owed| (owed.obligation, CloseReason::Handled)).collect() } else { Vec::new() };
+        self.settle(token, result, closes, attempt)?;
         let changed_nothing = self.report.failure.as_ref().is_some_and(|failure| failure.effect == EffectClass::BeforeChange);
         self.has_obstacle = changed_nothing && self.report.outcome == Outcome::Failed;
         let creates = matches!(self.report.action, Action::Create | Action::Replace);
         if creates && self.has_rules() && self.report.failure.is_some() && !changed_nothing {
             self.started = Instant::now();
-            self.record_if_created(self.ready.managed.clone()).await?;
+            self.record_if_created(self.resolved.desired_with_provider.clone()).await?;
         }
         if let Some(reason) = attempt.host().still_at_work() {
             self.report.outcome = Outcome::Unresolved;
@@ -70,58 +72,58 @@ impl Turn<'_> {
         self.refresh_after_change(attempt, owed, reason).await
     }
 
-    async fn apply_and_verify(&mut self, attempt: &mut Attempt, reason: &Reason) -> Applied {
+    async fn apply_and_verify(&mut self, attempt: &mut Attempt, reason: &LifecycleContext) -> ChangeResult {
         let outcome = match attempt.apply(reason).await {
             Ok(outcome) => outcome,
-            Err(error) => return Applied::Failed(ReportedPhase::Apply, error),
+            Err(error) => return ChangeResult::Failed(ReportedPhase::Apply, error),
         };
         if attempt.host().denied_change().is_some() {
-            return Applied::Denied(ReportedPhase::Apply);
+            return ChangeResult::Denied(ReportedPhase::Apply);
         }
         match attempt.verify(reason).await {
-            Ok(_) if attempt.host().denied_change().is_some() => Applied::Denied(ReportedPhase::Verify),
+            Ok(_) if attempt.host().denied_change().is_some() => ChangeResult::Denied(ReportedPhase::Verify),
             Ok(Verification::Converged(observed)) => match self.check_id(outcome.outputs.as_ref()) {
-                Ok(()) => Applied::Converged {
+                Ok(()) => ChangeResult::Converged {
                     outputs: outcome.outputs,
                     observed,
                     handled_refresh: outcome.handled_refresh,
                     unchanged: outcome.unchanged,
                     output: outcome.output,
                 },
-                Err(error) => Applied::Failed(ReportedPhase::Apply, error.into()),
+                Err(error) => ChangeResult::Failed(ReportedPhase::Apply, error.into()),
             },
-            Ok(Verification::NotConverged(changes)) => Applied::NotConverged(changes),
-            Err(error) => Applied::Failed(ReportedPhase::Verify, error),
+            Ok(Verification::NotConverged(changes)) => ChangeResult::NotConverged(changes),
+            Err(error) => ChangeResult::Failed(ReportedPhase::Verify, error),
         }
     }
 
     fn settle(
         &mut self,
         token: IntentToken,
-        applied: Applied,
-        closes: Vec<(i64, Closing)>,
+        result: ChangeResult,
+        closes: Vec<(i64, CloseReason)>,
         attempt: &mut Attempt,
     ) -> Result<(), JournalError> {
-        let settlement = match applied {
-            Applied::Converged { outputs, observed, unchanged, output, .. } => {
-                let ending = self.end_well(unchanged);
+        let settlement = match result {
+            ChangeResult::Converged { outputs, observed, unchanged, output, .. } => {
+                let ending = self.report_success(unchanged);
                 self.report.log.extend(output);
                 self.outputs.clone_from(&outputs);
                 // The earlier record of an undeclared object stays until the run forgets it.
-                let record = (!self.ready.is_removal() || self.is_replacement).then(|| self.record(outputs, observed));
+                let record = (!self.resolved.is_removal() || self.is_replacement).then(|| self.record(outputs, observed));
                 self.new_record.clone_from(&record);
                 Settlement { ending, record, detail: None, closes }
             }
-            Applied::NotConverged(changes) => {
+            ChangeResult::NotConverged(changes) => {
                 self.fail(verdict::not_converged(self.module(), &changes));
                 self.failed_settlement()
             }
-            Applied::Denied(phase) => {
-                let seen = denials::of(attempt);
-                self.fail(verdict::of_denial(self.module(), phase, &seen));
+            ChangeResult::Denied(phase) => {
+                let activity = denials::of(attempt);
+                self.fail(verdict::of_denial(self.module(), phase, &activity));
                 self.failed_settlement()
             }
-            Applied::Failed(phase, error) => {
+            ChangeResult::Failed(phase, error) => {
                 self.fail_call(phase, error, attempt);
                 self.failed_settlement()
             }
@@ -131,14 +133,14 @@ impl Turn<'_> {
 
     /// Reports a change that succeeded, or found that nothing had to change. In the second case, the
     /// returned ending drops the refreshes that the change would have caused.
-    pub(super) fn end_well(&mut self, unchanged: bool) -> Ending {
+    pub(super) fn report_success(&mut self, unchanged: bool) -> IntentOutcome {
         if !unchanged {
             self.report.outcome = Outcome::Changed;
-            return Ending::Done;
+            return IntentOutcome::Done;
         }
         (self.report.outcome, self.report.action) = (Outcome::Unchanged, Action::Unchanged);
         self.report.changes.clear();
-        Ending::NotStarted
+        IntentOutcome::NotStarted
     }
 
     pub(super) fn failed_settlement(&self) -> Settlement {
@@ -147,17 +149,17 @@ impl Turn<'_> {
         Settlement { ending: failure.effect.into(), record: None, detail, closes: Vec::new() }
     }
 
-    pub(super) fn intention(&self, operation: IntentOperation) -> Intention {
+    pub(super) fn intention(&self, operation: IntentOperation) -> NewIntent {
         // A shared action changes no object of this resource, so it causes no refresh.
         let changes = !matches!(operation, IntentOperation::Perform(_));
-        Intention {
+        NewIntent {
             owner: self.run.owner.clone(),
-            resource: self.ready.id().clone(),
-            component: self.ready.module().digest(),
-            schema_version: self.ready.module().description().schema_version,
-            desired: self.ready.managed.text().to_owned(),
+            resource: self.resolved.id().clone(),
+            component: self.resolved.module().digest(),
+            schema_version: self.resolved.module().description().schema_version,
+            desired: self.resolved.desired_with_provider.text().to_owned(),
             operation,
-            subscribers: if changes { self.run.subscriptions.subscribers(self.ready.id()) } else { Vec::new() },
+            subscribers: if changes { self.run.subscriptions.subscribers(self.resolved.id()) } else { Vec::new() },
             cgroup: self.group.as_ref().map(|group| group.path().to_owned()),
         }
     }

@@ -2,16 +2,18 @@
 
 use std::borrow::Cow;
 
-use runtime_engine::declaration::comparison::Comparison;
+use runtime_engine::declaration::comparison::StateComparison;
 use runtime_engine::declaration::deletion::with_credentials;
-use runtime_engine::{Attempt, AttemptError, CheckResult, Fault, GuestCallError, InSyncReading, Prior, Reason, canonical_json};
+use runtime_engine::{
+    Attempt, AttemptError, CheckResult, Fault, GuestCallError, InSyncReading, LifecycleContext, PriorState, canonical_json,
+};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::description::{CONFIGURATION, Selectors};
 use runtime_model::report::{Action, ReportedPhase, RunMode};
-use runtime_state::journal::{JournalError, Recorded};
+use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
 
-use super::Turn;
+use super::ResourceTurn;
 use crate::apply::verdict;
 use crate::apply::verdict::{AttemptActivity, FailureVerdict};
 use crate::resolve::is_of_configuration;
@@ -37,22 +39,19 @@ pub(super) fn other_object(selectors: &Selectors) -> String {
     format!("another object has the same name{}", proof.unwrap_or_default())
 }
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     pub(super) fn selectors(&self) -> &Selectors {
-        &self.ready.module().description().selectors
+        &self.resolved.module().description().selectors
     }
 
     /// Finds out if the recorded object still exists.
-    ///
-    /// # Errors
-    /// If the module cannot read it.
     pub(super) async fn recorded_object(&self, attempt: &mut Attempt) -> Result<RecordedObject, FailureVerdict> {
         let Some(prior) = self.prior().filter(|_| self.recorded_id().is_some()) else { return Ok(RecordedObject::Unknown) };
         if self.would_misdirect_credentials() {
             return Ok(RecordedObject::Unknown);
         }
-        let prior = Prior { inputs: self.with_current_credentials(prior.inputs), observed: None, outputs: prior.outputs };
-        let read = if prior.inputs == self.ready.desired || self.ready.is_removal() {
+        let prior = PriorState { inputs: self.with_current_credentials(prior.inputs), observed: None, outputs: prior.outputs };
+        let read = if prior.inputs == self.resolved.desired || self.resolved.is_removal() {
             attempt.read(&prior).await
         } else {
             self.read_recorded(&prior).await
@@ -69,10 +68,10 @@ impl Turn<'_> {
     }
 
     /// Reads the recorded object with the effects that it had. Its resource may name another one now.
-    async fn read_recorded(&self, prior: &Prior) -> Result<Option<Json>, AttemptError> {
-        let removal = self.recorded().and_then(|recorded| self.ready.removal(recorded).ok());
-        let ready = removal.as_ref().unwrap_or(self.ready);
-        Turn::new(self.run, ready, self.started).attempt().await?.read(prior).await
+    async fn read_recorded(&self, prior: &PriorState) -> Result<Option<Json>, AttemptError> {
+        let removal = self.recorded().and_then(|recorded| self.resolved.removal(recorded).ok());
+        let resolved = removal.as_ref().unwrap_or(self.resolved);
+        ResourceTurn::new(self.run, resolved, self.started).attempt().await?.read(prior).await
     }
 
     /// Returns the stable id of the object that a check has found.
@@ -95,17 +94,17 @@ impl Turn<'_> {
         let expected = self.adopted_id.as_deref().or(self.recorded_id());
         let has_other_id = self.id_found_by(result).zip(expected).is_some_and(|(found, expected)| found != expected);
         let is_other = has_other_id || (finds_object && matches!(object, RecordedObject::Gone | RecordedObject::Other));
-        is_other && (self.ready.is_removal() || self.has_recorded_name())
+        is_other && (self.resolved.is_removal() || self.has_recorded_name())
     }
 
     /// Returns true if the attribute that names the object is as recorded. Others, such as the path of a certificate's key,
     /// may change without another object.
     pub(super) fn has_recorded_name(&self) -> bool {
         let Some(recorded) = self.recorded() else { return false };
-        let (recorded, desired) = (self.desired_of(recorded).json(), self.ready.desired.json());
-        let first = self.ready.module().description().naming_attributes().next().map(|attribute| &attribute.name);
+        let (recorded, desired) = (self.desired_of(recorded).json(), self.resolved.desired.json());
+        let first = self.resolved.module().description().naming_attributes().next().map(|attribute| &attribute.name);
         first.is_none_or(|name| recorded[name] == desired[name])
-            || Comparison(self.ready.module()).has_same_name(&recorded, &desired)
+            || StateComparison(self.resolved.module()).has_same_name(&recorded, &desired)
     }
 
     fn id_in<'o>(&self, outputs: &'o Json) -> Option<&'o str> {
@@ -122,12 +121,12 @@ impl Turn<'_> {
 
     /// Records the object of a creation during which a run was killed.
     pub(super) async fn recover_record(&mut self) -> Result<(), JournalError> {
-        let version = self.ready.module().description().schema_version;
+        let version = self.resolved.module().description().schema_version;
         let is_open = self.has_rules() && !self.is_replacement && !self.recorded().is_some_and(|recorded| recorded.converged);
         let intended = self
             .run
             .interrupted_creations
-            .get(self.ready.id())
+            .get(self.resolved.id())
             .filter(|it| is_open && it.is_lost && it.schema_version == version);
         let Some(intended) = intended else { return Ok(()) };
         self.record_if_created(intended.desired.clone()).await
@@ -136,19 +135,19 @@ impl Turn<'_> {
     /// Records the object of a creation that has not ended well, if there is one exactly as `intended`. Any other may be
     /// somebody else's.
     pub(super) async fn record_if_created(&mut self, intended: CanonicalJson) -> Result<(), JournalError> {
-        let mut record = Recorded { inputs: intended, ..self.record(None, None) };
+        let mut record = ResourceRecord { inputs: intended, ..self.record(None, None) };
         match self.check_intended(&record).await {
             Some(InSyncReading { outputs, observed, .. })
                 if outputs.as_ref().and_then(|it| self.id_in(it)).is_none_or(|id| Some(id) != self.recorded_id()) =>
             {
-                record = Recorded { inputs: record.inputs, ..self.record(outputs, observed) };
+                record = ResourceRecord { inputs: record.inputs, ..self.record(outputs, observed) };
                 record.removal.is_created = true;
                 self.report.log.push(
                     "warning: the object counts as created by a run, since it is as an unfinished creation intended it"
                         .to_owned(),
                 );
                 if self.run.mode == RunMode::Apply {
-                    self.run.journal().keep(&self.run.owner, self.ready.id(), record.clone())?;
+                    self.run.journal().keep(&self.run.owner, self.resolved.id(), record.clone())?;
                 }
                 self.recorded = Some(Cow::Owned(record));
             }
@@ -160,11 +159,12 @@ impl Turn<'_> {
     }
 
     /// Returns the object that matches the state of `intended`, if there is one.
-    async fn check_intended(&self, intended: &Recorded) -> Option<InSyncReading> {
-        let removal = self.ready.removal(intended).ok().filter(|_| intended.inputs != self.ready.managed);
-        let mut attempt = Turn::new(self.run, removal.as_ref().unwrap_or(self.ready), self.started).attempt().await.ok()?;
+    async fn check_intended(&self, intended: &ResourceRecord) -> Option<InSyncReading> {
+        let removal = self.resolved.removal(intended).ok().filter(|_| intended.inputs != self.resolved.desired_with_provider);
+        let mut attempt =
+            ResourceTurn::new(self.run, removal.as_ref().unwrap_or(self.resolved), self.started).attempt().await.ok()?;
         let desired = self.with_current_credentials(self.desired_of(intended));
-        match attempt.check(&desired, &Reason { prior: self.prior(), ..Reason::default() }).await {
+        match attempt.check(&desired, &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() }).await {
             Ok(CheckResult::InSync(reading)) => Some(reading),
             _ => None,
         }
@@ -172,29 +172,31 @@ impl Turn<'_> {
 
     /// Returns true if the recorded object is on another server, which has never seen the current credentials.
     pub(super) fn would_misdirect_credentials(&self) -> bool {
-        let Some(recorded) = self.recorded().filter(|_| self.ready.secrets.iter().any(is_of_configuration)) else { return false };
+        let Some(recorded) = self.recorded().filter(|_| self.resolved.secrets.iter().any(is_of_configuration)) else {
+            return false;
+        };
         let (last, desired, description) =
-            (self.desired_of(recorded).json(), self.ready.desired.json(), self.ready.module().description());
+            (self.desired_of(recorded).json(), self.resolved.desired.json(), self.resolved.module().description());
         let mut locating =
             description.attributes_of(Some(CONFIGURATION)).iter().map(|it| &it.name).filter(|name| description.locates(name));
         locating.any(|name| last[CONFIGURATION][name] != desired[CONFIGURATION][name])
-            && recorded.secrets != self.run.fingerprints.of(self.ready)
+            && recorded.secrets != self.run.fingerprints.of(self.resolved)
     }
 
     pub(super) fn with_current_credentials(&self, recorded: CanonicalJson) -> CanonicalJson {
-        let current = &self.ready.desired.json()[CONFIGURATION];
-        canonical_json(&with_credentials(recorded.json(), current, self.ready.module().description())).unwrap_or(recorded)
+        let current = &self.resolved.desired.json()[CONFIGURATION];
+        canonical_json(&with_credentials(recorded.json(), current, self.resolved.module().description())).unwrap_or(recorded)
     }
 
     /// Returns the record, if it describes the object that the resource names now.
-    pub(super) fn own_record(&self) -> Option<&Recorded> {
+    pub(super) fn own_record(&self) -> Option<&ResourceRecord> {
         self.recorded().filter(|recorded| !self.is_adopted && self.names_object_of(recorded))
     }
 
     /// Returns true if a run may replace the object that the check has found.
     pub(super) fn owns_object(&self) -> bool {
         let is_created = !self.is_adopted && self.recorded().is_some_and(|recorded| recorded.removal.is_created);
-        self.ready.resource().adopts || (is_created && (self.has_recorded_name() || self.has_recorded_id()))
+        self.resolved.resource().adopts || (is_created && (self.has_recorded_name() || self.has_recorded_id()))
     }
 
     pub(super) fn has_recorded_id(&self) -> bool {
@@ -208,7 +210,7 @@ impl Turn<'_> {
                 .log
                 .push("warning: another object has taken the place of the recorded one; it has the declared attributes, as far as they can be read".to_owned());
         }
-        if self.found_id.is_some() && !self.owns_object() && !self.ready.resource().forbids_replacement {
+        if self.found_id.is_some() && !self.owns_object() && !self.resolved.resource().forbids_replacement {
             let choice = "set `adopt = true` or `replace = false` in its `meta` block";
             self.report
                 .log

@@ -24,13 +24,15 @@ use std::time::Instant;
 
 use host_access::PATH;
 use host_functions::processes::native::ControlGroup;
-use runtime_engine::{Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading, Needed, Reason};
+use runtime_engine::{
+    Attempt, AttemptError, CheckResult, GuestCallError, GuestChange, InSyncReading, LifecycleContext, RequiredChanges,
+};
 use runtime_model::catalog::{Claim, REST};
 use runtime_model::health::{HealthReport, HealthStatus};
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Change, Outcome, ReportedPhase, ResourceReport, RunMode};
 use runtime_policy::Refusal;
-use runtime_state::journal::{JournalError, Recorded};
+use runtime_state::journal::{JournalError, ResourceRecord};
 use serde_json::Value as Json;
 pub(super) use trace::repeated_check;
 
@@ -39,14 +41,14 @@ use super::verdict::FailureVerdict;
 use super::{denials, group, health, verdict};
 use crate::resolve::{DeferredResource, ResolvedResource};
 
-/// Processes `ready` and returns the result.
+/// Processes `resolved` and returns the result.
 ///
 /// # Errors
 /// If the journal cannot be written. The run then ends, and unsettled changes stay open.
-pub(super) async fn take(run: &Arc<WalkState>, ready: &ResolvedResource) -> Result<TurnResult, JournalError> {
+pub(super) async fn process(run: &Arc<WalkState>, resolved: &ResolvedResource) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
-    let mut turn = Turn::new(run, ready, run.started(ready.id()));
-    turn.go().await?;
+    let mut turn = ResourceTurn::new(run, resolved, run.started(resolved.id()));
+    turn.converge().await?;
     turn.trace_next_check().await;
     turn.note_replacement();
     turn.check_health();
@@ -59,10 +61,7 @@ pub(super) async fn take(run: &Arc<WalkState>, ready: &ResolvedResource) -> Resu
 }
 
 /// Resolves a deferred resource, then processes it.
-///
-/// # Errors
-/// Same as [`take`].
-pub(super) async fn take_deferred(run: &Arc<WalkState>, deferred: &DeferredResource) -> Result<TurnResult, JournalError> {
+pub(super) async fn process_deferred(run: &Arc<WalkState>, deferred: &DeferredResource) -> Result<TurnResult, JournalError> {
     let started = Instant::now();
     // An unsettled change blocks the resource, regardless of its new desired state.
     let resolved = match run.unresolved_report(&deferred.id) {
@@ -70,7 +69,7 @@ pub(super) async fn take_deferred(run: &Arc<WalkState>, deferred: &DeferredResou
         None => deferred.resolve().await,
     };
     let mut ended = match resolved {
-        Ok(ready) => take(run, &ready).await?,
+        Ok(resolved) => process(run, &resolved).await?,
         Err(report) if report.outcome == Outcome::CannotPlan => pending::compare_known_inputs(run, deferred, *report).await,
         Err(report) => TurnResult { report: *report, outputs: None, has_obstacle: false },
     };
@@ -80,14 +79,14 @@ pub(super) async fn take_deferred(run: &Arc<WalkState>, deferred: &DeferredResou
 
 /// Fails the `report` of the last editor of a file if one of the `earlier` ones needs a change again.
 pub(super) async fn check_again(run: &Arc<WalkState>, earlier: &[Arc<ResolvedResource>], report: &mut ResourceReport) {
-    for ready in earlier.iter().filter(|ready| !ready.is_removal()) {
-        let turn = Turn::new(run, ready, Instant::now());
+    for resolved in earlier.iter().filter(|resolved| !resolved.is_removal()) {
+        let turn = ResourceTurn::new(run, resolved, Instant::now());
         let Ok(mut attempt) = turn.attempt().await else { continue };
-        let reason = Reason { prior: turn.prior(), ..Reason::default() };
-        if let Ok(CheckResult::NeedsApply(_)) = attempt.check(&ready.desired, &reason).await {
+        let reason = LifecycleContext { prior: turn.prior(), ..LifecycleContext::default() };
+        if let Ok(CheckResult::NeedsApply(_)) = attempt.check(&resolved.desired, &reason).await {
             report.outcome = Outcome::Failed;
             report.reason =
-                Some(format!("`{}` no longer holds: the resources that edit this file contradict each other", ready.id()));
+                Some(format!("`{}` no longer holds: the resources that edit this file contradict each other", resolved.id()));
             return;
         }
     }
@@ -106,17 +105,16 @@ fn microseconds(since: Instant) -> u64 {
     u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
-struct Turn<'a> {
+struct ResourceTurn<'a> {
     run: &'a Arc<WalkState>,
-    ready: &'a ResolvedResource,
+    resolved: &'a ResolvedResource,
     /// State that an earlier run has left.
-    recorded: Option<Cow<'a, Recorded>>,
+    recorded: Option<Cow<'a, ResourceRecord>>,
     /// Start of the deadline.
     started: Instant,
     /// Time just before the last check, on the clock of `SharedActions`.
     checked: u64,
-    /// Shared actions that this resource has already requested.
-    delivered: Vec<String>,
+    requested_actions: Vec<String>,
     /// Control group for the programs of the resource.
     group: Option<ControlGroup>,
     report: ResourceReport,
@@ -139,7 +137,7 @@ struct Turn<'a> {
     /// True if the calls of the last check could be repeated, but its arguments or answers are outdated.
     needs_trace: bool,
     /// State that this turn has recorded.
-    new_record: Option<Recorded>,
+    new_record: Option<ResourceRecord>,
     /// Claims on the listed parts of a file that were missing before the change.
     missing_parts: Vec<Claim>,
     /// Id of the group that had the name of a new user already.
@@ -149,24 +147,24 @@ struct Turn<'a> {
 }
 
 /// Next step after a check.
-enum Next {
+enum AfterCheck {
     /// The resource has ended.
-    Over,
+    Finished,
     /// A shared action was performed first. A new instance checks the resource again.
     CheckAgain,
 }
 
-impl<'a> Turn<'a> {
-    fn new(run: &'a Arc<WalkState>, ready: &'a ResolvedResource, started: Instant) -> Self {
+impl<'a> ResourceTurn<'a> {
+    fn new(run: &'a Arc<WalkState>, resolved: &'a ResolvedResource, started: Instant) -> Self {
         Self {
             run,
-            ready,
-            recorded: run.recorded.get(ready.id()).map(Cow::Borrowed),
+            resolved,
+            recorded: run.recorded.get(resolved.id()).map(Cow::Borrowed),
             started,
             checked: 0,
-            delivered: Vec::new(),
-            group: group::of(ready),
-            report: ready.report(),
+            requested_actions: Vec::new(),
+            group: group::of(resolved),
+            report: resolved.report(),
             outputs: None,
             has_obstacle: false,
             is_replacement: false,
@@ -184,8 +182,8 @@ impl<'a> Turn<'a> {
         }
     }
 
-    async fn go(&mut self) -> Result<(), JournalError> {
-        if let Some(report) = self.run.unresolved_report(self.ready.id()) {
+    async fn converge(&mut self) -> Result<(), JournalError> {
+        if let Some(report) = self.run.unresolved_report(self.resolved.id()) {
             self.report = *report;
             return Ok(());
         }
@@ -193,9 +191,9 @@ impl<'a> Turn<'a> {
             self.report.outcome = Outcome::Unchanged;
             return Ok(());
         }
-        self.report.limits = Some(self.ready.reported_limits());
-        if let Some(why) = self.run.incompatible.get(self.ready.id()) {
-            self.fail(verdict::refused(
+        self.report.limits = Some(self.resolved.reported_limits());
+        if let Some(why) = self.run.incompatible.get(self.resolved.id()) {
+            self.fail(verdict::refusal(
                 self.module(),
                 ReportedPhase::Check,
                 why.clone(),
@@ -208,37 +206,37 @@ impl<'a> Turn<'a> {
         if self.keeps_object().await {
             return Ok(());
         }
-        let leaver = self.leaver();
-        if !self.run.failed.contains(self.ready.id()) && self.repeat_check().await? {
-            return self.note_what_is_still_owed().await;
+        let departing_user = self.departing_user();
+        if !self.run.failed.contains(self.resolved.id()) && self.repeat_check().await? {
+            return self.report_open_obligations().await;
         }
         loop {
             let mut attempt = match self.attempt().await {
                 Ok(attempt) => attempt,
                 Err(error) => {
-                    let seen = verdict::AttemptActivity::default();
-                    self.fail(verdict::of_error(self.module(), ReportedPhase::Check, error.into(), &seen));
+                    let activity = verdict::AttemptActivity::default();
+                    self.fail(verdict::of_error(self.module(), ReportedPhase::Check, error.into(), &activity));
                     break;
                 }
             };
             let next = self.check(&mut attempt).await;
             self.note_memory(attempt.memory_used());
             self.report.log.extend(attempt.host().take_log());
-            if let Next::Over = next? {
+            if let AfterCheck::Finished = next? {
                 break;
             }
         }
-        self.finish_deletion(leaver);
-        self.note_what_is_still_owed().await
+        self.finish_deletion(departing_user);
+        self.report_open_obligations().await
     }
 
     /// Creates an instance of the module for the resource.
     async fn attempt(&self) -> Result<Attempt, GuestCallError> {
-        let mut host = self.run.host(self.ready, self.started);
+        let mut host = self.run.host(self.resolved, self.started);
         if let Some(group) = &self.group {
             host.set_control_group(group.clone());
         }
-        Attempt::resume(self.ready.module(), host, self.ready.limits(), self.started).await
+        Attempt::resume(self.resolved.module(), host, self.resolved.limits(), self.started).await
     }
 
     /// Updates the peak memory use, since a shared action requires more than one instance.
@@ -250,7 +248,7 @@ impl<'a> Turn<'a> {
 
     /// Runs the health checks, if the resource is in its desired state. A dry run (noop) only reports them as pending.
     fn check_health(&mut self) {
-        if self.ready.health().is_empty() {
+        if self.resolved.health().is_empty() {
             return;
         }
         match (self.report.outcome, self.run.mode) {
@@ -258,8 +256,8 @@ impl<'a> Turn<'a> {
                 self.report.health = Some(HealthReport { status: HealthStatus::Pending, tries: 0, message: None });
             }
             (Outcome::Unchanged | Outcome::Changed, _) => {
-                let Some(found) = health::check_all(&self.run.node, self.ready.health()) else { return };
-                if !found.status.is_well() {
+                let Some(found) = health::check_all(&self.run.node, self.resolved.health()) else { return };
+                if !found.status.is_healthy() {
                     self.report.outcome = Outcome::Failed;
                     self.report.reason = Some(format!("the health check is {}", found.status.as_str()));
                 }
@@ -269,33 +267,35 @@ impl<'a> Turn<'a> {
         }
     }
 
-    async fn check(&mut self, attempt: &mut Attempt) -> Result<Next, JournalError> {
+    async fn check(&mut self, attempt: &mut Attempt) -> Result<AfterCheck, JournalError> {
         self.checked = self.run.shared_actions.now();
         let object = match self.recorded_object(attempt).await {
             Ok(object) => object,
             Err(verdict) => {
                 self.fail(verdict);
-                return Ok(Next::Over);
+                return Ok(AfterCheck::Finished);
             }
         };
-        let follows_failure = self.run.failed.contains(self.ready.id());
-        let reason = Reason { prior: self.prior(), follows_failure, ..Reason::default() };
-        if self.run.mode == RunMode::Apply && trace::is_traceable(self.ready) {
+        let follows_failure = self.run.failed.contains(self.resolved.id());
+        let reason = LifecycleContext { prior: self.prior(), follows_failure, ..LifecycleContext::default() };
+        if self.run.mode == RunMode::Apply && trace::is_traceable(self.resolved) {
             attempt.host().start_trace();
         }
-        let result = attempt.check(&self.ready.desired, &reason).await;
+        let result = attempt.check(&self.resolved.desired, &reason).await;
         let (calls, remaining_ms) = (attempt.host().take_trace(), attempt.last_remaining_ms());
-        self.needs_trace = calls.is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms));
+        // No program runs once more only for a trace.
+        let is_cheap = calls.as_ref().is_some_and(|calls| !calls.runs_programs());
+        self.needs_trace = calls.is_some_and(|calls| !self.keep_trace(calls, &result, self.recorded(), remaining_ms)) && is_cheap;
         if let Some(verdict) = denials::wrote_in_check(self.module(), attempt) {
             self.fail(verdict);
-            return Ok(Next::Over);
+            return Ok(AfterCheck::Finished);
         }
         match self.replacing_changes(object, &result) {
             Ok(changes) if changes.is_empty() => {}
             Ok(changes) => return self.replace(attempt, changes, &result).await,
             Err(verdict) => {
                 self.fail(verdict);
-                return Ok(Next::Over);
+                return Ok(AfterCheck::Finished);
             }
         }
         match result {
@@ -311,7 +311,7 @@ impl<'a> Turn<'a> {
             }
             Ok(CheckResult::NeedsApply(needed)) => return self.needs_apply(attempt, needed, reason).await,
         }
-        Ok(Next::Over)
+        Ok(AfterCheck::Finished)
     }
 
     /// Requests another attempt once other resources have changed the node, after a failure that has
@@ -321,7 +321,12 @@ impl<'a> Turn<'a> {
         self.has_obstacle = may_succeed && self.run.mode == RunMode::Apply;
     }
 
-    async fn in_sync(&mut self, attempt: &mut Attempt, reading: InSyncReading, reason: Reason) -> Result<(), JournalError> {
+    async fn in_sync(
+        &mut self,
+        attempt: &mut Attempt,
+        reading: InSyncReading,
+        reason: LifecycleContext,
+    ) -> Result<(), JournalError> {
         // An earlier check found differences, but a shared action has removed them.
         self.report.changes.clear();
         (self.report.action, self.report.incomplete_preview, self.report.drift) = (Action::Unchanged, None, false);
@@ -334,18 +339,23 @@ impl<'a> Turn<'a> {
         self.refresh_in_sync(attempt, refreshable, reason).await
     }
 
-    async fn needs_apply(&mut self, attempt: &mut Attempt, needed: Needed, reason: Reason) -> Result<Next, JournalError> {
+    async fn needs_apply(
+        &mut self,
+        attempt: &mut Attempt,
+        needed: RequiredChanges,
+        reason: LifecycleContext,
+    ) -> Result<AfterCheck, JournalError> {
         self.note_needed(&needed, attempt);
-        if let Some(verdict) = self.not_approved() {
+        if let Some(verdict) = self.approval_refusal() {
             self.fail(verdict);
-            return Ok(Next::Over);
+            return Ok(AfterCheck::Finished);
         }
         if let Some(validation) = &needed.validation
             && let Err(verdict) = self.validate(attempt, validation, &needed.planned)
         {
             self.fail(verdict);
             self.note_obstacle();
-            return Ok(Next::Over);
+            return Ok(AfterCheck::Finished);
         }
         self.report.prerequisites.extend(self.units_to_stop().iter().map(|unit| format!("stop and disable {unit}")));
         match (needed.prerequisite, self.run.mode) {
@@ -353,54 +363,56 @@ impl<'a> Turn<'a> {
             (None, RunMode::Noop) => {
                 self.report.outcome = Outcome::WouldChange;
                 self.would_refresh(needed.handles_refresh);
-                Ok(Next::Over)
+                Ok(AfterCheck::Finished)
             }
             (None, RunMode::Apply) => {
                 self.change(attempt, reason).await?;
-                Ok(Next::Over)
+                Ok(AfterCheck::Finished)
             }
         }
     }
 
-    fn note_needed(&mut self, needed: &Needed, attempt: &mut Attempt) {
+    fn note_needed(&mut self, needed: &RequiredChanges, attempt: &mut Attempt) {
         self.report.action = needed.action;
         self.report.incomplete_preview.clone_from(&needed.incomplete_preview);
         self.report.irreversible = self.irreversible(needed).filter(|_| self.run.mode == RunMode::Noop);
-        let show = self.run.mode == RunMode::Noop || needed.action != Action::Create;
-        self.report.changes = needed.changes.iter().map(|change| reported(change, show, attempt)).collect();
+        let with_diff = self.run.mode == RunMode::Noop || needed.action != Action::Create;
+        self.report.changes = needed.changes.iter().map(|change| to_report_change(change, with_diff, attempt)).collect();
         self.written_files = needed.changes.iter().filter_map(|change| Some(change.content.as_ref()?.path.clone())).collect();
         // A resource with such claims deletes only its own files of a directory, or none.
-        let is_selective = self.ready.claims().any(|claim| claim.qualifier == REST || claim.is_on_part_of_file());
+        let is_selective = self.resolved.claims().any(|claim| claim.qualifier == REST || claim.is_on_part_of_file());
         if matches!(needed.action, Action::Delete | Action::Replace) && !is_selective {
-            let paths = self.ready.claims().filter(|claim| claim.domain == PATH && !claim.key.0.ends_with(b"/**"));
+            let paths = self.resolved.claims().filter(|claim| claim.domain == PATH && !claim.key.0.ends_with(b"/**"));
             self.written_files.extend(paths.map(|claim| claim.key.clone()));
         }
         self.warn_of_earlier_command();
-        let (desired, component) = (&self.ready.managed, self.ready.module().digest());
-        let fingerprint = self.run.fingerprints.of(self.ready);
-        let is_drift = |recorded: &Recorded| recorded.difference_is_drift(desired, &component, fingerprint.as_deref());
+        let (desired, component) = (&self.resolved.desired_with_provider, self.resolved.module().digest());
+        let fingerprint = self.run.fingerprints.of(self.resolved);
+        let is_drift = |recorded: &ResourceRecord| recorded.difference_is_drift(desired, &component, fingerprint.as_deref());
         self.report.drift = self.recorded().is_some_and(is_drift);
     }
 
     /// Returns true if the resource may be changed now. Repeats the safety checks that depend on
     /// the node, as it may have changed since the plan. Adds new claims, unless policy or another
     /// resource prevents it.
-    async fn may_change(&mut self, attempt: &mut Attempt, reason: &Reason) -> Result<bool, JournalError> {
-        let found = self.run.inspect_again(attempt, self.ready, reason).await;
+    async fn may_change(&mut self, attempt: &mut Attempt, reason: &LifecycleContext) -> Result<bool, JournalError> {
+        let found = self.run.inspect_again(attempt, self.resolved, reason).await;
         self.started = attempt.started();
-        let seen = denials::of(attempt);
-        let refused = |refusal: Refusal| {
+        let activity = denials::of(attempt);
+        let to_verdict = |refusal: Refusal| {
             let hint = refusal.hint();
-            verdict::refused(self.module(), ReportedPhase::Inspect, refusal.reason, hint, &seen)
+            verdict::refusal(self.module(), ReportedPhase::Inspect, refusal.reason, hint, &activity)
         };
         let verdict = match found {
-            Ok(_) if attempt.host().denied_change().is_some() => verdict::of_denial(self.module(), ReportedPhase::Inspect, &seen),
-            Ok((_, Some(reason))) => refused(Refusal { reason, row: None }),
-            Ok((claims, None)) => match self.run.add_claims(self.ready, claims).await? {
-                Some(refusal) => refused(refusal),
+            Ok(_) if attempt.host().denied_change().is_some() => {
+                verdict::of_denial(self.module(), ReportedPhase::Inspect, &activity)
+            }
+            Ok((_, Some(reason))) => to_verdict(Refusal { reason, row: None }),
+            Ok((claims, None)) => match self.run.add_claims(self.resolved, claims).await? {
+                Some(refusal) => to_verdict(refusal),
                 None => return Ok(true),
             },
-            Err(error) => verdict::of_error(self.module(), ReportedPhase::Inspect, error, &seen),
+            Err(error) => verdict::of_error(self.module(), ReportedPhase::Inspect, error, &activity),
         };
         self.fail(verdict);
         Ok(false)
@@ -408,7 +420,7 @@ impl<'a> Turn<'a> {
 
     /// Returns the verdict on a change that the host does not make.
     fn refusal(&self, message: String, hint: &str) -> FailureVerdict {
-        verdict::refused(
+        verdict::refusal(
             self.module(),
             ReportedPhase::Check,
             message,
@@ -418,7 +430,7 @@ impl<'a> Turn<'a> {
     }
 
     fn module(&self) -> &str {
-        self.ready.id().type_name.as_str()
+        self.resolved.id().type_name.as_str()
     }
 
     fn end(&mut self, outcome: Outcome, action: Action, reason: String) {
@@ -428,8 +440,8 @@ impl<'a> Turn<'a> {
     }
 
     fn fail_call(&mut self, phase: ReportedPhase, error: AttemptError, attempt: &mut Attempt) {
-        let seen = denials::of(attempt);
-        self.fail(verdict::of_error(self.module(), phase, error, &seen));
+        let activity = denials::of(attempt);
+        self.fail(verdict::of_error(self.module(), phase, error, &activity));
     }
 
     fn fail(&mut self, verdict: FailureVerdict) {
@@ -438,10 +450,10 @@ impl<'a> Turn<'a> {
     }
 }
 
-/// Converts a change for the report. If `show` is set, includes the text difference of its
+/// Converts a change for the report. If `with_diff` is set, includes the text difference of its
 /// content.
-fn reported(change: &GuestChange, show: bool, attempt: &mut Attempt) -> Change {
-    let diff = change.content.as_ref().filter(|_| show).and_then(|content| denials::text_diff(attempt, content));
+fn to_report_change(change: &GuestChange, with_diff: bool, attempt: &mut Attempt) -> Change {
+    let diff = change.content.as_ref().filter(|_| with_diff).and_then(|content| denials::text_diff(attempt, content));
     // Values from a file are as private as its difference.
     let is_hidden = change.content.is_some() && !diff.as_ref().is_some_and(|diff| diff.starts_with("@@"));
     Change {

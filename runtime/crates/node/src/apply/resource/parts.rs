@@ -3,21 +3,21 @@
 
 use std::collections::BTreeSet;
 
-use runtime_engine::{CheckResult, Reason};
+use runtime_engine::{CheckResult, LifecycleContext};
 use runtime_model::catalog::Claim;
 use runtime_model::description::ABSENT;
 use runtime_model::report::Action;
 
-use super::Turn;
+use super::ResourceTurn;
 use crate::resolve::listed_parts;
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     /// Returns true if the resource declares a list of parts that must exist.
     fn lists_parts(&self) -> bool {
-        let has_only_parts = self.ready.claims().next().is_some() && self.ready.claims().all(Claim::is_on_part_of_file);
-        has_only_parts && self.ready.provider.is_none() && {
-            let desired = self.ready.desired.json();
-            let mut names = self.ready.module().description().naming_attributes();
+        let has_only_parts = self.resolved.claims().next().is_some() && self.resolved.claims().all(Claim::is_on_part_of_file);
+        has_only_parts && self.resolved.provider.is_none() && {
+            let desired = self.resolved.desired.json();
+            let mut names = self.resolved.module().description().naming_attributes();
             desired["ensure"] != ABSENT
                 && names.any(|attribute| desired[&attribute.name].is_array() || desired[&attribute.name].is_object())
         }
@@ -28,9 +28,9 @@ impl Turn<'_> {
         if self.report.action != Action::Update || !self.lists_parts() {
             return;
         }
-        for (desired, claims) in listed_parts(self.ready.module(), &self.ready.desired) {
+        for (desired, claims) in listed_parts(self.resolved.module(), &self.resolved.desired) {
             let Ok(mut attempt) = self.attempt().await else { return };
-            if let Ok(CheckResult::NeedsApply(needed)) = attempt.check(&desired, &Reason::default()).await
+            if let Ok(CheckResult::NeedsApply(needed)) = attempt.check(&desired, &LifecycleContext::default()).await
                 && needed.action == Action::Create
             {
                 self.missing_parts.extend(claims);
@@ -44,9 +44,9 @@ impl Turn<'_> {
         if !self.lists_parts() {
             return BTreeSet::new();
         }
-        let gives_access = self.ready.claims().any(Claim::gives_access);
+        let gives_access = self.resolved.claims().any(Claim::gives_access);
         // All parts of such a resource have the same claim, so they can only go together.
-        self.ready
+        self.resolved
             .claims()
             .filter(|claim| claim.qualifier != "*")
             .filter(|claim| {

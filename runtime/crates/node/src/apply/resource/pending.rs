@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use runtime_engine::{CheckResult, Reason};
+use runtime_engine::{CheckResult, LifecycleContext};
 use runtime_model::description::is_within;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Change, Outcome, ResourceReport};
 
-use super::{Turn, TurnResult};
+use super::{ResourceTurn, TurnResult};
 use crate::apply::denials;
 use crate::apply::run::WalkState;
 use crate::resolve::DeferredResource;
@@ -20,32 +20,33 @@ pub(super) async fn compare_known_inputs(
     waiting: ResourceReport,
 ) -> TurnResult {
     let mut ended = TurnResult { report: waiting, outputs: None, has_obstacle: false };
-    let Some(ready) = deferred.assume().filter(|ready| !run.incompatible.contains_key(ready.id())) else { return ended };
-    let mut turn = Turn::new(run, &ready, Instant::now());
+    let Some(resolved) = deferred.assume().filter(|resolved| !run.incompatible.contains_key(resolved.id())) else { return ended };
+    let mut turn = ResourceTurn::new(run, &resolved, Instant::now());
     // A command must not get a value that nobody has declared, not even its guard.
-    let is_compared = ready.resource().any_program("query").is_none() && turn.compare_known_inputs().await.is_some();
+    let is_compared = resolved.resource().any_program("query").is_none() && turn.compare_known_inputs().await.is_some();
     turn.save_premises();
     if is_compared {
         ended.outputs = turn.lasting_outputs().filter(|_| ended.report.may_replace.is_empty());
         let ResourceReport { reason, may_replace, .. } = ended.report;
         let action = if turn.report.action == Action::Unchanged { Action::Skip } else { turn.report.action };
-        let pending = ready.inputs.iter().flat_map(|inputs| inputs.pending.clone()).collect();
+        let pending = resolved.inputs.iter().flat_map(|inputs| inputs.pending.clone()).collect();
         ended.report = ResourceReport { action, incomplete_preview: reason, may_replace, pending, drift: false, ..turn.report };
     }
     ended
 }
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     /// Returns true if `change` is one of a pending attribute, and so only follows from an assumption.
     pub(super) fn is_pending(&self, change: &Change) -> bool {
-        self.ready.inputs.iter().flat_map(|inputs| &inputs.pending).any(|name| is_within(&change.attribute, name))
+        self.resolved.inputs.iter().flat_map(|inputs| &inputs.pending).any(|name| is_within(&change.attribute, name))
     }
 
     /// Returns `None` if the check has no answer, which may be due to an assumed value.
     async fn compare_known_inputs(&mut self) -> Option<()> {
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await.ok()?;
-        let result = attempt.check(&self.ready.desired, &Reason { prior: self.prior(), ..Reason::default() }).await;
+        let result =
+            attempt.check(&self.resolved.desired, &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() }).await;
         match &result {
             _ if denials::wrote_in_check(self.module(), &mut attempt).is_some() => return None,
             Ok(CheckResult::InSync(_)) => {}
@@ -54,7 +55,7 @@ impl Turn<'_> {
         }
         self.report.outcome = Outcome::WouldChange;
         let is_file = |path: &&Key| self.run.node.file_stamp(&path.0).is_some();
-        self.written_files.extend(self.ready.resource().affected_paths.iter().filter(is_file).cloned().collect::<Vec<_>>());
+        self.written_files.extend(self.resolved.resource().affected_paths.iter().filter(is_file).cloned().collect::<Vec<_>>());
         let mut changes = std::mem::take(&mut self.report.changes);
         changes.retain(|change| !self.is_pending(change));
         // A difference of a file may contain an assumed value.

@@ -4,56 +4,56 @@
 //! Recovery does not repair a shared action: it has no object and can be repeated. The next check
 //! finds out if it is still needed.
 
-use runtime_engine::{Attempt, Reason};
+use runtime_engine::{Attempt, LifecycleContext};
 use runtime_model::report::{Outcome, ReportedPhase, RunMode};
-use runtime_state::journal::{Ending, IntentOperation, JournalError, Settlement};
+use runtime_state::journal::{IntentOperation, IntentOutcome, JournalError, Settlement};
 
-use super::{Next, Turn};
+use super::{AfterCheck, ResourceTurn};
 use crate::apply::gate::open_gate;
 use crate::apply::{denials, verdict};
 
 /// Maximum number of times that one resource can request the same action.
-const MAX_TIMES: usize = 3;
+const MAX_REQUESTS: usize = 3;
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     pub(super) async fn prerequisite(
         &mut self,
         attempt: &mut Attempt,
         action: String,
         mode: RunMode,
-        reason: Reason,
-    ) -> Result<Next, JournalError> {
-        if let Some(why) = self.may_not_ask(&action) {
+        reason: LifecycleContext,
+    ) -> Result<AfterCheck, JournalError> {
+        if let Some(why) = self.request_denial(&action) {
             self.fail(verdict::no_such_action(self.module(), &action, why));
-            return Ok(Next::Over);
+            return Ok(AfterCheck::Finished);
         }
         self.report.prerequisites.push(action.clone());
         if mode == RunMode::Noop {
             self.report.outcome = Outcome::WouldChange;
             self.would_refresh(false);
-            return Ok(Next::Over);
+            return Ok(AfterCheck::Finished);
         }
-        self.delivered.push(action.clone());
+        self.requested_actions.push(action.clone());
         let run = self.run;
-        let Some(mut delivery) = run.shared_actions.take(&action, self.checked).await else {
-            return Ok(Next::CheckAgain);
+        let Some(mut permit) = run.shared_actions.take(&action, self.checked).await else {
+            return Ok(AfterCheck::CheckAgain);
         };
         if !self.may_change(attempt, &reason).await? {
-            return Ok(Next::Over);
+            return Ok(AfterCheck::Finished);
         }
         let token = run.journal().intend(self.intention(IntentOperation::Perform(action.clone()))).await?;
-        delivery.begin();
+        permit.begin();
         open_gate(attempt.host(), &token);
-        let performed = attempt.perform(&action, &self.ready.desired, &reason).await;
+        let performed = attempt.perform(&action, &self.resolved.desired, &reason).await;
         let denied = attempt.host().denied_change().is_some();
         let settlement = match performed {
             Ok(outcome) if !denied => {
                 self.report.log.extend(outcome.output);
-                Settlement { ending: Ending::Done, record: None, detail: None, closes: Vec::new() }
+                Settlement { ending: IntentOutcome::Done, record: None, detail: None, closes: Vec::new() }
             }
             Ok(_) => {
-                let seen = denials::of(attempt);
-                self.fail(verdict::of_denial(self.module(), ReportedPhase::Perform, &seen));
+                let activity = denials::of(attempt);
+                self.fail(verdict::of_denial(self.module(), ReportedPhase::Perform, &activity));
                 self.failed_settlement()
             }
             Err(error) => {
@@ -62,17 +62,17 @@ impl Turn<'_> {
             }
         };
         run.journal().settle(token, settlement)?;
-        Ok(if self.report.failure.is_some() { Next::Over } else { Next::CheckAgain })
+        Ok(if self.report.failure.is_some() { AfterCheck::Finished } else { AfterCheck::CheckAgain })
     }
 
     /// Returns the reason why the resource must not request `action`, or `None` if it may.
-    fn may_not_ask(&self, action: &str) -> Option<&'static str> {
-        if !self.ready.prerequisites().iter().any(|declared| declared == action) {
+    fn request_denial(&self, action: &str) -> Option<&'static str> {
+        if !self.resolved.prerequisites().iter().any(|declared| declared == action) {
             return Some("which its `validate` does not list as a prerequisite");
         }
         // Repeats are allowed, because another resource may make the action necessary again. For
         // example, a new repository requires another update of the package index.
-        let times = self.delivered.iter().filter(|delivered| *delivered == action).count();
-        (times >= MAX_TIMES).then_some("which has already run for this resource")
+        let times = self.requested_actions.iter().filter(|requested| *requested == action).count();
+        (times >= MAX_REQUESTS).then_some("which has already run for this resource")
     }
 }

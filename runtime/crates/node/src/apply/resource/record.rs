@@ -1,7 +1,7 @@
 //! Reads and writes the recorded state of a resource.
 
-use runtime_engine::declaration::comparison::Comparison;
-use runtime_engine::{InSyncReading, Prior, canonical_json};
+use runtime_engine::declaration::comparison::StateComparison;
+use runtime_engine::{InSyncReading, PriorState, canonical_json};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::Removed;
 use runtime_model::conventions::have_same_effect;
@@ -9,20 +9,20 @@ use runtime_model::description::{ABSENT, Description};
 use runtime_model::desired_state::DesiredState;
 use runtime_model::key::Key;
 use runtime_model::report::{Action, Outcome, RunMode};
-use runtime_state::journal::{JournalError, Recorded, Removal};
+use runtime_state::journal::{JournalError, Removal, ResourceRecord};
 use serde_json::Value as Json;
 
-use super::Turn;
+use super::ResourceTurn;
 
-impl Turn<'_> {
-    pub(super) fn record(&self, outputs: Option<Json>, observed: Option<CanonicalJson>) -> Recorded {
-        Recorded {
-            component: self.ready.module().digest(),
-            schema_version: self.ready.module().description().schema_version,
-            inputs: self.ready.managed.clone(),
-            outputs: outputs.map(|outputs| without_sensitive(outputs, self.ready.module().description())),
+impl ResourceTurn<'_> {
+    pub(super) fn record(&self, outputs: Option<Json>, observed: Option<CanonicalJson>) -> ResourceRecord {
+        ResourceRecord {
+            component: self.resolved.module().digest(),
+            schema_version: self.resolved.module().description().schema_version,
+            inputs: self.resolved.desired_with_provider.clone(),
+            outputs: outputs.map(|outputs| without_sensitive(outputs, self.resolved.module().description())),
             observed,
-            secrets: self.run.fingerprints.of(self.ready),
+            secrets: self.run.fingerprints.of(self.resolved),
             removal: self.removal(),
             converged: true,
         }
@@ -33,12 +33,12 @@ impl Turn<'_> {
         let is_created = match self.report.action {
             Action::Create => true,
             Action::Delete => false,
-            _ if self.ready.resource().adopts && !self.is_absent() => true,
+            _ if self.resolved.resource().adopts && !self.is_absent() => true,
             _ if self.report.outcome == Outcome::Changed && self.is_command() => true,
             _ if self.is_adopted => false,
             _ => match self.recorded() {
                 Some(recorded) => recorded.removal.is_created && self.names_object_of(recorded),
-                None => !self.has_rules() && self.run.interrupted_creations.contains_key(self.ready.id()),
+                None => !self.has_rules() && self.run.interrupted_creations.contains_key(self.resolved.id()),
             },
         };
         let mut removal = Removal { is_created, created_parts: self.created_parts(is_created), ..Removal::default() };
@@ -49,36 +49,36 @@ impl Turn<'_> {
         removal.created_paths = earlier.into_iter().flatten().filter(exists).cloned().chain(new).collect();
         removal.former_addresses = self.recorded().map(|recorded| recorded.removal.former_addresses.clone()).unwrap_or_default();
         self.add_account(&mut removal);
-        if self.ready.removed() == Removed::Delete {
+        if self.resolved.removed() == Removed::Delete {
             removal.deletes = true;
-            removal.requires = self.run.requirements.get(self.ready.id()).cloned().unwrap_or_default();
-            removal.subscribers = self.run.subscriptions.subscribers(self.ready.id()).into_iter().collect();
+            removal.requires = self.run.requirements.get(self.resolved.id()).cloned().unwrap_or_default();
+            removal.subscribers = self.run.subscriptions.subscribers(self.resolved.id()).into_iter().collect();
         }
         removal
     }
 
     /// Returns true if the resource still manages the object of `recorded`, and not its absence.
-    pub(super) fn names_object_of(&self, recorded: &Recorded) -> bool {
-        let (last, desired) = (self.desired_of(recorded).json(), self.ready.desired.json());
+    pub(super) fn names_object_of(&self, recorded: &ResourceRecord) -> bool {
+        let (last, desired) = (self.desired_of(recorded).json(), self.resolved.desired.json());
         let is_same = || match self.is_command() {
             true => have_same_effect(&last, &desired),
-            false => self.has_recorded_id() || Comparison(self.ready.module()).has_same_name(&last, &desired),
+            false => self.has_recorded_id() || StateComparison(self.resolved.module()).has_same_name(&last, &desired),
         };
         last["ensure"] != ABSENT && desired["ensure"] != ABSENT && is_same()
     }
 
     /// Returns true if the resource has no object but the effect of a command.
     pub(super) fn is_command(&self) -> bool {
-        self.ready.resource().any_program("run").is_some() && self.ready.claims().next().is_none()
+        self.resolved.resource().any_program("run").is_some() && self.resolved.claims().next().is_none()
     }
 
     pub(super) fn is_absent(&self) -> bool {
-        self.ready.desired.json()["ensure"] == ABSENT
+        self.resolved.desired.json()["ensure"] == ABSENT
     }
 
     /// Records a resource that needed no change, so that the next run can detect drift.
     pub(super) fn keep_unchanged(&mut self, reading: InSyncReading) -> Result<(), JournalError> {
-        if self.run.mode == RunMode::Noop || self.ready.is_removal() {
+        if self.run.mode == RunMode::Noop || self.resolved.is_removal() {
             return Ok(());
         }
         let outputs = reading.outputs.or_else(|| self.recorded().and_then(|recorded| recorded.outputs.clone()));
@@ -87,34 +87,35 @@ impl Turn<'_> {
             return Ok(());
         }
         self.new_record = Some(record.clone());
-        self.run.journal().keep(&self.run.owner, self.ready.id(), record)
+        self.run.journal().keep(&self.run.owner, self.resolved.id(), record)
     }
 
-    pub(super) fn recorded(&self) -> Option<&Recorded> {
+    pub(super) fn recorded(&self) -> Option<&ResourceRecord> {
         self.recorded.as_deref()
     }
 
     /// Returns the recorded desired state without the part of the provider.
-    pub(super) fn desired_of(&self, recorded: &Recorded) -> CanonicalJson {
-        if !self.ready.module().description().has_providers {
+    pub(super) fn desired_of(&self, recorded: &ResourceRecord) -> CanonicalJson {
+        if !self.resolved.module().description().has_providers {
             return recorded.inputs.clone();
         }
-        let desired =
-            DesiredState::read(recorded.inputs.json(), true).ok().and_then(|managed| canonical_json(&managed.desired).ok());
+        let desired = DesiredState::read(recorded.inputs.json(), true)
+            .ok()
+            .and_then(|desired_state| canonical_json(&desired_state.desired).ok());
         // Another version may have recorded the desired state alone, without a provider.
         desired.unwrap_or_else(|| recorded.inputs.clone())
     }
 
-    pub(super) fn prior(&self) -> Option<Prior> {
-        let version = self.ready.module().description().schema_version;
+    pub(super) fn prior(&self) -> Option<PriorState> {
+        let version = self.resolved.module().description().schema_version;
         let is_of_object = self.replaced.is_none() && self.adopted_id.is_none();
         self.recorded()
             .filter(|recorded| is_of_object && recorded.schema_version == version)
             .map(|recorded| self.prior_of(recorded))
     }
 
-    pub(super) fn prior_of(&self, recorded: &Recorded) -> Prior {
-        Prior { inputs: self.desired_of(recorded), outputs: recorded.outputs.clone(), observed: recorded.observed.clone() }
+    pub(super) fn prior_of(&self, recorded: &ResourceRecord) -> PriorState {
+        PriorState { inputs: self.desired_of(recorded), outputs: recorded.outputs.clone(), observed: recorded.observed.clone() }
     }
 }
 

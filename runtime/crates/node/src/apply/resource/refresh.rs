@@ -6,19 +6,19 @@
 
 use std::collections::BTreeSet;
 
-use runtime_engine::{Attempt, AttemptError, CheckResult, GuestChange, InSyncReading, OperationReason, Reason};
+use runtime_engine::{Attempt, AttemptError, CheckResult, GuestChange, InSyncReading, LifecycleContext, OperationReason};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{Outcome, Refresh, RefreshEnding, ReportedPhase, RunMode};
-use runtime_state::journal::{Closing, Ending, IntentOperation, JournalError, OpenObligation, Settlement};
+use runtime_state::journal::{CloseReason, IntentOperation, IntentOutcome, JournalError, OpenObligation, Settlement};
 use serde_json::Value as Json;
 
-use super::Turn;
+use super::ResourceTurn;
 use crate::apply::gate::open_gate;
 use crate::apply::{denials, verdict};
 
 /// Result of a refresh.
-enum Refreshed {
+enum RefreshResult {
     /// The refresh ran, and the object is still in its desired state. `outputs` is `None` if the
     /// module returned none.
     Done {
@@ -36,13 +36,13 @@ enum Refreshed {
     Failed(ReportedPhase, AttemptError),
 }
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     /// Returns the refreshes that the resource owes, oldest first.
     pub(super) async fn owed(&self) -> Result<Vec<OpenObligation>, JournalError> {
-        if self.is_replacement || !self.run.subscriptions.may_owe(self.ready.id()) {
+        if self.is_replacement || !self.run.subscriptions.may_owe(self.resolved.id()) {
             return Ok(Vec::new());
         }
-        self.run.journal().owed(&self.run.owner, self.ready.id()).await
+        self.run.journal().owed(&self.run.owner, self.resolved.id()).await
     }
 
     /// Refreshes a resource that is already in its desired state.
@@ -50,10 +50,10 @@ impl Turn<'_> {
         &mut self,
         attempt: &mut Attempt,
         refreshable: bool,
-        reason: Reason,
+        reason: LifecycleContext,
     ) -> Result<(), JournalError> {
         if self.run.mode == RunMode::Noop {
-            let because_of = self.run.subscriptions.would_owe(self.ready.id());
+            let because_of = self.run.subscriptions.would_owe(self.resolved.id());
             if !because_of.is_empty() {
                 let ending = if refreshable { RefreshEnding::Would } else { RefreshEnding::Suppressed };
                 self.report.outcome = if refreshable { Outcome::WouldChange } else { Outcome::Unchanged };
@@ -62,10 +62,10 @@ impl Turn<'_> {
             return Ok(());
         }
         let owed = self.owed().await?;
-        match (owed.is_empty(), self.ready.accepts_refresh() && refreshable) {
+        match (owed.is_empty(), self.resolved.accepts_refresh() && refreshable) {
             (true, _) => Ok(()),
             (false, true) => self.refresh(attempt, owed, reason).await,
-            (false, false) => self.lapse(&owed),
+            (false, false) => self.close_without_refresh(&owed),
         }
     }
 
@@ -74,13 +74,13 @@ impl Turn<'_> {
         &mut self,
         attempt: &mut Attempt,
         owed: Vec<OpenObligation>,
-        reason: Reason,
+        reason: LifecycleContext,
     ) -> Result<(), JournalError> {
-        match attempt.check(&self.ready.desired, &reason).await {
-            Ok(CheckResult::InSync(reading)) if self.ready.accepts_refresh() && reading.refreshable => {
+        match attempt.check(&self.resolved.desired, &reason).await {
+            Ok(CheckResult::InSync(reading)) if self.resolved.accepts_refresh() && reading.refreshable => {
                 self.refresh(attempt, owed, reason).await
             }
-            Ok(CheckResult::InSync(_)) => self.lapse(&owed),
+            Ok(CheckResult::InSync(_)) => self.close_without_refresh(&owed),
             // The change was just verified, so something else modified the object. The next run
             // reports it.
             Ok(_) => Ok(()),
@@ -92,8 +92,8 @@ impl Turn<'_> {
     }
 
     /// Closes obligations that require no refresh of this resource.
-    fn lapse(&mut self, owed: &[OpenObligation]) -> Result<(), JournalError> {
-        let closing = if self.ready.accepts_refresh() { Closing::Suppressed } else { Closing::Orphaned };
+    fn close_without_refresh(&mut self, owed: &[OpenObligation]) -> Result<(), JournalError> {
+        let closing = if self.resolved.accepts_refresh() { CloseReason::Suppressed } else { CloseReason::Orphaned };
         owed.iter().try_for_each(|owed| self.run.journal().close(owed.obligation, closing, None))?;
         self.note_refresh(owed, RefreshEnding::Suppressed);
         Ok(())
@@ -103,7 +103,7 @@ impl Turn<'_> {
         &mut self,
         attempt: &mut Attempt,
         owed: Vec<OpenObligation>,
-        mut reason: Reason,
+        mut reason: LifecycleContext,
     ) -> Result<(), JournalError> {
         if !self.may_change(attempt, &reason).await? {
             return Ok(());
@@ -114,32 +114,37 @@ impl Turn<'_> {
         reason.staging_name = Some(token.staging_name().to_string());
         open_gate(attempt.host(), &token);
         attempt.host().is_refreshing = true;
-        let refreshed = self.refresh_and_check(attempt, &reason).await;
+        let result = self.refresh_and_check(attempt, &reason).await;
         self.created_paths.extend(attempt.host().end_change());
         let closed = |closing| owed.iter().map(|owed| (owed.obligation, closing)).collect();
-        let settlement = match refreshed {
-            Refreshed::Done { unchanged, output, outputs, observed } => {
-                let ending = self.end_well(unchanged);
+        let settlement = match result {
+            RefreshResult::Done { unchanged, output, outputs, observed } => {
+                let ending = self.report_success(unchanged);
                 self.report.log.extend(output);
                 self.note_refresh(&owed, RefreshEnding::Refreshed);
                 self.outputs = outputs.or(self.outputs.take()).or_else(|| self.recorded()?.outputs.clone());
                 let record = Some(self.record(self.outputs.clone(), observed));
-                Settlement { ending, record, detail: None, closes: closed(Closing::Refreshed) }
+                Settlement { ending, record, detail: None, closes: closed(CloseReason::Refreshed) }
             }
-            Refreshed::Idle => {
+            RefreshResult::Idle => {
                 self.note_refresh(&owed, RefreshEnding::Suppressed);
-                Settlement { ending: Ending::NotStarted, record: None, detail: None, closes: closed(Closing::Suppressed) }
+                Settlement {
+                    ending: IntentOutcome::NotStarted,
+                    record: None,
+                    detail: None,
+                    closes: closed(CloseReason::Suppressed),
+                }
             }
-            Refreshed::NotAsDesired(changes) => {
+            RefreshResult::NotAsDesired(changes) => {
                 self.fail(verdict::not_as_desired(self.module(), &changes));
                 self.failed_settlement()
             }
-            Refreshed::Denied(phase) => {
-                let seen = denials::of(attempt);
-                self.fail(verdict::of_denial(self.module(), phase, &seen));
+            RefreshResult::Denied(phase) => {
+                let activity = denials::of(attempt);
+                self.fail(verdict::of_denial(self.module(), phase, &activity));
                 self.failed_settlement()
             }
-            Refreshed::Failed(phase, error) => {
+            RefreshResult::Failed(phase, error) => {
                 self.fail_call(phase, error, attempt);
                 self.failed_settlement()
             }
@@ -147,32 +152,32 @@ impl Turn<'_> {
         self.run.journal().settle(token, settlement)
     }
 
-    async fn refresh_and_check(&mut self, attempt: &mut Attempt, reason: &Reason) -> Refreshed {
-        let outcome = match attempt.refresh(&self.ready.desired, reason).await {
+    async fn refresh_and_check(&mut self, attempt: &mut Attempt, reason: &LifecycleContext) -> RefreshResult {
+        let outcome = match attempt.refresh(&self.resolved.desired, reason).await {
             Ok(outcome) => outcome,
-            Err(error) => return Refreshed::Failed(ReportedPhase::Refresh, error),
+            Err(error) => return RefreshResult::Failed(ReportedPhase::Refresh, error),
         };
         if attempt.host().denied_change().is_some() {
-            return Refreshed::Denied(ReportedPhase::Refresh);
+            return RefreshResult::Denied(ReportedPhase::Refresh);
         }
         if !outcome.executed && !attempt.host().may_have_changed() {
-            return Refreshed::Idle;
+            return RefreshResult::Idle;
         }
         let (unchanged, output) = (outcome.unchanged, outcome.output);
-        match attempt.check(&self.ready.desired, reason).await {
-            Ok(_) if attempt.host().denied_change().is_some() => Refreshed::Denied(ReportedPhase::Verify),
-            Ok(CheckResult::NeedsApply(needed)) => Refreshed::NotAsDesired(needed.changes),
+        match attempt.check(&self.resolved.desired, reason).await {
+            Ok(_) if attempt.host().denied_change().is_some() => RefreshResult::Denied(ReportedPhase::Verify),
+            Ok(CheckResult::NeedsApply(needed)) => RefreshResult::NotAsDesired(needed.changes),
             Ok(CheckResult::InSync(InSyncReading { outputs, observed, .. })) => {
-                Refreshed::Done { unchanged, output, outputs: outputs.or(outcome.outputs), observed }
+                RefreshResult::Done { unchanged, output, outputs: outputs.or(outcome.outputs), observed }
             }
-            Ok(_) => Refreshed::Done { unchanged, output, outputs: outcome.outputs, observed: None },
-            Err(error) => Refreshed::Failed(ReportedPhase::Verify, error),
+            Ok(_) => RefreshResult::Done { unchanged, output, outputs: outcome.outputs, observed: None },
+            Err(error) => RefreshResult::Failed(ReportedPhase::Verify, error),
         }
     }
 
     /// In a dry run (noop), reports the refresh that would follow the change.
     pub(super) fn would_refresh(&mut self, handled: bool) {
-        let because_of = self.run.subscriptions.would_owe(self.ready.id());
+        let because_of = self.run.subscriptions.would_owe(self.resolved.id());
         if !because_of.is_empty() {
             let ending = if handled { RefreshEnding::Handled } else { RefreshEnding::Would };
             self.report.refresh = Some(Refresh { because_of, ending });
@@ -189,7 +194,7 @@ impl Turn<'_> {
     }
 
     /// Reports the obligations that stay open because the resource ended before its refresh.
-    pub(super) async fn note_what_is_still_owed(&mut self) -> Result<(), JournalError> {
+    pub(super) async fn report_open_obligations(&mut self) -> Result<(), JournalError> {
         if self.report.refresh.is_some() || self.run.mode == RunMode::Noop {
             return Ok(());
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use host_access::{Domain, PATH};
 use host_functions::accounts::User;
 use host_functions::retire::{Retirement, unit_at};
-use runtime_engine::{CheckResult, Reason};
+use runtime_engine::{CheckResult, LifecycleContext};
 use runtime_model::canonical::CanonicalJson;
 use runtime_model::catalog::{Claim, Control, DeclaredProgram, REST};
 use runtime_model::conventions::refers_to;
@@ -14,26 +14,26 @@ use runtime_model::key::Key;
 use runtime_model::report::{Action, EffectClass, Outcome, ResourceReport, RunMode};
 use runtime_state::journal::Removal;
 
-use super::Turn;
+use super::ResourceTurn;
 use super::identity::other_object;
 use crate::resolve::is_of_configuration;
 
 /// Directories in which a file with the name of a user has that user's mail or jobs.
 const SPOOLS: [&str; 4] = ["/var/mail", "/var/spool/mail", "/var/spool/cron/crontabs", "/var/spool/cron"];
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     fn is_undeclared(&self) -> bool {
-        self.ready.is_removal() && !self.is_replacement
+        self.resolved.is_removal() && !self.is_replacement
     }
 
     fn retirement(&self) -> Retirement {
-        Retirement::new(&self.run.node, &self.ready.id().to_string(), &self.ready.permissions().grant.files.deny)
+        Retirement::new(&self.run.node, &self.resolved.id().to_string(), &self.resolved.permissions().grant.files.deny)
     }
 
     /// Returns the user that this resource manages. It also has claims on the memberships.
     fn user_name(&self) -> Option<String> {
         let is_account = |claim: &&Claim| claim.domain == Domain::User.as_str() && claim.qualifier.is_empty();
-        self.ready.claims().find(is_account).map(|claim| claim.key.to_string())
+        self.resolved.claims().find(is_account).map(|claim| claim.key.to_string())
     }
 
     /// Returns the user that this turn deletes.
@@ -56,7 +56,7 @@ impl Turn<'_> {
         removal.created_paths.clear();
         let changes_id = self.report.changes.iter().any(|change| change.after == removal.user_id.map(Into::into));
         removal.is_created &=
-            self.ready.resource().adopts || changes_id || earlier.is_none_or(|earlier| earlier.user_id == removal.user_id);
+            self.resolved.resource().adopts || changes_id || earlier.is_none_or(|earlier| earlier.user_id == removal.user_id);
     }
 
     /// Ends the turn and returns true if the object stays.
@@ -69,31 +69,31 @@ impl Turn<'_> {
             return true;
         }
         let recorded_id = self.recorded().and_then(|recorded| recorded.removal.user_id);
-        if self.leaver().zip(recorded_id).is_some_and(|(user, id)| user.id != id) {
+        if self.departing_user().zip(recorded_id).is_some_and(|(user, id)| user.id != id) {
             self.end(Outcome::Skipped, Action::Skip, "no longer declared, kept because another account has its name".to_owned());
             return true;
         }
         if let Some(other) = self.dependent() {
-            self.keep(&format!("`{other}` still names it"));
+            self.report_kept(&format!("`{other}` still names it"));
             return true;
         }
         if self.lacks_secret() {
-            self.keep("its deletion needs a sensitive value, which no run records; declare it with `ensure = \"absent\"`");
+            self.report_kept("its deletion needs a sensitive value, which no run records; declare it with `ensure = \"absent\"`");
             return true;
         }
         let reason = self.reason_to_keep().await;
-        reason.map(|reason| self.keep(&reason)).is_some()
+        reason.map(|reason| self.report_kept(&reason)).is_some()
     }
 
     /// Returns a declared resource that needs the object of this deletion.
     fn dependent(&self) -> Option<ResourceId> {
         let mut whole =
-            self.ready.claims().filter(|claim| claim.qualifier.is_empty() && !claim.gives_access() && self.exists(claim));
+            self.resolved.claims().filter(|claim| claim.qualifier.is_empty() && !claim.gives_access() && self.exists(claim));
         whole.find_map(|claim| {
             let name = claim.key.to_string();
             let needs_it = |state: &CanonicalJson| state.text().contains(&name) && refers_to(&state.json(), claim);
             let mut ungated =
-                self.ready.other_resources().filter(|other| other.control.as_deref().is_none_or(Control::is_constant));
+                self.resolved.other_resources().filter(|other| other.control.as_deref().is_none_or(Control::is_constant));
             ungated.find(|other| other.state.desired().is_some_and(needs_it)).map(|other| other.id.clone())
         })
     }
@@ -120,15 +120,15 @@ impl Turn<'_> {
         let has_secret = |program: &DeclaredProgram| {
             program.line.iter().chain(program.environment.iter().map(|(_, it)| it)).any(Option::is_none)
         };
-        let is_passed = self.ready.semantics().programs.iter().any(has_secret);
-        self.ready
+        let is_passed = self.resolved.semantics().programs.iter().any(has_secret);
+        self.resolved
             .secrets
             .iter()
             .any(|slot| (is_passed || is_of_configuration(slot)) && self.run.fingerprints.secrets.slot(slot).is_none())
     }
 
     /// Reports an object that should have gone. An account is locked instead.
-    fn keep(&mut self, why: &str) {
+    fn report_kept(&mut self, why: &str) {
         let lock = self.account().map(|name| match self.run.mode {
             RunMode::Noop => "an apply locks the account, unless it is root or the login of that run".to_owned(),
             RunMode::Apply => match self.retirement().lock_account(&name) {
@@ -137,9 +137,10 @@ impl Turn<'_> {
                 Err(error) => format!("warning: the account cannot be locked: {error}"),
             },
         });
-        let claim = self.ready.claims().find(|claim| claim.qualifier.is_empty()).or(self.ready.claims().next());
+        let claim = self.resolved.claims().find(|claim| claim.qualifier.is_empty()).or(self.resolved.claims().next());
         let log = lock.into_iter().chain(std::mem::take(&mut self.report.log)).collect();
-        self.report = ResourceReport { log, ..ResourceReport::undeleted(self.ready.id().clone(), why, &self.run.owner, claim) };
+        self.report =
+            ResourceReport { log, ..ResourceReport::undeleted(self.resolved.id().clone(), why, &self.run.owner, claim) };
     }
 
     /// Returns an entry of the resource's directory that no resource of this run deletes.
@@ -147,11 +148,11 @@ impl Turn<'_> {
         let is_whole = |claim: &&Claim| claim.domain == PATH && claim.qualifier.is_empty();
         let retirement = self.retirement();
         // A resource with other claims, such as a user, fills its directory itself or leaves it alone.
-        let only_paths = self.ready.claims().all(|claim| claim.domain == PATH && claim.qualifier != REST);
+        let only_paths = self.resolved.claims().all(|claim| claim.domain == PATH && claim.qualifier != REST);
         let mut pending: Vec<Vec<u8>> =
-            self.ready.claims().filter(|claim| only_paths && is_whole(claim)).map(|claim| claim.key.0.clone()).collect();
-        let unmounts = self.ready.claims().any(|claim| claim.key.0 == b"/etc/fstab");
-        let affected = self.ready.resource().affected_paths.iter().map(|path| path.0.clone());
+            self.resolved.claims().filter(|claim| only_paths && is_whole(claim)).map(|claim| claim.key.0.clone()).collect();
+        let unmounts = self.resolved.claims().any(|claim| claim.key.0 == b"/etc/fstab");
+        let affected = self.resolved.resource().affected_paths.iter().map(|path| path.0.clone());
         pending.extend(affected.filter(|path| unmounts && retirement.is_tmpfs(path)));
         while let Some(directory) = pending.pop() {
             for entry in retirement.entries(&directory) {
@@ -174,9 +175,9 @@ impl Turn<'_> {
             return Vec::new();
         }
         let created = self.recorded().into_iter().flat_map(|recorded| &recorded.removal.created_paths);
-        let whole = self.ready.claims().filter(|claim| claim.qualifier.is_empty()).map(|claim| &claim.key);
+        let whole = self.resolved.claims().filter(|claim| claim.qualifier.is_empty()).map(|claim| &claim.key);
         let paths: BTreeSet<&Key> =
-            whole.chain(created.filter(|_| self.ready.claims().any(|claim| claim.qualifier == REST))).collect();
+            whole.chain(created.filter(|_| self.resolved.claims().any(|claim| claim.qualifier == REST))).collect();
         let retirement = self.retirement();
         let units = paths.into_iter().flat_map(|path| retirement.units_of(&path.0));
         units.filter(|unit| !self.run.controlled_units.contains(unit)).collect()
@@ -204,11 +205,11 @@ impl Turn<'_> {
         let starters: Vec<String> = starters.filter(starts_one).map(str::to_owned).collect();
         for unit in starters.into_iter().chain(units) {
             if let Err(error) = retirement.stop_unit(&unit) {
-                self.keep(&format!("`{unit}` cannot be stopped: {error}"));
+                self.report_kept(&format!("`{unit}` cannot be stopped: {error}"));
                 return false;
             }
         }
-        let directories: Vec<Vec<u8>> = self.ready.claims().map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
+        let directories: Vec<Vec<u8>> = self.resolved.claims().map(|claim| [claim.key.0.as_slice(), b"/"].concat()).collect();
         let inner =
             self.run.removed_paths.iter().rev().filter(|path| directories.iter().any(|directory| path.starts_with(directory)));
         // If one stays, the module says so.
@@ -217,12 +218,12 @@ impl Turn<'_> {
     }
 
     /// Returns the id and the home of the account that this turn deletes.
-    pub(super) fn leaver(&self) -> Option<User> {
+    pub(super) fn departing_user(&self) -> Option<User> {
         self.run.node.user(&self.account()?).ok()?
     }
 
-    /// Completes a deletion, or reports that the object stays. `leaver` is the account as it was before.
-    pub(super) fn finish_deletion(&mut self, leaver: Option<User>) {
+    /// Completes a deletion, or reports that the object stays. `departing_user` is the account as it was before.
+    pub(super) fn finish_deletion(&mut self, departing_user: Option<User>) {
         if !self.is_undeclared() {
             return;
         }
@@ -230,11 +231,11 @@ impl Turn<'_> {
         let has_changed_nothing =
             failure.is_some_and(|failure| failure.effect == EffectClass::BeforeChange) && self.run.approval.is_none();
         let mut retirement = self.retirement();
-        match (self.report.outcome, leaver) {
+        match (self.report.outcome, departing_user) {
             (Outcome::Changed, Some(user)) => {
                 let name = self.account().unwrap_or_default();
                 let is_own_group = |claim: &Claim| claim.domain == Domain::Group.as_str() && claim.key.0 == name.as_bytes();
-                let declared_group = self.ready.declared_by_others().any(is_own_group).then_some(user.group);
+                let declared_group = self.resolved.declared_by_others().any(is_own_group).then_some(user.group);
                 if let Some(id) = self.recorded().and_then(|recorded| recorded.removal.earlier_group).or(declared_group) {
                     let error = retirement.keep_group(&name, id).err();
                     self.report
@@ -242,7 +243,7 @@ impl Turn<'_> {
                         .extend(error.map(|error| format!("warning: the group {name} is gone with the user: {error}")));
                 }
                 let home = Key::from(user.home.as_str());
-                if self.ready.declared_by_others().any(|claim| claim.domain == PATH && claim.key == home) {
+                if self.resolved.declared_by_others().any(|claim| claim.domain == PATH && claim.key == home) {
                     self.report
                         .log
                         .push(format!("warning: `{home}` passes to no other user; give it to the new one with `permissions`"));
@@ -255,19 +256,19 @@ impl Turn<'_> {
                         .extend(error.map(|error| format!("warning: a later user with this id gets its files: {error}")));
                 }
             }
-            (Outcome::Failed | Outcome::Refused, leaver)
-                if has_changed_nothing || (leaver.is_some() && self.report.outcome == Outcome::Failed) =>
+            (Outcome::Failed | Outcome::Refused, departing_user)
+                if has_changed_nothing || (departing_user.is_some() && self.report.outcome == Outcome::Failed) =>
             {
-                self.keep(&failure.map(|failure| failure.message.clone()).unwrap_or_default());
+                self.report_kept(&failure.map(|failure| failure.message.clone()).unwrap_or_default());
                 self.report.action = if self.run.mode == RunMode::Apply { Action::Delete } else { Action::Skip };
-                self.has_obstacle &= leaver.is_none();
+                self.has_obstacle &= departing_user.is_none();
             }
-            (Outcome::WouldChange, _) if let Some(reason) = self.run.failed_deletions.get(self.ready.id()) => {
+            (Outcome::WouldChange, _) if let Some(reason) = self.run.failed_deletions.get(self.resolved.id()) => {
                 (self.report.outcome, self.report.reason) = (Outcome::Kept, Some(reason.clone()));
                 self.report.log.push("the last apply has found that; the next one tries again".to_owned());
             }
             (Outcome::CannotPlan, None) if self.run.mode == RunMode::Apply => {
-                self.keep(&self.report.reason.clone().unwrap_or_default())
+                self.report_kept(&self.report.reason.clone().unwrap_or_default())
             }
             _ => {}
         }
@@ -277,18 +278,18 @@ impl Turn<'_> {
     /// differs from what the last run recorded.
     async fn reason_to_keep(&self) -> Option<String> {
         // Access always ends, and a command has no state to compare.
-        let recorded = self.recorded().filter(|_| !self.is_command() && !self.ready.claims().any(Claim::gives_access))?;
+        let recorded = self.recorded().filter(|_| !self.is_command() && !self.resolved.claims().any(Claim::gives_access))?;
         // Sensitive values are not recorded, so an object with such values cannot be compared. Credentials are not part of it.
-        let has_only_credentials = !self.ready.secrets.is_empty() && self.ready.secrets.iter().all(is_of_configuration);
+        let has_only_credentials = !self.resolved.secrets.is_empty() && self.resolved.secrets.iter().all(is_of_configuration);
         let is_comparable = recorded.secrets.is_none() || has_only_credentials;
         if !is_comparable && self.selectors().stable_id.is_none() {
             return None;
         }
         let last =
-            if is_comparable { self.with_current_credentials(self.desired_of(recorded)) } else { self.ready.desired.clone() };
+            if is_comparable { self.with_current_credentials(self.desired_of(recorded)) } else { self.resolved.desired.clone() };
         let mut attempt = self.attempt().await.ok()?;
         let object = self.recorded_object(&mut attempt).await;
-        let found = attempt.check(&last, &Reason { prior: self.prior(), ..Reason::default() }).await;
+        let found = attempt.check(&last, &LifecycleContext { prior: self.prior(), ..LifecycleContext::default() }).await;
         match (object.map(|object| self.finds_other(&object, &found)), found) {
             (Err(verdict), _) => Some(verdict.failure.message),
             (Ok(true), _) => Some(other_object(self.selectors())),

@@ -3,7 +3,7 @@
 //! Both halves are changes of their own, each with its intent. A run that is killed between them
 //! leaves a record without an object, so the next one creates it.
 
-use runtime_engine::declaration::comparison::{Comparison, selected};
+use runtime_engine::declaration::comparison::{StateComparison, selected};
 use runtime_engine::{Attempt, AttemptError, CheckResult, DefinitionError};
 use runtime_model::catalog::Claim;
 use runtime_model::description::ABSENT;
@@ -11,12 +11,12 @@ use runtime_model::report::{Action, Change, EffectClass, Outcome, ReportedPhase,
 use runtime_state::journal::JournalError;
 
 use super::identity::{ADOPT, RecordedObject, other_object};
-use super::{Next, Turn};
+use super::{AfterCheck, ResourceTurn};
 use crate::apply::verdict;
 use crate::apply::verdict::{AttemptActivity, FailureVerdict};
 use crate::resolve::ResolvedResource;
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     /// Returns the changes for which the host must replace the object, after a check with this result.
     ///
     /// # Errors
@@ -32,7 +32,7 @@ impl Turn<'_> {
             _ => return Ok(Vec::new()),
         };
         self.found_id = self.id_found_by(result);
-        let (action, adopts) = (needed.map_or(Action::Unchanged, |needed| needed.action), self.ready.resource().adopts);
+        let (action, adopts) = (needed.map_or(Action::Unchanged, |needed| needed.action), self.resolved.resource().adopts);
         let (relocating, is_same_claim) = self.relocating_changes(&object)?;
         if self.is_absent() && is_same_claim && !relocating.is_empty() {
             let message =
@@ -69,13 +69,13 @@ impl Turn<'_> {
         let prior = self.prior().filter(|_| self.own_record().is_some());
         let recorded = prior.as_ref().map(|prior| prior.inputs.json());
         let found = |name: &str| needed?.changes.iter().find(|change| change.attribute == name)?.before.as_ref();
-        let comparison = Comparison(self.ready.module());
+        let comparison = StateComparison(self.resolved.module());
         let mut changes = comparison
-            .replacing(recorded.as_ref(), &self.ready.desired.json(), found)
+            .replacing(recorded.as_ref(), &self.resolved.desired.json(), found)
             .map_err(|error| self.broken_rule(&error))?;
         if let (true, Some(recorded)) = (changes.is_empty(), &recorded) {
             // The rule accepts the change of the input, but somebody has changed the object too.
-            let desired = self.ready.desired.json();
+            let desired = self.resolved.desired.json();
             let of_changed_input = |name: &str| found(name).filter(|_| selected(recorded, name) != selected(&desired, name));
             let mut impossible =
                 comparison.replacing(None, &desired, of_changed_input).map_err(|error| self.broken_rule(&error))?;
@@ -110,7 +110,9 @@ impl Turn<'_> {
     /// Returns true if the manifest has changed an input that replaces the recorded object.
     fn changes_replacing_input(&self) -> Result<bool, FailureVerdict> {
         let Some(prior) = self.prior().filter(|_| self.follows_rules()) else { return Ok(false) };
-        let changes = Comparison(self.ready.module()).replacing(Some(&prior.inputs.json()), &self.ready.desired.json(), |_| None);
+        let changes =
+            StateComparison(self.resolved.module())
+                .replacing(Some(&prior.inputs.json()), &self.resolved.desired.json(), |_| None);
         Ok(changes.map_err(|error| self.broken_rule(&error))?.iter().any(|change| !self.is_pending(change)))
     }
 
@@ -121,18 +123,18 @@ impl Turn<'_> {
         let last =
             may_exist.then(|| self.prior()).flatten().map(|prior| prior.inputs.json()).filter(|last| last["ensure"] != ABSENT);
         let Some(last) = last else { return Ok((Vec::new(), false)) };
-        let mut changes = Comparison(self.ready.module())
-            .relocating(&last, &self.ready.desired.json())
+        let mut changes = StateComparison(self.resolved.module())
+            .relocating(&last, &self.resolved.desired.json())
             .map_err(|error| self.broken_rule(&error))?;
         changes.retain(|change| !self.is_pending(change));
-        let removal = self.recorded().filter(|_| !changes.is_empty()).and_then(|recorded| self.ready.removal(recorded).ok());
+        let removal = self.recorded().filter(|_| !changes.is_empty()).and_then(|recorded| self.resolved.removal(recorded).ok());
         let left: Vec<&Claim> = removal
             .iter()
             .flat_map(ResolvedResource::claims)
-            .filter(|claim| !self.ready.claims().any(|own| own.overlaps(claim)))
+            .filter(|claim| !self.resolved.claims().any(|own| own.overlaps(claim)))
             .collect();
         let is_used = |claim: &&Claim| {
-            self.ready
+            self.resolved
                 .declared_by_others()
                 .chain(&self.run.claims_of_others)
                 .any(|it| it.overlaps(claim) && !it.leaves_room(claim))
@@ -145,7 +147,7 @@ impl Turn<'_> {
     }
 
     fn broken_rule(&self, error: &DefinitionError) -> FailureVerdict {
-        verdict::refused(self.module(), ReportedPhase::Check, error.to_string(), None, &AttemptActivity::default())
+        verdict::refusal(self.module(), ReportedPhase::Check, error.to_string(), None, &AttemptActivity::default())
     }
 
     /// Fails if the manifest forbids a replacement because of these attributes, or if the object `is_foreign`.
@@ -154,7 +156,7 @@ impl Turn<'_> {
         attributes: impl Iterator<Item = &'a String>,
         is_foreign: bool,
     ) -> Result<(), FailureVerdict> {
-        let (why, hint) = match self.ready.resource().forbids_replacement {
+        let (why, hint) = match self.resolved.resource().forbids_replacement {
             true => ("its `meta` block has `replace = false`", "take the change back, or remove `replace = false` for one run"),
             false if is_foreign => ("no run of this node created it", ADOPT),
             false => return Ok(()),
@@ -170,7 +172,7 @@ impl Turn<'_> {
     pub(super) fn plan_replacement(&mut self, changes: Vec<Change>) -> Result<ResolvedResource, FailureVerdict> {
         (self.report.action, self.report.changes) = (Action::Replace, changes);
         let recorded = if self.is_relocation { self.recorded() } else { self.own_record() };
-        let is_foreign = !self.ready.resource().adopts && !recorded.is_some_and(|recorded| recorded.removal.is_created);
+        let is_foreign = !self.resolved.resource().adopts && !recorded.is_some_and(|recorded| recorded.removal.is_created);
         self.check_replacement(self.report.changes.iter().map(|change| &change.attribute), is_foreign)?;
         if self.is_relocation && self.would_misdirect_credentials() {
             let hint = "first declare it with `ensure = \"absent\"` on the old server, or keep it there with `runtime release`";
@@ -181,10 +183,10 @@ impl Turn<'_> {
             ));
         }
         let removal = match recorded.cloned() {
-            Some(recorded) => self.ready.removal(&recorded),
+            Some(recorded) => self.resolved.removal(&recorded),
             None => {
                 self.adopted_id.clone_from(&self.found_id);
-                self.ready.removal(&self.record(None, None))
+                self.resolved.removal(&self.record(None, None))
             }
         };
         let hint = "delete or rename the object by hand, and apply again";
@@ -195,7 +197,7 @@ impl Turn<'_> {
         {
             return Err(self.cannot_replace(&self.report.changes, "another manifest declares it too", "`runtime why` names it"));
         }
-        self.not_approved().map_or(Ok(removal), Err)
+        self.approval_refusal().map_or(Ok(removal), Err)
     }
 
     /// Deletes the object. The next check finds that it must be created.
@@ -204,7 +206,7 @@ impl Turn<'_> {
         attempt: &mut Attempt,
         changes: Vec<Change>,
         result: &Result<CheckResult, AttemptError>,
-    ) -> Result<Next, JournalError> {
+    ) -> Result<AfterCheck, JournalError> {
         let (validation, planned) = match result {
             Ok(CheckResult::NeedsApply(needed)) => (needed.validation.as_ref(), needed.planned.as_slice()),
             Ok(CheckResult::InSync(reading)) => (reading.validation.as_ref(), &[][..]),
@@ -214,28 +216,28 @@ impl Turn<'_> {
         let removal = self.plan_replacement(changes).and_then(|removal| {
             validation.map_or(Ok(()), |validation| self.validate(attempt, validation, planned)).map(|()| removal)
         });
-        let Ok(removal) = removal.map_err(|verdict| self.fail(verdict)) else { return Ok(Next::Over) };
+        let Ok(removal) = removal.map_err(|verdict| self.fail(verdict)) else { return Ok(AfterCheck::Finished) };
         if self.run.mode == RunMode::Noop {
             self.report.outcome = Outcome::WouldChange;
             self.would_refresh(false);
-            return Ok(Next::Over);
+            return Ok(AfterCheck::Finished);
         }
-        let mut deletion = Turn {
+        let mut deletion = ResourceTurn {
             is_replacement: true,
             recorded: self.recorded.clone(),
             adopted_id: self.adopted_id.take(),
-            ..Turn::new(self.run, &removal, self.started)
+            ..ResourceTurn::new(self.run, &removal, self.started)
         };
-        Box::pin(deletion.go()).await?;
+        Box::pin(deletion.converge()).await?;
         let report = deletion.report;
         self.report.log.extend(report.log);
         if matches!(report.outcome, Outcome::Changed | Outcome::Unchanged) {
             self.replaced = Some(std::mem::take(&mut self.report.changes));
-            return Ok(Next::CheckAgain);
+            return Ok(AfterCheck::CheckAgain);
         }
         let reason = report.reason.filter(|_| report.failure.is_none());
         (self.report.outcome, self.report.reason, self.report.failure) = (report.outcome, reason, report.failure);
-        Ok(Next::Over)
+        Ok(AfterCheck::Finished)
     }
 
     /// Completes the report of a replacement.

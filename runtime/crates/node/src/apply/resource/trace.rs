@@ -4,49 +4,55 @@ use std::time::Instant;
 
 use host_access::Phase;
 use host_functions::trace::Trace;
-use runtime_engine::{AttemptError, CheckResult, InSyncReading, Reason, milliseconds_left};
+use runtime_engine::{AttemptError, CheckResult, InSyncReading, LifecycleContext, milliseconds_left};
 use runtime_model::report::{Action, Outcome, RunMode};
-use runtime_state::journal::{JournalError, Recorded};
+use runtime_state::journal::{JournalError, ResourceRecord};
 
-use super::Turn;
+use super::ResourceTurn;
 use crate::apply::WalkState;
 use crate::resolve::ResolvedResource;
 use crate::traces::{CheckTrace, arguments};
 
 /// Returns the new trace if a check would find nothing to do: it has the same arguments as in an earlier
 /// run, and its host calls still give the same answers.
-pub(in crate::apply) fn repeated_check(run: &WalkState, ready: &ResolvedResource, started: Instant) -> Option<CheckTrace> {
-    let recorded = run.recorded.get(ready.id()).filter(|recorded| is_traceable(ready) && is_as_recorded(ready, recorded))?;
-    let remaining = milliseconds_left(ready.limits().deadline.saturating_sub(started.elapsed()));
-    let trace = run.traces.of(ready.id()).filter(|trace| trace.arguments == arguments(recorded, remaining))?;
-    let calls = run.host(ready, started).repeat(&trace.calls, Phase::Check, run.full)?;
+pub(in crate::apply) fn repeated_check(run: &WalkState, resolved: &ResolvedResource, started: Instant) -> Option<CheckTrace> {
+    let recorded =
+        run.recorded.get(resolved.id()).filter(|recorded| is_traceable(resolved) && is_as_recorded(run, resolved, recorded))?;
+    let remaining = milliseconds_left(resolved.limits().deadline.saturating_sub(started.elapsed()));
+    let trace = run.traces.of(resolved.id()).filter(|trace| trace.arguments == arguments(recorded, remaining))?;
+    // The check itself costs little more than its programs, which must run under the lock for commands.
+    if trace.calls.runs_programs() {
+        return None;
+    }
+    let calls = run.host(resolved, started).repeat(&trace.calls, Phase::Check, run.full)?;
     Some(CheckTrace { calls, ..trace })
 }
 
 /// Returns true if the result of a check follows from the state on record and from its host calls.
-pub(super) fn is_traceable(ready: &ResolvedResource) -> bool {
-    let description = ready.module().description();
+pub(super) fn is_traceable(resolved: &ResolvedResource) -> bool {
+    let description = resolved.module().description();
     let has_recorded_object = description.selectors.stable_id.is_some() || description.outputs.iter().any(|it| it.sensitive);
     !has_recorded_object
-        && ready.provider.as_ref().is_none_or(|selected| selected.provider.is_repeatable())
-        && !ready.is_removal()
-        && ready.secrets.is_empty()
-        && ready.module().is_repeatable()
+        && resolved.provider.as_ref().is_none_or(|selected| selected.provider.is_repeatable())
+        && !resolved.is_removal()
+        && !resolved.limits_secret_to_accounts()
+        && resolved.module().is_repeatable()
 }
 
-fn is_as_recorded(ready: &ResolvedResource, recorded: &Recorded) -> bool {
-    let module = ready.module();
-    recorded.inputs == ready.managed
+fn is_as_recorded(run: &WalkState, resolved: &ResolvedResource, recorded: &ResourceRecord) -> bool {
+    let module = resolved.module();
+    recorded.inputs == resolved.desired_with_provider
+        && recorded.secrets == run.fingerprints.of(resolved)
         && recorded.component == module.digest()
         && recorded.schema_version == module.description().schema_version
 }
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     /// Ends the resource as unchanged if its trace still holds and no refresh is due. Returns true then.
     pub(super) async fn repeat_check(&mut self) -> Result<bool, JournalError> {
-        let Some(trace) = repeated_check(self.run, self.ready, self.started) else { return Ok(false) };
+        let Some(trace) = repeated_check(self.run, self.resolved, self.started) else { return Ok(false) };
         let is_owed = match self.run.mode {
-            RunMode::Noop => !self.run.subscriptions.would_owe(self.ready.id()).is_empty(),
+            RunMode::Noop => !self.run.subscriptions.would_owe(self.resolved.id()).is_empty(),
             RunMode::Apply => !self.owed().await?.is_empty(),
         };
         if is_owed {
@@ -56,7 +62,7 @@ impl Turn<'_> {
         let observed = self.recorded().and_then(|recorded| recorded.observed.clone());
         self.keep_unchanged(InSyncReading { observed, outputs: None, refreshable: trace.refreshable, validation: None })?;
         if self.run.mode == RunMode::Apply {
-            self.run.traces.add(self.ready, trace);
+            self.run.traces.add(self.resolved, trace);
         }
         Ok(true)
     }
@@ -67,15 +73,15 @@ impl Turn<'_> {
         &self,
         calls: Trace,
         result: &Result<CheckResult, AttemptError>,
-        recorded: Option<&Recorded>,
+        recorded: Option<&ResourceRecord>,
         remaining_ms: u64,
     ) -> bool {
         let (Ok(CheckResult::InSync(reading)), Some(recorded)) = (result, recorded) else { return false };
         let has_outputs = reading.outputs.is_none() || reading.outputs == recorded.outputs;
-        let is_kept = is_as_recorded(self.ready, recorded) && has_outputs && reading.observed == recorded.observed;
+        let is_kept = is_as_recorded(self.run, self.resolved, recorded) && has_outputs && reading.observed == recorded.observed;
         if is_kept {
             let trace = CheckTrace { arguments: arguments(recorded, remaining_ms), calls, refreshable: reading.refreshable };
-            self.run.traces.add(self.ready, trace);
+            self.run.traces.add(self.resolved, trace);
         }
         is_kept
     }
@@ -83,12 +89,14 @@ impl Turn<'_> {
     /// Checks a resource with a new record once more, so that the next run has a trace. Leaves out
     /// providers, whose checks wait for other programs.
     pub(super) async fn trace_next_check(&mut self) {
-        let Some(record) = self.new_record.take().filter(|_| self.needs_trace && self.ready.provider.is_none()) else { return };
+        let Some(record) = self.new_record.take().filter(|_| self.needs_trace && self.resolved.provider.is_none()) else {
+            return;
+        };
         self.started = Instant::now();
         let Ok(mut attempt) = self.attempt().await else { return };
         attempt.host().start_trace();
-        let reason = Reason { prior: Some(self.prior_of(&record)), ..Reason::default() };
-        let result = attempt.check(&self.ready.desired, &reason).await;
+        let reason = LifecycleContext { prior: Some(self.prior_of(&record)), ..LifecycleContext::default() };
+        let result = attempt.check(&self.resolved.desired, &reason).await;
         if let Some(calls) = attempt.host().take_trace() {
             self.keep_trace(calls, &result, Some(&record), attempt.last_remaining_ms());
         }

@@ -7,11 +7,11 @@ use host_functions::error::HostCallError;
 use host_functions::files::FileContent;
 use host_functions::processes::native::{PlannedObject, ProcessStatus};
 use host_functions::processes::{Command, CommandText, ValidatorResult};
-use runtime_engine::{Attempt, Validation};
+use runtime_engine::{Attempt, ValidationCommand};
 use runtime_model::ids::ResourceId;
 use runtime_model::report::{EffectClass, Failure, Outcome, ReportedPhase, RunMode};
 
-use super::Turn;
+use super::ResourceTurn;
 use crate::apply::verdict::FailureVerdict;
 use crate::apply::{preview, verdict};
 
@@ -21,54 +21,55 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 /// Maximum number of output lines in an error.
 const MAX_LINES: usize = 40;
 
-impl Turn<'_> {
+impl ResourceTurn<'_> {
     /// Runs the program on a private copy of the node that has all planned files.
     pub(super) fn validate(
         &mut self,
         attempt: &mut Attempt,
-        validation: &Validation,
+        validation: &ValidationCommand,
         planned: &[PlannedObject<FileContent>],
     ) -> Result<(), FailureVerdict> {
-        let (mut objects, unknown) = self.run.preview.others(self.ready.id());
+        let (mut objects, unknown) = self.run.preview.others(self.resolved.id());
         let host = attempt.host();
         let own = preview::load(host, planned.to_vec(), &mut { preview::MAX_CONTENT });
         let Some(own) = own else {
-            return Err(self.invalid(
+            return Err(self.validation_failure(
                 validation,
                 format!("cannot load the planned files (limit: {} MiB)", preview::MAX_CONTENT >> 20),
                 None,
             ));
         };
         objects.extend(own);
-        let command = command(validation).map_err(|error| self.invalid(validation, error.to_string(), None))?;
+        let command = command(validation).map_err(|error| self.validation_failure(validation, error.to_string(), None))?;
         let is_plan = self.run.mode == RunMode::Noop;
         match host.validate(&command, objects) {
             Ok(ValidatorResult { ended: ProcessStatus::Exited(0), .. }) => {
                 if is_plan && !unknown.is_empty() {
-                    self.report.log.push(format!("`{}` succeeded {}", validation.attribute, without(&unknown)));
+                    self.report.log.push(format!("`{}` succeeded {}", validation.attribute, missing_files_clause(&unknown)));
                 }
                 Ok(())
             }
-            Ok(refused) if is_plan && !unknown.is_empty() => {
-                let words = format!("`{}` failed {}: {}", validation.attribute, without(&unknown), words(&refused));
-                self.report.log.push(words);
+            Ok(result) if is_plan && !unknown.is_empty() => {
+                let message =
+                    format!("`{}` failed {}: {}", validation.attribute, missing_files_clause(&unknown), failure_message(&result));
+                self.report.log.push(message);
                 Ok(())
             }
-            Ok(refused) => Err(self.invalid(validation, words(&refused), hint(&refused, &unknown))),
+            Ok(result) => Err(self.validation_failure(validation, failure_message(&result), hint(&result, &unknown))),
             Err(HostCallError::NotFound) if is_plan => {
                 let program = line(validation.command.first().map(String::as_str).unwrap_or_default());
                 self.report.log.push(format!("`{}` runs during apply: `{program}` does not exist yet", validation.attribute));
                 Ok(())
             }
             Err(HostCallError::Denied(denial)) => {
-                let seen = verdict::AttemptActivity::default();
-                Err(verdict::refused(self.module(), ReportedPhase::Check, denial.to_string(), denial.hint(), &seen))
+                let activity = verdict::AttemptActivity::default();
+                Err(verdict::refusal(self.module(), ReportedPhase::Check, denial.to_string(), denial.hint(), &activity))
             }
-            Err(error) => Err(self.invalid(validation, format!("cannot run the program: {error}"), None)),
+            Err(error) => Err(self.validation_failure(validation, format!("cannot run the program: {error}"), None)),
         }
     }
 
-    fn invalid(&self, validation: &Validation, why: String, hint: Option<String>) -> FailureVerdict {
+    fn validation_failure(&self, validation: &ValidationCommand, why: String, hint: Option<String>) -> FailureVerdict {
         let failure = Failure {
             module: self.module().into(),
             phase: ReportedPhase::Check,
@@ -82,7 +83,7 @@ impl Turn<'_> {
     }
 }
 
-fn command(validation: &Validation) -> Result<Command, HostCallError> {
+fn command(validation: &ValidationCommand) -> Result<Command, HostCallError> {
     let mut words = validation.command.iter().cloned();
     let program = NodePath::parse(words.next().unwrap_or_default().into_bytes())?;
     let environment = vec![("PATH".to_owned(), CommandText::Plain(PATH.to_owned()))];
@@ -90,30 +91,30 @@ fn command(validation: &Validation) -> Result<Command, HostCallError> {
 }
 
 /// Returns the exit status of the program and its last lines of output.
-fn words(refused: &ValidatorResult) -> String {
-    let ended = match refused.ended {
+fn failure_message(result: &ValidatorResult) -> String {
+    let ended = match result.ended {
         ProcessStatus::Exited(code) => format!("the program exited with code {code}"),
         ProcessStatus::Killed(signal) => format!("the program was killed by signal {signal}"),
         ProcessStatus::TimedOut => "the program timed out".to_owned(),
     };
-    let Some(output) = &refused.output else { return format!("{ended}; its output is hidden because it may be sensitive") };
+    let Some(output) = &result.output else { return format!("{ended}; its output is hidden because it may be sensitive") };
     let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
     let last = &lines[lines.len().saturating_sub(MAX_LINES)..];
     [&[ended.as_str()], last].concat().join("\n")
 }
 
-fn hint(refused: &ValidatorResult, unknown: &[ResourceId]) -> Option<String> {
+fn hint(result: &ValidatorResult, unknown: &[ResourceId]) -> Option<String> {
     if !unknown.is_empty() {
         return Some(format!(
             "the program ran {}; if it needs any of them, add their resources to `meta {{ require }}`",
-            without(unknown)
+            missing_files_clause(unknown)
         ));
     }
-    (!refused.blocked.is_empty())
-        .then(|| format!("the program cannot connect to {} during a validation", refused.blocked.join(", ")))
+    (!result.blocked.is_empty())
+        .then(|| format!("the program cannot connect to {} during a validation", result.blocked.join(", ")))
 }
 
-fn without(unknown: &[ResourceId]) -> String {
+fn missing_files_clause(unknown: &[ResourceId]) -> String {
     let names: Vec<String> = unknown.iter().take(5).map(|id| format!("`{id}`")).collect();
     let more = unknown.len().saturating_sub(names.len());
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };

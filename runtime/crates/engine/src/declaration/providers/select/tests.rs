@@ -37,9 +37,9 @@ fn node(text: &str) -> NodeIdentity {
     }
 }
 
-fn with(providers: &[&str], on: &str, statement: &ProviderPreference, type_name: &str) -> String {
+fn with(providers: &[&str], on: &str, preference: &ProviderPreference, type_name: &str) -> String {
     let providers: Vec<ProviderDescription> = providers.iter().map(|text| provider(text)).collect();
-    match select(&type_name.parse().unwrap(), &candidates_of(&providers), &node(on), statement) {
+    match select(&type_name.parse().unwrap(), &candidates_of(&providers), &node(on), preference) {
         Ok(name) => name.to_string(),
         Err(error) => error.to_string(),
     }
@@ -122,8 +122,8 @@ fn versions_narrow_but_are_optional() {
     let narrow = ["old: debian@11|12", "new: debian@13"];
     let on = |on: &str| with(&narrow, on, &ProviderPreference::default(), "package");
     assert_eq!((on("debian@12"), on("debian@13")), ("old".into(), "new".into()));
-    let told = "no Package provider on this node: new supports VERSION_ID 13, not 99; old supports VERSION_ID 11, 12, not 99";
-    assert_eq!(on("debian@99"), told);
+    let expected = "no Package provider on this node: new supports VERSION_ID 13, not 99; old supports VERSION_ID 11, 12, not 99";
+    assert_eq!(on("debian@99"), expected);
     assert_eq!(with(&narrow[..1], "debian", &ProviderPreference::default(), "package"), "old", "a system without a version");
 }
 
@@ -157,14 +157,14 @@ fn manifest_forces_provider_within_policy() {
         with(&SERVICE, "debian", &forced("systemd"), "service"),
         "no Service provider on this node: systemd needs systemd as the init system"
     );
-    let statement = ProviderPreference { forbidden: BTreeSet::from(["dnf".parse().unwrap()]), ..forced("dnf") };
+    let preference = ProviderPreference { forbidden: BTreeSet::from(["dnf".parse().unwrap()]), ..forced("dnf") };
     assert_eq!(
-        with(&PACKAGE, "debian", &statement, "package"),
+        with(&PACKAGE, "debian", &preference, "package"),
         "the manifest requires the provider `dnf`, which the policy of this node forbids"
     );
-    let statement = ProviderPreference { used: Some("apt".parse().unwrap()), ..forced("dnf") };
+    let preference = ProviderPreference { used: Some("apt".parse().unwrap()), ..forced("dnf") };
     assert_eq!(
-        with(&PACKAGE, "debian", &statement, "package"),
+        with(&PACKAGE, "debian", &preference, "package"),
         "the manifest requires the provider `dnf`, but the policy of this node requires `apt`"
     );
 }

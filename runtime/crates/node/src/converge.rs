@@ -1,0 +1,509 @@
+//! The work of a plan and of an apply: brings each resource of a bundle to its desired state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use host_functions::Node;
+use host_functions::assets::AssetSource;
+use host_functions::files::KnownContent;
+use host_functions::systemd::is_read_at_reload;
+use runtime_model::catalog::{Catalog, Claim, Removed};
+use runtime_model::ids::{OwnerName, ResourceId, RunId};
+use runtime_model::report::{Note, Outcome, REPORT_VERSION, Report, ResourceReport, RunMode, Severity};
+use runtime_model::saved_plan::Premises;
+use runtime_model::source_trace::SourceTrace;
+use runtime_state::journal::{IntendedState, Journal, JournalHandle, OpenObligation};
+use runtime_state::undo_logs::LogHeader;
+use runtime_state::{Admission, FingerprintKey, Receipt, RunEnding, RunKind, StateOrigin, StateView, Store, secret_files};
+
+use crate::admission::AdmittedBundle;
+use crate::apply::{
+    PlanApproval, PlannedFiles, RunObserver, SecretFingerprints, SettledIntents, SharedActions, Subscriptions, WalkOptions,
+    WalkState, walk,
+};
+use crate::claims::RunClaims;
+use crate::context::{RunContext, VerifiedBundle};
+use crate::error::NodeError;
+use crate::migration::MigratedRecords;
+use crate::removals::{KeptObjects, stored_modules, undeclared};
+use crate::request::NodeRequest;
+use crate::resolve::{ResolvedCatalog, RunSecrets, resolve};
+use crate::run::{Work, ending};
+use crate::session::Session;
+use crate::time::{milliseconds, now};
+use crate::traces::{ManifestTrace, RunInputs, RunTrace, TraceFile, Traces};
+use crate::undo::confirm;
+use crate::undo::confirm::Confirmation;
+use crate::{last_run, migration, removals, saved_plans, secrets, undo};
+
+/// An admitted bundle, with what the steps of its run pass on.
+pub(crate) struct Convergence<'r> {
+    request: &'r NodeRequest,
+    observer: &'r dyn RunObserver,
+    admitted: AdmittedBundle,
+    started: String,
+    /// Identity of the manifest with its files and variables.
+    release: String,
+    secrets: Option<RunSecrets>,
+    /// Reports of the objects that are no longer declared, and cannot be deleted.
+    undeletable: Vec<ResourceReport>,
+    confirmation: Arc<Confirmation>,
+    has_changes: bool,
+    traces: Arc<Traces>,
+    run_trace: Option<RunTrace>,
+    /// Notes that a run with nothing to do repeats.
+    admission_notes: Vec<Note>,
+    bundle_content: Option<KnownContent>,
+    sources: Option<SourceTrace>,
+}
+
+/// Everything that the walk over the resources needs.
+pub(crate) struct PreparedWalk {
+    resolved: ResolvedCatalog,
+    earlier: ClaimedRecords,
+    settled: SettledIntents,
+    claims_of_others: Vec<Claim>,
+    fingerprints: SecretFingerprints,
+}
+
+/// Records of earlier runs, under the addresses of this one.
+struct ClaimedRecords {
+    records: MigratedRecords,
+    created_parts: BTreeSet<Claim>,
+    interrupted_creations: BTreeMap<ResourceId, IntendedState>,
+    failed_deletions: BTreeMap<ResourceId, String>,
+    failed: BTreeSet<ResourceId>,
+    obligations: Vec<OpenObligation>,
+}
+
+impl Work for Convergence<'_> {
+    const KIND: RunKind = RunKind::Apply;
+    type Prepared = PreparedWalk;
+
+    fn owner(&self) -> &OwnerName {
+        &self.admitted.catalog.owner
+    }
+
+    fn admitted(&self) -> Option<&AdmittedBundle> {
+        Some(&self.admitted)
+    }
+
+    fn check(&mut self, session: &mut Session<'_>, id: Option<&RunId>) -> Result<(), NodeError> {
+        let request = self.request;
+        if id.is_some() {
+            session.context.node.protect(&request.state_dir)?;
+        }
+        self.check_release(&session.context, session.state.view())?;
+        self.check_origin(session.state.view())?;
+        // A killed undo has left a mixture of two states, which only an apply can end.
+        let completed_undo = match id {
+            Some(_) => confirm::refuse_pending(request).and_then(|()| undo::complete_interrupted(session))?,
+            None => undo::refuse_interrupted(request).map(|()| None)?,
+        };
+        let completed_undo = completed_undo.map(|report| undo_note("completed an interrupted undo first", &report));
+        self.release = undo::release_of(&self.admitted, request)?;
+        if id.is_some() {
+            saved_plans::check(request, session.state.view(), &self.release)?;
+        }
+        if !request.health_only {
+            undo::check_hold(request, self.owner(), &self.release, completed_undo.as_ref())?;
+        }
+        self.admitted.notes.extend(completed_undo);
+        let Session { context, state, .. } = session;
+        if let Some(store) = state.store() {
+            store.set_origin(&request.root, request.policy.is_some() && request.is_for_system())?;
+        }
+        context.node.audit().name_run(self.owner().as_str(), id.map(RunId::as_str));
+        self.secrets = Some(self.read_secrets(context)?);
+        stored_modules::load(&mut self.admitted, state.view(), context, &request.state_dir)?;
+        if let Some(id) = id {
+            // This reads the newest run, so it comes before the record of this one.
+            self.note_unread_files(context, state.view())?;
+            self.confirmation = Arc::new(Confirmation::of(request, id, context.policy.undo_limits().runs > 0));
+        }
+        Ok(())
+    }
+
+    fn prepare(
+        &mut self,
+        session: &mut Session<'_>,
+        id: Option<&RunId>,
+        settled: SettledIntents,
+    ) -> Result<PreparedWalk, NodeError> {
+        let (request, context) = (self.request, &session.context);
+        if let Some((store, id)) = session.state.store().zip(id) {
+            let (owner, began, release) = (self.owner().clone(), self.started.clone(), self.release.clone());
+            undo::start_log(store, context, request, LogHeader { run: id.clone(), owner, began, release, undo: None })?;
+        }
+        let view = session.state.view();
+        let earlier_notes = self.admitted.notes.len();
+        let limits_removals = id.is_some() && !request.allow_removals && request.approved.is_none();
+        let mut kept = removals::add(&mut self.admitted, view, context, &settled.unresolved, limits_removals)?;
+        self.undeletable.clone_from(&kept.undeletable);
+        let notes = undeclared::notes(view, &self.admitted, &settled.unresolved, &kept.noted)?;
+        self.admitted.notes.extend(notes);
+
+        let key = match id {
+            Some(_) => Some(FingerprintKey::find_or_make(&request.state_dir)?),
+            None => FingerprintKey::find(&request.state_dir)?,
+        };
+        // Resolution already traces its inspections.
+        key.iter().for_each(|key| context.node.set_trace_key(key.for_traces()));
+        let secrets = self.secrets.take().expect("`check` has read the secrets");
+        let resolved = self.resolve(context, secrets)?;
+        let fingerprints = SecretFingerprints { key, secrets: Arc::clone(resolved.assets.secrets()) };
+        let claims = RunClaims::of(&self.admitted, &resolved, &fingerprints, &context.node);
+        let earlier = match (session.state.store(), id, &fingerprints.key) {
+            (Some(store), Some(id), Some(key)) => {
+                let receipt = self.receipt();
+                let RunContext { policy, node, .. } = context;
+                let inputs = RunInputs { receipt: &receipt, policy, node, secrets_dir: &request.secrets_dir, key };
+                let manifest = self.sources.take().map(|sources| ManifestTrace::new(sources, key));
+                // The next run has to decide again about objects that are no longer declared.
+                self.run_trace = RunTrace::new(&self.admitted, &resolved, claims.directories, &inputs)
+                    .filter(|_| self.admitted.notes.len() == earlier_notes)
+                    .map(|trace| trace.with_admission(take(&mut self.admission_notes), self.bundle_content, manifest));
+                let kept_claims = claims.retained.into_iter().chain(kept.denied.iter().cloned()).collect();
+                let admission = Admission {
+                    run: id.clone(),
+                    receipt,
+                    resources: claims.taken,
+                    skipped: kept_claims,
+                    old: take(&mut kept.old),
+                };
+                let earlier = self.take_claims(store, node, &admission, &kept)?;
+                stored_modules::store(&self.admitted, request.builtins, &request.state_dir)?;
+                request.confirm_within.map_or(Ok(()), |within| self.confirmation.request(within))?;
+                earlier
+            }
+            _ => self.preview_claims(session, claims, kept)?,
+        };
+        let claims_of_others = self.claims_of_others(session.state.view())?;
+        Ok(PreparedWalk { resolved, earlier, settled, claims_of_others, fingerprints })
+    }
+
+    fn execute(&mut self, session: &mut Session<'_>, id: Option<&RunId>, prepared: PreparedWalk) -> Result<Report, NodeError> {
+        let Session { request, context, state } = session;
+        let Some((store, id)) = state.take_store().zip(id) else {
+            let (resources, premises) = self.walk(context, prepared, None)?;
+            let report = self.report(context, None, resources);
+            saved_plans::write(request, state.view(), &report, take(&mut self.release), premises)?;
+            return Ok(report);
+        };
+        let journal = Journal::start(store, id.clone()).map_err(NodeError::Thread)?;
+        let walked = self.walk(context, prepared, Some(journal.handle()));
+        // The journal is written to its end, also after an error.
+        let finished = journal.finish();
+        let ((mut resources, _), mut store) = (walked?, finished?);
+        let leftovers = removals::forget(&mut store, &self.admitted, context, &resources)?;
+        Self::reload_systemd(context, &mut resources);
+        self.traces.write(&resources, self.run_trace.take().filter(|_| leftovers.is_empty()));
+        self.admitted.notes.extend(leftovers);
+        let report = self.report(context, Some(id.clone()), resources);
+        self.has_changes = undo::end_log(&mut store, context, request, &report)?;
+        stored_modules::prune(store.view(), &request.state_dir)?;
+        state.put_back(store);
+        Ok(report)
+    }
+
+    fn follow_up(&mut self, session: &mut Session<'_>, report: &mut Report) -> Result<(), NodeError> {
+        let Some(id) = report.run.clone() else { return Ok(()) };
+        let has_failed = matches!(ending(report), RunEnding::Failed | RunEnding::Unresolved);
+        let is_undone = self.has_changes && has_failed && self.request.undo_on_failure;
+        if is_undone {
+            let (_, undo) = undo::undo_in(session, &undo::UndoRequest { run: Some(id.to_string()), packages: false })?;
+            report.notes.push(undo_note("the run has failed, so its changes are taken back", &undo));
+        }
+        report.awaits_confirmation = self.confirmation.within().is_some() && self.has_changes && !is_undone;
+        match self.confirmation.within() {
+            Some(within) if report.awaits_confirmation => report.notes.push(Note {
+                severity: Severity::Info,
+                message: format!("the node takes this run back unless it is confirmed within {} s", within.as_secs()),
+                hint: Some(format!("log in again, and run `runtime confirm {id}`")),
+            }),
+            Some(_) => drop(confirm::confirm_run(self.request, id.as_str())?),
+            None => {}
+        }
+        Ok(())
+    }
+}
+
+/// Returns a note about an undo that was part of this run. It names what has not returned.
+fn undo_note(message: &str, undo: &Report) -> Note {
+    let left = undo.resources.iter().filter_map(|resource| Some(format!("{}: {}", resource.id, resource.reason.as_ref()?)));
+    let details = undo.run.iter().map(|run| format!("`runtime show {run}` lists the changes of the undo"));
+    let message = format!("{message} ({})", runtime_report::summary(undo));
+    Note { severity: Severity::Warning, message, hint: Some(left.take(20).chain(details).collect::<Vec<_>>().join("\n")) }
+}
+
+impl<'r> Convergence<'r> {
+    /// Checks the bundle against the policy and its modules.
+    pub(crate) fn admit(
+        session: &Session<'r>,
+        verified: VerifiedBundle,
+        observer: &'r dyn RunObserver,
+    ) -> Result<Self, NodeError> {
+        let (request, started) = (session.request, now());
+        let admitted = session.context.admit(verified.bundle)?;
+        Ok(Self {
+            request,
+            observer,
+            started,
+            release: String::new(),
+            secrets: None,
+            undeletable: Vec::new(),
+            confirmation: Arc::default(),
+            has_changes: false,
+            traces: Arc::new(Traces::new(TraceFile::read(&request.location(), &admitted.catalog.owner))),
+            run_trace: None,
+            admission_notes: admitted.notes.clone(),
+            bundle_content: verified.content,
+            sources: verified.sources,
+            admitted,
+        })
+    }
+
+    /// Fails if the manifest is for other nodes, or older than a release that the node has accepted.
+    fn check_release(&self, context: &RunContext, view: &StateView) -> Result<(), NodeError> {
+        let catalog = &self.admitted.catalog;
+        let fact = |name: &str| Some(context.node.facts().get([name])?.as_str()?.to_owned());
+        let names: Vec<String> = ["hostname", "fqdn"].into_iter().filter_map(fact).collect();
+        if !catalog.audience.is_empty() && !catalog.audience.iter().any(|name| names.contains(name)) {
+            return Err(NodeError::OtherAudience { audience: catalog.audience.clone(), names });
+        }
+        let newest = view.newest_receipt(&catalog.owner)?.map_or(0, |receipt| receipt.serial);
+        if catalog.serial < newest && !self.request.allow_older {
+            return Err(NodeError::OlderSerial { owner: catalog.owner.clone(), serial: catalog.serial, newest });
+        }
+        Ok(())
+    }
+
+    /// Fails if the policy file of earlier runs is missing. Adds notes about the state and the first
+    /// run.
+    fn check_origin(&mut self, view: &StateView) -> Result<(), NodeError> {
+        let StateOrigin { is_copied, .. } = view.origin(&self.request.root)?;
+        self.request.require_policy(view)?;
+        if is_copied {
+            self.admitted.notes.push(Note {
+                severity: Severity::Warning,
+                message: "the state was copied from another machine".into(),
+                hint: Some(format!(
+                    "this is right for a copy of the whole machine; otherwise, delete `{}` and apply again",
+                    self.request.state_dir.display()
+                )),
+            });
+        }
+        self.admitted.notes.extend(last_run::check(view, self.request)?);
+        if self.request.policy.is_none() && self.request.mode == RunMode::Apply && view.runs(None, 1)?.is_empty() {
+            self.admitted.notes.push(Note {
+                severity: Severity::Info,
+                message: "this node has no policy: manifests may change anything with the built-in resource types".into(),
+                hint: Some("`runtime policy suggest SITE.hcl` prints a policy that allows only what a manifest needs".into()),
+            });
+        }
+        Ok(())
+    }
+
+    fn claims_of_others(&self, view: &StateView) -> Result<Vec<Claim>, NodeError> {
+        let replaces = self.admitted.modules.values().any(|admitted| admitted.module.description().selectors.can_replace());
+        let holdings = if replaces { view.holdings(None, None)? } else { Vec::new() };
+        Ok(holdings.into_iter().filter(|holding| holding.owner != *self.owner()).map(|holding| holding.held.claim).collect())
+    }
+
+    /// Notes the files of systemd that the last apply may have written without a reload, because it was killed or has failed.
+    fn note_unread_files(&self, context: &RunContext, view: &StateView) -> Result<(), NodeError> {
+        let last = view.runs(Some(self.owner()), 1)?.pop();
+        if last.is_some_and(|last| {
+            last.kind == RunKind::Apply && !matches!(last.ending, Some(RunEnding::Converged | RunEnding::Incomplete))
+        }) {
+            let holdings = view.holdings(Some(self.owner()), None)?;
+            let writers = holdings.iter().filter(|holding| is_read_at_reload(&holding.held.claim.key.0));
+            writers.for_each(|holding| context.node.systemd().note_unread(&holding.held.resource.to_string()));
+        }
+        Ok(())
+    }
+
+    /// Makes systemd read the files that have changed since its last reload. If it does not, their resources have failed.
+    fn reload_systemd(context: &RunContext, reports: &mut [ResourceReport]) {
+        const TIMEOUT: Duration = Duration::from_secs(120);
+        let systemd = context.node.systemd();
+        let writers = systemd.take_unread_writers();
+        if !writers.is_empty()
+            && systemd.is_init()
+            && let Err(error) = systemd.daemon_reload(Instant::now() + TIMEOUT)
+        {
+            let has_converged = |report: &ResourceReport| matches!(report.outcome, Outcome::Changed | Outcome::Unchanged);
+            for report in reports.iter_mut().filter(|report| has_converged(report) && writers.contains(&report.id.to_string())) {
+                (report.outcome, report.reason) =
+                    (Outcome::Failed, Some(format!("systemd has not read its files again: {error}")));
+            }
+        }
+    }
+
+    fn read_secrets(&self, context: &RunContext) -> Result<RunSecrets, NodeError> {
+        let of_node = secrets::read(&self.request.secrets_dir, &self.admitted.catalog.node_secrets)?;
+        let known = context.node.known_secrets();
+        known.add(secrets::texts(&self.request.secrets_dir));
+        Ok(RunSecrets::new(&self.admitted, of_node, Arc::clone(known)))
+    }
+
+    fn resolve(&self, context: &RunContext, secrets: RunSecrets) -> Result<ResolvedCatalog, NodeError> {
+        let resolved = resolve(&self.admitted, secrets, &context.node, self.request.parallelism, context.runtime.handle());
+        if resolved.conflicts.is_empty() { Ok(resolved) } else { Err(NodeError::Conflicts(resolved.conflicts)) }
+    }
+
+    /// Returns the records as an apply would have them after taking its claims. Fails if that would conflict.
+    fn preview_claims(&self, session: &Session<'_>, claims: RunClaims, kept: KeptObjects) -> Result<ClaimedRecords, NodeError> {
+        let view = session.state.view();
+        let conflicts = view.conflicts(self.owner(), &claims.taken, &claims.retained)?;
+        if !conflicts.is_empty() {
+            return Err(NodeError::Claims(conflicts));
+        }
+        let mut records = migration::records(view, &self.admitted)?;
+        let renamed = removals::renamed(view, &self.admitted, &kept.old.moved)?;
+        removals::rename(&mut records.recorded, &kept.old.moved);
+        removals::rename(&mut records.recorded, &renamed);
+        records.recorded.extend(kept.old.parts.into_iter().map(|part| (part.id, part.recorded)));
+        let is_declared = |id: &ResourceId| self.admitted.catalog.resources.iter().any(|resource| resource.id == *id);
+        let mut obligations = view.open_obligations(self.owner())?;
+        for obligation in &mut obligations {
+            if let Some((_, to)) = renamed.iter().find(|(from, _)| *from == obligation.subscriber && !is_declared(from)) {
+                obligation.subscriber = to.clone();
+            }
+        }
+        Ok(ClaimedRecords {
+            records,
+            created_parts: BTreeSet::new(),
+            interrupted_creations: view.interrupted_creations(self.owner())?,
+            failed_deletions: removals::failed_deletions(view, &self.admitted.catalog)?,
+            failed: view.open_intents(Some(self.owner()))?.into_iter().map(|intent| intent.resource).collect(),
+            obligations,
+        })
+    }
+
+    /// Records the receipt and takes the claims. Moves the records of renamed resources.
+    fn take_claims(
+        &self,
+        store: &mut Store,
+        node: &Node,
+        admission: &Admission,
+        kept: &KeptObjects,
+    ) -> Result<ClaimedRecords, NodeError> {
+        let renamed = removals::renamed(store.view(), &self.admitted, &admission.old.moved)?;
+        store.admit(admission)?;
+        secret_files::persist(&self.request.state_dir, node.secret_files())?;
+        store.move_records(&admission.run, self.owner(), &renamed)?;
+        store.hand_over(&kept.shared)?;
+        let mut records = migration::records(store.view(), &self.admitted)?;
+        let created_parts = records.recorded.values().flat_map(|recorded| &recorded.removal.created_parts).cloned().collect();
+        undeclared::forget(store, &self.admitted, &mut records.recorded, &kept.denied)?;
+        let obligations = undeclared::open_obligations(store, &self.admitted)?;
+        let mut interrupted_creations = store.view().interrupted_creations(self.owner())?;
+        removals::rename(&mut interrupted_creations, &renamed);
+        let (failed_deletions, failed) = (BTreeMap::new(), BTreeSet::new());
+        Ok(ClaimedRecords { records, created_parts, interrupted_creations, failed_deletions, failed, obligations })
+    }
+
+    fn receipt(&self) -> Receipt {
+        let catalog = &self.admitted.catalog;
+        Receipt {
+            owner: catalog.owner.clone(),
+            bundle: self.admitted.bundle.digest(),
+            serial: catalog.serial,
+            components: catalog.components().into_iter().map(|(name, module)| (name, module.component)).collect(),
+            policy: self.admitted.policy.clone(),
+            at: milliseconds(),
+        }
+    }
+
+    /// Processes every resource. Without a journal, nothing is changed. Also returns the premises of a plan that is saved.
+    fn walk(
+        &self,
+        context: &RunContext,
+        PreparedWalk { resolved, earlier, settled, claims_of_others, fingerprints }: PreparedWalk,
+        journal: Option<JournalHandle>,
+    ) -> Result<(Vec<ResourceReport>, BTreeMap<ResourceId, Premises>), NodeError> {
+        let confirmation = Arc::clone(&self.confirmation);
+        let (request, catalog, runtime) = (self.request, &self.admitted.catalog, context.runtime.handle());
+        let mut run = WalkState {
+            mode: request.mode,
+            health_only: request.health_only,
+            owner: catalog.owner.clone(),
+            node: Arc::clone(&context.node),
+            assets: Arc::clone(&resolved.assets) as Arc<dyn AssetSource>,
+            fingerprints,
+            journal,
+            removed_paths: removals::paths(catalog, &earlier.records.recorded),
+            controlled_units: removals::controlled_units(catalog),
+            recorded: earlier.records.recorded,
+            created_parts: earlier.created_parts,
+            unresolved: settled.unresolved,
+            failed: earlier.failed,
+            incompatible: earlier.records.incompatible,
+            interrupted_creations: earlier.interrupted_creations,
+            failed_deletions: earlier.failed_deletions,
+            groups: resolved.groups.clone(),
+            outputs: resolved.outputs.clone(),
+            preview: PlannedFiles::default(),
+            subscriptions: Subscriptions::new(&catalog.edges, &earlier.obligations),
+            requirements: requirements(catalog),
+            approval: request.approved.as_ref().map(|plan| PlanApproval::new(plan, &context.node)),
+            premises: request.save_plan.as_ref().map(|_| Mutex::default()),
+            claims_of_others,
+            await_confirmation: Box::new(move |within| confirmation.request(within).map_err(|error| error.to_string())),
+            shared_actions: SharedActions::default(),
+            traces: Arc::clone(&self.traces),
+            // A saved plan may come from `plan --full`.
+            full: request.full || request.approved.is_some() || context.policy.reads_all_files(),
+            spent: settled.spent,
+        };
+        if run.full {
+            run.node.read_all_files();
+        }
+        run.preview = PlannedFiles::new(&run, catalog, &resolved, runtime);
+        let left_over = [undeclared::unresolved(&self.admitted, &run.unresolved), self.undeletable.clone()].concat();
+        self.observer.begun(resolved.resources.len() + left_over.len());
+        let options = WalkOptions { parallelism: request.parallelism, fail_fast: request.fail_fast };
+        let run = Arc::new(run);
+        let mut resources = walk(&run, catalog, resolved, options, self.observer, runtime)?;
+        left_over.iter().for_each(|report| self.observer.resource(report));
+        resources.extend(left_over);
+        let premises = run.premises.as_ref().map(|saved| take(&mut *saved.lock().unwrap_or_else(PoisonError::into_inner)));
+        Ok((resources, premises.unwrap_or_default()))
+    }
+
+    fn report(&self, context: &RunContext, run: Option<RunId>, resources: Vec<ResourceReport>) -> Report {
+        let AdmittedBundle { catalog, bundle, notes, .. } = &self.admitted;
+        Report {
+            report_version: REPORT_VERSION,
+            run,
+            mode: self.request.mode,
+            is_undo: false,
+            awaits_confirmation: false,
+            owner: catalog.owner.clone(),
+            serial: catalog.serial,
+            bundle: bundle.digest(),
+            modules: catalog.components().into_iter().map(|(name, module)| (name.to_string(), module.component)).collect(),
+            started: self.started.clone(),
+            ended: now(),
+            files_read: context.node.files_read(),
+            notes: notes.clone(),
+            resources,
+        }
+    }
+}
+
+/// Returns the resources that each resource requires, for those whose object is deleted once they are
+/// no longer declared.
+fn requirements(catalog: &Catalog) -> BTreeMap<ResourceId, BTreeSet<ResourceId>> {
+    let deletes = catalog.resources.iter().filter(|resource| resource.removed == Removed::Delete);
+    let mut requirements: BTreeMap<_, BTreeSet<_>> = deletes.map(|resource| (resource.id.clone(), BTreeSet::new())).collect();
+    for edge in &catalog.edges {
+        if let Some(required) = requirements.get_mut(&edge.dependent) {
+            required.insert(edge.prerequisite.clone());
+        }
+    }
+    requirements
+}

@@ -1,0 +1,91 @@
+//! Runs that are killed at a chosen journal entry. This test executable performs the run inside
+//! the machine.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use runtime_model::report::RunMode;
+use runtime_node::NodeRequest;
+use runtime_state::journal::{CommitPhase, JournalEntry, JournalObserver};
+use testkit::in_process_node::Recorder;
+use testkit::machine::Machine;
+
+const MOMENT: &str = "RUNTIME_TEST_LOST_MOMENT";
+
+/// Name of the test below. It performs the run if the variable above is set, and otherwise passes
+/// without effect.
+const CHILD: &str = "services::killed_run::child_run";
+
+/// Prefix of the output line for each journal moment.
+const MOMENT_PREFIX: &str = "moment: ";
+
+/// Path of the bundle in the machine.
+pub const BUNDLE: &str = "/root/site/site.wasm.tar";
+
+fn request() -> NodeRequest {
+    NodeRequest {
+        builtins: runtime::builtins::ALL,
+        manifest: None,
+        bundle: Some(PathBuf::from(BUNDLE).into()),
+        root: "/".into(),
+        state_dir: "/var/lib/runtime".into(),
+        policy: None,
+        secrets_dir: "/etc/runtime/secrets".into(),
+        cache: Some("/var/cache/runtime".into()),
+        scratch: "/tmp".into(),
+        program: None,
+        mode: RunMode::Apply,
+        // One resource at a time, which makes the order of the moments deterministic.
+        parallelism: 1,
+        fail_fast: false,
+        health_only: false,
+        allow_older: false,
+        allow_removals: false,
+        full: false,
+        save_plan: None,
+        approved: None,
+        again: false,
+        undo_on_failure: false,
+        confirm_within: None,
+        without_policy: false,
+        interrupt: Arc::default(),
+    }
+}
+
+#[test]
+fn child_run() {
+    let Ok(moment) = std::env::var(MOMENT) else { return };
+    let end_at: usize = moment.parse().unwrap();
+    let count = AtomicUsize::new(0);
+    let watch: JournalObserver = Arc::new(move |moment: CommitPhase, entry: &JournalEntry| {
+        let when = if moment == CommitPhase::BeforeDurable { "before" } else { "after" };
+        let resource = entry.resource.as_ref().map_or(String::new(), |id| format!(" {id}"));
+        println!("{MOMENT_PREFIX}{when} {}{resource}", entry.event.as_str());
+        if count.fetch_add(1, Ordering::SeqCst) + 1 == end_at {
+            rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL).unwrap();
+        }
+    });
+    let _ = runtime_node::apply(&request(), &Recorder::default(), Some(watch)).unwrap();
+}
+
+/// Returns the path of this test executable, which must be copied into the machine.
+pub fn program() -> PathBuf {
+    std::env::current_exe().expect("this program has a file")
+}
+
+/// Applies the bundle in a machine that contains [`program`], and returns the journal moments
+/// reached. The run kills itself at `moment`, counted from 1. With 0 it runs to its end.
+///
+/// # Panics
+/// If the run ends in another way.
+#[track_caller]
+pub fn apply_until(machine: &Machine, moment: usize) -> Vec<String> {
+    let program = program();
+    let name = program.file_name().expect("it has a name").to_str().expect("cargo names it");
+    let variable = format!("{MOMENT}={moment}");
+    let ended = machine.run(&["env", &variable, name, "--exact", CHILD, "--nocapture"]);
+    let expected = if moment == 0 { Some(0) } else { None };
+    assert_eq!(ended.code, expected, "wrong exit of the run killed at moment {moment}: {ended}");
+    ended.stdout.lines().filter_map(|line| line.strip_prefix(MOMENT_PREFIX)).map(str::to_owned).collect()
+}
